@@ -4,8 +4,21 @@ import Foundation
 /// the limit of its control group, as containers and services have it.
 public func availableProcessors() -> Int {
   let groups = (try? String(contentsOfFile: "/proc/self/cgroup", encoding: .utf8)) ?? ""
-  let allowed = ProcessInfo.processInfo.activeProcessorCount
-  return min(allowed, processorLimit(groups: groups, root: "/sys/fs/cgroup") ?? allowed)
+  let status = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
+  return min(
+    ProcessInfo.processInfo.activeProcessorCount, affinityCount(status: status) ?? .max,
+    processorLimit(groups: groups, root: "/sys/fs/cgroup") ?? .max)
+}
+
+/// The processors in the affinity mask, which `taskset`, `numactl` and Slurm set, and which
+/// Foundation does not count. Returns nil if there is no mask.
+///
+/// - Parameter status: the contents of `/proc/PID/status`.
+func affinityCount(status: String) -> Int? {
+  let key = "Cpus_allowed:"
+  let mask = status.split(separator: "\n").first { $0.hasPrefix(key) }?.dropFirst(key.count) ?? ""
+  let count = mask.compactMap(\.hexDigitValue).reduce(0) { $0 + $1.nonzeroBitCount }
+  return count > 0 ? count : nil
 }
 
 /// The smallest processor limit of a control group and those above it, rounded down, at least 1.

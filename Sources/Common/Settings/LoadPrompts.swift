@@ -54,7 +54,8 @@ private func textFiles(in folder: String) -> [String] {
 
 private func promptText(_ file: URL) -> String? {
   guard isFile(file.path), let handle = try? FileHandle(forReadingFrom: file),
-    let data = try? handle.read(upToCount: promptBytesMax + 1), data.count <= promptBytesMax
+    let data = try? handle.read(upToCount: promptBytesMax + 1) ?? Data(),
+    data.count <= promptBytesMax
   else { return nil }
   return String(data: data, encoding: .utf8)
 }

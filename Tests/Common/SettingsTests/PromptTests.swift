@@ -25,6 +25,11 @@ struct PromptTests {
     #expect(prompts.judge == (try PromptSet().judge))
   }
 
+  @Test("with an empty system.txt gives models no system text")
+  func emptyFile() throws {
+    #expect(try load(["system.txt": ""]).system == "")
+  }
+
   @Test("with a file that is no prompt's names the nearest one")
   func unknownFile() {
     let error = #expect(throws: SettingsError.self) { try load(["judeg.txt": "x"]) }

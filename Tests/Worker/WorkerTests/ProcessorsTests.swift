@@ -5,6 +5,13 @@ import Testing
 
 @Suite("The number of processors")
 struct ProcessorsTests {
+  @Test("is at most that of the affinity mask")
+  func affinity() {
+    let status = "Name:\tcomd\nCpus_allowed:\t0f,00000003\nCpus_allowed_list:\t0-1,32-35\n"
+    #expect(affinityCount(status: status) == 6)
+    #expect(affinityCount(status: "Name:\tcomd\n") == nil)
+  }
+
   @Test("is that of the smallest limit of the control groups")
   func limits() throws {
     let root = NSTemporaryDirectory() + "cgroup-\(UUID().uuidString)"
