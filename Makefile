@@ -7,7 +7,7 @@ RELEASE := -c release $(DOORS) -Xswiftc -enable-testing
 TESTS := $(RELEASE) --disable-testable-imports
 COMD := .build/release/comd
 
-.PHONY: help packages build test demo docs check lint format sanitize fuzz simulate damage hostile chaos \
+.PHONY: help packages build dev test demo docs check lint format sanitize fuzz simulate damage hostile chaos \
 	operations slurm engines client page monitoring bench package clean
 
 help: ## what can be made
@@ -18,6 +18,9 @@ packages: ## install the Debian packages that are missing
 
 build: packages ## the release build: .build/release/comd
 	swift build $(RELEASE) --product comd
+
+dev: build ## and .build/release/comd-dev, which measures and checks comd itself
+	swift build $(RELEASE) --product comd-dev
 
 # Without a bound, all tests begin at once, and the time limit of one runs while others work.
 test: packages ## all quick tests, on a release build (ONLY=CoordinatorCoreTests for some)
@@ -31,10 +34,10 @@ docs: build ## the tables in docs/ that comd prints
 	@scripts/tables.py --comd $(COMD) docs/training.md
 
 lint: ## formatting and tidiness
-	swift format lint --strict --recursive --configuration .swift-format Sources Tests Package.swift
+	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift
 
 format: ## put the sources into the project's format
-	swift format format --in-place --recursive --configuration .swift-format Sources Tests Package.swift
+	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift
 
 sanitize: packages ## address and thread sanitizers on the modules with pointers and threads
 	@scripts/sanitize.sh
@@ -42,8 +45,8 @@ sanitize: packages ## address and thread sanitizers on the modules with pointers
 fuzz: packages ## SECONDS (60) of fuzzing for each fuzz target
 	@Fuzz/run.sh $${SECONDS_EACH:-60}
 
-simulate: build ## SEEDS (1..2000) of the cluster in simulation
-	$(COMD) simulate --seeds $${SEEDS:-1..2000}
+simulate: dev ## SEEDS (1..2000) of the cluster in simulation
+	$(COMD)-dev simulate --seeds $${SEEDS:-1..2000}
 
 damage: build ## SEEDS (1..100) of small runs whose inputs are damaged at random
 	@scripts/damage.py --comd $(COMD) --seeds $${SEEDS:-1..100}
@@ -73,7 +76,7 @@ page: build ## the page of a run in a real browser, beside a run that loses a wo
 monitoring: ## the example's alerts and dashboard with a real Prometheus (METRICS=FILE_OR_URL)
 	@scripts/monitoring.py $(if $(METRICS),--metrics $(METRICS))
 
-bench: build ## comd beside its peers, into Benchmarks/RESULTS.md (ROWS="prefill decode", QUICK=1)
+bench: dev ## comd beside its peers, into Benchmarks/RESULTS.md (ROWS="prefill decode", QUICK=1)
 	@Benchmarks/peers/setup.sh
 	@python3 Benchmarks/run.py --comd $(COMD) $(if $(QUICK),--quick) $(ROWS)
 

@@ -68,8 +68,8 @@ let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swif
 let package = Package(
   name: "comd",
   products: [
-    .executable(name: "comd", targets: ["CommandLineTool"]),
-    .executable(name: "shapes-builder", targets: ["ShapesBuilder"]),
+    .executable(name: "comd", targets: ["Main"]),
+    .executable(name: "comd-dev", targets: ["DeveloperTool"]),
     .executable(name: "hostile-peer", targets: ["HostilePeer"]),
     // For Fuzz/, a package of its own because a fuzzer brings its own main.
     .library(name: "ChatServer", targets: ["ChatServer"]),
@@ -162,21 +162,8 @@ let package = Package(
         "Preflight", "Endpoints", logging,
       ]),
 
-    // The rules of coordinator and workers on a simulated network.
-    .target(
-      name: "Simulation",
-      dependencies: ["Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore"],
-      swiftSettings: strict),
-
-    // The built-in example world, and how its models are made.
+    // The built-in example world.
     module("Shapes", "Shapes", ["Domain", "Formats"]),
-    module(
-      "Shapes", "ShapesTraining",
-      ["Domain", "Distillation", "Shapes", "ModelTypes", "Formats", "Kernels", "Transformer"]),
-
-    .executableTarget(
-      name: "ShapesBuilder", dependencies: ["Distillation", "ShapesTraining", arguments],
-      path: "Sources/Shapes/ShapesBuilder", swiftSettings: strict),
 
     // The system's libraries.
     cModule("System", "COpenBLAS"),
@@ -186,15 +173,38 @@ let package = Package(
     .systemLibrary(name: "CZeroMQ", path: "Sources/System/CZeroMQ"),
     .systemLibrary(name: "CZlib", path: "Sources/System/CZlib"),
 
-    .executableTarget(
+    .target(
       name: "CommandLineTool",
       dependencies: [
-        "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "Simulation", "Protocol",
+        "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "Protocol",
         "Transport", "Store", "Settings", "Hashing", "ModelTypes", "Kernels", "Formats",
         "Transformer", "Coordinator", "Worker", "Datasets", "Evaluation", "Executors", "Preflight",
         "ChatServer", "Dashboard", "Endpoints", "Shapes", "COpenFiles", arguments, logging, signals,
       ],
-      path: "Sources/CommandLine", swiftSettings: strict + unoptimized),
+      path: "Sources/CommandLine", exclude: ["Main"], swiftSettings: strict + unoptimized),
+    .executableTarget(
+      name: "Main", dependencies: ["CommandLineTool"], path: "Sources/CommandLine/Main",
+      swiftSettings: strict + unoptimized),
+
+    // For people who work on comd: `make build` compiles none of it.
+    .target(
+      name: "Simulation",
+      dependencies: ["Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore"],
+      path: "Development/Simulation", swiftSettings: strict),
+    .target(
+      name: "ShapesTraining",
+      dependencies: [
+        "Domain", "Distillation", "Shapes", "ModelTypes", "Formats", "Kernels", "Transformer",
+      ],
+      path: "Development/ShapesTraining", swiftSettings: strict),
+    .executableTarget(
+      name: "DeveloperTool",
+      dependencies: [
+        "CommandLineTool", "Coordinator", "Datasets", "Distillation", "Domain", "Executors",
+        "Formats", "Hashing", "Kernels", "ModelTypes", "Protocol", "Settings", "ShapesTraining",
+        "Simulation", "Store", "Transformer", "Transport", "Worker", arguments,
+      ],
+      path: "Development/DeveloperTool", swiftSettings: strict + unoptimized),
 
     // What tests of several modules use.
     .target(
@@ -281,7 +291,7 @@ let package = Package(
       dependencies: [
         "CommandLineTool", "ClusterFixtures", "TestSupport", "Coordinator", "Domain", "Hashing",
         "Protocol", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer", "Shapes",
-        arguments,
+        "DeveloperTool", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),

@@ -19,7 +19,7 @@ coordinator:
 # A teacher's is the one it was trained on. A student learns its own; the default has a <STOP>
 # after each instruction, too, as in the paper. precision: f32, bf16 (weights, keys and
 # values in half the memory; with AMX several times as quick) or, for the teacher, int8 (quicker
-# where long answers are written; `comd parity precision` says what it costs).
+# where long answers are written; `comd-dev parity precision` says what it costs).
 #
 # A server with OpenAI's chat protocol can answer for a model, and judge and augmentor can be
 # models of their own: docs/endpoints.md.

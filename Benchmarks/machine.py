@@ -47,7 +47,7 @@ def description():
 def commit():
     """Of the sources; with a mark where they were changed since."""
     top = str(pathlib.Path(__file__).resolve().parent.parent)
-    changed = said("git", "-C", top, "status", "--porcelain", "Sources")
+    changed = said("git", "-C", top, "status", "--porcelain", "Sources", "Development")
     mark = "" if changed == "" else " with changes"
     return said("git", "-C", top, "rev-parse", "--short", "HEAD") + mark
 

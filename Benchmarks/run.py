@@ -90,7 +90,7 @@ def start(command, threads):
 def measured(places, row, side, variant, runs):
     """One process of a side: its row, and what else kept the cores busy meanwhile."""
     if side.own or side.name == rows.OURS:
-        command = [places.comd, "bench", side.program, "--json"]
+        command = [places.comd + "-dev", "bench", side.program, "--json"]
     else:
         command = [places.python, str(HERE / "peers" / side.program)]
     command += [*side.options, "--precision", variant, "--runs", str(runs)]
@@ -152,7 +152,7 @@ def convert_models(places):
             start([places.comd, "model", "convert", model.gguf, "--to", "hf", "--out", folder], 1)
             start([*peer, "--convert", folder, unchecked], 1)
             prompt = ["--model", model.gguf, "--json"]
-            ids = json.loads(start([places.comd, "parity", "tokens", *prompt, "--text", TEXT], 1))
+            ids = json.loads(start([places.comd + "-dev", "parity", "tokens", *prompt, "--text", TEXT], 1))
             prompt += ["--raw", "--max-tokens", "24", "--prompt", TEXT]
             ours = json.loads(start([places.comd, "generate", *prompt], 1))["tokens"]
             check = ["--check", ",".join(map(str, ids["tokens"])), "--generate", "24"]

@@ -311,7 +311,7 @@ def curves(options, folder):
         run = training.run
     steps = pathlib.Path(folder) / "steps.jsonl"
     with open(steps, "w") as file:
-        subprocess.run([options.comd, "parity", "training", "--dir", str(run), "--model",
+        subprocess.run([options.comd + "-dev", "parity", "training", "--dir", str(run), "--model",
                         options.model], check=True, stdout=file)  # fmt: skip
     python = os.environ.get("COMD_PYTHON", str(TOP / ".build/peers/bin/python"))
     peer = subprocess.run(

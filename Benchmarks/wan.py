@@ -81,7 +81,7 @@ def main():
         parser.add_argument(f"--{name}", type=int, default=value)
     parser.add_argument("--wire", default="f32", choices=("f32", "bf16"))
     options = parser.parse_args()
-    options.comd = str(pathlib.Path(options.comd).resolve())
+    options.comd = str(pathlib.Path(options.comd).resolve()) + "-dev"
     network = chaos.Network(options.workers + 1)
     network.open()
     try:

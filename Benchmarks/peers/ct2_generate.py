@@ -1,4 +1,4 @@
-"""`comd bench prefill` and `decode` with CTranslate2, on the same weights.
+"""`comd-dev bench prefill` and `decode` with CTranslate2, on the same weights.
 
 The model's folder is what `comd model convert --to hf` writes from a GGUF file, converted once
 more: `ct2_generate.py --convert HF_FOLDER FOLDER`. `--precision` is one of CTranslate2's compute

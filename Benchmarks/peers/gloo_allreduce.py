@@ -1,4 +1,4 @@
-"""`comd bench allreduce` with gloo: torch.distributed over loopback, not encrypted.
+"""`comd-dev bench allreduce` with gloo: torch.distributed over loopback, not encrypted.
 
 `value` is in sums a second, so that more is better; `milliseconds` is the median of a sum.
 """

@@ -1,4 +1,4 @@
-"""`comd bench prefill` and `decode` with llama.cpp, on the same GGUF file.
+"""`comd-dev bench prefill` and `decode` with llama.cpp, on the same GGUF file.
 
 Logits are computed for the last token of a prompt alone. `--precision` says how attention is
 computed, `q` plainly and `q-flash` by llama.cpp's flash attention; weights stay as in the file.

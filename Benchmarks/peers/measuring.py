@@ -1,4 +1,4 @@
-"""What all peers share: options, timed runs, and the line that `comd bench --json` prints, too.
+"""What all peers share: options, timed runs, and the line that `comd-dev bench --json` prints, too.
 
 A peer does the same work as the command of that name, in the fastest way that its own interface
 offers. `value` is the median of the runs; one run before them is not counted.
@@ -26,7 +26,7 @@ def seconds(work, *arguments):
 
 
 def tokens(count, vocabulary, seed):
-    """The ids that `comd bench` reads: the same on every machine, spread over the vocabulary."""
+    """The ids that `comd-dev bench` reads: the same on every machine, spread over the vocabulary."""
     return [((i + seed * 7_919) * 40_503 + 12_345) % vocabulary for i in range(count)]
 
 

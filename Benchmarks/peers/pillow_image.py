@@ -1,4 +1,4 @@
-"""`comd bench image` with Pillow and NumPy: JPEG files to CLIP's pixel values."""
+"""`comd-dev bench image` with Pillow and NumPy: JPEG files to CLIP's pixel values."""
 
 import io
 import pathlib

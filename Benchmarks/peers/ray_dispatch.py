@@ -1,4 +1,4 @@
-"""`comd bench dispatch` with Ray: tasks that do nothing, handed to worker processes of one machine.
+"""`comd-dev bench dispatch` with Ray: tasks that do nothing, handed to worker processes of one machine.
 
 Ray keeps its queue and the results in memory; comd has each result on the disk before it counts.
 """

@@ -3,7 +3,7 @@
 usage: torch_curve.py --model FOLDER --steps FILE [--most N] [--out FILE]
 
 FOLDER is the student as the training began with it (Hugging Face form); FILE is what
-`comd parity training` writes: samples, learning rates and the run's losses. Each step's gradient is
+`comd-dev parity training` writes: samples, learning rates and the run's losses. Each step's gradient is
 that of the mean loss over all counted tokens, clipped by its norm, applied with torch.optim.AdamW. All of
 it is in f32 but the loss that is told: PyTorch's f32 sum over a large vocabulary is wrong by some 1e-5, so it
 is taken of the f32 logits in f64.

@@ -1,4 +1,4 @@
-"""`comd bench train` with PyTorch: forward and backward of SmolLM2-135M's shape, random weights.
+"""`comd-dev bench train` with PyTorch: forward and backward of SmolLM2-135M's shape, random weights.
 
 bf16 is either the weights themselves (`bf16`), or f32 weights multiplied as bf16 (`bf16-autocast`).
 """

@@ -1,4 +1,4 @@
-"""`comd bench vision --tower` with PyTorch: pictures through the layers of a DINOv2 tower.
+"""`comd-dev bench vision --tower` with PyTorch: pictures through the layers of a DINOv2 tower.
 
 As LLaVA does, the output of the layer before the last is taken, so the last one is left out.
 """

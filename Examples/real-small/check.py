@@ -3,6 +3,8 @@
 
 usage: check.py STUDENT PICTURE [QUESTION]        ($COMD: the program, default .build/release/comd)
 
+Needs comd-dev beside it: make dev.
+
 Asks the student the question about the picture in both programs and compares the tokens (equal),
 the pixel values (within 1/255) and the logits of every position (within 1e-4 of the largest). Then
 transformers alone answers. Exits with 1 when they differ.
@@ -30,7 +32,8 @@ ANSWER_TOKENS = 24
 
 
 def comd(*arguments):
-    done = subprocess.run([COMD, *arguments], check=True, stdout=subprocess.PIPE, text=True)
+    program = COMD + "-dev" if arguments[0] == "parity" else COMD
+    done = subprocess.run([program, *arguments], check=True, stdout=subprocess.PIPE, text=True)
     return done.stdout
 
 

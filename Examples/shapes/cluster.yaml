@@ -1,6 +1,6 @@
 # A whole run on the embedded world: pictures of 48 by 48 pixels, models of a few megabytes, minutes
 # on two cores. `make demo` writes the data (`comd shapes sample`) and runs it; the models are made by
-# `comd shapes build`.
+# `comd-dev shapes build`.
 run: shapes
 coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
 models:

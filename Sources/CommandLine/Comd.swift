@@ -1,11 +1,11 @@
-import ArgumentParser
+package import ArgumentParser
 import COpenFiles
 import Coordinator
 import Foundation
 
 /// The root command. Each subcommand has a file of its own under `Commands`.
-struct Comd: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
+package struct Comd: AsyncParsableCommand {
+  package static let configuration = CommandConfiguration(
     commandName: "comd",
     abstract: "Competitive distillation of multimodal language models, on one machine or many.",
     discussion: """
@@ -23,7 +23,8 @@ struct Comd: AsyncParsableCommand {
     version: "comd " + comdVersion,
     groupedSubcommands: [
       CommandGroup(
-        name: "Runs", subcommands: [Init.self, Run.self, Report.self, ShowQuestion.self]),
+        name: "Runs",
+        subcommands: [Init.self, Run.self, Report.self, ShowQuestion.self, Replay.self]),
       CommandGroup(name: "Clusters", subcommands: [Coordinate.self, Work.self]),
       CommandGroup(
         name: "A run in progress",
@@ -36,32 +37,28 @@ struct Comd: AsyncParsableCommand {
         name: "Models and data",
         subcommands: [
           ModelCommand.self, PlanTraining.self, Generate.self, Serve.self, Convert.self,
-          Export.self,
-          DataCommand.self, Batch.self, Evaluate.self, ShapesCommand.self,
+          Export.self, DataCommand.self, JudgeCommand.self, Batch.self, Evaluate.self,
+          ShapesCommand.self,
         ]),
-      CommandGroup(
-        name: "Checks and measurements",
-        subcommands: [JudgeCommand.self, Parity.self, Bench.self, Simulate.self]),
     ])
+
+  package init() {}
 }
 
-@main
-enum Main {
-  static func main() async {
-    leaveNoMemoryBehind()
-    endAtOnceWhenAborted()
-    co_raise_open_files()
-    let arguments = Array(CommandLine.arguments.dropFirst())
-    let status = await execute(arguments)
-    exit(status.rawValue)
-  }
+/// Runs the command line of this process, and ends it.
+package func runProgram(_ root: any ParsableCommand.Type) async {
+  leaveNoMemoryBehind()
+  endAtOnceWhenAborted()
+  co_raise_open_files()
+  exit(await execute(Array(CommandLine.arguments.dropFirst()), root: root).rawValue)
 }
 
 /// Parses and runs one command line.
-func execute(_ arguments: [String]) async -> ExitStatus {
+func execute(_ arguments: [String], root: any ParsableCommand.Type = Comd.self) async -> ExitStatus
+{
   do {
-    if let problem = unknownCommand(in: arguments, root: Comd.self) { throw problem }
-    var command = try Comd.parseAsRoot(arguments)
+    if let problem = unknownCommand(in: arguments, root: root) { throw problem }
+    var command = try root.parseAsRoot(arguments)
     if var command = command as? any AsyncParsableCommand {
       try await command.run()
     } else {
@@ -69,6 +66,6 @@ func execute(_ arguments: [String]) async -> ExitStatus {
     }
     return .done
   } catch {
-    return report(error)
+    return report(error, of: root)
   }
 }

@@ -64,7 +64,9 @@ final class ComdProcess: Sendable {
     filesMax: Int? = nil, reaction: Reaction? = nil
   ) throws {
     let process = Process()
-    process.executableURL = program
+    let isDevelopment = ["bench", "parity"].contains(arguments.first)
+    process.executableURL =
+      isDevelopment ? program.map { URL(filePath: $0.path + "-dev") } : program
     process.arguments = arguments
     if let filesMax, let program {
       process.executableURL = URL(filePath: "/bin/sh")

@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import CommandLineTool
+@testable import DeveloperTool
 
 /// Every command below a root, with the words that lead to it.
 private func commands(
@@ -16,13 +17,14 @@ private func commands(
 
 @Suite("A command")
 struct CommandTests {
-  @Test("has a help with what it does and an example that names it")
-  func help() {
-    let all = commands(below: Comd.self)
+  @Test("has a help with what it does and an example that names it", arguments: [false, true])
+  func help(isDevelopment: Bool) {
+    let root: any ParsableCommand.Type = isDevelopment ? ComdDev.self : Comd.self
+    let all = commands(below: root)
     #expect(all.count > 20)
     for (path, command) in all {
-      let help = Comd.helpMessage(for: command, columns: 100)
-      let name = (["comd"] + path).joined(separator: " ")
+      let help = root.helpMessage(for: command, columns: 100)
+      let name = ([root._commandName] + path).joined(separator: " ")
       #expect(!command.configuration.abstract.isEmpty, "\(name)")
       #expect(help.contains("Example:"), "\(name)")
       // `generate` and `convert` stand at two places, under one name in their example.
@@ -32,7 +34,9 @@ struct CommandTests {
 
   @Test("of the manual is there under its name")
   func manual() {
-    let names = commands(below: Comd.self).map { $0.path.joined(separator: " ") }
+    let names = (commands(below: Comd.self) + commands(below: ComdDev.self)).map {
+      $0.path.joined(separator: " ")
+    }
     let expected = [
       "init", "run", "coordinator", "worker", "status", "explain", "drain", "revoke", "pause",
       "resume", "backup", "report", "model info", "model generate", "model convert",
@@ -65,11 +69,12 @@ struct CommandTests {
   func exitCodes() async {
     #expect(await execute(["--help"]) == .done)
     #expect(await execute(["--version"]) == .done)
-    #expect(await execute(["bench", "train", "--help"]) == .done)
+    #expect(await execute(["bench", "train", "--help"], root: ComdDev.self) == .done)
+    #expect(await execute(["simulate", "--seeds", "2..1"], root: ComdDev.self) == .usage)
     for wrong in [
-      ["statsu"], ["bench", "trian"], ["run"], ["run", "--workers", "2"],
+      ["statsu"], ["model", "inof"], ["bench"], ["run"], ["run", "--workers", "2"],
       ["init", "--workers", "0"],
-      ["worker", "--access", "a", "--threads", "many"], ["simulate", "--seeds", "2..1"],
+      ["worker", "--access", "a", "--threads", "many"],
       ["simulate"], ["simulate", "--seeds", "1", "--replay", "r"],
       ["simulate", "--seeds", "1", "--to", "3:40"],
       ["simulate", "--replay", "r", "--to", "noon"],
@@ -102,7 +107,7 @@ struct CommandTests {
       unknownCommand(in: ["statsu"], root: Comd.self)?.description.contains(
         "did you mean 'status'?") == true)
     #expect(
-      unknownCommand(in: ["bench", "prefil", "--model", "m"], root: Comd.self)?.description
+      unknownCommand(in: ["bench", "prefil", "--model", "m"], root: ComdDev.self)?.description
         .contains("did you mean 'prefill'?") == true)
     #expect(unknownCommand(in: ["eval", "scienceqa"], root: Comd.self) == nil)
     #expect(unknownCommand(in: ["--version"], root: Comd.self) == nil)

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import CommandLineTool
+@testable import DeveloperTool
 
 /// A folder that is gone with its test.
 final class Scratch {
@@ -152,7 +153,7 @@ struct OutputTests {
   func file(command: Int) async throws {
     let out = try scratch.write("mine", "mine")
     let words = Self.commands(scratch.path("model"), out)[command]
-    #expect(await execute(words) == .usage)
+    #expect(await execute(words, root: words[0] == "parity" ? ComdDev.self : Comd.self) == .usage)
     #expect(FileManager.default.contents(atPath: out) == Data("mine".utf8))
   }
 

@@ -1,3 +1,4 @@
+import CommandLineTool
 import Domain
 import Formats
 import Foundation
@@ -45,7 +46,7 @@ private struct Sight {
   }
 }
 
-@Suite("comd parity")
+@Suite("comd-dev parity")
 struct ParityCommandTests {
   private let folder: TemporaryFolder
 
@@ -95,6 +96,18 @@ struct ParityCommandTests {
     #expect(try decoded(output, Written.self).shape == golden.shape(of: "logits"))
     #expect(try found.shape(of: "logits") == golden.shape(of: "logits"))
     #expect(try relativeDifference(found.floats("logits"), golden.floats("logits")) < 1e-4)
+  }
+
+  @Test("logits with a picture are those of the model as it is trained")
+  func logitsWithPicture() async throws {
+    let (file, out) = (try Sight(3, in: folder).picture, folder.path("logits.safetensors"))
+    let words = ["--model", world + "/student", "--tokens", "4,7,8", "--image", file, "--out", out]
+    _ = try await comd(["parity", "logits"] + words, in: folder.path)
+    let model = try Model.load(world + "/student")
+    let sample = try model.trainingInput(
+      tokens: [4, 7, 8], images: [picture(file, for: model).image])
+    let expected = try model.logits(of: sample, on: Compute()).array
+    #expect(try relativeDifference(TensorStore(safetensors: out).floats("logits"), expected) < 1e-5)
   }
 
   @Test("gradients writes those of transformers, and their loss")

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import CommandLineTool
+@testable import DeveloperTool
 
 @Suite("On the command line")
 struct SupportTests {

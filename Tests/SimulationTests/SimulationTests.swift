@@ -62,7 +62,7 @@ struct SimulationTests {
     #expect(first.fingerprint == second.fingerprint)
     #expect(first.fingerprint == 5_688_153_117_440_607_176)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
-    #expect(first.replayCommand == "comd simulate --seeds 7..7")
+    #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }
 
   @Test("takes its faults by name")

@@ -44,7 +44,7 @@ struct TidyTests {
     "keeps clocks, files and sockets out of the modules that decide",
     arguments: [
       "Common/ModelTypes", "Common/Domain", "Method/Distillation", "Protocol/ExchangePlan",
-      "Coordinator/CoordinatorCore", "Worker/WorkerCore", "Simulation",
+      "Coordinator/CoordinatorCore", "Worker/WorkerCore", "../Development/Simulation",
     ])
   func pureModules(folder: String) throws {
     let allowed: Set<Substring> = [
@@ -72,7 +72,7 @@ struct TidyTests {
 
   @Test("starts no process with all variables of its own: there are keys among them")
   func environments() throws {
-    for file in try Self.files("Sources") {
+    for file in try Self.files("Sources") + Self.files("Development") {
       let text = file.lines.joined(separator: "\n")
       #expect(
         !text.contains("Process()") || text.contains("process.environment = "), "\(file.path)")
@@ -87,7 +87,7 @@ struct TidyTests {
   func sizes() throws {
     // A table or a wire contract may be long where its parts are of no use alone.
     let mayBeLonger: Set<String> = ["Sources/Engine/Formats/Tokenizer/TokenizerReading.swift"]
-    let files = try Self.files("Sources") + Self.files("Tests")
+    let files = try Self.files("Sources") + Self.files("Development") + Self.files("Tests")
     try #require(files.count > 10)
     for file in files {
       if file.lines.count > 401, !mayBeLonger.contains(file.path) {
@@ -106,7 +106,7 @@ struct TidyTests {
   @Test("holds no unfinished work, and nothing that ends the program in place of an error")
   func unfinished() throws {
     let marks = ["TO" + "DO", "FIX" + "ME", "try" + "!", "fatal" + "Error(", "Thread." + "sleep"]
-    for file in try Self.files("Sources") + Self.files("Tests") {
+    for file in try Self.files("Sources") + Self.files("Development") + Self.files("Tests") {
       for (number, line) in file.lines.enumerated() {
         for mark in marks where line.contains(mark) {
           Issue.record("\(file.path):\(number + 1) contains \(mark)")
@@ -132,7 +132,7 @@ struct TidyTests {
   @Test("has none of the names that were retired")
   func retiredNames() throws {
     let retired = Set(Self.retired.split { $0.isWhitespace })
-    for file in try Self.files("Sources") + Self.files("Tests")
+    for file in try Self.files("Sources") + Self.files("Development") + Self.files("Tests")
     where !file.path.hasSuffix("/TidyTests.swift") {
       for (number, line) in file.lines.enumerated() {
         let words = line.split { !$0.isLetter && !$0.isNumber && $0 != "_" }

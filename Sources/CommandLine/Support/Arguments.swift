@@ -10,26 +10,6 @@ extension Endpoint: ExpressibleByArgument {
   public var defaultValueDescription: String { authority }
 }
 
-/// `A..B`, both ends included, or one number.
-struct SeedRange: ExpressibleByArgument, Equatable {
-  var seeds: ClosedRange<UInt64>
-
-  init?(argument: String) {
-    let ends = argument.components(separatedBy: "..").map { UInt64($0) }
-    switch ends.count {
-    case 1:
-      guard let seed = ends[0] else { return nil }
-      seeds = seed...seed
-    case 2:
-      guard let first = ends[0], let last = ends[1], first <= last else { return nil }
-      seeds = first...last
-    case _: return nil
-    }
-  }
-
-  var defaultValueDescription: String { "\(seeds.lowerBound)..\(seeds.upperBound)" }
-}
-
 /// `A-B`, both ends included, or one port.
 struct PortRange: ExpressibleByArgument {
   var ports: ClosedRange<Int>
@@ -48,28 +28,28 @@ struct PortRange: ExpressibleByArgument {
 }
 
 /// A number of bytes with its unit, such as `8GiB`.
-struct Bytes: ExpressibleByArgument, Equatable {
-  var count: Int64
+package struct Bytes: ExpressibleByArgument, Equatable {
+  package var count: Int64
 
-  init?(argument: String) {
+  package init?(argument: String) {
     guard let count = Int64(writtenBytes: argument) else { return nil }
     self.count = count
   }
 
-  init(_ count: Int64) { self.count = count }
+  package init(_ count: Int64) { self.count = count }
 
-  var defaultValueDescription: String {
+  package var defaultValueDescription: String {
     count % (1 << 20) == 0 ? "\(count >> 20)MiB" : "\(count)"
   }
 }
 
 /// Integers separated by commas: `1,2,3`.
-struct NumberList: ExpressibleByArgument, Equatable {
-  var numbers: [Int32]
+package struct NumberList: ExpressibleByArgument, Equatable {
+  package var numbers: [Int32]
 
-  init(_ numbers: [Int32]) { self.numbers = numbers }
+  package init(_ numbers: [Int32]) { self.numbers = numbers }
 
-  init?(argument: String) {
+  package init?(argument: String) {
     let numbers = argument.split(separator: ",", omittingEmptySubsequences: false).map {
       Int32($0.trimmingCharacters(in: .whitespaces))
     }
@@ -77,13 +57,15 @@ struct NumberList: ExpressibleByArgument, Equatable {
     self.numbers = numbers.compactMap(\.self)
   }
 
-  var defaultValueDescription: String { numbers.map(\.description).joined(separator: ",") }
+  package var defaultValueDescription: String { numbers.map(\.description).joined(separator: ",") }
 }
 
 /// For commands that print results.
-struct FactOptions: ParsableArguments {
+package struct FactOptions: ParsableArguments {
   @Flag(help: "Print results as JSON on standard output, one object per line.")
-  var json = false
+  package var json = false
+
+  package init() {}
 }
 
 /// For commands on an existing run.
@@ -95,7 +77,7 @@ struct RunOptions: ParsableArguments {
 }
 
 /// Checks the range of a numeric option; the message names the option and the range.
-func require<Number: Comparable>(
+package func require<Number: Comparable>(
   _ option: String, _ value: Number, in range: ClosedRange<Number>
 ) throws {
   if !range.contains(value) {
@@ -105,7 +87,7 @@ func require<Number: Comparable>(
 }
 
 /// Checks that an option names a new or empty file, or a device, so that nothing is lost.
-func requireNew(_ option: String, file path: String) throws {
+package func requireNew(_ option: String, file path: String) throws {
   var status = stat()
   guard stat(path, &status) == 0 else { return }
   let type = status.st_mode & S_IFMT
@@ -133,7 +115,7 @@ private func taken(_ option: String, _ path: String) -> ValidationError {
 }
 
 /// Checks that the file or folder named by an option exists.
-func requireFile(_ option: String, _ path: String) throws {
+package func requireFile(_ option: String, _ path: String) throws {
   if !FileManager.default.fileExists(atPath: path) {
     throw ValidationError("\(option): there is no file or folder '\(path)'.")
   }

@@ -25,15 +25,15 @@ enum ExitStatus: Int32 {
 }
 
 /// An error that a command reports itself, with its exit code.
-struct CommandError: Error, CustomStringConvertible {
+package struct CommandError: Error, CustomStringConvertible {
   var status: ExitStatus
-  var description: String
+  package var description: String
 
-  static func usage(_ message: String) -> CommandError {
+  package static func usage(_ message: String) -> CommandError {
     CommandError(status: .usage, description: message)
   }
 
-  static func failed(_ message: String) -> CommandError {
+  package static func failed(_ message: String) -> CommandError {
     CommandError(status: .failed, description: message)
   }
 
@@ -43,7 +43,7 @@ struct CommandError: Error, CustomStringConvertible {
 }
 
 /// Reports how a command ended on the right stream, and returns its exit code.
-func report(_ error: any Error) -> ExitStatus {
+func report(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus {
   switch error {
   case let error as CommandError:
     log("comd: \(error.description)", error.status == .stopped ? .info : .error)
@@ -64,14 +64,14 @@ func report(_ error: any Error) -> ExitStatus {
     log("comd: stopped")
     return .stopped
   default:
-    return reportParsing(error)
+    return reportParsing(error, of: root)
   }
 }
 
 /// Help and versions go to standard output; everything else is an error, of usage or of the work.
-private func reportParsing(_ error: any Error) -> ExitStatus {
-  let text = Comd.fullMessage(for: error)
-  switch Comd.exitCode(for: error) {
+private func reportParsing(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus {
+  let text = root.fullMessage(for: error)
+  switch root.exitCode(for: error) {
   case .success:
     printFact(text)
     return .done

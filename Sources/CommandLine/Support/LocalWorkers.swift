@@ -1,5 +1,5 @@
 import Dispatch
-import Foundation
+package import Foundation
 import Logging
 import Synchronization
 
@@ -160,4 +160,12 @@ final class LocalWorkers: Sendable {
     try handle.seekToEnd()
     return handle
   }
+}
+
+/// The executable of this process, which also runs as the workers.
+package func ownExecutable() throws -> URL {
+  guard let url = Bundle.main.executableURL else {
+    throw CommandError.failed("this program's own file cannot be found; start it by its full path")
+  }
+  return url
 }

@@ -1,5 +1,5 @@
 import Foundation
-import Logging
+package import Logging
 
 /// Logs the events of a service to standard error, one per line; `COMD_LOG` sets the level.
 func makeLogger(_ label: String) -> Logger {
@@ -10,7 +10,7 @@ func makeLogger(_ label: String) -> Logger {
 }
 
 /// The log of a service inside a measurement: warnings and errors only.
-func makeQuietLogger(_ label: String) -> Logger {
+package func makeQuietLogger(_ label: String) -> Logger {
   var logger = Logger(label: label) { LogLines(label: $0) }
   logger.logLevel = .warning
   return logger

@@ -1,8 +1,8 @@
-import Foundation
-import Logging
+package import Foundation
+package import Logging
 
 /// Writes results for people to standard output: a line, or several.
-func printFact(_ text: String) { printExactly(text.printable) }
+package func printFact(_ text: String) { printExactly(text.printable) }
 
 /// Writes a model's answer to standard output: exactly, unless a terminal shows it.
 func printAnswer(_ text: String) {
@@ -20,10 +20,12 @@ func printExactly(_ text: String) {
 /// Writes a line about the command's progress to standard error.
 ///
 /// - Parameter level: shown only if the log is JSON.
-func log(_ line: String, _ level: Logger.Level = .info) { liveLine.write(logLine(line, level)) }
+package func log(_ line: String, _ level: Logger.Level = .info) {
+  liveLine.write(logLine(line, level))
+}
 
 /// Writes one JSON object on one line to standard output.
-func printJSON(_ value: some Encodable) throws { printFact(try jsonLine(value)) }
+package func printJSON(_ value: some Encodable) throws { printFact(try jsonLine(value)) }
 
 /// A JSON object on one line, its keys in snake case and sorted.
 func jsonLine(_ value: some Encodable) throws -> String {
@@ -35,7 +37,7 @@ func jsonLine(_ value: some Encodable) throws -> String {
 
 /// Replaces or creates a file atomically: writes another one, then renames it. A link stays, and so
 /// does a device such as `/dev/stdout`: they are written to.
-func write(_ data: Data, toFile path: String) throws {
+package func write(_ data: Data, toFile path: String) throws {
   let url = URL(fileURLWithPath: path)
   let type = try? FileManager.default.attributesOfItem(atPath: path)[.type] as? FileAttributeType
   if let type, type != .typeRegular { return try data.write(to: url) }

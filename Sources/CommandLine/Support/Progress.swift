@@ -3,24 +3,28 @@ import Foundation
 
 /// Shows the progress of long work on standard error. The rate is the mean since the start; the
 /// time left is computed from it.
-struct Progress {
+package struct Progress {
   let what: String
   let unit: String
   let total: Int?
   private let line: LiveLine
   private let start = ContinuousClock.now
 
-  init(_ what: String, unit: String, total: Int?, line: LiveLine = liveLine) {
+  package init(_ what: String, unit: String, total: Int?) {
+    self.init(what, unit: unit, total: total, line: liveLine)
+  }
+
+  init(_ what: String, unit: String, total: Int?, line: LiveLine) {
     self.what = what
     self.unit = unit
     self.total = total
     self.line = line
   }
 
-  func update(_ done: Int) { line.show(text(done).printableLine) }
+  package func update(_ done: Int) { line.show(text(done).printableLine) }
 
   /// Leaves the last state as a line that stays.
-  func finish(_ done: Int) { line.finish(text(done)) }
+  package func finish(_ done: Int) { line.finish(text(done)) }
 
   private func text(_ done: Int) -> String {
     progressLine(what, unit: unit, done: done, total: total, after: ContinuousClock.now - start)
@@ -56,7 +60,7 @@ func progressLine(
 }
 
 /// Three significant digits without an exponent: `0.123`, `12.3`, `1230`.
-func short(_ value: Double) -> String {
+package func short(_ value: Double) -> String {
   switch abs(value) {
   case 100...: String(format: "%.0f", value)
   case 10..<100: String(format: "%.1f", value)

@@ -8,7 +8,7 @@ import UnixSignals
 ///
 /// - Parameter leaving: what to do after the first signal before the work is cancelled.
 /// - Returns: the result of the work, even if it ends after a cancellation.
-func untilStopped<Result: Sendable>(
+package func untilStopped<Result: Sendable>(
   leaving: @escaping @Sendable () async -> Void = {},
   _ work: @escaping @Sendable () async throws -> Result
 ) async throws -> Result {

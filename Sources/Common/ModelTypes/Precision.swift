@@ -8,7 +8,7 @@ public enum Precision: String, Hashable, Codable, Sendable, CaseIterable {
   case bf16
   /// Only for generation: the language model's matrices are quantised to 8 bits, or stay at fewer
   /// bits if their file has fewer, and activations are rounded to 8 bits. The rest is as with
-  /// `bf16`. `comd parity precision` measures how much the answers change.
+  /// `bf16`. `comd-dev parity precision` measures how much the answers change.
   case int8
 }
 

@@ -117,3 +117,14 @@ private func run(
     }
   }
 }
+
+func checkAttention(
+  _ queries: [FloatBuffer], _ keys: [FloatBuffer], _ logSumExp: FloatBuffer,
+  _ layout: AttentionLayout, _ shape: AttentionShape
+) {
+  let rows = layout.rows
+  precondition(layout.causal || shape.window == nil, "a window without an order of rows")
+  for x in queries { precondition(x.count == rows * shape.columns, "(\(rows), heads·size)") }
+  for x in keys { precondition(x.count == rows * shape.keyValueColumns, "(\(rows), kv·size)") }
+  precondition(logSumExp.count == rows * shape.heads, "(\(rows), heads) expected")
+}

@@ -39,32 +39,3 @@ public func softmaxCrossEntropy(
     }
   }
 }
-
-/// The naive twin of `softmaxCrossEntropy`, in f64.
-public func softmaxCrossEntropyReference(
-  dLogits: FloatBuffer?, _ logits: FloatBuffer, targets: [Int32], counted: [Bool]
-) -> Double {
-  guard !targets.isEmpty else { return 0 }
-  let columns = logits.count / targets.count
-  precondition(logits.count == targets.count * columns, "(T, V) logits expected")
-  precondition(counted.count == targets.count, "a mask of \(targets.count) expected")
-  precondition(dLogits.map { $0.count == logits.count } ?? true, "(T, V) expected")
-  var loss = 0.0
-  for (row, target) in targets.enumerated() {
-    let x = logits[row * columns..<(row + 1) * columns].array.map(Double.init)
-    guard counted[row] else {
-      dLogits?[row * columns..<(row + 1) * columns].fill(0)
-      continue
-    }
-    precondition(target >= 0 && Int(target) < columns, "target \(target) outside 0..<\(columns)")
-    let top = x.max() ?? 0
-    let sum = x.reduce(0) { $0 + exp($1 - top) }
-    loss += top + log(sum) - x[Int(target)]
-    if let dLogits {
-      for c in 0..<columns {
-        dLogits[row * columns + c] = Float(exp(x[c] - top) / sum - (c == Int(target) ? 1 : 0))
-      }
-    }
-  }
-  return loss
-}

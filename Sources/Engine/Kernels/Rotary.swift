@@ -85,30 +85,3 @@ public func rotate(
     unsafe ck_rotate(compute.pool, &call)
   }
 }
-
-/// The naive twin of `rotate`.
-public func rotateReference(
-  _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, _ pairing: RotaryPairing,
-  inverse: Bool = false
-) {
-  guard !positions.isEmpty else { return }
-  let (size, half) = (table.headSize, table.headSize / 2)
-  precondition(x.count % (positions.count * size) == 0, "(T, heads, \(size)) expected")
-  let columns = x.count / positions.count
-  for (row, position) in positions.enumerated() {
-    for head in stride(from: row * columns, to: (row + 1) * columns, by: size) {
-      for i in 0..<half {
-        let (first, second) =
-          switch pairing {
-          case .halfSplit: (head + i, head + i + half)
-          case .interleaved: (head + 2 * i, head + 2 * i + 1)
-          }
-        let cosine = table.cosines[Int(position) * half + i]
-        let sine = table.sines[Int(position) * half + i] * (inverse ? -1 : 1)
-        let (a, b) = (x[first], x[second])
-        x[first] = a * cosine - b * sine
-        x[second] = b * cosine + a * sine
-      }
-    }
-  }
-}

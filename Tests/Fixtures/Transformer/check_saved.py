@@ -4,7 +4,7 @@
 usage: python check_saved.py FOLDER LOGITS.safetensors TOKENS [IMAGE] [+ FOLDER ...]
        (TOKENS like 1,2,3)
 
-LOGITS is what `comd parity logits --model FOLDER --tokens TOKENS [--image IMAGE]` wrote. The image
+LOGITS is what `comd-dev parity logits --model FOLDER --tokens TOKENS [--image IMAGE]` wrote. The image
 token stands once among TOKENS. IMAGE is a picture, or a .safetensors with its `pixel_values` and, of
 tiles, `image_sizes`.
 Prints the largest difference relative to the largest logit; fails from 1e-4, and when a tensor of

@@ -80,4 +80,4 @@ private func hostName(_ endpoint: String) -> String? {
 }
 
 /// `w1`, `w2`, …
-func workerNames(_ count: Int) -> [String] { (1...count).map { "w\($0)" } }
+package func workerNames(_ count: Int) -> [String] { (1...count).map { "w\($0)" } }

@@ -1,29 +1,31 @@
 public import ArgumentParser
-import Domain
+package import Domain
 import Executors
 import Foundation
-import Kernels
-import Transformer
+package import Kernels
+package import Transformer
 
 /// How a command computes.
-struct ComputeOptions: ParsableArguments {
+package struct ComputeOptions: ParsableArguments {
   @Option(help: "Threads that compute.")
-  var threads = availableProcessors()
+  package var threads = availableProcessors()
   @Flag(name: .customLong("pin"), help: "Keep each thread on a core of its own.")
-  var pinsThreads = false
+  package var pinsThreads = false
   @Option(help: "The precision of matrix multiplication.")
-  var precision = Precision.f32
+  package var precision = Precision.f32
 
-  func validate() throws { try require("--threads", threads, in: 1...256) }
+  package init() {}
+
+  package func validate() throws { try require("--threads", threads, in: 1...256) }
 
   /// For work that cannot be done in int8.
-  func compute() throws -> Compute {
+  package func compute() throws -> Compute {
     _ = try matmulFormat
     return try Compute(threads: threads, isPinned: pinsThreads)
   }
 
   /// For work that cannot be done in int8.
-  var matmulFormat: FloatFormat {
+  package var matmulFormat: FloatFormat {
     get throws {
       switch precision {
       case .f32: .f32
@@ -34,7 +36,7 @@ struct ComputeOptions: ParsableArguments {
   }
 
   /// Loads a model to generate with.
-  func generating(_ model: ModelOptions) throws -> (model: Model, compute: Compute) {
+  package func generating(_ model: ModelOptions) throws -> (model: Model, compute: Compute) {
     let compute = try Compute(threads: threads, isPinned: pinsThreads)
     return (try Model.load(model.model, for: .generation(precision, on: compute)), compute)
   }
@@ -43,9 +45,11 @@ struct ComputeOptions: ParsableArguments {
 extension Precision: ExpressibleByArgument {}
 
 /// For commands about one model.
-struct ModelOptions: ParsableArguments {
+package struct ModelOptions: ParsableArguments {
   @Option(help: "A Hugging Face folder or a GGUF file.")
-  var model: String
+  package var model: String
 
-  func validate() throws { try requireFile("--model", model) }
+  package init() {}
+
+  package func validate() throws { try requireFile("--model", model) }
 }

@@ -1,17 +1,17 @@
-import Distillation
-import Domain
-import Formats
+package import Distillation
+package import Domain
+package import Formats
 import Foundation
 import Hashing
-import Transformer
+package import Transformer
 
 /// The conversation template that fits a model's vocabulary, unless the user names one.
-func defaultConversation(_ tokenizer: Tokenizer) -> ConversationTemplate {
+package func defaultConversation(_ tokenizer: Tokenizer) -> ConversationTemplate {
   tokenizer.controlToken("<|im_end|>") == nil ? .vicunaV1 : .chatML
 }
 
 /// The conversation template with this name.
-func conversation(named name: String) throws -> ConversationTemplate {
+package func conversation(named name: String) throws -> ConversationTemplate {
   guard let template = ConversationTemplate.named(name) else {
     let names = ConversationTemplate.names.joined(separator: ", ")
     throw CommandError.usage("--conversation takes one of: \(names); '\(name)' given")
@@ -20,7 +20,8 @@ func conversation(named name: String) throws -> ConversationTemplate {
 }
 
 /// A picture file as the input of a model, with its digest.
-func picture(_ file: String, for model: Model) throws -> (digest: Digest, image: ModelImage) {
+package func picture(_ file: String, for model: Model) throws -> (digest: Digest, image: ModelImage)
+{
   guard let processor = model.imageProcessor, model.imageToken != nil else {
     throw CommandError.usage("--image: this model cannot see")
   }
@@ -31,7 +32,7 @@ func picture(_ file: String, for model: Model) throws -> (digest: Digest, image:
 }
 
 /// The tokenizer of a model; throws if it has none.
-func requireTokenizer(of model: Model, at path: String) throws -> Tokenizer {
+package func requireTokenizer(of model: Model, at path: String) throws -> Tokenizer {
   guard let tokenizer = model.tokenizer else {
     throw CommandError.failed("\(path): there is no tokenizer.json; put it beside the weights")
   }
@@ -39,7 +40,7 @@ func requireTokenizer(of model: Model, at path: String) throws -> Tokenizer {
 }
 
 /// A part of a prompt as tokens, or as the place of the prompt's only picture.
-func pieces(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer) throws -> [Piece] {
+package func pieces(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer) throws -> [Piece] {
   switch part {
   case .text(let text):
     return tokenizer.encode(text, continuesText: !isFirst).map { .token($0) }

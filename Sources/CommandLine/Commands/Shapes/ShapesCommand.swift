@@ -3,12 +3,12 @@ import ArgumentParser
 struct ShapesCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "shapes",
-    abstract: "The built-in example world: train its models, write its data, show its scenes.",
+    abstract: "The built-in example world: write its data, show its scenes.",
     discussion: """
       Example:
         comd shapes show --seed 7
       """,
-    subcommands: [ShapesBuild.self, ShapesSample.self, ShapesShow.self])
+    subcommands: [ShapesSample.self, ShapesShow.self])
 }
 
 /// The data splits of the example world, as options name them.

@@ -14,7 +14,10 @@ struct ModelParts {
   init(
     _ model: Model, trained: TrainedParts?, positions: Int, on compute: Compute, _ arena: Arena
   ) {
-    func isFrozen(_ part: ParameterLayout.Part) -> Bool { trained?.contains(part) != true }
+    func isFrozen(_ part: ParameterLayout.Part) -> Bool {
+      // A model that was loaded to generate has its matrices in packed form only.
+      !model.coded.isEmpty || trained?.contains(part) != true
+    }
     tower = VisionTower(model, isFrozen: isFrozen(.vision), compute: compute, arena: arena)
     projector = Projector(model, isFrozen: isFrozen(.projector), compute: compute, arena: arena)
     decoder = Decoder(

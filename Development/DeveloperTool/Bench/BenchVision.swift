@@ -1,0 +1,107 @@
+import CommandLineTool
+import ArgumentParser
+import Formats
+import Kernels
+import Transformer
+
+struct BenchVision: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "vision",
+    abstract: "Pictures through tower, projector and language model, in pictures a second.",
+    discussion: """
+      Each picture is a prompt of its own. With --tower, the weights are random and the language \
+      model is tiny, so that the time is that of the tower.
+
+      Example:
+        comd-dev bench vision --model models/llava-7b --batch 8
+        comd-dev bench vision --tower models/dinov2-vit-s14 --side 224 --batch 8
+      """)
+
+  @Option(help: "A vision-language model's folder.")
+  var model: String?
+  @Option(help: "A vision tower's folder; only its config.json is read.")
+  var tower: String?
+  @Option(help: "Edge of a picture in pixels, with --tower (default: the tower's own size).")
+  var side: Int?
+  @Option(help: "Pictures in a run.")
+  var batch = 8
+  @OptionGroup var options: BenchOptions
+
+  func validate() throws {
+    guard (model == nil) != (tower == nil) else {
+      throw ValidationError("Either --model or --tower is wanted.")
+    }
+    if side != nil && tower == nil { throw ValidationError("--side goes with --tower.") }
+    try require("--batch", batch, in: 1...1_024)
+    if let model { try requireFile("--model", model) }
+    if let tower { try requireFile("--tower", tower) }
+    if let side { try require("--side", side, in: 1...4_096) }
+  }
+
+  func run() throws {
+    let compute = try options.computing.compute()
+    let matmulFormat = try options.computing.matmulFormat
+    let loaded =
+      try tower.map { try lone(tower: $0, side: side).with(matmul: matmulFormat) }
+      ?? Model.load(model ?? "", for: .generation(options.computing.precision, on: compute))
+    guard let vlm = loaded.vlm else {
+      throw CommandError.usage("--model: \(model ?? "") cannot see")
+    }
+    let edge = Int(Double(vlm.imageTokenCount).squareRoot()) * vlm.tower.patchSize
+    let requests = (0..<batch).map { index in
+      GenerationInput(
+        ModelInput(pieces: [.image(0)], images: [ModelImage(gradientPicture(edge, index))]),
+        maxTokens: 1)
+    }
+    let operations =
+      vlm.tower.forwardOperations(side: edge, layers: vlm.visionLayersUsed)
+      + vlm.decoder.forwardOperations(length: vlm.imageTokenCount, logits: 1)
+    let generator = Generator(
+      model: loaded, compute: compute, limits: GenerationLimits(batchMax: batch))
+    try measure(
+      "vision", unit: "img/s", amount: Double(batch), operations: operations * Double(batch),
+      options
+    ) {
+      _ = try generator.run(requests)
+    }
+  }
+}
+
+/// A tower with this folder's sizes and random weights, with a language model of one narrow layer.
+private func lone(tower folder: String, side: Int?) throws -> Model {
+  guard case .vision(let vision) = try ModelConfig(folder: folder) else {
+    throw CommandError.usage("--tower: \(folder) is no vision tower")
+  }
+  let patches = (side ?? vision.imageSize) / vision.patchSize
+  guard patches > 0 else {
+    throw CommandError.usage("--side: a patch has \(vision.patchSize) pixels")
+  }
+  let reader = DecoderConfig(
+    architecture: .llama, vocabularySize: 2, hiddenSize: 32, intermediateSize: 32, layerCount: 1,
+    headCount: 1, keyValueHeadCount: 1, headSize: 32, contextLength: patches * patches + 1,
+    normEpsilon: 1e-5, ropeBase: 1e4, queryKeyValueBias: false, tiedEmbedding: true)
+  let vlm = VisionLanguageConfig(
+    tower: vision, projector: ProjectorConfig(.linear), decoder: reader, imageToken: 1,
+    imageTokenCount: patches * patches)
+  return Model.random(.visionLanguage(vlm), RandomInitialisation(seed: 1))
+}
+
+/// A gradient from corner to corner, different for each index.
+private func gradientPicture(_ side: Int, _ index: Int) -> PixelValues {
+  let count = 3 * side * side
+  return PixelValues(
+    channels: 3, height: side, width: side,
+    values: (0..<count).map { Float(($0 + index * 31) % count) / Float(count) * 2 - 1 })
+}
+
+extension VisionConfig {
+  /// Floating-point operations of the tower's layers for one picture, two for each multiply-add,
+  /// without the class token.
+  func forwardOperations(side: Int, layers: Int) -> Double {
+    let rows = Double((side / patchSize) * (side / patchSize))
+    let width = Double(hiddenSize)
+    let layer = 4 * width * width + 2 * width * Double(intermediateSize) + 2 * rows * width
+    let patches = Double(channelCount * patchSize * patchSize) * width
+    return 2 * rows * (Double(layers) * layer + patches)
+  }
+}

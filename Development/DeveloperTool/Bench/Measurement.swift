@@ -1,0 +1,129 @@
+import CommandLineTool
+import ArgumentParser
+import Foundation
+import Kernels
+import ModelTypes
+
+struct BenchOptions: ParsableArguments {
+  @OptionGroup var computing: ComputeOptions
+  @Option(help: "Timed runs, after a warm-up run.")
+  var runs = 5
+  @OptionGroup var facts: FactOptions
+
+  func validate() throws { try require("--runs", runs, in: 1...1_000) }
+}
+
+/// The result of one benchmark; `value` is the median.
+struct Measurement: Encodable {
+  var bench: String
+  var value: Double
+  var unit: String
+  var low: Double
+  var high: Double
+  var runs: Int
+  var threads: Int
+  var precision: String
+  var gflops: Double
+  /// The peak of all threads in this precision, measured in this process.
+  var peakGflops: Double
+  /// `gflops` divided by `peakGflops`.
+  var share: Double
+  var peakMemoryBytes: Int64
+  /// The rate without the time for prompts, if `value` includes it.
+  var generating: Double?
+  var generatingLow: Double?
+  var generatingHigh: Double?
+  /// The time for one unit, if that is of interest.
+  var milliseconds: Double?
+
+  var text: String {
+    let without = generating.map { ", \(short($0)) without prompts" } ?? ""
+    let each = milliseconds.map { ", \(short($0)) ms each" } ?? ""
+    let percent = Int((share * 100).rounded())
+    let speed =
+      gflops > 0 ? ", \(short(gflops)) GFLOP/s, \(percent) % of \(short(peakGflops))" : ""
+    return "\(bench): \(short(value)) \(unit) (\(short(low)) to \(short(high)), \(runs) runs, "
+      + "\(threads) threads, \(precision))\(without)\(each)\(speed), "
+      + "peak memory \(peakMemoryBytes >> 20) MiB"
+  }
+}
+
+/// Times `work` after a warm-up run, and prints the rates.
+///
+/// - Parameters:
+///   - amount: units in one run, such as tokens.
+///   - operations: floating-point operations in one run, computed from the shapes.
+func measure(
+  _ bench: String, unit: String, amount: Double, operations: Double, _ options: BenchOptions,
+  _ work: () throws -> Void
+) throws {
+  try work()
+  let progress = CommandLineTool.Progress("bench \(bench)", unit: "runs", total: options.runs)
+  var rates: [Double] = []
+  for run in 0..<options.runs {
+    let elapsed = try ContinuousClock().measure(work)
+    rates.append(amount / (elapsed / .seconds(1)))
+    progress.update(run + 1)
+  }
+  try tell(bench, unit: unit, values: rates, operations: operations / amount, options)
+}
+
+/// Calls `work` with a new folder, which is removed afterwards.
+func withBenchFolder<Result>(_ work: (String) async throws -> Result) async throws -> Result {
+  let folder = FileManager.default.temporaryDirectory
+    .appendingPathComponent("comd-bench-\(UUID().uuidString)").path
+  defer { try? FileManager.default.removeItem(atPath: folder) }
+  try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+  return try await work(folder)
+}
+
+/// Prints the median, the minimum and the maximum.
+///
+/// - Parameters:
+///   - generating: the same rates without the time for prompts, if both are measured.
+///   - operations: floating-point operations for one unit; 0 to print no GFLOP/s.
+///   - isWaitedFor: whether to print the time for one unit, too.
+func tell(
+  _ bench: String, unit: String, values: [Double], generating: [Double] = [],
+  operations: Double = 0, isWaitedFor: Bool = false, _ options: BenchOptions
+) throws {
+  let sorted = values.sorted()
+  let value = median(ofSorted: sorted)
+  let apart = generating.sorted()
+  let threads = options.computing.threads
+  let gflops = value * operations / 1e9
+  let peak =
+    operations > 0 ? peakGigaflops(options.computing.precision) * Double(threads) : 0
+  let measurement = Measurement(
+    bench: bench, value: value, unit: unit, low: sorted.first ?? 0, high: sorted.last ?? 0,
+    runs: values.count, threads: threads, precision: options.computing.precision.rawValue,
+    gflops: gflops, peakGflops: peak, share: peak > 0 ? gflops / peak : 0,
+    peakMemoryBytes: peakMemoryBytes(),
+    generating: apart.isEmpty ? nil : median(ofSorted: apart), generatingLow: apart.first,
+    generatingHigh: apart.last, milliseconds: isWaitedFor ? 1000 / value : nil)
+  if options.facts.json {
+    try printJSON(measurement)
+  } else {
+    printFact(measurement.text)
+  }
+}
+
+/// The middle value, or the mean of the two in the middle; 0 without values.
+func median(ofSorted values: [Double]) -> Double {
+  if values.isEmpty { return 0 }
+  let middle = values.count / 2
+  return values.count % 2 == 1 ? values[middle] : (values[middle - 1] + values[middle]) / 2
+}
+
+/// The peak memory of this process; 0 if the system does not report it.
+func peakMemoryBytes() -> Int64 { memoryBytes("VmHWM") }
+
+/// The current memory of this process; 0 if the system does not report it.
+func residentMemoryBytes() -> Int64 { memoryBytes("VmRSS") }
+
+private func memoryBytes(_ name: String) -> Int64 {
+  let status = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
+  let line = status.split(separator: "\n").first { $0.hasPrefix(name + ":") }
+  let kibibytes = line?.split(whereSeparator: \.isWhitespace).dropFirst().first
+  return kibibytes.flatMap { Int64($0) }.map { $0 << 10 } ?? 0
+}

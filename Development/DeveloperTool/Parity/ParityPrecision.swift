@@ -1,0 +1,62 @@
+import CommandLineTool
+import ArgumentParser
+import Executors
+import Formats
+import Foundation
+import Kernels
+import ModelTypes
+import Transformer
+
+struct ParityPrecision: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "precision",
+    abstract: "How much int8 changes a model's predictions, compared with f32.",
+    discussion: """
+      At each position of a text, the two distributions of the next token are compared: their \
+      Kullback-Leibler divergence in nats, whether the most likely token is the same, and how well \
+      each predicts the text (perplexity). Use a text like those that the model will read.
+
+      Example:
+        comd-dev parity precision --model teacher.gguf --text "$(cat sample.txt)"
+      """)
+
+  @OptionGroup var model: ModelOptions
+  @Option(help: "The text, of at least two tokens.")
+  var text: String
+  @Option(help: "The precision to compare with f32: bf16 or int8.")
+  var precision = Precision.int8
+  @Option(help: "Threads that compute.")
+  var threads = availableProcessors()
+  @OptionGroup var facts: FactOptions
+
+  func validate() throws {
+    try require("--threads", threads, in: 1...256)
+    if precision == .f32 { throw ValidationError("--precision: f32 is compared with f32") }
+  }
+
+  func run() throws {
+    let compute = try Compute(threads: threads)
+    let exact = try Model.load(model.model, for: .generation(.f32, on: compute))
+    let other = try Model.load(model.model, for: .generation(precision, on: compute))
+    guard let tokenizer = exact.tokenizer else {
+      throw CommandError.usage("--model: \(model.model) has no tokenizer")
+    }
+    let tokens = tokenizer.encodeWithControl(text)
+    guard tokens.count > 1 else {
+      throw CommandError.usage("--text: \(tokens.count) tokens; two at least are needed")
+    }
+    let loss = try PrecisionLoss(of: tokens, exact: exact, other: other, on: compute)
+    if facts.json { return try printJSON(loss) }
+    printFact(
+      """
+      \(precision.rawValue) beside f32 at \(loss.positions) places
+      divergence of the next token: mean \(nats(loss.divergenceMean)), most \
+      \(nats(loss.divergenceMax)) nats
+      the same likeliest token: \(String(format: "%.1f", 100 * loss.sameChoice)) %
+      perplexity of the text: \(String(format: "%.3f", loss.perplexity)) in f32, \
+      \(String(format: "%.3f", loss.perplexityThere)) in \(precision.rawValue)
+      """)
+  }
+
+  private func nats(_ value: Double) -> String { String(format: "%.5f", value) }
+}

@@ -1,0 +1,70 @@
+import CommandLineTool
+import ArgumentParser
+import Domain
+import Hashing
+import Protocol
+import Store
+import Transformer
+import Worker
+
+struct ParityTraining: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "training",
+    abstract: "What a training of a run computes, step by step, as JSON Lines.",
+    discussion: """
+      The first line is the recipe. Each other line is a step: its samples as token ids, with the \
+      mask of the tokens that count for the loss, its learning rate, and the loss in the run, if \
+      the run has reached the step. A step's loss is the mean over all tokens that count.
+
+      Example:
+        comd-dev parity training --dir runs/tune --model models/smollm2 --iteration 0 > steps.jsonl
+      """)
+
+  @Option(help: "The run's folder.")
+  var dir: String
+  @Option(help: "0 for stage 1, otherwise the iteration whose tuning is listed.")
+  var iteration = 0
+  @OptionGroup var model: ModelOptions
+
+  private struct Recipe: Encodable {
+    var steps: Int
+    var betas: [Double]
+    var epsilon: Double
+    var weightDecay: Double
+    var clipNorm: Double
+  }
+  private struct Step: Encodable {
+    struct Sample: Encodable {
+      var tokens: [Int32]
+      var mask: [Int]
+    }
+    var step: Int
+    var learningRate: Double
+    var loss: Double?
+    var samples: [Sample]
+  }
+
+  func run() throws {
+    let view = try StoreView(runFolder: dir)
+    let training = TrainingID(iteration: iteration)
+    guard let plan = try view.trainings().first(where: { $0.plan.training == training })?.plan
+    else { throw CommandError.failed("\(dir) has not begun \(training)") }
+    let losses = try view.losses(of: training)
+    let samples = try decodeTrainingSamples(
+      BlobFolder(reading: view.blobFolder).read(plan.dataset))
+    var listing = try StepListing(plan, samples: samples, model: try Model.load(model.model))
+    let recipe = plan.recipe
+    try printJSON(
+      Recipe(
+        steps: plan.stepsTotal, betas: [recipe.beta1, recipe.beta2], epsilon: recipe.epsilon,
+        weightDecay: recipe.weightDecay, clipNorm: recipe.clipNorm))
+    for step in 0..<plan.stepsTotal {
+      try printJSON(
+        Step(
+          step: step, learningRate: listing.learningRate(step: step), loss: losses[step],
+          samples: listing.samples(step: step).map {
+            Step.Sample(tokens: $0.tokens, mask: $0.mask.map { $0 ? 1 : 0 })
+          }))
+    }
+  }
+}

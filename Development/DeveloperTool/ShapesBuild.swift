@@ -1,0 +1,68 @@
+import CommandLineTool
+import ArgumentParser
+import Distillation
+import Foundation
+import ShapesTraining
+
+struct ShapesModels: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "shapes",
+    abstract: "The models of the built-in example world.",
+    discussion: """
+      Example:
+        comd-dev shapes build --out runs/shapes-models
+      """,
+    subcommands: [ShapesBuild.self])
+}
+
+struct ShapesBuild: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "build",
+    abstract: "Train the models of the built-in example world and report their accuracy.",
+    discussion: """
+      Takes 60 to 90 minutes on two cores. Every training saves its state: after an interruption, \
+      the same command continues, with the same result.
+
+      Example:
+        comd-dev shapes build --seed 1 --out Models/shapes
+      """)
+
+  @Option(help: "Seed for scenes, questions and initial weights.")
+  var seed: UInt64 = 1
+  @Option(help: "Folder for the models (teacher and student) and report.txt.")
+  var out = "Models/shapes"
+  @Option(help: "Folder for checkpoints; may be removed after the build.")
+  var state = "runs/shapes-build"
+  @Option(help: "The folder of the prompts that the models learn to read.")
+  var prompts = "Examples/shapes/prompts"
+  @Option(help: "Fraction of the full length of every training; below 1 only to try out the build.")
+  var scale = 1.0
+
+  func validate() throws {
+    try require("--scale", scale, in: 0.0001...10)
+    let files = FileManager.default
+    // With a state, this goes on with an earlier build.
+    for path in ["teacher", "student", "report.txt"].map({ out + "/" + $0 })
+    where files.fileExists(atPath: path) && !files.fileExists(atPath: state) {
+      throw ValidationError("--out: \(path) is there already and would be replaced: remove it")
+    }
+    for role in worldPromptRoles
+    where !files.fileExists(atPath: promptFile(role)) {
+      throw ValidationError("--prompts: \(promptFile(role)) is not there")
+    }
+  }
+
+  func run() async throws {
+    var texts: [PromptRole: String] = [:]
+    for role in worldPromptRoles {
+      texts[role] = try String(contentsOfFile: promptFile(role), encoding: .utf8)
+    }
+    let settings = WorldBuildSettings(
+      seed: seed, stateFolder: state, outputFolder: out, prompts: texts, scale: scale)
+    let table = try await untilStopped { try await WorldBuild(settings) { log($0) }.run().table }
+    try Data((table + "\n").utf8).write(to: URL(filePath: out + "/report.txt"), options: .atomic)
+    printFact(table)
+  }
+
+  private func promptFile(_ role: PromptRole) -> String { prompts + "/" + role.fileName }
+}

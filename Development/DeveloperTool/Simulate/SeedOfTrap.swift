@@ -1,0 +1,29 @@
+import Foundation
+
+/// The seed that a thread simulates.
+private let seedKey: pthread_key_t = {
+  var key = pthread_key_t()
+  pthread_key_create(&key, nil)
+  return key
+}()
+
+/// Notes which seed this thread simulates from now on.
+func noteSeed(_ seed: UInt64) {
+  pthread_setspecific(seedKey, UnsafeRawPointer(bitPattern: UInt(seed)))
+}
+
+/// An overflow or a failed precondition in a state machine ends the process, so its seed has to be
+/// told before.
+func tellSeedOfTrap() {
+  _ = seedKey
+  for trap in [SIGILL, SIGTRAP] {
+    signal(trap) { number in
+      let seed = UInt(bitPattern: pthread_getspecific(seedKey))
+      let words =
+        "seed \(seed) ends the process. Replay: comd-dev simulate --seeds \(seed)..\(seed)\n"
+      FileHandle.standardError.write(Data(words.utf8))
+      // The same instruction is run again, and now the process ends.
+      signal(number, SIG_DFL)
+    }
+  }
+}
