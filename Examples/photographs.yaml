@@ -9,10 +9,12 @@ data:
   instructions: ../models/photographs/instructions.json
   images: ../models/photographs/images
   captions: ../models/photographs/captions.json   # also of photographs that are asked about later
-# Answers of a word need no judge.
-method: { iterations: 3, scores: agreement, seed: 1 }
+  held_out: 0                                     # `evaluate` measures the rounds
+prompts: photographs/prompts                      # no system text: every sample would be longer
+# Answers of a word need no judge. Questions that differ in one word are new ones.
+method: { iterations: 3, new_questions: 5000, scores: agreement, rouge_l_max: 1, seed: 1 }
 tokens_max: { answer: 8, instruction: 32 }
-# The student has lost its last 22 layers, so its language learns with the projector.
-pretrain: { batch: 16, learning_rate: 2e-3, virtual_ranks: 4, checkpoint_every: 50, trainable: projector-and-language }
-tune: { batch: 16, learning_rate: 4e-4, epochs: 4, virtual_ranks: 4, checkpoint_every: 50 }
+# The student has only 3 of its 30 layers left, so its language learns with the projector.
+pretrain: { batch: 16, learning_rate: 1e-3, virtual_ranks: 2, trainable: projector-and-language }
+tune: { batch: 16, learning_rate: 1e-3, epochs: 3, virtual_ranks: 2 }
 evaluate: [ { name: exact-match, path: ../models/photographs/evaluation.jsonl } ]

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Writes the table in docs/results.md and the plot docs/results/rounds.svg.
+"""Writes the tables of trials in docs/results.md, and their plots in docs/results.
 
 usage: report.py
 
-Both depend on trials.jsonl alone: the same trials give the same bytes.
+A table stands between the lines `<!-- trials PLOT: ARM ARM… -->` and `<!-- end -->`. The same trials give
+the same bytes.
 """
 
 import dataclasses
@@ -19,7 +20,7 @@ import sys
 HERE = pathlib.Path(__file__).resolve().parent
 TRIALS = HERE / "trials.jsonl"
 DOCS = HERE.parent.parent / "docs"
-BEGIN, END = "<!-- trials.jsonl -->", "<!-- end -->"
+MARKS = re.compile(r"(<!-- trials ([\w-]+): ([^\n]+) -->\n)(?:(?!<!--).)*(<!-- end -->)", re.S)
 # Student's t for 95 %, from 1 degree of freedom on. The last one serves for more seeds, too: their
 # intervals come out a little too wide.
 STUDENT_T = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228]
@@ -36,6 +37,7 @@ class Arm:
     name: str
     tries: str
     seeds: int
+    steps: float
     minutes: float
     reused: float
     rounds: list  # mean, lower and upper end of the interval; the first is before any round
@@ -65,20 +67,21 @@ def summary(lines):
     arms = []
     for name in dict.fromkeys(line["arm"] for line in lines):
         own = [line for line in lines if line["arm"] == name]
-        minutes, reused = (statistics.mean(line[key] for line in own) for key in ("minutes", "reused"))
+        costs = (statistics.mean(line[key] for line in own) for key in ("steps", "minutes", "reused"))
         by_round = zip(*(line["accuracy"] for line in own))
         rounds = [interval(shares, own[0]["evaluation_questions"]) for shares in by_round]
-        arms.append(Arm(name, own[-1]["tries"], len(own), minutes, reused, rounds))
+        arms.append(Arm(name, own[-1]["tries"], len(own), *costs, rounds))
     return arms
 
 
 def table(arms):
     rounds = max(len(arm.rounds) for arm in arms)
     head = ["arm", "what is tried", "seeds", "before", *(f"round {n}" for n in range(1, rounds))]
-    rows = [[*head, "minutes", "reused"], ["---"] * (len(head) + 2)]
+    rows = [[*head, "steps", "minutes", "reused"], ["---"] * (len(head) + 3)]
     for arm in arms:
         cells = [f"{100 * mean:.1f} ({100 * low:.0f}–{100 * high:.0f})" for mean, low, high in arm.rounds]
-        cells += ["–"] * (rounds - len(cells)) + [f"{arm.minutes:.0f}", f"{100 * arm.reused:.0f} %"]
+        cells += ["–"] * (rounds - len(cells))
+        cells += [f"{arm.steps:.0f}", f"{arm.minutes:.0f}", f"{100 * arm.reused:.0f} %"]
         rows.append([arm.name, arm.tries.replace("|", "/"), str(arm.seeds), *cells])
     return "\n".join("| " + " | ".join(cells) + " |" for cells in rows)
 
@@ -142,31 +145,32 @@ def plot(arms):
 
 
 def write(lines, docs):
-    """Replaces what stands between the marks in results.md, and the picture."""
-    arms = summary(lines)
-    questions, teacher = lines[0]["evaluation_questions"], statistics.mean(line["teacher"] for line in lines)
-    part = PART.format(table=table(arms), questions=questions, teacher=100 * teacher)
+    """Replaces what stands between each pair of marks in results.md, and its plot."""
+
+    def part(marks):
+        begin, name, names, end = marks.groups()
+        if missing := set(names.split()) - {line["arm"] for line in lines}:
+            sys.exit(f"no trials yet: run.py --arms {' '.join(sorted(missing))}")
+        own = [line for arm in names.split() for line in lines if line["arm"] == arm]
+        (docs / "results").mkdir(exist_ok=True)
+        (docs / f"results/{name}.svg").write_text(plot(summary(own)))
+        questions, teacher = own[0]["evaluation_questions"], statistics.mean(line["teacher"] for line in own)
+        return begin + PART.format(table=table(summary(own)), questions=questions, teacher=100 * teacher, plot=name) + end
+
     page = docs / "results.md"
-    old = page.read_text() if page.exists() else f"# Results\n\n{BEGIN}\n{END}\n"
-    new, count = re.subn(f"{BEGIN}\n.*?{END}", lambda _: f"{BEGIN}\n{part}{END}", old, flags=re.S)
-    if count != 1:
-        sys.exit(f"{page} needs the lines {BEGIN} and {END} once; the table stands between them")
+    old = page.read_text()
+    new, count = MARKS.subn(part, old)
+    if count == 0 or count != old.count("<!-- trials"):
+        sys.exit(f"{page}: each table needs the lines <!-- trials PLOT: ARM ARM… --> and <!-- end -->")
     page.write_text(new)
-    (docs / "results").mkdir(exist_ok=True)
-    (docs / "results/rounds.svg").write_text(plot(arms))
 
 
 PART = """\
-The student's right answers in %, before the first round and after each, to {questions} questions that are
-the same in all trials. The teacher gives {teacher:.1f} % right answers. In brackets is the 95 % interval: of
-the mean over the seeds (Student's t), or, of a single seed, for so many questions (Wilson).
+Right answers in % of {questions:,} questions; the teacher has {teacher:.1f} %.
 
 {table}
 
-Minutes are those of processor time, the mean of the trials. *Reused* is the share of the models' answers
-that were known already, most of them from an earlier trial with the same seed, and took no time.
-
-![The student's right answers by round, a line for each arm](results/rounds.svg)
+![The student's right answers by round, a line for each arm](results/{plot}.svg)
 """
 
 # The picture has its own background, because a page may be dark where the system is light.

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Compares ways to teach a student in the world Shapes. Each result becomes a line of trials.jsonl.
+"""Compares ways to teach a student. Each result becomes a line of trials.jsonl.
 
-usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--minutes-max M] [--work DIR]
+usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--workers N] [--minutes-max M] [--work DIR]
 
 An arm of arms.json has a sentence that says what is tried, and the settings in which it differs from
-SETTINGS, by dotted keys. A trial is an arm with a seed; trials that have a line are not run again.
+those of its example, by dotted keys; null removes a key. The example is Shapes, unless the arm says
+"example": "photographs": then Examples/photographs/prepare.sh has to be run first, and its teacher started.
+A trial is an arm with a seed; trials that have a line are not run again.
 
 Ctrl-C stops at any moment, and the same command goes on where the run stood. When a trial fails, the
 others are run all the same, and the exit code is 1; the next start tries it again. DIR/ARM-SEED has a
@@ -37,7 +39,7 @@ import machine  # noqa: E402
 SIZE = {"count": 1050, "questions": 6, "captions": 4200, "evaluation": 120}
 # Those of Examples/shapes/cluster.yaml; `places` has the paths.
 TRAINING = {"batch": 16, "virtual_ranks": 8, "checkpoint_every": 50}
-SETTINGS = {
+SHAPES = {
     "run": "shapes",
     "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
     "models": {"teacher": {"conversation": "plain"}, "student": {"conversation": "plain"}},
@@ -48,8 +50,26 @@ SETTINGS = {
     "pretrain": TRAINING | {"learning_rate": 2e-3, "epochs": 1},
     "tune": TRAINING | {"learning_rate": 1e-3, "epochs": 4},
 }
+# Those of Examples/photographs.yaml.
+PHOTOGRAPHS = {
+    "run": "photographs",
+    "coordinator": SHAPES["coordinator"],
+    "models": {
+        "teacher": {"endpoint": "http://127.0.0.1:8123/v1", "model": "specialist"},
+        "student": {"conversation": "chatml"},
+    },
+    "data": {"held_out": 0},
+    "method": {"iterations": 3, "new_questions": 5000, "scores": "agreement", "rouge_l_max": 1},
+    "tokens_max": {"answer": 8, "instruction": 32},
+    "pretrain": {"batch": 16, "learning_rate": 1e-3, "virtual_ranks": 2, "trainable": "projector-and-language"},
+    "tune": {"batch": 16, "learning_rate": 1e-3, "epochs": 3, "virtual_ranks": 2},
+}
+SETTINGS = {"shapes": SHAPES, "photographs": PHOTOGRAPHS}
 # Only trials with the same one can be compared.
-BASE = hashlib.sha256(json.dumps([SETTINGS, SIZE], sort_keys=True).encode()).hexdigest()[:12]
+BASES = {
+    example: hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()[:12]
+    for example, facts in {"shapes": [SHAPES, SIZE], "photographs": PHOTOGRAPHS}.items()
+}
 
 
 class Failure(Exception):
@@ -60,27 +80,37 @@ def say(line):
     print(line, file=sys.stderr, flush=True)
 
 
-def places(data):
-    return {
-        "models.teacher.path": f"{TOP}/Models/shapes/teacher",
-        "models.student.path": f"{TOP}/Models/shapes/student",
+def places(example, comd, work):
+    """The settings that name files."""
+    if example == "shapes":
+        data = make_data(comd, work)
+        models = {f"models.{role}.path": f"{TOP}/Models/shapes/{role}" for role in ("teacher", "student")}
+    else:
+        data = TOP / "models" / example
+        if not (data / "student").exists():
+            sys.exit(f"{data}/student is missing: Examples/{example}/prepare.sh makes it")
+        models = {"models.student.path": f"{data}/student"}
+    return models | {
         "data.instructions": f"{data}/instructions.json",
         "data.images": f"{data}/images",
         "data.captions": f"{data}/captions.json",
-        "prompts": f"{TOP}/Examples/shapes/prompts",
+        "prompts": f"{TOP}/Examples/{example}/prompts",
         "evaluate": [{"name": "exact-match", "path": f"{data}/evaluation.jsonl"}],
     }
 
 
 def patched(settings, patch):
-    """A copy of the settings with the patch's values under its dotted keys."""
+    """A copy of the settings with the patch's values under its dotted keys; None removes a key."""
     settings = copy.deepcopy(settings)
     for key, value in patch.items():
         *sections, last = key.split(".")
         section = settings
         for name in sections:
             section = section.setdefault(name, {})
-        section[last] = value
+        if value is None:
+            section.pop(last, None)
+        else:
+            section[last] = value
     return settings
 
 
@@ -154,35 +184,40 @@ def results(run):
         "evaluation_questions": scores[0]["items"],
         "teacher": score(first, "teacher")["accuracy"],
         "questions": [one["tuning"]["instructions"] for one in rounds],
-        "steps": run["pretraining"]["steps"] + sum(one["tuning"]["steps"] for one in rounds),
+        "steps": (run.get("pretraining") or {}).get("steps", 0)
+        + sum(one["tuning"]["steps"] for one in rounds),
         "reused": jobs["reused"] / (jobs["reused"] + jobs["accepted"]),
         "student_sha256": run["student"]["weights_sha256"],
         "version": run["version"],
     }
 
 
-def execute_trial(chosen, data, name, arm, seed, lines):
+def execute_trial(chosen, name, arm, seed, lines):
     """The trial's line."""
     folder = chosen.work / f"{name}-{seed}"
     folder.mkdir(parents=True, exist_ok=True)
-    settings = patched(SETTINGS, places(data) | arm["settings"] | {"method.seed": seed})
+    example = arm.get("example", "shapes")
+    base, paths = BASES[example], places(example, chosen.comd, chosen.work)
+    settings = patched(SETTINGS[example], paths | arm["settings"] | {"method.seed": seed})
     # JSON is YAML, too.
     write(folder / "settings.json", json.dumps(settings, indent=2, ensure_ascii=False))
-    command = [chosen.comd, "run", f"--config={folder}/settings.json", f"--dir={folder}/run", "--workers=2"]
-    earlier = [chosen.work / f"{line['arm']}-{seed}/run" for line in lines if line["seed"] == seed]
+    command = [chosen.comd, "run", f"--config={folder}/settings.json", f"--dir={folder}/run"]
+    command.append(f"--workers={chosen.workers}")
+    alike = [line for line in lines if (line["seed"], line["base"]) == (seed, base)]
+    earlier = [chosen.work / f"{line['arm']}-{seed}/run" for line in alike]
     known = [f"--results-from={run}" for run in earlier if (run / "run.sqlite").exists()]
     minutes = execute(command + known[:1], folder, chosen.minutes_max)
     return {
-        "arm": name, "tries": arm["tries"], "seed": seed, "settings": arm["settings"], "base": BASE,
+        "arm": name, "tries": arm["tries"], "seed": seed, "settings": arm["settings"], "base": base,
         "minutes": round(minutes, 1), **results(json.loads((folder / "run/report.json").read_text())),
         "machine": machine.description(), "date": time.strftime("%Y-%m-%d", time.gmtime()),
     }  # fmt: skip
 
 
 def incomparable(arms, lines):
-    """Why new trials could not stand beside those that are there; nil if they can."""
+    """Why new trials could not stand beside those that are there; None if they can."""
     for line in lines:
-        if line["base"] != BASE:
+        if line["base"] not in BASES.values():
             return "trials.jsonl has trials with other SETTINGS or another SIZE: move it away first"
         if line["arm"] in arms and arms[line["arm"]]["settings"] != line["settings"]:
             return f"{line['arm']} has other settings in trials.jsonl: give the new arm another name"
@@ -201,19 +236,19 @@ def time_left(trials, lines):
 def main():
     parser = argparse.ArgumentParser(description="Compares ways to teach a student.")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
-    parser.add_argument("--arms", nargs="+", metavar="NAME", help="of arms.json (default: all)")
+    parser.add_argument("--arms", nargs="+", metavar="NAME", help="of arms.json (default: all on Shapes)")
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], metavar="N")
+    parser.add_argument("--workers", type=int, default=2, metavar="N", help="results do not depend on it")
     parser.add_argument("--minutes-max", type=float, default=240, metavar="M", help="of one trial")
     parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/experiments", metavar="DIR")
     chosen = parser.parse_args()
     chosen.work = chosen.work.resolve()
     arms = json.loads((HERE / "arms.json").read_text())
-    names = chosen.arms or list(arms)
+    names = chosen.arms or [name for name, arm in arms.items() if "example" not in arm]
     if unknown := [name for name in names if name not in arms]:
         parser.error(f"arms.json has no {', '.join(unknown)}")
     if problem := incomparable(arms, report.read(report.TRIALS)):
         sys.exit(problem)
-    data = make_data(chosen.comd, chosen.work)
     # Seed by seed, so that all arms can be compared early.
     trials = [(name, seed) for seed in chosen.seeds for name in names]
     failed = 0
@@ -225,7 +260,7 @@ def main():
             continue
         say(f"{name}, seed {seed}; trials left: {len(waiting)}, {time_left(waiting, lines)}")
         try:
-            line = execute_trial(chosen, data, name, arms[name], seed, lines)
+            line = execute_trial(chosen, name, arms[name], seed, lines)
         except (Failure, OSError) as problem:
             failed += 1
             say(f"  failed: {problem}\n  its log: {chosen.work}/{name}-{seed}/log")

@@ -12,8 +12,8 @@ import run
 
 def line(arm, seed, accuracy, **others):
     return {
-        "arm": arm, "tries": f"tries {arm}", "seed": seed, "settings": {}, "base": run.BASE, "minutes": 10,
-        "reused": 0.25, "accuracy": accuracy, "evaluation_questions": 100, "teacher": 0.98,
+        "arm": arm, "tries": f"tries {arm}", "seed": seed, "settings": {}, "base": run.BASES["shapes"], "steps": 70,
+        "minutes": 10, "reused": 0.25, "accuracy": accuracy, "evaluation_questions": 100, "teacher": 0.98,
     } | others  # fmt: skip
 
 
@@ -51,8 +51,8 @@ class Pages(unittest.TestCase):
         self.assertEqual(
             rows[2:],
             [
-                "| b | tries b | 2 | 30.0 (30–30) | 50.0 (50–50) | 65.0 (1–100) | 15 | 25 % |",
-                "| a<b | tries a<b | 1 | 30.0 (22–40) | 40.0 (31–50) | – | 10 | 25 % |",
+                "| b | tries b | 2 | 30.0 (30–30) | 50.0 (50–50) | 65.0 (1–100) | 70 | 15 | 25 % |",
+                "| a<b | tries a<b | 1 | 30.0 (22–40) | 40.0 (31–50) | – | 70 | 10 | 25 % |",
             ],
         )
 
@@ -74,7 +74,7 @@ class Pages(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             docs = pathlib.Path(folder)
             page = docs / "results.md"
-            page.write_text(f"before\n{report.BEGIN}\nold\n{report.END}\nafter\n")
+            page.write_text("before\n<!-- trials rounds: b -->\nold\n<!-- end -->\nafter\n")
             report.write(self.lines, docs)
             first = page.read_text(), (docs / "results/rounds.svg").read_text()
             report.write(self.lines, docs)
@@ -82,13 +82,23 @@ class Pages(unittest.TestCase):
             self.assertTrue(first[0].startswith("before\n") and first[0].endswith("\nafter\n"))
             self.assertNotIn("old", first[0])
 
-    def test_a_page_without_marks_is_left_alone(self):
+    def test_each_table_has_the_arms_that_its_mark_names(self):
         with tempfile.TemporaryDirectory() as folder:
             page = pathlib.Path(folder) / "results.md"
-            page.write_text("mine\n")
-            with self.assertRaises(SystemExit):
-                report.write(self.lines, page.parent)
-            self.assertEqual(page.read_text(), "mine\n")
+            page.write_text("<!-- trials one: b -->\n<!-- end -->\n<!-- trials two: a<b b -->\n<!-- end -->\n")
+            report.write(self.lines, page.parent)
+            rows = [row.split()[1] for row in page.read_text().splitlines() if "| tries" in row]
+            self.assertEqual(rows, ["b", "a<b", "b"])
+
+    def test_a_page_with_missing_marks_or_trials_is_left_alone(self):
+        whole = "<!-- trials one: b -->\n<!-- end -->\n"
+        for text in ("mine\n", "<!-- trials two: b -->\nmine\n" + whole, whole.replace(": b", ": c")):
+            with tempfile.TemporaryDirectory() as folder:
+                page = pathlib.Path(folder) / "results.md"
+                page.write_text(text)
+                with self.assertRaises(SystemExit):
+                    report.write(self.lines, page.parent)
+                self.assertEqual(page.read_text(), text)
 
 
 class Trials(unittest.TestCase):
@@ -99,6 +109,9 @@ class Trials(unittest.TestCase):
             changed, {"tune": {"epochs": 8, "batch": 16}, "data": {"images": "a"}, "prompts": "b"}
         )
         self.assertEqual(settings, {"tune": {"epochs": 4, "batch": 16}})
+
+    def test_null_in_a_patch_removes_a_key(self):
+        self.assertEqual(run.patched({"data": {"a": 1, "b": 2}}, {"data.a": None}), {"data": {"b": 2}})
 
     def test_a_line_has_the_students_scores_and_not_the_others(self):
         def scores(*accuracies):

@@ -26,7 +26,7 @@ NUMBERS = ["none", "one", "two", "three", "four", "five", "six", "seven", "eight
 PLURALS = {"person": "people", "sheep": "sheep", "skis": "skis", "scissors": "scissors", "knife": "knives",
            "mouse": "mice"}  # fmt: skip
 # Shares of the photographs: some examine the student, and of the others some have questions at first.
-EXAMINED, ASKED = 0.15, 0.5
+EXAMINED, ASKED = 0.15, 0.25
 QUESTIONS_EACH = 6
 THERE, COUNT, PLACE, LARGEST = "is there", "how many", "where is", "what is"
 
@@ -86,6 +86,10 @@ def one(name):
 # MARK: what is asked
 
 
+def kind_of(question):
+    return " ".join(question.lower().split()[:2])
+
+
 def answer(question, objects):
     """Nothing if the question has no answer, so that the student does not learn it."""
     words = question.strip().lower().rstrip("?.")
@@ -104,7 +108,7 @@ def answer(question, objects):
 
 def questions(objects, usual, rng):
     """All that can be asked about a photograph, by kind. As many absent things as present ones are asked
-    about, drawn from `usual`, the things in all photographs: their names give no answer away."""
+    about, drawn from `usual`, the things in all photographs: their names give less away."""
     names = collections.Counter(item[0] for item in objects)
     absent = [name for name in rng.sample(usual, min(len(usual), 100)) if name not in names]
     absent = list(dict.fromkeys(absent))[:max(1, len(names))]
@@ -132,6 +136,18 @@ def caption(objects):
     return ", ".join(things) + "." if things else "nothing that has a name."
 
 
+def guessed(instructions, items):
+    """The share of the items that the most frequent answer to their question, or to its kind, gets right."""
+    counts = collections.defaultdict(collections.Counter)
+    for turns in (record["conversations"] for record in instructions):
+        for question, reply in zip(turns[::2], turns[1::2]):
+            text = question["value"].removeprefix("<image>\n")
+            for key in (text, kind_of(text)):
+                counts[key][reply["value"]] += 1
+    seen = [counts[item["question"]] or counts[item["category"]] for item in items]
+    return sum(max(count, key=count.get, default="") == item["answer"] for count, item in zip(seen, items)) / len(items)
+
+
 def ask(photos, out):
     records, rng = read(out), random.Random(1)
     rng.shuffle(records)
@@ -155,15 +171,20 @@ def ask(photos, out):
     captions = [{"image": record["file"], "caption": caption(record["objects"])} for record in learnt]
     (out / "instructions.json").write_text(json.dumps(instructions))
     (out / "captions.json").write_text(json.dumps(captions))
+    items = []
     with open(out / "evaluation.jsonl", "w", encoding="utf-8") as lines:
         for record in examined:
             for number, question in enumerate(some(record["objects"], usual, rng, QUESTIONS_EACH)):
                 item = {
                     "id": f"{record['file']}-{number}", "image": "images/" + record["file"], "question": question,
-                    "answer": answer(question, record["objects"]), "category": " ".join(question.lower().split()[:2]),
+                    "answer": answer(question, record["objects"]), "category": kind_of(question),
                 }  # fmt: skip
+                items.append(item)
                 print(json.dumps(item), file=lines)
     print(f"{len(instructions)} photographs with questions, {len(captions)} with captions, {len(examined)} examined")
+    for kind in ["all", THERE, LARGEST, COUNT, PLACE]:
+        if own := [item for item in items if kind in ("all", item["category"])]:
+            print(f"guessing without the photograph, {kind}: {100 * guessed(instructions, own):.1f} % of {len(own)}")
 
 
 # MARK: the teacher
@@ -171,6 +192,8 @@ def ask(photos, out):
 
 class Teacher(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    # Head and body are sent apart: the body would wait 40 ms for the client's acknowledgement.
+    disable_nagle_algorithm = True
     objects, usual = {}, []
 
     def log_message(self, *words):
@@ -213,7 +236,7 @@ class Teacher(http.server.BaseHTTPRequestHandler):
         """A question of the same kind, if this photograph allows one."""
         rng = random.Random(seed)
         kinds = questions(objects, self.usual, rng)
-        same = kinds.get(" ".join(question.lower().split()[:2])) or kinds[THERE]
+        same = kinds.get(kind_of(question)) or kinds[THERE]
         return rng.choice([new for new in same if new != question] or same)
 
 

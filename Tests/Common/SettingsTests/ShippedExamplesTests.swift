@@ -15,8 +15,8 @@ struct ShippedExamplesTests {
     let settings = try ClusterSettings.load(file: file.path, inputs: .unchecked)
     let prompts = try settings.loadPrompts()
     let isWorld = settings.run == "shapes"
-    // Two have the prompts that are built in, and one no pictures.
-    let hasOwnPrompts = ["real-text", "shapes"].contains(settings.run)
+    // One has the prompts that are built in, and one no pictures.
+    let hasOwnPrompts = settings.run != "real-small"
     #expect((prompts != (try PromptSet(replacing: [:]))) == hasOwnPrompts)
     #expect((settings.data.captions != nil) == (settings.run != "real-text"))
     #expect(settings.evaluate.count == 1)

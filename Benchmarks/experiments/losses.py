@@ -1,0 +1,232 @@
+#!/usr/bin/env python3
+"""Tries losses that comd does not have, in PyTorch. Each result becomes a line of losses.jsonl.
+
+usage: losses.py TRIAL [--losses NAME...] [--epochs N]      (needs torch, transformers and pillow)
+
+TRIAL is the folder that run.py has left of a trial on Shapes. Its student after stage 1 learns the first
+questions again, as comd would teach them, with each loss for the same number of steps:
+
+  text           cross-entropy of the teacher's answers: comd's loss
+  soft-1, soft-4 and KL(teacher ‖ student) at their tokens, at temperature 1 or 4 (Hinton et al. 2015)
+  on-policy      and KL(teacher ‖ student) at the tokens of the student's own answers (Agarwal et al. 2023)
+  preference     and DPO, with the teacher's answer preferred to the student's (Rafailov et al. 2023)
+
+The student answers anew before each epoch but the first; its answers count where they differ from the
+teacher's. In all losses the teacher's probabilities are computed once for an answer.
+"""
+
+import argparse
+import collections
+import dataclasses
+import json
+import math
+import pathlib
+import random
+import sqlite3
+import time
+
+import torch
+import transformers
+from PIL import Image
+from torch.nn import functional
+from torch.nn.utils.rnn import pad_sequence
+
+import report
+
+LINES = report.HERE / "losses.jsonl"
+LOSSES = ["text", "soft-1", "soft-4", "on-policy", "preference"]
+DPO_BETA = 0.1
+FIRST_ANSWERS = """
+    SELECT record, instructions.text, results.text FROM instructions
+    JOIN jobs ON jobs.instruction = instructions.id AND purpose = 0 JOIN results USING (address)
+    WHERE record IS NOT NULL ORDER BY instructions.id"""
+
+
+@dataclasses.dataclass(frozen=True)
+class Answer:
+    picture: pathlib.Path
+    question: tuple  # tokens, with the end token
+    tokens: tuple  # likewise
+
+
+def batches(items, size):
+    return [items[start : start + size] for start in range(0, len(items), size)]
+
+
+def by_picture(answers):
+    groups = collections.defaultdict(list)
+    for answer in answers:
+        groups[answer.picture].append(answer)
+    return list(groups.values())
+
+
+class Model:
+    """A LLaVA model in the dialogue form `plain`. Its tower is frozen, and sees each picture once."""
+
+    def __init__(self, folder):
+        self.llava = transformers.LlavaForConditionalGeneration.from_pretrained(folder, dtype=torch.float32)
+        self.llava.model.vision_tower.requires_grad_(False)
+        self.processor = transformers.AutoImageProcessor.from_pretrained(folder)
+        self.features = {}
+
+    def pictures(self, paths):
+        """(pictures, patches, width)"""
+        if new := [path for path in dict.fromkeys(paths) if path not in self.features]:
+            pixels = self.processor([Image.open(path) for path in new], return_tensors="pt").pixel_values
+            layers = self.llava.model.vision_tower(pixels, output_hidden_states=True).hidden_states
+            self.features.update(zip(new, layers[self.llava.config.vision_feature_layer][:, 1:]))
+        return self.llava.model.multi_modal_projector(torch.stack([self.features[path] for path in paths]))
+
+    def embedded(self, paths, tokens):
+        return torch.cat([self.pictures(paths), self.llava.get_input_embeddings()(tokens)], 1)
+
+    def logits(self, answers):
+        """For each answer (its tokens, vocabulary). Those about one picture share a row of the batch, where
+        each sees the picture and itself."""
+        groups, patches = by_picture(answers), self.llava.config.image_seq_length
+        rows, places = [], []
+        for number, group in enumerate(groups):
+            row = [(0, position, 0) for position in range(patches)]
+            for branch, answer in enumerate(group, 1):
+                read = answer.question + answer.tokens[:-1]
+                row += [(token, position, branch) for position, token in enumerate(read, patches)]
+                places += [(number, place) for place in range(len(row) - len(answer.tokens), len(row))]
+            rows.append(torch.tensor(row))
+        tokens, positions, branches = pad_sequence(rows, batch_first=True).unbind(2)
+        sees = ((branches[:, :, None] == branches[:, None]) | (branches[:, None] == 0)).tril()
+        states = self.llava.model.language_model(
+            inputs_embeds=self.embedded([group[0].picture for group in groups], tokens[:, patches:]),
+            position_ids=positions, attention_mask=sees[:, None], use_cache=False,
+        ).last_hidden_state  # fmt: skip
+        ordered = [answer for group in groups for answer in group]
+        logits = self.llava.lm_head(states[torch.tensor(places).unbind(1)])
+        return dict(zip(ordered, logits.split([len(answer.tokens) for answer in ordered])))
+
+    @torch.no_grad()
+    def all_logits(self, answers):
+        found = {}
+        for groups in batches(by_picture(answers), 32):
+            found |= self.logits(sum(groups, []))
+        return found
+
+    @torch.no_grad()
+    def differing(self, answers):
+        """For each of the teacher's answers a sampled one of at most its length, where that differs."""
+        alike, own = collections.defaultdict(list), {}
+        for answer in answers:
+            alike[len(answer.question), math.ceil(math.log2(len(answer.tokens)))].append(answer)
+        for group in alike.values():
+            questions = torch.tensor([answer.question for answer in group])
+            written = self.llava.generate(
+                inputs_embeds=self.embedded([answer.picture for answer in group], questions),
+                max_new_tokens=max(len(answer.tokens) for answer in group), do_sample=True, top_k=0,
+            )  # fmt: skip
+            for answer, tokens in zip(group, written.tolist()):
+                end = answer.tokens[-1]
+                tokens = tuple(tokens[: min((tokens + [end]).index(end) + 1, len(answer.tokens))])
+                if tokens != answer.tokens:
+                    own[answer] = dataclasses.replace(answer, tokens=tokens)
+        return own
+
+
+def cross_entropy(logits, answers):
+    """Summed over the tokens."""
+    tokens = torch.tensor([token for answer in answers for token in answer.tokens])
+    return functional.cross_entropy(torch.cat([logits[answer] for answer in answers]), tokens, reduction="sum")
+
+
+def divergence(teacher, student, answers, temperature):
+    """Summed over the tokens, and scaled so that its gradient is as large at any temperature."""
+    p, q = (torch.cat([logits[answer] for answer in answers]) / temperature for logits in (teacher, student))
+    return temperature**2 * functional.kl_div(q.log_softmax(1), p.softmax(1), reduction="sum")
+
+
+def batch_loss(name, student, answers, own, fixed):
+    """`fixed` has the teacher's logits or, for DPO, the student's when the epoch began."""
+    pairs = [(answer, own[answer]) for answer in answers if answer in own]
+    wrong = [worse for _, worse in pairs]
+    logits = student.logits(answers + wrong)
+    loss = cross_entropy(logits, answers)
+    if name.startswith("soft"):
+        loss = (loss + divergence(fixed, logits, answers, int(name.removeprefix("soft-")))) / 2
+    elif name == "on-policy" and wrong:
+        loss = loss + divergence(fixed, logits, wrong, 1)
+    elif name == "preference":
+        for pair in pairs:
+            better, worse = (cross_entropy(fixed, [one]) - cross_entropy(logits, [one]) for one in pair)
+            loss = loss - functional.logsigmoid(DPO_BETA * (better - worse))
+    return loss / sum(len(answer.tokens) for answer in answers)
+
+
+def train(name, student, teacher, answers, tune, epochs):
+    samples = by_picture(answers)
+    steps = epochs * math.ceil(len(samples) / tune["batch"])
+    weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
+    optimizer = torch.optim.AdamW(weights, tune["learning_rate"], weight_decay=0, fused=True)
+    schedule = transformers.get_cosine_schedule_with_warmup(optimizer, math.ceil(0.03 * steps), steps)
+    own, fixed = {}, teacher.all_logits(answers) if name.startswith("soft") else {}
+    for epoch in range(epochs):
+        if epoch > 0 and name == "on-policy":
+            own = student.differing(answers)
+            fixed |= teacher.all_logits([answer for answer in own.values() if answer not in fixed])
+        if epoch > 0 and name == "preference":
+            own = student.differing(answers)
+            fixed = student.all_logits([*own, *own.values()])
+        random.shuffle(samples)
+        for batch in batches(samples, tune["batch"]):
+            batch_loss(name, student, sum(batch, []), own, fixed).backward()
+            torch.nn.utils.clip_grad_norm_(weights, 1)
+            optimizer.step()
+            schedule.step()
+            optimizer.zero_grad()
+
+
+def accuracy(model, right):
+    """The share of the right answers that greedy decoding writes."""
+    logits = model.all_logits(right)
+    return sum(tuple(logits[answer].argmax(1).tolist()) == answer.tokens for answer in right) / len(right)
+
+
+def read(trial, settings):
+    """The teacher's answers to the first questions, and the right ones of the evaluation."""
+    tokenizer = transformers.AutoTokenizer.from_pretrained(settings["models"]["teacher"]["path"])
+
+    def answer(picture, *texts):
+        tokens = (tokenizer.encode(text, add_special_tokens=False) for text in texts)
+        return Answer(picture, *((*some, tokenizer.eos_token_id) for some in tokens))
+
+    records = json.loads(pathlib.Path(settings["data"]["instructions"]).read_text())
+    pictures = {record["id"]: pathlib.Path(settings["data"]["images"], record["image"]) for record in records}
+    rows = sqlite3.connect(f"file:{trial}/run/run.sqlite?mode=ro", uri=True).execute(FIRST_ANSWERS)
+    evaluation = pathlib.Path(settings["evaluate"][0]["path"])
+    return [answer(pictures[record], *texts) for record, *texts in rows], [
+        answer(evaluation.parent / item["image"], item["question"], item["answer"])
+        for item in report.read(evaluation)
+    ]
+
+
+def main():
+    parser = argparse.ArgumentParser(description="Tries losses that comd does not have.")
+    parser.add_argument("trial", type=pathlib.Path, help="such as runs/experiments/rounds-1")
+    parser.add_argument("--losses", nargs="+", choices=LOSSES, default=LOSSES)
+    parser.add_argument("--epochs", type=int, default=4)
+    chosen = parser.parse_args()
+    torch.set_flush_denormal(True)
+    settings = json.loads((chosen.trial / "settings.json").read_text())
+    answers, right = read(chosen.trial, settings)
+    teacher, seed = Model(settings["models"]["teacher"]["path"]), settings["method"]["seed"]
+    for name in chosen.losses:
+        line = {"loss": name, "epochs": chosen.epochs, "seed": seed}
+        if any(line.items() <= done.items() for done in report.read(LINES)):
+            continue
+        transformers.set_seed(seed)
+        student, began = Model(chosen.trial / "run/students/0"), time.process_time()
+        train(name, student, teacher, answers, settings["tune"], chosen.epochs)
+        line |= {"minutes": round((time.process_time() - began) / 60, 1), "accuracy": accuracy(student, right)}
+        with LINES.open("a") as file:
+            print(json.dumps(line), file=file)
+        print(f"{name}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,57 @@
+#!/usr/bin/env python3
+"""Prints what one order of judging would have decided in place of both.
+
+usage: orders.py TRIAL...      (folders that run.py has left of trials on Shapes)
+
+It counts the first round's questions that exactly one model has answered as the data's file does.
+"""
+
+import json
+import pathlib
+import sqlite3
+import sys
+
+import report
+
+THRESHOLD = 0.33
+JUDGED = """
+    WITH answers AS (SELECT instruction, purpose, trim(text) AS text FROM jobs JOIN results USING (address)
+                     WHERE purpose = 0 OR purpose = 1 AND iteration = 1)
+    SELECT record, turn, teacher.text, student.text, first_teacher, first_student, second_teacher, second_student
+    FROM assessments JOIN instructions ON id = assessments.instruction
+    JOIN answers teacher ON teacher.instruction = id AND teacher.purpose = 0
+    JOIN answers student ON student.instruction = id AND student.purpose = 1
+    WHERE iteration = 1 AND difficulty IS NOT NULL"""
+
+
+def judged(trial):
+    """For each question the scores of the right and the wrong answer: in either order, then their means."""
+    settings = json.loads((trial / "settings.json").read_text())
+    records = json.loads(pathlib.Path(settings["data"]["instructions"]).read_text())
+    answers = {record["id"]: record["conversations"][1::2] for record in records}
+    database = sqlite3.connect(f"file:{trial}/run/run.sqlite?mode=ro", uri=True)
+    for record, turn, teacher, student, *scores in database.execute(JUDGED):
+        right = answers[record][turn]["value"]
+        if (teacher == right) != (student == right):
+            pairs = [scores[:2], scores[2:], [sum(scores[::2]) / 2, sum(scores[1::2]) / 2]]
+            yield [pair if teacher == right else pair[::-1] for pair in pairs]
+
+
+def is_difficult(pair):
+    """Li et al. 2024, eq. 6."""
+    return (max(pair) - min(pair) + 1) / max(pair) >= THRESHOLD
+
+
+def share(facts):
+    return "{:.1f} ({:.1f}–{:.1f})".format(*(100 * x for x in report.interval([sum(facts) / len(facts)], len(facts))))
+
+
+if __name__ == "__main__":
+    trials = list(map(pathlib.Path, sys.argv[1:]))
+    if not trials or not all((trial / "run/run.sqlite").exists() for trial in trials):
+        sys.exit(__doc__)
+    questions = [scores for trial in trials for scores in judged(trial)]
+    print(f"| % of {len(questions)} questions | the right answer scores higher | the question counts as difficult |")
+    print("|---|---|---|")
+    for name, pairs in zip(["the teacher's answer first", "the student's first", "both orders"], zip(*questions)):
+        print(f"| {name} | {share([a > b for a, b in pairs])} | {share(list(map(is_difficult, pairs)))} |")
