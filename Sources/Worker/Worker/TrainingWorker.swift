@@ -58,8 +58,7 @@ actor TrainingWorker {
     me: WorkerID, loader: TrainingLoader, mesh: Mesh, members: AllowList,
     fence: EpochFence, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
   ) throws {
-    self.me = me
-    self.loader = loader
+    (self.me, self.loader) = (me, loader)
     self.mesh = mesh
     self.members = members
     let (items, inbox) = AsyncStream<Item>.makeStream()
@@ -131,7 +130,9 @@ actor TrainingWorker {
       await apply(totals)
       if isSaved, let plan, plan.step == step { await save(plan) }
     case .export(let training):
-      guard let state, state.plan.training == training, step == state.plan.stepsTotal,
+      // The coordinator asks every few seconds until it has the student; each is a whole copy.
+      guard !outbox.hasExport, let state, state.plan.training == training,
+        step == state.plan.stepsTotal,
         await exchange.progress?.isWhole == true
       else { return }
       outbox.put(.export(training, state.student(on: compute), weights: state.weightsDigest))

@@ -13,6 +13,7 @@ import Transport
 /// filling up the memory.
 struct UploadBacklog: Sendable {
   private var items: [UploadQueue.Item] = []
+  private var underWay: UploadQueue.Item?
 
   mutating func put(_ item: UploadQueue.Item) {
     if case .shard(let training, let step, _, _) = item {
@@ -24,7 +25,16 @@ struct UploadBacklog: Sendable {
     items.append(item)
   }
 
-  mutating func take() -> UploadQueue.Item? { items.isEmpty ? nil : items.removeFirst() }
+  /// The next upload; the one before it is over.
+  mutating func take() -> UploadQueue.Item? {
+    underWay = items.isEmpty ? nil : items.removeFirst()
+    return underWay
+  }
+
+  /// Whether a student waits, or is being uploaded.
+  var hasExport: Bool {
+    (items + [underWay]).contains { if case .export = $0 { true } else { false } }
+  }
 }
 
 /// Uploads checkpoints and trained students on its own thread, so that no training step has to wait
@@ -87,6 +97,8 @@ actor UploadQueue {
     backlog.withLock { $0.put(item) }
     bell.yield()
   }
+
+  nonisolated var hasExport: Bool { backlog.withLock { $0.hasExport } }
 
   /// Uploads one item after the other until cancelled.
   func run() async {

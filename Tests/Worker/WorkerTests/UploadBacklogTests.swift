@@ -1,3 +1,6 @@
+import Hashing
+import TestSupport
+import Transformer
 import Domain
 import Testing
 
@@ -27,6 +30,20 @@ struct UploadBacklogTests {
     var backlog = UploadBacklog()
     for number in [2, 0, 1] { backlog.put(shard(number, step: 10)) }
     #expect(told(backlog) == [[0, 10, 2], [0, 10, 0], [0, 10, 1]])
+  }
+
+  @Test("has a student until its upload is over, so that no further copy is made meanwhile")
+  func export() throws {
+    var backlog = UploadBacklog()
+    backlog.put(shard(0, step: 10))
+    #expect(!backlog.hasExport)
+    let student = try Model.load(fixture("Transformer") + "/llama")
+    backlog.put(.export(.pretraining, student, weights: Digest(hashing: "w".utf8)))
+    for _ in 0..<3 {
+      #expect(backlog.hasExport)
+      _ = backlog.take()
+    }
+    #expect(!backlog.hasExport)
   }
 
   @Test("is the newest checkpoint of a training: what was left of the one before is not sent")
