@@ -92,13 +92,14 @@ let package = Package(
     module("Common", "ModelTypes"),
     module("Common", "Domain", ["ModelTypes"]),
     module("Common", "Executors"),
+    module("Common", "JSON", settings: strict + optimized),
     module("Common", "Hashing", ["Domain", "COpenSSL"]),
     module(
       "Common", "Settings", ["Domain", "Distillation", yams], settings: strict + unoptimized),
 
     // The paper as pure functions, the files that people bring, the scorers.
     module("Method", "Distillation", ["Domain"]),
-    module("Method", "Datasets", ["Domain", "Hashing"]),
+    module("Method", "Datasets", ["Domain", "Hashing", "JSON"]),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
     // What goes over the wire, and how.
@@ -116,7 +117,7 @@ let package = Package(
       "Engine", "Kernels", ["ModelTypes", "CKernels", "COpenBLAS"],
       settings: unsafeModule + optimized),
     module(
-      "Engine", "Formats", ["ModelTypes", "CImages"], settings: unsafeModule + optimized),
+      "Engine", "Formats", ["ModelTypes", "CImages", "JSON"], settings: unsafeModule + optimized),
     module(
       "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats"], settings: strict + optimized),
     module("Engine", "Preflight", ["Domain", "Distillation", "Formats", "Transformer"]),
@@ -240,7 +241,7 @@ let package = Package(
     tests("Protocol", "HTTP", ["TestSupport"]),
     // Their naive twins compute a lot.
     tests("Engine", "Kernels", ["TestSupport", "ModelTypes"], settings: strict),
-    tests("Engine", "Formats", ["TestSupport", "ModelTypes"]),
+    tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
     tests("Engine", "Transformer", ["TestSupport", "ModelTypes", "Kernels", "Formats"]),
     tests(
       "Engine", "Preflight",

@@ -6,7 +6,7 @@ comd="$1"
 run="${2:-runs/demo}"
 cd "$(dirname "$0")/.."
 if [ ! -f Models/shapes/teacher/model.safetensors ]; then
-  echo "demo: Models/shapes is not there; \`$comd-dev shapes build\` makes it" >&2
+  echo "demo: Models/shapes is not there; \`comd-dev shapes build\` makes it" >&2
   exit 1
 fi
 rm -rf "$run"

@@ -87,7 +87,7 @@ public struct DecisionTrial {
           .heartbeat(
             Heartbeat(
               sequence: beats, holding: held[place].map(\.job).sorted(),
-              credit: creditMax - held[place].count, busyMilliseconds: 0, training: nil,
+              credit: heldJobsMax - held[place].count, busyMilliseconds: 0, training: nil,
               trainingStatus: nil)), from: workers[place]))
       if place == 0 || place == workers.count / 2 { take(.tick) }
       guard !held[place].isEmpty else { continue }
@@ -110,7 +110,7 @@ public struct DecisionTrial {
     }
   }
 
-  private let creditMax = Limits().creditMax
+  private let heldJobsMax = Limits().heldJobsMax
   private static let judgementTokens = 8
 
   private mutating func take(_ event: Event) {

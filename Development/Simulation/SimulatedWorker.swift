@@ -43,7 +43,7 @@ final class SimulatedWorker {
   // In the process.
   var isWelcome = false
   var isDraining = false
-  var creditMax = 0
+  var heldJobsMax = 0
   var sequence: UInt64 = 0
   var queue = WorkerJobQueue()
   var running: JobID?
@@ -130,7 +130,7 @@ extension Simulator {
   func hear(_ message: CoordinatorMessage, _ worker: SimulatedWorker) {
     switch message {
     case .welcome(let welcome):
-      worker.creditMax = welcome.creditMax
+      worker.heldJobsMax = welcome.heldJobsMax
       let isFirst = !worker.isWelcome
       worker.isWelcome = true
       beat(worker)
@@ -201,7 +201,7 @@ extension Simulator {
 
   private func beat(_ worker: SimulatedWorker) {
     worker.sequence += 1
-    let credit = worker.isDraining ? 0 : max(0, worker.creditMax - worker.queue.holding.count)
+    let credit = worker.isDraining ? 0 : max(0, worker.heldJobsMax - worker.queue.holding.count)
     say(
       .heartbeat(
         Heartbeat(

@@ -86,7 +86,7 @@ struct World: Sendable {
     default: settings.scores = .written
     }
     settings.reuse = random.below(2) == 0
-    settings.limits.creditMax = 1 + random.below(5)
+    settings.limits.heldJobsMax = 1 + random.below(5)
     settings.limits.askedAheadMax = 1 + random.below(12)
     settings.timing.suspectAfter = .seconds(3)
     settings.timing.goneAfter = .seconds(6)

@@ -92,5 +92,4 @@ groups:
         annotations:
           summary: The run at {{ $labels.instance }} no longer records its events.
           description: >-
-            `comd status` tells why. If its disk is full, free some: the run needs it soon.
-            If the journal has reached its size limit, there is nothing to do.
+            `comd status` tells why. The run goes on; only its replay lacks the rest.

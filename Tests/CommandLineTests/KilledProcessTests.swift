@@ -48,7 +48,7 @@ struct KilledProcessTests {
     // The end of the run is theirs, too.
     for worker in workers { #expect(await worker.end().status == 0) }
     let past = try await trial.replayed()
-    #expect(past.differs == nil && past.lacking == 0)
+    #expect(past.differs == nil)
     #expect(past.comparisons > 0)
     #expect(past.happenings.count { $0.what == "a coordinator started" } == killedIn.count + 1)
   }

@@ -258,10 +258,10 @@ struct ModelCommandTests {
       }
       struct Training: Decodable {
         struct Share: Decodable {
-          var shards: Int
+          var workers: Int
           var bytesPerWorker: Int
         }
-        var stateBytes: Int
+        var weightBytes: Int
         var activationBytes: Int
         var workers: [Share]
       }
@@ -279,18 +279,18 @@ struct ModelCommandTests {
     // 70 positions are two pages of 64.
     #expect(facts.generation.keyValueBytes == 3 * 128 * facts.keyValueBytesPerToken)
     #expect(facts.generation.weightBytes >= 4 * facts.parameters)
-    #expect(facts.training.stateBytes == 16 * facts.parameters)
-    #expect(facts.training.workers.map(\.shards) == [1, 2, 4, 8])
-    #expect(
-      facts.training.workers[2].bytesPerWorker
-        == (facts.training.stateBytes + 3) / 4 + facts.training.activationBytes)
+    #expect(facts.training.weightBytes == 4 * facts.parameters)
+    #expect(facts.training.workers.map(\.workers) == [1, 2, 4, 8])
+    // However many there are, each has the weights, a gradient, and a copy to upload.
+    let least = 12 * facts.parameters + facts.training.activationBytes
+    #expect(facts.training.workers.allSatisfy { $0.bytesPerWorker > least })
     #expect(try await comd(words, in: folder.path).contains("MiB a worker"))
     let lora = ["--train", "lora", "--rank", "5", "--gradient-checkpointing", "--json"]
     let small = try decoded(await comd(words + lora, in: folder.path), Facts.self).training
     // In each of 2 blocks A and B of 5 on every side: queries and outputs of 48, keys and values of
-    // 16, three of 44, all beside 36 columns. 16 bytes for each of them, 4 for what is frozen.
+    // 16, three of 44, all beside 36 columns.
     let trained = 2 * 5 * (2 * (36 + 48) + 2 * (36 + 16) + 3 * (36 + 44))
-    #expect(small.stateBytes == 4 * facts.parameters + 16 * trained)
+    #expect(small.weightBytes == 4 * (facts.parameters + trained))
     #expect(small.activationBytes < facts.training.activationBytes)
     let refused = try ComdProcess(words + ["--memory", "1KiB"], in: folder.path)
     #expect(await refused.end().status == 1)

@@ -65,6 +65,12 @@ struct ReadmeTests {
     #expect(FileManager.default.fileExists(atPath: cluster.folder + "/runs/mine/student"))
   }
 
+  @Test("may be followed with a folder whose name has one letter")
+  func shortName() async throws {
+    defer { cluster.remove() }
+    try await run("comd run --config \(cluster.config) --dir r --workers 1")
+  }
+
   @Test("starts a coordinator and a worker that has nothing but its access file")
   func severalMachines() async throws {
     defer { cluster.remove() }

@@ -43,6 +43,27 @@ struct ReportTests {
     #expect(report.evaluationRuns.map(\.categories) == [["counting_all", "scene"]])
   }
 
+  @Test("speaks of the student that is saved, and warns if it is worse", arguments: [0.375, 0.75])
+  func saved(before: Double) throws {
+    let json = exampleReport.replacing("shapes", with: "held-out")
+      .replacing("0.375", with: "\(before)").replacing("0.625", with: "0.25")
+      .replacing(#"{"path""#, with: #"{"iteration": 1, "path""#)
+    let report = try RunReport(json: Data(json.utf8), path: "report.json")
+    #expect(report.evaluationRuns[0].change(nil)?.after == 0.5)
+    let text = reportText(report)
+    #expect(text.contains("iteration is 1; its student is saved. It answers 50.0 % of the"))
+    #expect(text.contains("made it worse") == (before > 0.5))
+  }
+
+  @Test("counts a question once, however often it is learnt")
+  func learntAgain() {
+    var report = report
+    report.iterations[1] = report.iterations[0]
+    report.iterations[1].tuning?.instructions = 600
+    report.iterations[1].pools?.tuning = 200
+    #expect(summary(of: report)[0].contains("600 questions in 2 iterations; 200 of"))
+  }
+
   @Test("is read as the coordinator writes it, with nothing that it says left out")
   func written() throws {
     let file = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()

@@ -17,13 +17,13 @@ struct RunComparisonTests {
       settings: [RunComparison.Setting(key: "method.taught", values: ["new", "all"])])
     #expect(
       comparison.text == """
-        accuracy, vqa           paper          all
-        ------------------------------------------
-        before                 50.0 %       50.0 %
-        after 1                60.0 %       70.0 %
-        after 2                     –       80.0 %
-        teacher                90.0 %       90.0 %
-        student against paper       –  +20.0 ± 1.1
+        accuracy, vqa                 paper          all
+        ------------------------------------------------
+        before                       50.0 %       50.0 %
+        after 1                      60.0 %       70.0 %
+        after 2                           –       80.0 %
+        teacher                      90.0 %       90.0 %
+        saved student against paper       –  +20.0 ± 1.1
 
         cost               paper  all
         -----------------------------

@@ -54,7 +54,7 @@ private struct PlayedCoordinator {
       switch try decodeWorkerMessage(incoming.frames[0].bytes) {
       case .hello:
         present = incoming.connection
-        let welcome = Welcome(run: "played", heartbeatEvery: .milliseconds(50), creditMax: 4)
+        let welcome = Welcome(run: "played", heartbeatEvery: .milliseconds(50), heldJobsMax: 4)
         for message in [.welcome(welcome)] + onHello { try say(message, to: incoming.connection) }
       case .reports(let reports) where incoming.connection == present:
         return (reports, incoming.connection)

@@ -81,7 +81,6 @@ struct ReplayedPast: Decodable {
   }
   var comparisons: Int
   var differs: String?
-  var lacking: Int
   var happenings: [Happening]
 }
 

@@ -53,14 +53,14 @@ struct SimulationTests {
 
   /// The number is that of today's decisions: a change of `Domain`, `Distillation` or
   /// `CoordinatorCore` that is meant to decide otherwise changes it, and so do a new
-  /// `protocolVersion` and other words for a failure. If none of them changed, something depends on
-  /// more than the seed: on the order of a `Set`, say, which is another one in every process.
+  /// `protocolVersion`, other names of a message's fields and other words for a failure. Otherwise
+  /// something depends on more than the seed: on the order of a `Set`, say.
   @Test("is the same every time it is run, in this process and in any other")
   func replay() {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 5_688_153_117_440_607_176)
+    #expect(first.fingerprint == 2_154_610_781_743_519_586)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }

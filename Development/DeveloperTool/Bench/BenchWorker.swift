@@ -84,7 +84,7 @@ actor BenchWorker {
           try say(
             .heartbeat(
               Heartbeat(
-                sequence: 1, holding: [], credit: welcome.creditMax, busyMilliseconds: 0,
+                sequence: 1, holding: [], credit: welcome.heldJobsMax, busyMilliseconds: 0,
                 training: nil, trainingStatus: nil)))
         case .assign(let assignments): try take(assignments)
         case .acknowledge, .cancel, .helloWanted, .prepareTraining, .testLinks, .openStep,

@@ -30,7 +30,7 @@ struct ParityGradients: ParsableCommand {
       format; several conversations form one batch.
 
       Example:
-        comd-dev parity gradients --model models/tiny --tokens 1,2,3 --mask 0,1,1 --out g.safetensors
+        comd-dev parity gradients --model tiny --tokens 1,2,3 --mask 0,1,1 --out g.safetensors
         comd-dev parity gradients --model models/tiny-llava --conversations c.json --image cat.png \
       --train projector --out g.safetensors --json
       """)

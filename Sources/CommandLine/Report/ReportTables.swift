@@ -26,6 +26,7 @@ func reportText(_ report: RunReport) -> String {
     parts.append(
       "left out; report.json names the first ones\n" + lines.joined(separator: "\n"))
   }
+  if let heldOut = heldOutText(report) { parts.append(heldOut) }
   if let student = report.student {
     parts.append(
       "student: \(student.path)" + (student.weightsSha256.map { "\nweights \($0)" } ?? ""))

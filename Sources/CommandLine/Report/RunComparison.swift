@@ -84,7 +84,7 @@ extension RunComparison {
       }
       rows.append(["teacher"] + set.teacher.map(percent))
       if set.gain.contains(where: { $0 != nil }) {
-        rows.append(["student against \(names[0])"] + set.gain.map { $0?.text ?? "–" })
+        rows.append(["saved student against \(names[0])"] + set.gain.map { $0?.text ?? "–" })
       }
       return textTable(["accuracy" + (set.name.map { ", \($0)" } ?? "")] + names, rows)
     }
@@ -125,6 +125,7 @@ extension RunComparison.Gain {
 private func savedCredits(
   of report: RunReport, in folder: String, set: String
 ) -> EvaluationCredits? {
+  guard report.finished == true else { return nil }
   let round = report.student?.iteration ?? report.iterations.last?.index ?? 0
   return try? EvaluationCredits(runFolder: folder, set: set, iteration: round)
 }

@@ -63,14 +63,21 @@ extension RunReport {
     var student: [(iteration: Int, evaluation: Evaluation)]
     /// The results of subjects that are evaluated once: the teacher, the student without pictures.
     var baselines: [Evaluation]
+    /// The iteration whose student the run saves, if it is known.
+    var savedIteration: Int?
 
-    /// How much more of a category's questions the student answers right than at first; nil with a
-    /// single evaluation.
+    /// The result of that student, or else the last one.
+    var saved: Evaluation? {
+      (student.first { $0.iteration == savedIteration } ?? student.last)?.evaluation
+    }
+
+    /// How much more of a category's questions the saved student answers right than at first; nil
+    /// with a single evaluation.
     ///
     /// - Parameter category: nil for all questions.
     func change(_ category: String?) -> ScoreChange? {
       guard student.count > 1, let first = student.first?.evaluation,
-        let last = student.last?.evaluation
+        let last = saved
       else { return nil }
       func share(_ evaluation: Evaluation) -> Double? {
         category.map { evaluation.byCategory?[$0] } ?? evaluation.accuracy
@@ -114,7 +121,8 @@ extension RunReport {
       }
       return EvaluationRun(
         name: name, student: student,
-        baselines: first.filter { ($0.set ?? unnamed) == name && !isOfStudent($0) })
+        baselines: first.filter { ($0.set ?? unnamed) == name && !isOfStudent($0) },
+        savedIteration: self.student?.iteration)
     }
   }
 }

@@ -4,7 +4,7 @@ import Foundation
 /// What a run did, how well the student does, and what it cost: a sentence each, as far as it is
 /// known.
 func summary(of report: RunReport) -> [String] {
-  [work(report), result(report), cost(report)].compactMap(\.self)
+  [work(report), result(report), heldOutText(report), cost(report)].compactMap(\.self)
 }
 
 private func work(_ report: RunReport) -> String? {
@@ -13,7 +13,10 @@ private func work(_ report: RunReport) -> String? {
     $0.steps > 0 || $0.weightsSha256 != nil
   }
   if tunings.isEmpty { return nil }
-  let questions = tunings.reduce(0) { $0 + $1.instructions }
+  // A tuning may learn the questions of earlier ones again; its pool has only the new ones.
+  let questions = zip(report.iterations, tunings).reduce(0) {
+    $0 + min($1.0.pools?.tuning ?? .max, $1.1.instructions)
+  }
   let new = questions - tunings[0].instructions
   return (report.finished == false ? "So far, the student" : "The student")
     + " was tuned on its teacher's answers to \(grouped(questions)) questions in "
@@ -22,17 +25,33 @@ private func work(_ report: RunReport) -> String? {
 }
 
 private func result(_ report: RunReport) -> String? {
-  guard let set = report.evaluationRuns.first(where: { $0.student.count > 1 }),
-    let first = set.student.first, let last = set.student.last
+  guard
+    let set = report.evaluationRuns.first(where: {
+      $0.student.count > 1 && $0.name != RunReport.heldOutSet
+    }),
+    let first = set.student.first, let saved = set.saved
   else { return nil }
-  let questions = last.evaluation.items.map { "the \(grouped($0)) questions" } ?? "the questions"
-  let margin = last.evaluation.margin.map { " (± \(percent($0)))" } ?? ""
+  let questions = saved.items.map { "the \(grouped($0)) questions" } ?? "the questions"
+  let margin = saved.margin.map { " (± \(percent($0)))" } ?? ""
   let teacher = set.baselines.first { $0.subject == "teacher" }
   return "Of \(questions)\(set.name.map { " of \($0)" } ?? ""), it answers "
-    + "\(percent(last.evaluation.accuracy))\(margin) right; "
+    + "\(percent(saved.accuracy))\(margin) right; "
     + (first.iteration == 0 ? "before tuning" : "after iteration \(first.iteration)")
     + " it was \(percent(first.evaluation.accuracy))"
     + (teacher.map { ", and its teacher answers \(percent($0.accuracy))." } ?? ".")
+}
+
+/// Which student is saved, and how much more like its teacher it has become; nil without questions
+/// that are held out.
+func heldOutText(_ report: RunReport) -> String? {
+  guard let set = report.evaluationRuns.first(where: { $0.name == RunReport.heldOutSet }),
+    let change = set.change(nil), let iteration = set.savedIteration
+  else { return nil }
+  return "The best iteration is \(iteration); its student is saved. It answers "
+    + "\(percent(change.after)) of the held-out questions like its teacher; before tuning it was "
+    + "\(percent(change.before))."
+    + (change.after < change.before
+      ? " Tuning has made it worse: try a lower tune.learning_rate." : "")
 }
 
 private func cost(_ report: RunReport) -> String? {

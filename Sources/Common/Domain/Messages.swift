@@ -123,11 +123,11 @@ public struct Welcome: Hashable, Sendable {
   public var run: String
   public var heartbeatEvery: Duration
   /// Jobs that a worker may hold at most.
-  public var creditMax: Int
-  public init(run: String, heartbeatEvery: Duration, creditMax: Int) {
+  public var heldJobsMax: Int
+  public init(run: String, heartbeatEvery: Duration, heldJobsMax: Int) {
     self.run = run
     self.heartbeatEvery = heartbeatEvery
-    self.creditMax = creditMax
+    self.heldJobsMax = heldJobsMax
   }
 }
 

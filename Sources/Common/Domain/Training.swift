@@ -18,12 +18,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// Gradients are scaled down to this global norm; 0 disables clipping.
   public var clipNorm: Double
   public var trained: TrainedPart
-  public var optimizer: OptimizerKind {
-    get { otherOptimizer ?? .adamw }
-    set { otherOptimizer = newValue == .adamw ? nil : newValue }
-  }
-  /// Nil for AdamW, as in the journals of older versions, which had no other optimizer.
-  private var otherOptimizer: OptimizerKind?
+  public var optimizer = OptimizerKind.adamw
   /// The number of parts that each batch is split into, whoever computes them; fixed for the run.
   public var virtualRanks: Int
   public var checkpointEvery: Int
@@ -63,16 +58,6 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
     self.checkpointEvery = checkpointEvery
     self.seed = seed
     self.precision = precision
-  }
-
-  /// The names in journals and manifests of older versions, which can still be read.
-  enum CodingKeys: String, CodingKey {
-    case batch, learningRate, warmupRatio, epochs, weightDecay, beta1, beta2, epsilon, clipNorm
-    case trained, virtualRanks, checkpointEvery, adapters, seed, precision
-    case otherOptimizer = "optimizer"
-    case optimizerReplicas = "replication"
-    case gradientCheckpointing = "recompute"
-    case gradientFormat = "wire"
   }
 
   /// Optimizer steps over `samples` samples: the last batch of an epoch may be smaller.

@@ -24,12 +24,6 @@ public struct CheckpointManifest: Hashable, Sendable, Codable {
   /// In the order of the vector.
   public var shards: [Shard]
 
-  /// Older versions called shards `segments`; the name stays, so that their files can be read.
-  private enum CodingKeys: String, CodingKey {
-    case format, training, step, seed, model
-    case shards = "segments"
-  }
-
   public init(_ plan: TrainingPlan, step: Int, _ saved: [SavedShard]) {
     training = plan.training.iteration
     self.step = step

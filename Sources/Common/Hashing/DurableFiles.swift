@@ -68,7 +68,8 @@ func synchronizeFolder(_ path: String) throws {
 /// them: they hold questions, pictures, answers and keys.
 public func makeFolder(_ path: String) throws {
   if FileManager.default.fileExists(atPath: path) { return }
-  let parent = (path as NSString).deletingLastPathComponent
+  // `deletingLastPathComponent` ends the process if a name of one letter stands alone.
+  let parent = String(path.reversed().drop { $0 == "/" }.drop { $0 != "/" }.reversed())
   if !parent.isEmpty { try makeFolder(parent) }
   guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw posixError(path) }
   try synchronizeFolder(parent.isEmpty ? "." : parent)

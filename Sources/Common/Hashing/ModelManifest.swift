@@ -110,7 +110,7 @@ public struct ModelManifest: Hashable, Sendable {
     }
     guard isFolder.boolValue else {
       try self.init(files: [
-        ModelManifest.file((path as NSString).lastPathComponent, at: path)
+        ModelManifest.file(URL(filePath: path).lastPathComponent, at: path)
       ])
       return
     }

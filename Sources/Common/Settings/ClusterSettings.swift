@@ -38,8 +38,6 @@ public struct ClusterSettings: Hashable, Sendable {
   public var prompts: String?
   public var timing: TimingSettings
   public var evaluate: [EvaluationSettings]
-  /// Keys in the file that have a new name since an older version.
-  public var warnings: [SettingsProblem] = []
 
   /// Settings with the given models and data, and defaults for everything else.
   public init(
@@ -205,21 +203,6 @@ public enum NounPhraseSource: Hashable, Sendable {
   case builtin
   /// A process that reads captions line by line and answers each with its phrases as a JSON array.
   case spacy(command: String)
-}
-
-/// The cluster's intervals and timeouts.
-public struct TimingSettings: Hashable, Sendable {
-  public var heartbeat = Duration.milliseconds(500)
-  /// Silence after which a worker gets no new work.
-  public var suspectAfter = Duration.milliseconds(1500)
-  /// Silence after which a worker's work goes to others; longer for a worker that has returned from
-  /// a longer silence before.
-  public var goneAfter = Duration.milliseconds(2500)
-  /// How long a job stays assigned to a worker whose heartbeats do not list it.
-  public var lease = Duration.seconds(12)
-  /// How long the first step of a training may take.
-  public var firstStep = Duration.seconds(300)
-  public init() {}
 }
 
 public enum EvaluationName: String, Hashable, Sendable, CaseIterable {

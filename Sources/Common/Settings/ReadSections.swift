@@ -152,15 +152,14 @@ private func readTraining(_ section: Section, defaults: TrainingRecipe) -> Train
   }
   section.take("epsilon", .number(above: 0, to: 1), into: &recipe.epsilon)
   section.take("clip_norm", .number(0...1e6), into: &recipe.clipNorm)
-  section.take("trainable", formerly: "trained", .trained, into: &recipe.trained)
+  section.take("trainable", .trained, into: &recipe.trained)
   section.take("virtual_ranks", .integer(1...4_096), into: &recipe.virtualRanks)
   section.take("checkpoint_every", .integer(1...1_000_000), into: &recipe.checkpointEvery)
+  section.take("gradient_checkpointing", .flag, into: &recipe.gradientCheckpointing)
   section.take(
-    "gradient_checkpointing", formerly: "recompute", .flag, into: &recipe.gradientCheckpointing)
-  section.take(
-    "optimizer_replicas", formerly: "replication", .integer(0...64), into: &recipe.optimizerReplicas
+    "optimizer_replicas", .integer(0...64), into: &recipe.optimizerReplicas
   )
-  section.take("gradient_dtype", formerly: "wire", .oneOf, into: &recipe.gradientFormat)
+  section.take("gradient_dtype", .oneOf, into: &recipe.gradientFormat)
   return recipe
 }
 

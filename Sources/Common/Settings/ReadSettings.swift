@@ -48,8 +48,7 @@ extension ClusterSettings {
     let places = PathResolver(folder: folder, inputs: inputs)
     let settings = readCluster(root, places)
     root.close()
-    guard var settings, log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
-    settings.warnings = log.warnings
+    guard let settings, log.problems.isEmpty else { throw SettingsError(problems: log.problems) }
     return settings
   }
 }

@@ -4,13 +4,10 @@ import Yams
 final class ProblemLog {
   let file: String
   private(set) var problems: [SettingsProblem] = []
-  /// Entries that are accepted but should be written differently.
-  private(set) var warnings: [SettingsProblem] = []
 
   init(file: String) { self.file = file }
 
   func note(_ problem: SettingsProblem) { problems.append(problem) }
-  func warn(_ problem: SettingsProblem) { warnings.append(problem) }
 
   func note(_ kind: SettingsProblem.Kind, line: Int, key: String) {
     note(SettingsProblem(file: file, line: line, key: key, kind: kind))
@@ -32,8 +29,6 @@ final class Section {
   let line: Int
   let log: ProblemLog
   private(set) var asked: [String] = []
-  /// Names that keys had in older versions.
-  private var formerNames: Set<String> = []
   private let entries: [(key: String, entry: Entry)]
   /// Replaces a mapping that is absent or invalid, so its own missing keys are not reported.
   private let isStandIn: Bool
@@ -69,24 +64,6 @@ final class Section {
   /// Reads a scalar into `place`, which keeps its default when the key is absent or invalid.
   func take<Value>(_ key: String, _ form: ValueParser<Value>, into place: inout Value) {
     if let value = value(key, form) { place = value }
-  }
-
-  /// Like `take`, for a key that had another name in older versions: the former name is still
-  /// accepted, with a warning.
-  func take<Value>(
-    _ key: String, formerly former: String, _ form: ValueParser<Value>, into place: inout Value
-  ) {
-    take(key, form, into: &place)
-    guard let entry = entries.first(where: { $0.key == former })?.entry else { return }
-    formerNames.insert(former)
-    if entries.contains(where: { $0.key == key }) {
-      return note(
-        .conflict("the former name of \(key), which stands here, too"), former, line: entry.line)
-    }
-    log.warn(
-      SettingsProblem(
-        file: log.file, line: entry.line, key: path(to: former), kind: .renamed(to: key)))
-    if let value = read(entry.node, form, line: entry.line, key: path(to: former)) { place = value }
   }
 
   /// Like `value`, but also reports an absent key.
@@ -173,7 +150,7 @@ final class Section {
 
   /// Reports every key that nobody asked for.
   func close() {
-    for (key, entry) in entries where !asked.contains(key) && !formerNames.contains(key) {
+    for (key, entry) in entries where !asked.contains(key) {
       let kind = SettingsProblem.Kind.unknownKey(
         nearest: nearest(to: key, among: asked), allowed: asked)
       note(kind, key, line: entry.line)

@@ -23,8 +23,6 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     /// A file in the prompts folder is not named after a prompt.
     case unknownPrompt(nearest: String?, allowed: [String])
     case unreadable(String)
-    /// The key has a new name since an older version.
-    case renamed(to: String)
   }
 
   public var file: String
@@ -64,7 +62,6 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
       "no prompt has this name" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
         + " allowed are: \(allowed.joined(separator: ", "))"
     case .unreadable(let reason): "cannot be read: \(reason)"
-    case .renamed(let name): "is called \(name) now"
     case .notFound(let path): "there is no file or folder '\(path)'"
     }
   }

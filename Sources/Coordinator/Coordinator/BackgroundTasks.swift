@@ -62,7 +62,7 @@ actor BackgroundTasks {
     let samples = SampleBuilder(
       settings: cluster, run: settings, store: store, student: prepared.student, reader: reader,
       folder: folder, log: log)
-    let inputs = RunInputBuilder(
+    let inputs = RequestHandler(
       samples: samples, store: store, evaluationSets: prepared.evaluationSets,
       input: prepared.input, log: log)
     try await loop.handle(.prepared(prepared.input, pool: prepared.pool))

@@ -61,12 +61,12 @@ extension StepPlan {
 
 extension Effect {
   /// What the run's history has of it, in the transaction that makes it durable.
-  var history: JournalEvent? {
+  var history: HistoryEvent? {
     switch self {
     case .persist(.phase(let phase)):
-      JournalEvent(kind: JournalEvent.phase, subject: phase.name, words: "")
+      HistoryEvent(kind: HistoryEvent.phase, subject: phase.name, words: "")
     case .note(.computesWrongly(let wrong)):
-      JournalEvent(kind: JournalEvent.wrongWorker, subject: wrong.name, words: wrong.description)
+      HistoryEvent(kind: HistoryEvent.wrongWorker, subject: wrong.name, words: wrong.description)
     case .persist, .note, .send, .request: nil
     }
   }

@@ -4,7 +4,6 @@ import Domain
 import Executors
 import Foundation
 import Hashing
-import Journal
 import Logging
 import Protocol
 import Store
@@ -31,6 +30,7 @@ actor ClusterLoop {
   /// Work for `BackgroundTasks`; see `CoordinatorCore.Request`.
   private let requests: AsyncStream<Request>.Continuation
   private var recorder: EventRecorder
+  private var hasToldJournalEnd = false
   /// Makes a machine from the store, as at the start of a coordinator.
   private let restore: (@Sendable () throws -> (RunMachine, EventRecorder))?
   private var input: RunInput?
@@ -61,7 +61,7 @@ actor ClusterLoop {
 
   init(
     machine: consuming RunMachine, store: RunStore, control: MessageServer,
-    requests: AsyncStream<Request>.Continuation, recorder: consuming EventRecorder = .none,
+    requests: AsyncStream<Request>.Continuation, recorder: sending EventRecorder = EventRecorder(),
     progress: PreparationProgress = PreparationProgress(),
     silenceAtWork: Duration = .milliseconds(1500), log: Logger,
     restore: (@Sendable () throws -> (RunMachine, EventRecorder))? = nil,
@@ -69,9 +69,8 @@ actor ClusterLoop {
   ) {
     self.machine = machine
     (self.store, self.control) = (store, control)
-    self.requests = requests
+    (self.requests, self.progress) = (requests, progress)
     self.recorder = recorder
-    self.progress = progress
     self.silenceAtWork = silenceAtWork
     self.log = log
     (self.nameFiles, self.restore) = (nameFiles, restore)
@@ -107,10 +106,8 @@ actor ClusterLoop {
   }
 
   func tick() throws {
-    let effects = decide(.tick)
-    recorder.noteSometimes(machine, at: now)
-    flush()
-    try perform(effects)
+    try perform(decide(.tick))
+    if recorder.wantsFingerprint(at: now) { try storeFingerprint() }
     try noteThroughput()
   }
 
@@ -131,13 +128,26 @@ actor ClusterLoop {
     try perform(decide(event))
   }
 
-  /// Closes the journal.
-  func finishRecording() { recorder.close(machine, log) }
+  /// Stores the last events. If that fails, only events that have changed nothing are missing.
+  func finishRecording() { try? storeFingerprint() }
 
-  private func flush() {
-    if let why = recorder.flush() {
-      log.warning("the journal ends here, the run goes on: \(why)")
-      tell("the journal ends here: \(why)")
+  func storeFingerprint() throws {
+    recorder.addFingerprint(of: machine, at: now)
+    try recording { try recorder.commit([], history: [], to: store) }
+  }
+
+  /// Does work that stores events. After a failure, the journal must not get those that wait: their
+  /// changes may be missing.
+  private func recording(_ work: () throws -> Void) throws {
+    do {
+      try work()
+    } catch {
+      recorder.stop("\(error)")
+      throw error
+    }
+    if let end = recorder.end, !hasToldJournalEnd {
+      hasToldJournalEnd = true
+      warn("the journal ends here, the run goes on: \(end)")
     }
   }
 
@@ -259,33 +269,31 @@ actor ClusterLoop {
   /// Commits what must be durable, then does the rest in order.
   private func perform(_ effects: [Effect]) throws {
     var effects = effects
-    while !effects.isEmpty {
-      let changes = effects.compactMap { effect -> Change? in
-        if case .persist(let change) = effect { change } else { nil }
-      }
-      if !changes.isEmpty {
-        // Write the journal first, so that it has the events that led to a durable change.
-        flush()
-        for case .phase(let phase) in changes {
-          forecast.begin(phase, at: Date().timeIntervalSince1970)
-        }
-        try store.commit(
-          changes, journal: effects.compactMap(\.history), machineEvents: recorder.events)
-        for change in changes { log.trace("durable: \(change.words)") }
-        if changes.contains(where: \.makesStatesOld) { removeOldCheckpoints() }
-      }
-      var following: [Effect] = []
-      for effect in effects { following += try act(on: effect) }
-      effects = following
+    try recording {
+      repeat {
+        try commit(effects)
+        effects = try effects.flatMap { try act(on: $0) }
+      } while !effects.isEmpty
     }
     if mustStartAgain { try startAgain() }
+  }
+
+  private func commit(_ effects: [Effect]) throws {
+    let changes = effects.compactMap { if case .persist(let change) = $0 { change } else { nil } }
+    guard !changes.isEmpty || recorder.isFull else { return }
+    for case .phase(let phase) in changes {
+      forecast.begin(phase, at: Date().timeIntervalSince1970)
+    }
+    try recorder.commit(changes, history: effects.compactMap(\.history), to: store)
+    for change in changes { log.trace("durable: \(change.words)") }
+    if changes.contains(where: \.makesStatesOld) { removeOldCheckpoints() }
   }
 
   /// Goes on from the store's state, as after a restart. Workers keep what they are doing.
   private func startAgain() throws {
     mustStartAgain = false
     guard let restore, let input else { return }
-    recorder.close(machine, log)
+    try storeFingerprint()
     (machine, recorder) = try restore()
     (start, lastHeard, noted) = (.now, [:], nil)
     try store.setFact(Fact.judgeCheck(iteration: machine.phase.numbers.iteration), "")
@@ -335,11 +343,11 @@ actor ClusterLoop {
       tell(words)
       if case .membersChanged(let training, _, _, _, _, _) = note {
         try store.record([
-          JournalEvent(kind: JournalEvent.training, subject: "\(training)", words: words)
+          HistoryEvent(kind: HistoryEvent.training, subject: "\(training)", words: words)
         ])
       } else if case .quarantined = note {
         let phase = machine.snapshot(at: now).phase.name
-        try store.record([JournalEvent(kind: SkippedRecords.event, subject: phase, words: words)])
+        try store.record([HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)])
       }
       return []
     case .request(.lookUp(let queries)):
@@ -383,16 +391,8 @@ actor ClusterLoop {
 
   /// A message that cannot be sent is lost; the protocol tolerates the loss of any message.
   private func send(_ message: CoordinatorMessage, on connection: ConnectionID) {
-    let parts: [CoordinatorMessage] =
-      switch message {
-      case .assign(let assignments): assignMessages(assignments)
-      case .acknowledge(let attempts): acknowledgeMessages(attempts)
-      case .welcome, .refused, .helloWanted, .cancel, .prepareTraining, .testLinks, .openStep,
-        .commitStep, .export, .endTraining, .drain:
-        [message]
-      }
     do {
-      for part in parts { try control.send([Frame(encode(part))], to: connection) }
+      for part in message.parts { try control.send([Frame(encode(part))], to: connection) }
     } catch {
       log.debug("a message was not sent: \(error)")
     }

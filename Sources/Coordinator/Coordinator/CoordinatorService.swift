@@ -101,9 +101,9 @@ public struct CoordinatorService: Sendable {
       let machine = RunMachine(
         settings: runSettings, restored: try store.restore(), revoked: revoked,
         address: { Digest(of: $0) }, at: .zero)
-      let recorder = try EventRecorder.open(
-        folder, store: store, settings: runSettings, revoked: revoked,
-        bytesMax: settings.coordinator.journalBytesMax, log: log)
+      let recorder = try EventRecorder(
+        store: store, settings: runSettings, revoked: revoked,
+        bytesMax: settings.coordinator.journalBytesMax)
       return (machine, recorder)
     }
     let (machine, recorder) = try restore()
@@ -277,6 +277,8 @@ enum Fact {
   static let freshPictures = "fresh_pictures"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
+  /// Why the journal lacks the events after its last one.
+  static let journalEnd = "journal_end"
   /// "true" while the operator has paused the run.
   static let paused = "paused"
   static let config = "config_sha256"

@@ -53,9 +53,9 @@ public struct DispatchTrial: Sendable {
       machine: RunMachine(
         settings: settings, restored: RestoredRun(), address: { Digest(of: $0) }, at: .zero),
       store: store, control: control, requests: inbox,
-      recorder: try EventRecorder.open(
-        RunFolder(path: store.folder), store: store, settings: settings, revoked: [],
-        bytesMax: journalBytesMax, log: log), log: log)
+      recorder: try EventRecorder(
+        store: store, settings: settings, revoked: [],
+        bytesMax: journalBytesMax), log: log)
     do {
       try onListening(workers.map { ring.accessPath(worker: $0) })
       let taken = try await time(control, loop, requests)

@@ -2,113 +2,91 @@ import CoordinatorCore
 import Domain
 import Foundation
 import Journal
-import Logging
 import Store
 
-/// Counts the events that the state machine receives, and records them in the journal.
+/// Collects the events that the state machine receives, for the journal.
 ///
-/// A run does not depend on its journal: if the disk fails or the size limit is reached, recording
-/// ends and the run continues. The events are still counted, and the count is stored, so that
-/// readers of the journal can see how many are missing.
-struct EventRecorder: Sendable {
-  private var journal: JournalWriter?
-  /// Number of events that the state machine has received.
-  private(set) var events: Int64
-  /// Why recording ended, if it did.
+/// A run does not depend on its journal: at the size limit recording ends, and the run continues.
+/// It ends for good, because later events cannot be replayed without the missing ones.
+struct EventRecorder {
+  /// Why recording ended before the run did, unless the settings ask for none.
   private(set) var end: String?
-  /// An error that `flush` has not reported yet.
-  private var failure: (any Error)?
+  /// Nil when nothing is recorded.
+  private var encoder: RecordEncoder?
+  private let compression = Compression(.compress)
+  private var bytesLeft = 0
+  private var isStart = true
+  /// Why the journal ends, until the store has been told.
+  private var unstoredEnd: String?
   private var effects = EffectsHash()
-  private var notedAt = Moment.zero
+  private var fingerprintedAt = Moment.zero
 
   /// Interval between fingerprints, by which a replay is compared with the run.
-  private static let noteEvery = Duration.seconds(1)
+  private static let fingerprintEvery = Duration.seconds(1)
 
   /// Records nothing.
-  static let none = EventRecorder(events: 0)
+  init() {}
 
-  private init(events: Int64) { self.events = events }
-
-  /// Continues a run's journal, or creates it.
+  /// Continues a run's journal, or begins it.
   ///
   /// - Parameters:
-  ///   - bytesMax: nil records nothing.
   ///   - settings, revoked: those from which the state machine is built.
-  static func open(
-    _ folder: RunFolder, store: RunStore, settings: RunSettings, revoked: Set<String>,
-    bytesMax: Int64?, log: Logger
-  ) throws -> EventRecorder {
-    let known = try store.machineEvents()
-    var recorder = EventRecorder(events: known)
-    guard let bytesMax else { return recorder }
-    do {
-      var journal = try JournalWriter(
-        folder: folder.journal, bytesMax: bytesMax, storeKnew: known)
-      // Copy the store if the run began without a journal, or if a power failure cut off its end.
-      let isNew = try known == 0 && store.phase() == .preparing
-      let copies = !(journal.isWhole && (known > 0 || isNew))
-      if copies {
-        log.info("the journal does not tell how the run came here: it begins with a copy")
-        try journal.keepStore(bytes: store.databaseBytes()) { try store.copyDatabase(to: $0) }
-      }
-      try journal.begin(
+  ///   - bytesMax: nil records nothing.
+  init(store: RunStore, settings: RunSettings, revoked: Set<String>, bytesMax: Int64?) throws {
+    if let reason = try store.fact(Fact.journalEnd) {
+      end = bytesMax == nil ? nil : reason
+    } else if let bytesMax {
+      bytesLeft = try Int(bytesMax) - store.journalBytes()
+      encoder = try RecordEncoder(
         CoordinatorStart(
           startedAt: Int64((Date().timeIntervalSince1970 * 1000).rounded()), settings: settings,
-          revoked: revoked, storeKnew: known, hasStoreCopy: copies, version: comdVersion))
-      recorder.events = journal.events
-      recorder.journal = journal
-    } catch {
-      recorder.failure = error
+          revoked: revoked, version: comdVersion))
+    } else {
+      unstoredEnd = "coordinator.journal was none"
     }
-    return recorder
   }
+
+  /// Whether so much waits that it has to be stored, even without a change.
+  var isFull: Bool { encoder?.waitingBytes ?? 0 > 1 << 20 }
 
   mutating func add(_ event: Event, at now: Moment, _ effects: [Effect]) {
-    events += 1
-    guard journal != nil else { return }
+    guard encoder != nil else { return }
     self.effects.combine(effects)
     do {
-      try journal?.add(event, at: now, effects)
+      try encoder?.add(event, at: now, effects)
     } catch {
-      fail(error)
+      stop("\(error)")
     }
   }
 
-  /// Records a fingerprint of the state machine about once a second.
-  mutating func noteSometimes(_ machine: borrowing RunMachine, at now: Moment) {
-    guard journal != nil, now - notedAt >= Self.noteEvery else { return }
-    notedAt = now
-    journal?.add(machine.fingerprint(effects: effects))
+  func wantsFingerprint(at now: Moment) -> Bool { now - fingerprintedAt >= Self.fingerprintEvery }
+
+  mutating func addFingerprint(of machine: borrowing RunMachine, at now: Moment) {
+    fingerprintedAt = now
+    encoder?.add(machine.fingerprint(effects: effects))
   }
 
-  /// Writes the buffered records.
-  /// - Returns: why recording has ended; reported only once.
-  mutating func flush() -> String? {
-    do {
-      try journal?.flush()
-    } catch {
-      fail(error)
+  /// Drops the events that wait, and records no more. The next coordinator continues the journal,
+  /// unless this one still changes the store.
+  mutating func stop(_ reason: String) {
+    if encoder.take() != nil { (end, unstoredEnd) = (reason, reason) }
+  }
+
+  /// Stores the events that wait, in one transaction with all changes that they have caused.
+  mutating func commit(_ changes: [Change], history: [HistoryEvent], to store: RunStore) throws {
+    var batch = try (encoder?.take()).map {
+      JournalBatch(isStart: isStart, records: try compression.next($0))
     }
-    guard let failure else { return nil }
-    self.failure = nil
-    end = "\(failure)"
-    return end
-  }
-
-  /// Records a last fingerprint and closes the journal.
-  mutating func close(_ machine: borrowing RunMachine, _ log: Logger) {
-    if journal != nil { journal?.add(machine.fingerprint(effects: effects)) }
-    do {
-      try journal?.close()
-      journal = nil
-    } catch {
-      fail(error)
+    isStart = false
+    bytesLeft -= batch?.bytes ?? 0
+    if bytesLeft < 0 {
+      batch = nil
+      stop("it has reached its limit (coordinator.journal in cluster.yaml)")
     }
-    if let failure { log.warning("the journal lacks its end: \(failure)") }
-  }
-
-  private mutating func fail(_ error: any Error) {
-    journal = nil
-    failure = error
+    if let reason = unstoredEnd, !changes.isEmpty {
+      try store.setFact(Fact.journalEnd, reason)
+      unstoredEnd = nil
+    }
+    try store.commit(changes, history: history, journal: batch)
   }
 }

@@ -19,9 +19,9 @@ extension RunStore {
     var now = settings.methodDigests
     for input in files { now[input.key] = try input.digest(fileDigests) }
     var changed: [String] = []
-    if let stored = try fact(Fact.method), stored != settings.formerMethodDigest.hex {
+    if let stored = try fact(Fact.method) {
       let before = try? JSONDecoder().decode([String: String].self, from: Data(stored.utf8))
-      // An older version did not know all keys.
+      // A file that is not there has no key.
       let keys = before.map { before in
         before.keys.filter { now[$0] != nil && before[$0] != now[$0] }.sorted()
       }

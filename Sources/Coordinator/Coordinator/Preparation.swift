@@ -63,7 +63,6 @@ struct Preparation {
       try readEvaluationSet($0, titled: $1, for: models)
     }
     try checkVision(models.map(\.0), asked: pool, evaluationSets)
-    // Appended, so that the indices that older runs have stored stay valid.
     let weighed = evaluationSets.filter { $0.likelihood != nil }
     try fileDigests.save()
     var input = RunInput(

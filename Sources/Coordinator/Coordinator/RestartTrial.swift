@@ -103,9 +103,9 @@ public struct RestartTrial: Sendable {
       machine: RunMachine(
         settings: settings, restored: try store.restore(), address: { Digest(of: $0) }, at: .zero),
       store: store, control: control, requests: AsyncStream.makeStream().continuation,
-      recorder: try EventRecorder.open(
-        RunFolder(path: folder), store: store, settings: settings, revoked: [],
-        bytesMax: 4 << 30, log: log),
+      recorder: try EventRecorder(
+        store: store, settings: settings, revoked: [],
+        bytesMax: 4 << 30),
       log: log)
     let assigned = try await withThrowingTaskGroup(of: Date?.self) { group in
       group.addTask { [input] in

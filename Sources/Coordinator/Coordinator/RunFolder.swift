@@ -7,8 +7,6 @@ struct RunFolder: Sendable {
   var report: String { path + "/report.json" }
   var manifest: String { path + "/manifest.json" }
   var fileDigests: String { path + "/inventory.tsv" }
-  /// The events that the state machine received, for `comd simulate --replay`.
-  var journal: String { path + "/journal" }
   var pieces: String { path + "/pieces" }
   /// Lists of skipped records, one file for each phase.
   var skipped: String { path + "/skipped" }

@@ -10,25 +10,30 @@ import Store
 ///
 /// The run's folder is only read, even while a coordinator is working on it.
 public struct RunReplay: Sendable {
-  private let folder: RunFolder
-  private let journal: JournalReader
+  /// When the first coordinator started.
+  public let begins: Date
+  /// When the last events were stored.
+  public var ends: Date { max(begins, last.at) }
   private let store: StoreView
+  private let last: (batch: Int, start: Int, at: Date)
+  /// Why the run went on without its journal, if it did.
+  private let earlyEnd: String?
   /// Read before the journal, which may grow meanwhile.
-  private let storeKnows: Int64
+  private let isFinished: Bool
 
   /// - Throws: `JournalError` or `StoreError` when there is nothing to replay.
   public init(runFolder: String) throws {
-    folder = RunFolder(path: runFolder)
     store = try StoreView(runFolder: runFolder)
-    storeKnows = try store.machineEvents()
-    journal = try JournalReader(folder: folder.journal)
-  }
-
-  /// When the first coordinator started.
-  public var begins: Date { Date(of: journal.starts[0].start, .zero) }
-  /// When the last event came.
-  public var ends: Date {
-    Date(of: journal.starts[journal.starts.count - 1].start, journal.lastMoment)
+    isFinished = try store.phase() == .finished
+    earlyEnd = try store.fact(Fact.journalEnd)
+    var decoder = RecordDecoder()
+    guard let last = try store.journalEnd(), let first = try store.journalBatch(1),
+      case .start(let start) = try decoder.records(
+        Compression(.expand).next(first.records), atMost: 1
+      ).first
+    else { throw JournalError.notThere(folder: runFolder) }
+    self.last = last
+    begins = Date(of: start, .zero)
   }
 
   /// Replays the run from its beginning.
@@ -36,7 +41,7 @@ public struct RunReplay: Sendable {
   /// - Parameters:
   ///   - until: the time at which to stop; nil replays everything.
   ///   - onHappening: called with every note and its time.
-  ///   - onProgress: called with the number of events replayed and their total.
+  ///   - onProgress: called with the number of batches replayed and their total.
   /// - Throws: `JournalError` or `StoreError` where the journal becomes unreadable, and whatever
   ///   `onProgress` throws.
   public func run(
@@ -46,19 +51,25 @@ public struct RunReplay: Sendable {
     let stored = StoredParts(
       result: { [store] job in try store.acceptedResult(of: job) },
       pool: { [store] count in try store.instructions(first: count) })
-    var replay = ReplayedRun(starts: journal.starts)
+    var replay = ReplayedRun()
     defer { replay.forgetStore() }
-    try journal.read(stored, storeKnows: storeKnows) { record, events in
-      if let until, let time = replay.time(of: record), time > until { return false }
-      try replay.take(record, events: events, onHappening)
-      if events % 4096 == 0 { try onProgress(Int(events), Int(journal.events)) }
-      return replay.difference == nil
+    var (compression, decoder) = (Compression(.expand), RecordDecoder(stored))
+    for number in 1...last.batch {
+      guard let batch = try store.journalBatch(number) else {
+        throw JournalError.malformed("batch \(number) is missing")
+      }
+      if batch.isStart { (compression, decoder) = (Compression(.expand), RecordDecoder(stored)) }
+      for record in try decoder.records(compression.next(batch.records)) {
+        if let until, let time = replay.time(of: record), time > until { return replay }
+        try replay.take(record, keepsChanges: number < last.start, onHappening)
+        if replay.difference != nil { return replay }
+      }
+      if number % 256 == 0 || number == last.batch { try onProgress(number, last.batch) }
     }
-    try onProgress(Int(replay.events), Int(journal.events))
-    if until.map({ $0 > ends }) ?? true, replay.difference == nil, storeKnows > replay.events {
-      replay.difference =
-        "the journal ends at \(written(ends)), before what the store knew: "
-        + "\(storeKnows - replay.events) events are not in it"
+    let isCutOff = isFinished && replay.machine?.phase != .finished
+    let reason = earlyEnd ?? (isCutOff ? "its last batches are missing" : nil)
+    replay.difference = reason.map {
+      "the journal ends at \(written(ends)), before the run: \($0)"
     }
     return replay
   }
@@ -71,21 +82,15 @@ public struct ReplayedRun {
   /// Number of events replayed, and of fingerprints compared.
   public private(set) var events: Int64 = 0
   public private(set) var comparisons = 0
-  /// Number of events that were never recorded, or were lost in a power failure. The replay
-  /// continues after them from a copy of the store.
-  public private(set) var lacking: Int64 = 0
 
-  private let starts: [JournalReader.Start]
-  private var started = 0
-  private var machine: RunMachine?
+  private var present: CoordinatorStart?
+  fileprivate private(set) var machine: RunMachine?
   private var effects = EffectsHash()
   private var moment = Moment.zero
   private var recent: [StatusReport.Happening] = []
   private var replica = Replica()
 
   private static let recentMax = 12
-
-  init(starts: [JournalReader.Start]) { self.starts = starts }
 
   /// When the last event came.
   public var time: Date { present.map { Date(of: $0, moment) } ?? Date(timeIntervalSince1970: 0) }
@@ -105,37 +110,31 @@ public struct ReplayedRun {
       ?? "no coordinator was there yet"
   }
 
-  private var present: CoordinatorStart? { started > 0 ? starts[started - 1].start : nil }
-
   /// Nil for records without a time.
   func time(of record: JournalRecord) -> Date? {
     switch record {
     case .start(let start): Date(of: start, .zero)
     case .event(_, let moment): present.map { Date(of: $0, moment) }
-    case .fingerprint, .ended: nil
+    case .fingerprint: nil
     }
   }
 
+  /// - Parameter keepsChanges: whether a later start needs what the event has changed.
   mutating func take(
-    _ record: JournalRecord, events: Int64, _ onHappening: (StatusReport.Happening) -> Void
+    _ record: JournalRecord, keepsChanges: Bool, _ onHappening: (StatusReport.Happening) -> Void
   ) throws {
-    let missing = events - self.events
-    self.events = events
     switch record {
     case .start(let start):
       try begin(start)
       tell("a coordinator started", onHappening)
-      if start.hasStoreCopy {
-        lacking += missing
-        tell("\(missing) events before this start are not in the journal", onHappening)
-      }
     case .event(let event, let moment):
       guard var machine = machine.take() else { return }
       self.moment = moment
+      events += 1
       let following = machine.handle(event, at: moment)
       self.machine = machine
       effects.combine(following)
-      try keep(following)
+      if keepsChanges { try replica.keep(following) }
       for case .note(let note) in following { tell(note.description, onHappening) }
     case .fingerprint(let fingerprint):
       comparisons += 1
@@ -145,30 +144,17 @@ public struct ReplayedRun {
       self.difference =
         "the replay differs from what happened at \(written(time)), after event \(events): "
         + difference
-    case .ended(let reason): tell("the recording ended: \(reason)", onHappening)
     }
   }
 
   /// Builds a state machine as the coordinator did, from what the store had at this start.
   private mutating func begin(_ start: CoordinatorStart) throws {
-    // A valid index, because `starts` and the records both lack starts that were cut off.
-    started += 1
+    present = start
     moment = .zero
     effects = EffectsHash()
-    let restored = try replica.restored(
-      copy: start.hasStoreCopy ? starts[started - 1].storeCopy : nil)
     machine = RunMachine(
-      settings: start.settings, restored: restored, revoked: start.revoked,
+      settings: start.settings, restored: try replica.restored(), revoked: start.revoked,
       address: { Digest(of: $0) }, at: .zero)
-  }
-
-  /// Keeps the persisted changes that the next start needs: those that the store had by then.
-  private mutating func keep(_ effects: [Effect]) throws {
-    guard started < starts.count, !starts[started].start.hasStoreCopy,
-      events <= starts[started].start.storeKnew
-    else { return }
-    let changes = effects.compactMap { if case .persist(let change) = $0 { change } else { nil } }
-    try replica.keep(changes)
   }
 
   private mutating func tell(
@@ -193,8 +179,8 @@ private struct Replica {
   /// Changes are collected into large commits, because every commit waits for the disk.
   private static let waitingMax = 20_000
 
-  mutating func keep(_ changes: [Change]) throws {
-    waiting += changes
+  mutating func keep(_ effects: [Effect]) throws {
+    for case .persist(let change) in effects { waiting.append(change) }
     if waiting.count > Self.waitingMax { try commit() }
   }
 
@@ -205,18 +191,8 @@ private struct Replica {
     waiting.removeAll(keepingCapacity: true)
   }
 
-  /// - Parameter copy: a copy of the run's store, which replaces the changes kept so far.
-  mutating func restored(copy: String?) throws -> RestoredRun {
-    if let copy {
-      remove()
-      try makeFolder(folder)
-      try FileManager.default.copyItem(atPath: copy, toPath: folder + "/run.sqlite")
-      store = try RunStore(folder: folder)
-    } else if store == nil, waiting.isEmpty {
-      return RestoredRun()
-    } else {
-      try commit()
-    }
+  mutating func restored() throws -> RestoredRun {
+    if !waiting.isEmpty { try commit() }
     return try store?.restore() ?? RestoredRun()
   }
 

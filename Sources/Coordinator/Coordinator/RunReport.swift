@@ -191,7 +191,7 @@ extension RunReport {
     run: String, configSha256: String, kernelSet: String?, facts: ReportFacts, sets: [String],
     heldOut: Int? = nil, taught: TaughtQuestions = .new, pairs: Int,
     checks: [Int: JudgeCheck] = [:], answersCutOff: [Int: Int] = [:],
-    studentPath: String, events: [JournalEntry] = [],
+    studentPath: String, events: [HistoryEntry] = [],
     skipped: [SkippedRecords] = [], now: Date
   ) {
     func scores(_ evaluations: [EvaluationScore]) -> [Evaluation] {
@@ -228,10 +228,10 @@ extension RunReport {
     }
     jobs = Jobs(facts.jobs)
     workers = facts.workers.map { Worker($0, now: now) }
-    wrongWorkers = events.map(\.event).filter { $0.kind == JournalEvent.wrongWorker }.map {
+    wrongWorkers = events.map(\.event).filter { $0.kind == HistoryEvent.wrongWorker }.map {
       WrongWorker(name: $0.subject, reason: $0.words)
     }
-    phases = events.filter { $0.event.kind == JournalEvent.phase }.map {
+    phases = events.filter { $0.event.kind == HistoryEvent.phase }.map {
       Phase(name: $0.event.subject, began: $0.event.at)
     }
     self.skipped = (skipped + givenUp(events)).map {
@@ -258,7 +258,7 @@ extension ReportFacts {
 }
 
 /// The jobs that workers could not do, by phase.
-private func givenUp(_ events: [JournalEntry]) -> [SkippedRecords] {
+private func givenUp(_ events: [HistoryEntry]) -> [SkippedRecords] {
   var phases: [SkippedRecords] = []
   for event in events.map(\.event) where event.kind == SkippedRecords.event {
     let place =
@@ -339,4 +339,9 @@ extension RunReport.Worker {
 
 private func share(_ part: Int, of whole: Int) -> Double {
   whole == 0 ? 0 : Double(part) / Double(whole)
+}
+
+extension RunReport {
+  /// The name of the evaluation set that compares the student with its teacher.
+  public static let heldOutSet = Preparation.heldOutTitle
 }

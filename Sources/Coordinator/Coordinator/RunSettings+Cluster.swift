@@ -32,7 +32,7 @@ extension RunSettings {
     if settings.engine?.serve != nil {
       hasOutsideAnswers = true
       // A server on a GPU answers hundreds of questions at once.
-      limits.creditMax = 512
+      limits.heldJobsMax = 512
       (teacherTemplate, studentTemplate) = (.messages, .messages)
       judgeFormat?.template = .messages
       augmentorFormat?.template = .messages
@@ -75,15 +75,5 @@ extension ClusterSettings {
       "engine": [engine?.serve != nil, engine?.train != nil],
     ]
     return parts.mapValues { Digest(hashing: String(describing: $0).utf8).hex }
-  }
-
-  /// What versions until 0.1 stored in place of `methodDigests`.
-  var formerMethodDigest: Digest {
-    var parts: [Any] = [
-      models, data, method, maxTokens, pretrain, tune, nounPhrases, prompts as Any, evaluate,
-    ]
-    if reading.encoding != .utf8 { parts.append(reading.encoding) }
-    if scores != .expected { parts.append(scores) }
-    return Digest(hashing: parts.map { String(describing: $0) }.joined(separator: "\n").utf8)
   }
 }

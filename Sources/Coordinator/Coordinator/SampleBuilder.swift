@@ -143,7 +143,7 @@ struct SampleBuilder: Sendable {
   private func addAnswers(to material: inout Material) throws {
     let iteration = material.training.iteration
     let first = settings.taught == .all ? 1 : iteration
-    let answered = try (first...iteration).flatMap { try store.answered(iteration: $0) }.map {
+    let answered = try (first...iteration).flatMap { try store.tuningPool(iteration: $0) }.map {
       // Older versions stored thoughts, too.
       AnsweredInstruction(
         $0.instruction, answer: withoutThoughts($0.answer) ?? "", isCutOff: $0.isCutOff)

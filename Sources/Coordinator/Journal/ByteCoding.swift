@@ -39,15 +39,10 @@ struct ByteWriter {
 /// Reads what `ByteWriter` wrote, and trusts nothing.
 struct ByteReader {
   private let bytes: [UInt8]
-  private(set) var place: Int
-  private let end: Int
+  private var place = 0
+  private var end: Int { bytes.count }
 
-  init(_ bytes: [UInt8]) { self.init(bytes, in: 0..<bytes.count) }
-
-  init(_ bytes: [UInt8], in range: Range<Int>) {
-    self.bytes = bytes
-    (place, end) = (range.lowerBound, range.upperBound)
-  }
+  init(_ bytes: [UInt8]) { self.bytes = bytes }
 
   var isAtEnd: Bool { place == end }
 

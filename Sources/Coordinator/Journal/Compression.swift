@@ -1,35 +1,55 @@
 import CZlib
 
-/// CRC-32 as in zlib and Ethernet.
-func crc32(_ bytes: some Collection<UInt8>) -> UInt32 {
-  let sum = bytes.withContiguousStorageIfAvailable { buffer in
-    unsafe CZlib.crc32(0, buffer.baseAddress, uInt(buffer.count))
+/// Compresses or expands one zlib stream, batch by batch. Each batch can be expanded as soon as
+/// those before it are, and may refer to them: so small batches become smaller, too.
+@safe
+public final class Compression {
+  public enum Direction { case compress, expand }
+
+  /// A batch that expands to more is damaged.
+  private static let bytesMax = 1 << 30
+
+  private let direction: Direction
+  /// zlib keeps its address.
+  private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
+  private var buffer = [UInt8](repeating: 0, count: 1 << 16)
+
+  public init(_ direction: Direction) {
+    self.direction = direction
+    unsafe stream.initialize(to: z_stream())
+    let size = unsafe CInt(MemoryLayout<z_stream>.size)
+    // If this fails for want of memory, so does `next`.
+    switch direction {
+    case .compress: unsafe deflateInit_(stream, Z_DEFAULT_COMPRESSION, ZLIB_VERSION, size)
+    case .expand: unsafe inflateInit_(stream, ZLIB_VERSION, size)
+    }
   }
-  return UInt32(truncatingIfNeeded: sum ?? crcOfCopy(bytes))
-}
 
-private func crcOfCopy(_ bytes: some Collection<UInt8>) -> UInt {
-  let copy = Array(bytes)
-  return unsafe CZlib.crc32(0, copy, uInt(copy.count))
-}
+  deinit {
+    _ = unsafe direction == .compress ? deflateEnd(stream) : inflateEnd(stream)
+    unsafe stream.deallocate()
+  }
 
-/// Compresses into zlib's format; nil when out of memory.
-func deflated(_ bytes: [UInt8]) -> [UInt8]? {
-  var count = compressBound(uLong(bytes.count))
-  var packed = [UInt8](repeating: 0, count: Int(count))
-  let status = unsafe compress2(&packed, &count, bytes, uLong(bytes.count), 6)
-  guard status == Z_OK else { return nil }
-  packed.removeLast(packed.count - Int(count))
-  return packed
-}
-
-/// - Parameter count: the expected uncompressed size in bytes.
-/// - Returns: nil for invalid data or another uncompressed size.
-func inflated(_ packed: [UInt8], count: Int) -> [UInt8]? {
-  var bytes = [UInt8](repeating: 0, count: max(count, 1))
-  var found = uLong(count)
-  let status = unsafe uncompress(&bytes, &found, packed, uLong(packed.count))
-  guard status == Z_OK, Int(found) == count else { return nil }
-  if count == 0 { bytes = [] }
-  return bytes
+  /// The next batch, compressed or expanded.
+  public func next(_ batch: consuming [UInt8]) throws -> [UInt8] {
+    var result: [UInt8] = []
+    try unsafe batch.withUnsafeMutableBufferPointer { input in
+      unsafe stream.pointee.next_in = input.baseAddress
+      unsafe stream.pointee.avail_in = uInt(input.count)
+      repeat {
+        let status = unsafe buffer.withUnsafeMutableBufferPointer { output in
+          unsafe stream.pointee.next_out = output.baseAddress
+          unsafe stream.pointee.avail_out = uInt(output.count)
+          return unsafe direction == .compress
+            ? deflate(stream, Z_SYNC_FLUSH) : inflate(stream, Z_SYNC_FLUSH)
+        }
+        // The second means that nothing was left to do.
+        guard status == Z_OK || status == Z_BUF_ERROR, result.count < Self.bytesMax else {
+          throw JournalError.malformed("zlib says \(status) after \(result.count) bytes")
+        }
+        result += unsafe buffer.dropLast(Int(stream.pointee.avail_out))
+      } while unsafe stream.pointee.avail_out == 0
+    }
+    return result
+  }
 }

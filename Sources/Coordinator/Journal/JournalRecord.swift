@@ -9,8 +9,6 @@ public enum JournalRecord: Hashable, Sendable {
   case event(Event, at: Moment)
   /// Hashes of the state machine's state after the previous event.
   case fingerprint(StateFingerprint)
-  /// Recording ended for this reason, though the run went on.
-  case ended(String)
 }
 
 /// Everything besides the store that a state machine is built from.
@@ -20,27 +18,15 @@ public struct CoordinatorStart: Hashable, Codable, Sendable {
   public var settings: RunSettings
   /// Names of workers whose keys were revoked.
   public var revoked: Set<String>
-  /// Number of the run's events that the store reflected at this start. The effects of later ones
-  /// were lost with the previous process.
-  public var storeKnew: Int64
-  /// Whether a copy of the store lies beside the journal, because the journal does not explain the
-  /// store's whole content.
-  public var hasStoreCopy: Bool
   /// Version of the coordinator program.
   public var version: String
 
-  /// - Parameters:
-  ///   - startedAt: milliseconds since 1970.
-  ///   - storeKnew: number of events that the store reflects.
   public init(
-    startedAt: Int64, settings: RunSettings, revoked: Set<String>, storeKnew: Int64,
-    hasStoreCopy: Bool, version: String
+    startedAt: Int64, settings: RunSettings, revoked: Set<String>, version: String
   ) {
     self.startedAt = startedAt
     self.settings = settings
     self.revoked = revoked
-    self.storeKnew = storeKnew
-    self.hasStoreCopy = hasStoreCopy
     self.version = version
   }
 }
@@ -64,11 +50,9 @@ public struct StoredParts: Sendable {
   public static let none = StoredParts(result: { _ in nil }, pool: { _ in nil })
 }
 
-/// Why a journal cannot be read or written. The cause is the disk or another release, never a bug.
+/// Why a journal cannot be read. The cause is the disk or another release, never a bug.
 public enum JournalError: Error, Hashable, Sendable, CustomStringConvertible {
   case notThere(folder: String)
-  case io(path: String, reason: String)
-  case damaged(path: String, reason: String)
   /// A record that this release cannot have written.
   case malformed(String)
   case resultMissing(JobID)
@@ -76,23 +60,17 @@ public enum JournalError: Error, Hashable, Sendable, CustomStringConvertible {
   case resultDiffers(JobID)
   case poolMissing(Int)
   case settings(String)
-  /// The journal has reached its size limit.
-  case full(folder: String, bytesMax: Int64)
 
   public var description: String {
     switch self {
     case .notThere(let folder): "\(folder): there is no journal of a run in it"
-    case .io(let path, let reason): "\(path): \(reason)"
-    case .damaged(let path, let reason): "\(path) is damaged: \(reason)"
-    case .malformed(let what): "a record is not of this release's form: \(what)"
+    case .malformed(let what): "the journal is damaged, or of another version: \(what)"
     case .resultMissing(let job): "the store has no result for \(job)"
     case .resultDiffers(let job): "the store has another result for \(job) than was reported"
     case .poolMissing(let count): "the store does not have the run's \(count) instructions"
     case .settings(let reason):
       "the settings at a start are not of this release's form (\(reason)): use the one that "
         + "recorded them"
-    case .full(let folder, let bytesMax):
-      "\(folder) has reached its limit of \(bytesMax) bytes (coordinator.journal in cluster.yaml)"
     }
   }
 }

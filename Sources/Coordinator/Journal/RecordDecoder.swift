@@ -3,37 +3,37 @@ import Domain
 import Foundation
 import Protocol
 
-/// Decodes the records of one segment, in order.
-struct RecordDecoder {
+/// Decodes the records since a coordinator's start, in order.
+public struct RecordDecoder {
   private let stored: StoredParts
-  private var moment: Int64
+  private var moment: Int64 = 0
   private var workers: [WorkerID] = []
-  private var heartbeats: [WorkerID: Heartbeat] = [:]
   /// Nanoseconds since a coordinator's start: 146 years.
   static let moments = 0...1 << 62
 
-  /// - Parameter moment: time of the previous segment's last event, in nanoseconds.
-  init(_ stored: StoredParts, after moment: Int64 = 0) {
-    self.stored = stored
-    self.moment = moment
+  public init(_ stored: StoredParts = .none) { self.stored = stored }
+
+  /// The records of the next batch.
+  ///
+  /// - Throws: `JournalError`, `ProtocolError` for an invalid message, or what the store throws.
+  public mutating func records(_ bytes: [UInt8], atMost count: Int = .max) throws -> [JournalRecord]
+  {
+    var reader = ByteReader(bytes)
+    var records: [JournalRecord] = []
+    while !reader.isAtEnd, records.count < count { records.append(try next(&reader)) }
+    return records
   }
 
-  /// The next record.
-  ///
-  /// - Throws: `JournalError` for malformed bytes, or what the store throws.
-  mutating func next(_ reader: inout ByteReader) throws -> JournalRecord {
+  private mutating func next(_ reader: inout ByteReader) throws -> JournalRecord {
     guard let kind = RecordKind(rawValue: try reader.byte()) else {
       throw JournalError.malformed("its kind is unknown")
     }
     switch kind {
-    case .start:
-      moment = 0
-      return .start(try start(&reader))
+    case .start: return .start(try start(&reader))
     case .fingerprint:
       return .fingerprint(
         StateFingerprint(values: try reader.list { reader in try reader.word() }))
-    case .ended: return .ended(try reader.text())
-    case .tick, .heartbeat, .message, .reports, .disconnected, .lookedUp, .recalled, .prepared,
+    case .tick, .message, .reports, .disconnected, .lookedUp, .recalled, .prepared,
       .datasetBuilt, .evaluationScored, .command, .manifestWritten:
       moment = try reader.number(after: moment, in: Self.moments)
       return .event(try event(kind, &reader), at: Moment(nanoseconds: moment))
@@ -48,19 +48,15 @@ struct RecordDecoder {
     } catch {
       throw JournalError.settings("\(error)")
     }
-    guard start.settings.isSound, ClosedRange.counters.contains(Int(start.storeKnew)),
-      ClosedRange.milliseconds.contains(Int(start.startedAt))
+    guard start.settings.isSound, ClosedRange.milliseconds.contains(Int(start.startedAt))
     else { throw JournalError.settings("a number is out of its range") }
     return start
   }
 
   private mutating func event(_ kind: RecordKind, _ reader: inout ByteReader) throws -> Event {
     switch kind {
-    case .start, .fingerprint, .ended: throw JournalError.malformed("it is no event")
+    case .start, .fingerprint: throw JournalError.malformed("it is no event")
     case .tick: return .tick
-    case .heartbeat:
-      let worker = try worker(&reader)
-      return .received(.heartbeat(try heartbeat(of: worker, &reader)), from: worker)
     case .message:
       let worker = try worker(&reader)
       return .received(try decodeWorkerMessage(try reader.block()), from: worker)
@@ -70,7 +66,7 @@ struct RecordDecoder {
       return .received(.reports(reports), from: worker)
     case .disconnected: return .disconnected(try worker(&reader))
     case .lookedUp:
-      let asked = try jobs(from: JobID(0), &reader)
+      let asked = try jobs(&reader)
       let found = try reader.list { reader in
         let job = try reader.job()
         return KnownResult(job: job, result: try result(of: job, &reader).result)
@@ -126,74 +122,12 @@ struct RecordDecoder {
     }
   }
 
-  private func jobs(from first: JobID, _ reader: inout ByteReader) throws -> [JobID] {
-    var last = first.number
+  private func jobs(_ reader: inout ByteReader) throws -> [JobID] {
+    var last: Int64 = 0
     return try reader.list { reader in
       last = try reader.number(after: last, in: .ordinals)
       return JobID(last)
     }
-  }
-
-  private mutating func heartbeat(
-    of worker: WorkerID, _ reader: inout ByteReader
-  ) throws -> Heartbeat {
-    var heartbeat = heartbeats[worker] ?? .silent
-    let same = HeartbeatPart(rawValue: try reader.byte())
-    heartbeat.busyMilliseconds = try reader.number(
-      after: heartbeat.busyMilliseconds, in: .milliseconds)
-    heartbeat.sequence =
-      same.contains(.sequence)
-      ? heartbeat.sequence &+ 1 : UInt64(try reader.count(in: .counters))
-    if !same.contains(.holding) {
-      heartbeat.holding = try jobs(from: heartbeat.holding.first ?? JobID(0), &reader)
-    }
-    if !same.contains(.credit) {
-      heartbeat.credit = Int(try reader.number(in: 0...WireLimits.jobsMax))
-    }
-    if !same.contains(.training) {
-      let number = try reader.count(in: 0...ClosedRange.iterations.upperBound + 1)
-      heartbeat.training = number == 0 ? nil : TrainingID(iteration: number - 1)
-    }
-    if !same.contains(.trainingStatus) { heartbeat.trainingStatus = try trainingStatus(&reader) }
-    heartbeats[worker] = heartbeat
-    return heartbeat
-  }
-
-  private func trainingStatus(_ reader: inout ByteReader) throws -> TrainingStatus? {
-    switch try reader.byte() {
-    case 0: return nil
-    case 1: return .preparing
-    case 7: return .following(try progress(&reader))
-    case 6:
-      // Encoded as a complete message, whose training ID is only a placeholder.
-      guard
-        case .trainingStatus(_, let trainingStatus) = try decodeWorkerMessage(try reader.block())
-      else {
-        throw JournalError.malformed("a failure is not one")
-      }
-      return trainingStatus
-    case _: throw JournalError.malformed("a training status is unknown, or of an older version")
-    }
-  }
-
-  private func progress(_ reader: inout ByteReader) throws(JournalError) -> TrainingProgress {
-    let rollbackGeneration = UInt64(try reader.count(in: .counters))
-    let elements = try reader.count(in: .elements)
-    let step = try reader.count(in: .steps)
-    let segments = try reader.count(in: 0...WireLimits.shardsMax)
-    func set() throws(JournalError) -> PieceSet {
-      guard let set = PieceSet(try reader.block(), of: segments) else {
-        throw .malformed("a set of segments is not one")
-      }
-      return set
-    }
-    let kept = try set()
-    let flags = try reader.byte()
-    return TrainingProgress(
-      rollbackGeneration: rollbackGeneration, elements: elements, step: step,
-      isWhole: flags & 1 != 0, kept: kept,
-      summed: flags & 2 != 0
-        ? SummedShards(epoch: UInt64(try reader.count(in: .counters)), shards: try set()) : nil)
   }
 
   private func report(_ reader: inout ByteReader) throws -> JobReport {

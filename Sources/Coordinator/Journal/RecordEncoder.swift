@@ -1,61 +1,52 @@
-import CoordinatorCore
-import Domain
+public import CoordinatorCore
+public import Domain
 import Foundation
 import Protocol
 
 /// The first byte of a record.
 enum RecordKind: UInt8 {
   case start = 1
-  case tick, heartbeat, message, reports, disconnected, lookedUp, recalled, prepared
-  case datasetBuilt, evaluationScored, command, fingerprint, ended
-  case manifestWritten
+  case tick, message, reports, disconnected, lookedUp, recalled, prepared
+  case datasetBuilt, evaluationScored, command, fingerprint, manifestWritten
 }
 
-/// Encodes the records of one segment without repetition: a worker's name is written once and then
-/// replaced by a number, and a heartbeat holds only what changed since the worker's previous one.
-struct RecordEncoder {
-  private(set) var writer = ByteWriter()
-  private(set) var moment: Moment
+/// Encodes the records since a coordinator's start. Messages are as on the wire; a worker's name is
+/// written once and then replaced by a number.
+public struct RecordEncoder {
+  private var writer = ByteWriter()
+  private var moment = Moment.zero
   private var workers: [WorkerID: Int] = [:]
-  private var heartbeats: [WorkerID: Heartbeat] = [:]
 
-  /// - Parameter moment: time of the previous segment's last event.
-  init(after moment: Moment = .zero) { self.moment = moment }
+  init() {}
+
+  public init(_ start: CoordinatorStart) throws {
+    begin(.start)
+    try json(start)
+  }
+
+  /// What `take` would return.
+  public var waitingBytes: Int { writer.bytes.count }
 
   /// Returns the bytes encoded since the last call.
-  mutating func take() -> [UInt8] {
+  public mutating func take() -> [UInt8] {
     defer { writer.removeAll() }
     return writer.bytes
   }
 
-  mutating func add(_ start: CoordinatorStart) throws {
-    begin(.start)
-    try json(start)
-    moment = .zero
-  }
-
-  mutating func add(_ fingerprint: StateFingerprint) {
+  public mutating func add(_ fingerprint: StateFingerprint) {
     begin(.fingerprint)
     writer.count(fingerprint.values.count)
     for value in fingerprint.values { writer.word(value) }
   }
 
-  mutating func addEnd(_ reason: String) {
-    begin(.ended)
-    writer.text(reason)
-  }
-
   /// - Parameter effects: what the state machine returned for the event. Results that these effects
   ///   store are left out of the record.
-  mutating func add(_ event: Event, at now: Moment, _ effects: [Effect]) throws {
+  public mutating func add(_ event: Event, at now: Moment, _ effects: [Effect]) throws {
     switch event {
     case .prepared(let input, let pool):
       begin(.prepared, now)
       try json(input)
       writer.count(pool.count)
-    case .received(.heartbeat(let heartbeat), let worker):
-      begin(.heartbeat, now, worker)
-      add(heartbeat, of: worker)
     case .received(.reports(let reports), let worker):
       begin(.reports, now, worker)
       // Accepted reports come in the same order.
@@ -73,7 +64,7 @@ struct RecordEncoder {
     case .tick: begin(.tick, now)
     case .lookedUp(let asked, let found):
       begin(.lookedUp, now)
-      add(asked, from: JobID(0))
+      add(asked)
       let reused = found.isEmpty ? [] : reusedJobs(effects)
       writer.count(found.count)
       for known in found {
@@ -133,51 +124,12 @@ struct RecordEncoder {
     writer.block([UInt8](try encoder.encode(value)))
   }
 
-  private mutating func add(_ jobs: [JobID], from first: JobID) {
+  private mutating func add(_ jobs: [JobID]) {
     writer.count(jobs.count)
-    var last = first
+    var last = JobID(0)
     for job in jobs {
       writer.number(job.number &- last.number)
       last = job
-    }
-  }
-
-  private mutating func add(_ heartbeat: Heartbeat, of worker: WorkerID) {
-    let last = heartbeats.updateValue(heartbeat, forKey: worker) ?? .silent
-    var same: HeartbeatPart = []
-    if heartbeat.sequence == last.sequence &+ 1 { same.insert(.sequence) }
-    if heartbeat.holding == last.holding { same.insert(.holding) }
-    if heartbeat.credit == last.credit { same.insert(.credit) }
-    if heartbeat.training == last.training { same.insert(.training) }
-    if heartbeat.trainingStatus == last.trainingStatus { same.insert(.trainingStatus) }
-    writer.byte(same.rawValue)
-    writer.number(heartbeat.busyMilliseconds &- last.busyMilliseconds)
-    if !same.contains(.sequence) { writer.word(heartbeat.sequence) }
-    if !same.contains(.holding) { add(heartbeat.holding, from: last.holding.first ?? JobID(0)) }
-    if !same.contains(.credit) { writer.number(Int64(heartbeat.credit)) }
-    if !same.contains(.training) { writer.count(heartbeat.training.map { $0.iteration + 1 } ?? 0) }
-    if !same.contains(.trainingStatus) { add(heartbeat.trainingStatus) }
-  }
-
-  private mutating func add(_ trainingStatus: TrainingStatus?) {
-    guard let trainingStatus else { return writer.byte(0) }
-    switch trainingStatus {
-    case .preparing: writer.byte(1)
-    case .failed:
-      writer.byte(6)
-      writer.block(encode(.trainingStatus(.pretraining, trainingStatus)))
-    case .following(let progress):
-      writer.byte(7)
-      writer.word(progress.rollbackGeneration)
-      writer.count(progress.elements)
-      writer.count(progress.step)
-      writer.count(progress.kept.pieceCount)
-      writer.block(progress.kept.bytes)
-      writer.byte((progress.isWhole ? 1 : 0) | (progress.summed == nil ? 0 : 2))
-      if let summed = progress.summed {
-        writer.word(summed.epoch)
-        writer.block(summed.shards.bytes)
-      }
     }
   }
 
@@ -218,29 +170,12 @@ private func reusedJobs(_ effects: [Effect]) -> Set<JobID> {
     })
 }
 
-/// Fields of a heartbeat that are as expected from the worker's previous one: `sequence` is one
-/// higher, the others are equal.
-struct HeartbeatPart: OptionSet {
-  var rawValue: UInt8
-  static let sequence = HeartbeatPart(rawValue: 1)
-  static let holding = HeartbeatPart(rawValue: 2)
-  static let credit = HeartbeatPart(rawValue: 4)
-  static let training = HeartbeatPart(rawValue: 8)
-  static let trainingStatus = HeartbeatPart(rawValue: 16)
-}
-
-extension Heartbeat {
-  /// The assumed predecessor of a worker's first heartbeat.
-  static let silent = Heartbeat(
-    sequence: 0, holding: [], credit: 0, busyMilliseconds: 0, training: nil, trainingStatus: nil)
-}
-
 /// A checksum that tells whether the store still has the recorded result: FNV-1a over text and
 /// tokens, folded to 32 bits.
 func mark(of result: GenerationResult) -> UInt32 {
   var hash = fnv1a(result.text.utf8)
   for token in result.tokens {
-    hash = fnv1a(littleEndian(UInt32(bitPattern: token)), after: hash)
+    hash = fnv1a((0..<4).lazy.map { UInt8(truncatingIfNeeded: token >> (8 * $0)) }, after: hash)
   }
   return UInt32(truncatingIfNeeded: hash ^ hash >> 32)
 }

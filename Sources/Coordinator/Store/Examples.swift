@@ -188,8 +188,6 @@ extension RunReader {
   /// The questions that have all words of a text, or words that begin so; nil if there are many, so
   /// that looking through the questions in their order soon finds some, and if there are none.
   private func questionsWithRareWords(_ text: String) throws -> [Int64]? {
-    // Runs of older versions have no index of words.
-    guard try db.tableExists("question_words") else { return nil }
     let words = text.split { !$0.isLetter && !$0.isNumber }.map { "\"\($0)\"" }
     // In some languages no spaces separate the words, so the index has whole sentences.
     if words.isEmpty || !text.utf8.allSatisfy({ $0 < 128 }) { return nil }

@@ -91,7 +91,7 @@ public struct WorkerFacts: Hashable, Sendable {
 }
 
 /// An event in the run's history, for reports and people. It is not part of the run's state.
-public struct JournalEvent: Hashable, Sendable {
+public struct HistoryEvent: Hashable, Sendable {
   /// Kinds of events: a phase began; a training's members changed.
   public static let phase = "phase"
   public static let training = "training"
@@ -111,9 +111,9 @@ public struct JournalEvent: Hashable, Sendable {
 }
 
 /// A history event with its number, from 1.
-public struct JournalEntry: Hashable, Sendable {
+public struct HistoryEntry: Hashable, Sendable {
   public var number: Int64
-  public var event: JournalEvent
+  public var event: HistoryEvent
 }
 
 /// The teacher's answer to an instruction.

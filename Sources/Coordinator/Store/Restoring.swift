@@ -67,7 +67,7 @@ struct RunReader {
   }
 
   /// In id order.
-  func answered(iteration: Int) throws -> [StoredAnswer] {
+  func tuningPool(iteration: Int) throws -> [StoredAnswer] {
     try rows(
       db,
       """

@@ -53,7 +53,7 @@ extension RunStore {
 
 /// Copies all pages in one step: SQLite restarts a backup in several steps whenever a coordinator
 /// writes in between.
-func copyFile(ofDatabase path: String, to target: String) throws {
+private func copyFile(ofDatabase path: String, to target: String) throws {
   var configuration = storeConfiguration
   configuration.readonly = true
   let source = try DatabaseQueue(path: path, configuration: configuration)
@@ -65,7 +65,7 @@ func copyFile(ofDatabase path: String, to target: String) throws {
 
 /// Names in a run's folder, beside `run.sqlite`, that belong to the run and are copied with it.
 let runFileNames = [
-  "blobs", "journal", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
+  "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
   "report.html", "dashboard.json", "student", "students",
 ]
 
@@ -88,11 +88,7 @@ private func copy(_ path: String, to target: String) throws {
   let files = FileManager.default
   var isFolder: ObjCBool = false
   // A listed file may be gone: reports are written to temporary files, which are then renamed.
-  guard files.fileExists(atPath: path, isDirectory: &isFolder) else {
-    // A journal segment that was compressed meanwhile.
-    if files.fileExists(atPath: path + ".z") { try copy(path + ".z", to: target + ".z") }
-    return
-  }
+  guard files.fileExists(atPath: path, isDirectory: &isFolder) else { return }
   if isFolder.boolValue {
     return try makeFolder(target)
   }

@@ -20,7 +20,7 @@ public final class RunStore: Sendable {
   /// Row IDs of workers whose rows are committed.
   private let workers = Mutex<[WorkerID: Int64]>([:])
 
-  /// Opens or creates the folder, and migrates an older schema.
+  /// Opens or creates the folder.
   ///
   /// - Throws: also when files that the run would replace belong to the user.
   public init(folder: String) throws(StoreError) {
@@ -48,24 +48,23 @@ public final class RunStore: Sendable {
   /// before does nothing.
   ///
   /// - Parameters:
-  ///   - journal: history events to store in the same transaction.
-  ///   - machineEvents: total number of events that the state machine has received; nil leaves the
-  ///     stored number unchanged.
+  ///   - history: what reports show of the run's past.
+  ///   - journal: the events that have caused the changes.
   ///   - time: timestamp of leases, results and joins.
   /// - Precondition: an accepted report carries a result, a failed one a failure.
   public func commit(
-    _ changes: [Change], journal: [JournalEvent] = [], machineEvents: Int64? = nil,
+    _ changes: [Change], history: [HistoryEvent] = [], journal: JournalBatch? = nil,
     at time: Date = Date()
   ) throws(StoreError) {
-    if changes.isEmpty && journal.isEmpty { return }
+    if changes.isEmpty && history.isEmpty && journal == nil { return }
     let known = workers.withLock { $0 }
     let now = time.milliseconds
     let after = try naming(path) {
       try pool.write { db in
         var writer = ChangeWriter(db: db, now: now, workers: known)
         for change in changes { try writer.write(change) }
-        for event in journal { try insert(event, db) }
-        if let machineEvents { try write(fact: machineEventsFact, "\(machineEvents)", db) }
+        for event in history { try insert(event, db) }
+        try journal?.insert(into: db, at: now)
         return writer.workers
       }
     }
@@ -98,9 +97,9 @@ public final class RunStore: Sendable {
   }
 
   /// The tuning pool of `iteration` with the teacher's answers, without unanswered instructions.
-  public func answered(iteration: Int) throws(StoreError) -> [StoredAnswer] {
+  public func tuningPool(iteration: Int) throws(StoreError) -> [StoredAnswer] {
     try naming(path) {
-      try pool.read { db in try RunReader(db: db).answered(iteration: iteration) }
+      try pool.read { db in try RunReader(db: db).tuningPool(iteration: iteration) }
     }
   }
 
@@ -138,28 +137,6 @@ public final class RunStore: Sendable {
   /// The result of a job, if it has one.
   public func acceptedResult(of job: JobID) throws(StoreError) -> AcceptedResult? {
     try naming(path) { try pool.read { db in try RunReader(db: db).acceptedResult(of: job) } }
-  }
-
-  /// The size of a copy of the database.
-  public func databaseBytes() throws(StoreError) -> Int64 {
-    try naming(path) {
-      try pool.read { db in
-        let sql = "SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()"
-        return Int64(try count(db, sql))
-      }
-    }
-  }
-
-  /// Copies the run's database in a consistent state.
-  ///
-  /// - Parameter target: an existing file is overwritten.
-  public func copyDatabase(to target: String) throws(StoreError) {
-    try naming(target) {
-      if FileManager.default.fileExists(atPath: target) {
-        try FileManager.default.removeItem(atPath: target)
-      }
-      try copyFile(ofDatabase: path, to: target)
-    }
   }
 
   public func phase() throws(StoreError) -> RunPhase {
@@ -252,11 +229,6 @@ public final class RunStore: Sendable {
     try naming(path) { try pool.write { db in try write(fact: key, value, db) } }
   }
 
-  /// Number of events the state machine had received at the last commit that recorded it.
-  public func machineEvents() throws(StoreError) -> Int64 {
-    try fact(machineEventsFact).flatMap { Int64($0) } ?? 0
-  }
-
   public func fact(_ key: String) throws(StoreError) -> String? {
     try naming(path) { try pool.read { db in try RunReader(db: db).fact(key) } }
   }
@@ -270,23 +242,23 @@ public final class RunStore: Sendable {
   // The run's history, for reports and people.
 
   /// Stores events in a separate transaction. Passing them to `commit` is cheaper.
-  public func record(_ events: [JournalEvent]) throws(StoreError) {
-    try commit([], journal: events)
+  public func record(_ events: [HistoryEvent]) throws(StoreError) {
+    try commit([], history: events)
   }
 
   /// Events after the one with this number, oldest first.
   public func events(
     after number: Int64, limit: Int
-  ) throws(StoreError) -> [JournalEntry] {
+  ) throws(StoreError) -> [HistoryEntry] {
     try naming(path) {
       try pool.read { db in
         try rows(
           db, "SELECT id, at, kind, subject, words FROM events WHERE id > ? ORDER BY id LIMIT ?",
           [number, limit]
         ) { fields in
-          JournalEntry(
+          HistoryEntry(
             number: try fields.ordinal(0),
-            event: JournalEvent(
+            event: HistoryEvent(
               at: try fields.date(1), kind: try fields.text(2),
               subject: try fields.text(3), words: try fields.text(4)))
         }
@@ -303,7 +275,7 @@ public final class RunStore: Sendable {
           """
           SELECT subject, words FROM events WHERE kind = ? AND subject IN (
             SELECT j.value FROM facts f, json_each(f.value) j WHERE f.key = ?) ORDER BY id
-          """, [JournalEvent.wrongWorker, revokedWorkersFact]
+          """, [HistoryEvent.wrongWorker, revokedWorkersFact]
         ) { (try $0.text(0), try $0.text(1)) }
         return Dictionary(found, uniquingKeysWith: { $1 })
       }
@@ -316,8 +288,6 @@ public final class RunStore: Sendable {
     lock.withLock { $0 = nil }
   }
 }
-
-let machineEventsFact = "machine_events"
 
 /// The fact that holds the kernel set of imported results.
 private let kernelSetFact = "kernel_set"
@@ -347,7 +317,7 @@ private func write(fact key: String, _ value: String, _ db: Database) throws {
     .execute(arguments: [column(key), column(value)])
 }
 
-private func insert(_ event: JournalEvent, _ db: Database) throws {
+private func insert(_ event: HistoryEvent, _ db: Database) throws {
   try db.cachedStatement(
     sql: "INSERT INTO events (at, kind, subject, words) VALUES (?, ?, ?, ?)"
   ).execute(arguments: [
@@ -380,7 +350,7 @@ private func openDatabase(_ path: String, folder: String) throws -> DatabasePool
   }
   let migrator = migrations()
   if try pool.read({ db in try migrator.hasBeenSuperseded(db) }) {
-    throw StoreError.newerVersion(folder: folder)
+    throw StoreError.otherVersion(folder: folder)
   }
   try migrator.migrate(pool)
   return pool

@@ -3,94 +3,8 @@ import GRDB
 /// The versions of the schema, oldest first. Never change a released version: add a new one.
 func migrations() -> DatabaseMigrator {
   var migrator = DatabaseMigrator()
-  migrator.registerMigration("1") { db in try db.execute(sql: version1) }
-  // The epoch in which a step was committed; 0 in older runs.
-  migrator.registerMigration("2") { db in
-    try db.execute(sql: "ALTER TABLE steps ADD COLUMN epoch INTEGER NOT NULL DEFAULT 0")
-  }
-  // Gradient checkpointing, which older trainings did not use.
-  migrator.registerMigration("3") { db in
-    try db.execute(
-      sql: "ALTER TABLE trainings ADD COLUMN recompute INTEGER NOT NULL DEFAULT 0")
-  }
-  migrator.registerMigration("4") { db in
-    try db.execute(sql: "ALTER TABLE trainings ADD COLUMN precision TEXT NOT NULL DEFAULT 'f32'")
-  }
-  // Low-rank adapters; null where all weights were trained.
-  migrator.registerMigration("5") { db in
-    try db.execute(
-      sql: """
-        ALTER TABLE trainings ADD COLUMN adapter_rank INTEGER;
-        ALTER TABLE trainings ADD COLUMN adapter_alpha REAL;
-        ALTER TABLE trainings ADD COLUMN adapter_targets TEXT;
-        """)
-  }
-  // Totals needed to apply a step, and shards of checkpoints; older checkpoints are single blobs.
-  migrator.registerMigration("6") { db in
-    try db.execute(
-      sql: """
-        ALTER TABLE trainings ADD COLUMN replication INTEGER NOT NULL DEFAULT 2;
-        ALTER TABLE steps ADD COLUMN tokens INTEGER;
-        ALTER TABLE steps ADD COLUMN sum_of_squares REAL;
-        CREATE TABLE saved_segments (
-          training INTEGER NOT NULL, step INTEGER NOT NULL, segment INTEGER NOT NULL,
-          weights BLOB NOT NULL, moments BLOB NOT NULL,
-          PRIMARY KEY (training, step, segment)) WITHOUT ROWID;
-        """)
-  }
-  // The number format in which gradients and weight updates are sent; f32 in older runs.
-  migrator.registerMigration("7") { db in
-    try db.execute(sql: "ALTER TABLE trainings ADD COLUMN wire TEXT NOT NULL DEFAULT 'f32'")
-  }
-  migrator.registerMigration("8") { db in
-    try db.execute(sql: "ALTER TABLE trainings ADD COLUMN optimizer TEXT NOT NULL DEFAULT 'adamw'")
-  }
-  // What the page of a run shows of millions of instructions has to be found at once.
-  migrator.registerMigration("9") { db in
-    try db.execute(
-      sql: """
-        CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
-        CREATE INDEX jobs_instruction ON jobs (instruction, purpose);
-        CREATE INDEX assessments_difficulty ON assessments (iteration, difficult, difficulty)
-          WHERE last_text IS NULL;
-        CREATE INDEX assessments_disagreement ON assessments (iteration, \(disagreement))
-          WHERE last_text IS NULL;
-        CREATE VIRTUAL TABLE question_words
-          USING fts5 (text, content = 'instructions', content_rowid = 'id', detail = 'none');
-        INSERT INTO question_words (question_words) VALUES ('rebuild');
-        CREATE TRIGGER instructions_words AFTER INSERT ON instructions BEGIN
-          INSERT INTO question_words (rowid, text) VALUES (new.id, new.text);
-        END;
-        """)
-  }
-  // Instructions may be removed since workers can prove to have computed wrongly.
-  migrator.registerMigration("10") { db in
-    try db.execute(
-      sql: """
-        CREATE TRIGGER instructions_words_gone AFTER DELETE ON instructions BEGIN
-          INSERT INTO question_words (question_words, rowid, text)
-            VALUES ('delete', old.id, old.text);
-        END;
-        """)
-  }
-  // The epoch of a training's last rollback. Older runs did not store it: a training that is under
-  // way goes on from its checkpoint.
-  migrator.registerMigration("11") { db in
-    try db.execute(
-      sql: """
-        ALTER TABLE trainings ADD COLUMN rollback INTEGER NOT NULL DEFAULT 0;
-        UPDATE trainings SET rollback = epoch WHERE export_model IS NULL;
-        """)
-  }
-  // Whether a second worker computed each gradient of a step, and whether a training is to be
-  // planned again.
-  migrator.registerMigration("12") { db in
-    try db.execute(
-      sql: """
-        ALTER TABLE steps ADD COLUMN confirmed INTEGER NOT NULL DEFAULT 0;
-        ALTER TABLE trainings ADD COLUMN void INTEGER NOT NULL DEFAULT 0;
-        """)
-  }
+  // Earlier ones were never released: their runs are refused.
+  migrator.registerMigration("13") { db in try db.execute(sql: tables) }
   return migrator
 }
 
@@ -101,7 +15,7 @@ let disagreement = "abs(first_teacher - first_student - second_teacher + second_
 ///   a commit rewrites few pages.
 /// - Times are milliseconds since 1970, digests blobs of 32 bytes, tokens little-endian i32.
 /// - Codes for purposes, states, outcomes and the like are defined in Codes.swift.
-private let version1 = """
+private let tables = """
   CREATE TABLE facts (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 
   CREATE TABLE run (
@@ -162,11 +76,22 @@ private let version1 = """
     beta1 REAL NOT NULL, beta2 REAL NOT NULL, epsilon REAL NOT NULL, clip_norm REAL NOT NULL,
     trained INTEGER NOT NULL, virtual_ranks INTEGER NOT NULL, checkpoint_every INTEGER NOT NULL,
     seed INTEGER NOT NULL, planned_step INTEGER, planned_state BLOB,
-    epoch INTEGER NOT NULL DEFAULT 0, export_model BLOB, export_weights BLOB);
+    epoch INTEGER NOT NULL DEFAULT 0, export_model BLOB, export_weights BLOB,
+    recompute INTEGER NOT NULL, precision TEXT NOT NULL, adapter_rank INTEGER, adapter_alpha REAL,
+    adapter_targets TEXT, replication INTEGER NOT NULL, wire TEXT NOT NULL, optimizer TEXT NOT NULL,
+    rollback INTEGER NOT NULL DEFAULT 0, -- the epoch of the last one
+    void INTEGER NOT NULL DEFAULT 0); -- whether it is to be planned again
 
   CREATE TABLE steps (
-    training INTEGER NOT NULL, step INTEGER NOT NULL, loss REAL,
+    training INTEGER NOT NULL, step INTEGER NOT NULL, loss REAL, epoch INTEGER NOT NULL DEFAULT 0,
+    tokens INTEGER, sum_of_squares REAL,
+    confirmed INTEGER NOT NULL DEFAULT 0, -- whether a second worker computed each gradient
     PRIMARY KEY (training, step)) WITHOUT ROWID;
+
+  CREATE TABLE saved_segments (
+    training INTEGER NOT NULL, step INTEGER NOT NULL, segment INTEGER NOT NULL,
+    weights BLOB NOT NULL, moments BLOB NOT NULL,
+    PRIMARY KEY (training, step, segment)) WITHOUT ROWID;
 
   CREATE TABLE checkpoints (
     training INTEGER NOT NULL, step INTEGER NOT NULL, state BLOB NOT NULL, at INTEGER NOT NULL,
@@ -185,4 +110,24 @@ private let version1 = """
   CREATE TABLE events (
     id INTEGER PRIMARY KEY AUTOINCREMENT, at INTEGER NOT NULL, kind TEXT NOT NULL,
     subject TEXT NOT NULL, words TEXT NOT NULL);
+
+  CREATE TABLE journal (
+    id INTEGER PRIMARY KEY, at INTEGER NOT NULL, is_start INTEGER NOT NULL,
+    total_bytes INTEGER NOT NULL, records BLOB NOT NULL);
+
+  -- For the page of a run, which has to find things among millions of instructions at once.
+  CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
+  CREATE INDEX jobs_instruction ON jobs (instruction, purpose);
+  CREATE INDEX assessments_difficulty ON assessments (iteration, difficult, difficulty)
+    WHERE last_text IS NULL;
+  CREATE INDEX assessments_disagreement ON assessments (iteration, \(disagreement))
+    WHERE last_text IS NULL;
+  CREATE VIRTUAL TABLE question_words
+    USING fts5 (text, content = 'instructions', content_rowid = 'id', detail = 'none');
+  CREATE TRIGGER instructions_words AFTER INSERT ON instructions BEGIN
+    INSERT INTO question_words (rowid, text) VALUES (new.id, new.text);
+  END;
+  CREATE TRIGGER instructions_words_gone AFTER DELETE ON instructions BEGIN
+    INSERT INTO question_words (question_words, rowid, text) VALUES ('delete', old.id, old.text);
+  END;
   """

@@ -7,7 +7,7 @@ public enum StoreError: Error, Hashable, Sendable {
   /// Another process has locked the run's folder.
   case locked(folder: String, holder: Int32?)
   /// The folder was written by a newer release.
-  case newerVersion(folder: String)
+  case otherVersion(folder: String)
   case corrupt(path: String, reason: String)
   case diskFull(path: String)
   case io(path: String, reason: String)
@@ -24,8 +24,8 @@ extension StoreError: CustomStringConvertible {
     case .locked(let folder, let holder):
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop that "
         + "one, or choose another folder"
-    case .newerVersion(let folder):
-      "\(folder) was written by a newer version of this program: use that one"
+    case .otherVersion(let folder):
+      "\(folder) was written by another version of this program: use that one"
     case .corrupt(let path, let reason):
       "\(path) is damaged (\(reason)); restore it from a copy, or start in a new folder"
     case .diskFull(let path): "\(path): no space left on the device; make room and start again"

@@ -9,7 +9,7 @@ public final class StoreView: Sendable {
   public let blobFolder: String
   private let queue: DatabaseQueue
 
-  /// - Throws: `StoreError` where there is no run.
+  /// - Throws: `StoreError` where there is no run, or one of another version.
   public init(runFolder: String) throws(StoreError) {
     let path = runFolder + "/run.sqlite"
     self.path = path
@@ -19,7 +19,12 @@ public final class StoreView: Sendable {
       configuration.readonly = true
       return try DatabaseQueue(path: path, configuration: configuration)
     }
+    if try read({ try migrations().hasBeenSuperseded($0.db) }) {
+      throw .otherVersion(folder: runFolder)
+    }
   }
+
+  public func phase() throws(StoreError) -> RunPhase { try read { try $0.phase() } }
 
   /// The result that a job has, or had before it was discarded.
   public func acceptedResult(of job: JobID) throws(StoreError) -> AcceptedResult? {
@@ -29,15 +34,11 @@ public final class StoreView: Sendable {
   /// What the coordinator has noted under this key.
   public func fact(_ key: String) throws(StoreError) -> String? { try read { try $0.fact(key) } }
 
-  /// The run's first instructions; nil when there are fewer.
+  /// The run's first instructions; nil when any is missing.
   public func instructions(first count: Int) throws(StoreError) -> [Instruction]? {
     let all = try read { try $0.instructions().0 }
-    return all.count < count ? nil : Array(all.prefix(count))
-  }
-
-  /// Number of events the state machine had received at the last commit that recorded it.
-  public func machineEvents() throws(StoreError) -> Int64 {
-    try read { try $0.fact(machineEventsFact) }.flatMap { Int64($0) } ?? 0
+    let first = all.filter { (1..<Int64(count) + 1).contains($0.id.number) }
+    return first.count < count ? nil : first
   }
 
   /// All trainings that have begun, in the order of their iterations.

@@ -65,7 +65,7 @@ extension StoreView {
 extension RunReader {
   fileprivate func phases() throws -> [(name: String, at: Double)] {
     try rows(
-      db, "SELECT subject, at FROM events WHERE kind = ? ORDER BY id", [JournalEvent.phase]
+      db, "SELECT subject, at FROM events WHERE kind = ? ORDER BY id", [HistoryEvent.phase]
     ) { (try $0.text(0), try $0.seconds(1)) }
   }
 
@@ -90,7 +90,7 @@ extension RunReader {
         FROM workers w WHERE w.left IS NOT NULL
       UNION ALL SELECT at, kind, subject, words FROM events WHERE kind = ?
       ORDER BY 1 DESC LIMIT ?
-      """, [JournalEvent.training, count]
+      """, [HistoryEvent.training, count]
     ) { fields in
       RunTimeline.Happening(
         at: try fields.seconds(0), kind: try fields.text(1), subject: try fields.text(2),
@@ -99,8 +99,6 @@ extension RunReader {
   }
 
   private func throughput(intervals: Int) throws -> (Double, [RunTimeline.Interval]) {
-    // Runs of older versions have no such table.
-    guard try db.tableExists("throughput") else { return (0, []) }
     let span =
       try rows(db, "SELECT min(at), max(at) FROM throughput") { fields in
         fields.isNull(0)

@@ -1,3 +1,4 @@
+import JSON
 public import Domain
 
 /// A picture's name and a sentence about it.

@@ -1,3 +1,4 @@
+import JSON
 import Domain
 
 /// A record of questions and answers, in any of the known formats.
@@ -228,15 +229,15 @@ private func addPictures(
 ) throws(DataProblem.Kind) {
   switch value {
   case .null: return
-  case .text(let name): if !name.isEmpty, !pictures.contains(name) { pictures.append(name) }
-  case .list(let values): for value in values { try addPictures(value, field, to: &pictures) }
+  case .string(let name): if !name.isEmpty, !pictures.contains(name) { pictures.append(name) }
+  case .array(let values): for value in values { try addPictures(value, field, to: &pictures) }
   case .object:
     if let data = value["data"]?.text {
       let type = value["media_type"]?.text ?? "image/png"
-      return try addPictures(.text("data:\(type);base64,\(data)"), field, to: &pictures)
+      return try addPictures(.string("data:\(type);base64,\(data)"), field, to: &pictures)
     }
     guard let name = value["url"] ?? value["path"] else { throw .missing("\(field).path") }
     try addPictures(name, field, to: &pictures)
-  case .literal: throw .unexpected(field, "a picture's name")
+  case .literal, .bool, .integer, .number: throw .unexpected(field, "a picture's name")
   }
 }

@@ -1,3 +1,4 @@
+import JSON
 import Foundation
 
 /// What an answer is compared with.
@@ -179,7 +180,7 @@ func readJSON(_ file: String) throws(DataProblem) -> JSONValue {
   var text: [UInt8] = []
   _ = try bytes.take(into: &text) { _ in false }
   do throws(JSONParser.Failure) {
-    return try JSONParser.parse(text)
+    return try JSONParser.parse(text, .lenient)
   } catch {
     throw DataProblem(
       file: file, line: 1 + lineEnds(in: text[..<error.place]),

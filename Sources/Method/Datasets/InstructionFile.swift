@@ -1,3 +1,4 @@
+import JSON
 public import Domain
 
 /// The questions of one record of an instruction file. Its answers are not used for training

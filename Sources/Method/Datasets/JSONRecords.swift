@@ -1,3 +1,5 @@
+import JSON
+
 /// The records of a JSON file one by one: the objects of one array, or objects one after another as
 /// in JSON Lines. Memory use depends on the largest record, not on the size of the file.
 ///
@@ -213,7 +215,7 @@ struct JSONRecords: Sequence, IteratorProtocol {
 
   private func parse(_ object: [UInt8], line: Int) throws(DataProblem) -> JSONValue {
     do throws(JSONParser.Failure) {
-      return try JSONParser.parse(object)
+      return try JSONParser.parse(object, .lenient)
     } catch {
       if let problem = bytes.notText(object[...], record: number, line: line) { throw problem }
       let isAtEnd = error.place >= object.count

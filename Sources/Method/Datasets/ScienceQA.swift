@@ -1,3 +1,4 @@
+import JSON
 import Foundation
 
 /// Reads ScienceQA's test questions.

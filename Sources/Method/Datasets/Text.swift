@@ -39,9 +39,3 @@ func takeMark(
 
 /// A question without its picture placeholder.
 func questionText(_ text: String) -> String { takeMark(from: text)?.text ?? trimmed(text) }
-
-/// Decodes UTF-8; nil if the bytes are invalid.
-func textInUTF8(_ bytes: [UInt8], _ range: Range<Int>) -> String? {
-  guard let text = try? UTF8Span(validating: bytes.span.extracting(range)) else { return nil }
-  return String(copying: text)
-}

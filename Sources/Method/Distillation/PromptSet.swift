@@ -7,8 +7,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
   /// `P` of eq. 2. May be empty.
   public var system: String
   public var judge: PromptTemplate
-  /// nil in the journals of older versions, whose judges only gave scores.
-  public var preference: PromptTemplate?
+  public var preference: PromptTemplate
   public var augmentor: PromptTemplate
   /// Ways to ask for a caption; never empty.
   public var captions: [String]
@@ -55,7 +54,7 @@ extension PromptSet {
     order: PresentationOrder, scores: ScoreSource = .expected,
     in template: ConversationTemplate
   ) -> Prompt {
-    let asked = (scores == .preference ? preference : nil) ?? judge
+    let asked = scores == .preference ? preference : judge
     let text = asked.filled { placeholder in
       switch (placeholder, order) {
       case (.question, _): question

@@ -33,7 +33,7 @@ extension Welcome {
       heartbeatEvery: try unsafe Checked.nanoseconds(
         message.heartbeat_nanoseconds, "welcome.heartbeat_nanoseconds",
         in: .nanoseconds(1) ... .seconds(86_400)),
-      creditMax: try unsafe Checked.integer(
+      heldJobsMax: try unsafe Checked.integer(
         message.credit_max, "welcome.credit_max", in: 0...WireLimits.jobsMax))
   }
 
@@ -43,7 +43,7 @@ extension Welcome {
     unsafe c.pointee.run = arena.data(run)
     unsafe c.pointee.heartbeat_nanoseconds = UInt64(
       seconds * 1_000_000_000 + attoseconds / 1_000_000_000)
-    unsafe c.pointee.credit_max = UInt32(creditMax)
+    unsafe c.pointee.credit_max = UInt32(heldJobsMax)
     return unsafe c
   }
 }
@@ -258,5 +258,18 @@ extension CoordinatorMessage {
       unsafe c.pointee.drain = drain
     }
     return unsafe c
+  }
+}
+
+extension CoordinatorMessage {
+  /// The same in messages that are within the wire's limits.
+  public var parts: [CoordinatorMessage] {
+    switch self {
+    case .assign(let assignments): assignMessages(assignments)
+    case .acknowledge(let attempts): acknowledgeMessages(attempts)
+    case .welcome, .refused, .helloWanted, .cancel, .prepareTraining, .testLinks, .openStep,
+      .commitStep, .export, .endTraining, .drain:
+      [self]
+    }
   }
 }

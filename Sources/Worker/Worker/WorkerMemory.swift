@@ -1,9 +1,10 @@
 import Distillation
-import Domain
+public import Domain
+import ExchangePlan
 import Formats
 import Kernels
 public import Settings
-import Transformer
+public import Transformer
 
 /// The memory that a run needs on each worker, in bytes, computed from the models' configs.
 public struct WorkerMemory: Encodable, Hashable, Sendable {
@@ -43,11 +44,26 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
       outline.trainingMemory(
         TrainedParts(recipe), rows: max(rows, Trainer.standardRowsPerPass),
         gradientCheckpointing: recipe.gradientCheckpointing,
-        adapters: recipe.adapters, optimizer: recipe.optimizer, on: compute)
+        adapters: recipe.adapters, on: compute)
     }
     training = Dictionary(
       uniqueKeysWithValues: workers.map { count in
-        (count, needs.map { $0.perWorker(shards: count) }.max() ?? 0)
+        (count, zip(needs, recipes).map { $0.perWorker(of: count, $1) }.max() ?? 0)
       })
+  }
+}
+
+extension TrainingMemory {
+  /// The most bytes that one of so many workers needs. Each holds weights and gradients whole; only
+  /// the optimizer's state is divided among them.
+  public func perWorker(of workers: Int, _ recipe: TrainingRecipe) -> Int {
+    let exchange = TrainingForecast(
+      parameters: max(1, trainedWeights / 4), members: workers, virtualRanks: recipe.virtualRanks,
+      replicaCount: recipe.optimizerReplicas, optimizer: recipe.optimizer,
+      gradientFormat: recipe.gradientFormat
+    ).memory
+    // At the end, one worker copies the student to upload it.
+    return 2 * weights + packed + activations + gradientScratch + exchange.gradients
+      + exchange.moments + exchange.sums
   }
 }

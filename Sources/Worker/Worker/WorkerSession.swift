@@ -296,7 +296,7 @@ actor WorkerSession {
 
   private func updateHeartbeat() {
     let holding = queue.holding
-    let credit = draining ? 0 : max(0, (welcome?.creditMax ?? 0) - holding.count)
+    let credit = draining ? 0 : max(0, (welcome?.heldJobsMax ?? 0) - holding.count)
     heartbeats.hold(holding, credit: credit)
   }
 

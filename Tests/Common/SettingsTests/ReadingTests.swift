@@ -104,7 +104,6 @@ struct ReadingTests {
     #expect(settings.timing.heartbeat == .milliseconds(250))
     #expect(settings.timing.suspectAfter == .milliseconds(500))
     #expect(settings.timing.goneAfter == .milliseconds(1_500))
-    #expect(settings.warnings.isEmpty)
     #expect(settings.timing.firstStep == .seconds(3_600))
     #expect(settings.timing.lease == .seconds(120))
     #expect(settings.evaluate.map(\.name) == [.seedBench, .exactMatch])
@@ -183,26 +182,5 @@ struct ReadingTests {
     let settings = try ClusterSettings.load(file: folder.write("cluster.yaml", least))
     #expect(settings.models.teacher.path == folder.path("t"))
     #expect(settings.data.instructions == folder.path("i.json"))
-  }
-
-  @Test("takes keys by the names that they had in older versions, and says the new ones")
-  func formerNames() throws {
-    func tune(_ keys: String) throws -> ClusterSettings {
-      try ClusterSettings.parse(
-        """
-        models: { teacher: { path: t }, student: { path: s } }
-        data: { instructions: q.json, images: i }
-        tune: { \(keys) }
-        """, file: "cluster.yaml")
-    }
-    let old = try tune("wire: bf16, recompute: true, replication: 3, trained: all")
-    let new = try tune(
-      "gradient_dtype: bf16, gradient_checkpointing: true, optimizer_replicas: 3, trainable: all")
-    #expect(old.tune == new.tune && old.tune.optimizerReplicas == 3)
-    #expect(old.warnings.count == 4 && new.warnings.isEmpty)
-    #expect(
-      old.warnings.map(\.description).contains(
-        "cluster.yaml:3: tune.wire: is called gradient_dtype now"))
-    #expect(throws: SettingsError.self) { try tune("wire: f32, gradient_dtype: f32") }
   }
 }

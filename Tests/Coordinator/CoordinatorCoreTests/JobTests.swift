@@ -283,7 +283,7 @@ struct PlacementTests {
 
   @Test("gives an idle worker a whole picture of a busy one")
   func stealing() throws {
-    var driver = Driver(instructions: 8, pictures: 1) { $0.limits.creditMax = 2 }
+    var driver = Driver(instructions: 8, pictures: 1) { $0.limits.heldJobsMax = 2 }
     _ = driver.join(alice)
     #expect(driver.beat(alice, credit: 2).assignments(to: alice).count == 2)
     _ = driver.join(bob)
@@ -294,7 +294,7 @@ struct PlacementTests {
 
   @Test("never gives more than the worker wants, nor than the limit allows")
   func credits() {
-    var driver = Driver(instructions: 50, pictures: 9) { $0.limits.creditMax = 5 }
+    var driver = Driver(instructions: 50, pictures: 9) { $0.limits.heldJobsMax = 5 }
     _ = driver.join(alice)
     #expect(driver.beat(alice, credit: 3).assignments(to: alice).count == 3)
     _ = driver.join(bob)

@@ -269,7 +269,7 @@ struct PhaseTests {
   func askedAhead() throws {
     var driver = Driver(instructions: 100) { settings in
       settings.limits.askedAheadMax = 8
-      settings.limits.creditMax = 2
+      settings.limits.heldJobsMax = 2
     }
     var queue = (driver.join(alice) + driver.beat(alice, credit: 2)).assignments(to: alice)
     // Those of the first turn.

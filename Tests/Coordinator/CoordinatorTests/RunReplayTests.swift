@@ -35,9 +35,9 @@ private struct Life {
         settings: settings, restored: try store.restore(), address: { Digest(of: $0) }, at: .zero),
       store: store, control: server,
       requests: AsyncStream.makeStream(of: Request.self).continuation,
-      recorder: try EventRecorder.open(
-        RunFolder(path: folder), store: store, settings: recorded ?? settings, revoked: [],
-        bytesMax: bytesMax, log: log), log: log)
+      recorder: try EventRecorder(
+        store: store, settings: recorded ?? settings, revoked: [],
+        bytesMax: bytesMax), log: log)
     let pool = (1...jobs).map { number in
       Instruction(
         id: InstructionID(Int64(number)), images: [], text: "why \(number)?",
@@ -58,7 +58,7 @@ private struct Life {
       run: "lives", method: Method(iterations: 1), prompts: try PromptSet(),
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
       augmentor: role, pretrain: recipe, tune: recipe, kernelSet: kernelSet)
-    settings.limits.creditMax = credit
+    settings.limits.heldJobsMax = credit
     return settings
   }
 
@@ -156,12 +156,6 @@ private func replayAfterSecondLife(_ folder: String) async throws -> ReplayedRun
 struct RunReplayTests {
   private let folder = NSTemporaryDirectory() + "run-replay-\(UUID().uuidString)"
 
-  private func bytes(of folder: String) throws -> Int {
-    try FileManager.default.contentsOfDirectory(atPath: folder).reduce(0) {
-      $0 + (try Data(contentsOf: URL(filePath: folder + "/" + $1)).count)
-    }
-  }
-
   private func removing(_ body: () async throws -> Void) async throws {
     defer { try? FileManager.default.removeItem(atPath: folder) }
     try await body()
@@ -178,7 +172,7 @@ struct RunReplayTests {
       }
       let life = try await Life(folder)
       try await life.live(incarnation: 40)
-      try await life.loop.tick()
+      try await life.loop.storeFingerprint()
       let status = await life.loop.status()
       let explained = await life.loop.explain(.worker("w1"))
       // While its coordinator goes on.
@@ -229,7 +223,7 @@ struct RunReplayTests {
   }
 
   @Test(
-    "goes on where a turn was recorded and its changes were lost with the process",
+    "goes on where events and their changes were lost with the process",
     arguments: [true, false])
   func uncommitted(reporting: Bool) async throws {
     try await removing {
@@ -239,14 +233,13 @@ struct RunReplayTests {
       if reporting { try await first.beat(worker, 1) }
       let lost = try first.store.restore().jobs.filter { $0.state == .leased(to: worker) }
       #expect(lost.isEmpty != reporting)
-      let known = try first.store.machineEvents()
       let reports = lost.map { restored in
         JobReport(
           job: restored.job.id, attempt: 1, address: restored.job.address,
           outcome: .success(
             GenerationResult(text: "lost", tokens: [1], stop: .stopToken, promptTokens: 1)))
       }
-      // The disk fails between the two writes.
+      // The disk fails.
       try first.store.close()
       let heartbeat = WorkerMessage.heartbeat(
         Heartbeat(
@@ -255,7 +248,6 @@ struct RunReplayTests {
       await #expect(throws: StoreError.self) {
         try await first.say(reporting ? .reports(reports) : heartbeat, by: worker)
       }
-      #expect(try JournalReader(folder: folder + "/journal").events > known)
       await first.server.close()
       _ = try await replayAfterSecondLife(folder)
     }
@@ -274,63 +266,59 @@ struct RunReplayTests {
     }
   }
 
-  @Test("says that the end is missing when the store knows more, and goes on after the next start")
-  func lostEnd() async throws {
+  @Test("says that its end is missing if only the store has the run as finished")
+  func cutOff() async throws {
     try await removing {
-      let first = try await Life(folder)
-      try await first.live(incarnation: 1)
-      try await first.kill()
-      let path = folder + "/journal/00000001-start.events"
-      let whole = try Data(contentsOf: URL(filePath: path))
-      try whole.prefix(whole.count - 100).write(to: URL(filePath: path))
-      let difference = try #require(try RunReplay(runFolder: folder).run().difference)
-      #expect(difference.contains("before what the store knew"))
-      let second = try await Life(folder)
-      try await second.live(incarnation: 2)
-      try await second.end()
-      let replayed = try RunReplay(runFolder: folder).run()
-      #expect(replayed.difference == nil)
-      #expect(replayed.status?.workers.map(\.incarnation) == ["2", "3"])
-      #expect(replayed.lacking > 0)
+      let life = try await Life(folder)
+      try life.store.commit([.phase(.finished)])
+      try await life.end()
+      #expect(try RunReplay(runFolder: folder).run().difference?.hasSuffix("are missing") == true)
     }
   }
 
-  @Test("of a run that began without a journal tells what came since it has one")
+  @Test("gets no instructions from a store that lacks one of them")
+  func gap() async throws {
+    try await removing {
+      let life = try await Life(folder)
+      var late = try life.store.restore().instructions[0]
+      late.id = InstructionID(42)
+      try life.store.commit([.instructionsAdded([late], iteration: 1)])
+      try await life.end()
+      let view = try StoreView(runFolder: folder)
+      #expect(try view.instructions(first: 40)?.count == 40)
+      #expect(try view.instructions(first: 41) == nil)
+    }
+  }
+
+  @Test("of a run that began without a journal is refused, also if it is to have one later")
   func begunWithout() async throws {
     try await removing {
-      let first = try await Life(folder, bytesMax: nil)
-      try await first.live(incarnation: 1)
-      try await first.end()
+      try await Life(folder, bytesMax: nil).end()
+      let second = try await Life(folder)
+      #expect(await second.loop.status().journalEnd == "coordinator.journal was none")
+      try await second.end()
       #expect(throws: JournalError.self) { try RunReplay(runFolder: folder) }
-      // Of no more than its limit is there a copy, either.
-      let small = try await Life(folder, bytesMax: 30_000)
-      try await small.loop.tick()
-      #expect(await small.loop.status().journalEnd?.contains("limit") == true)
-      try await small.end()
-      #expect(try bytes(of: folder + "/journal") == 0)
-      let replayed = try await replayAfterSecondLife(folder)
-      #expect(try #require(replayed.status).jobs.done > 0)
     }
   }
 
   @Test("ends where the recording ended, and the run goes on")
   func limit() async throws {
     try await removing {
-      try await Life(folder).end()
-      let start = try bytes(of: folder + "/journal")
-      try FileManager.default.removeItem(atPath: folder)
-      let life = try await Life(folder, bytesMax: Int64(3 * start + 1_000))
+      let first = try await Life(folder)
+      let limit = try 2 * first.store.journalBytes() + 400
+      try await first.end()
+      let life = try await Life(folder, bytesMax: Int64(limit))
       try await life.live(incarnation: 1)
-      try await life.live(incarnation: 3)
       let status = await life.loop.status()
       #expect(status.journalEnd?.contains("coordinator.journal") == true)
       #expect(status.recent.contains { $0.what.hasPrefix("the journal ends here") })
       #expect(status.jobs.done > 0)
+      #expect(try (limit - 400...limit).contains(life.store.journalBytes()))
       try await life.end()
-      var happened: [String] = []
-      let replayed = try RunReplay(runFolder: folder).run(onHappening: { happened.append($0.what) })
-      #expect(happened.last?.hasPrefix("the recording ended") == true)
-      #expect(replayed.difference?.contains("before what the store knew") == true)
+      // More room does not bring back what is missing.
+      try await Life(folder).end()
+      let replayed = try RunReplay(runFolder: folder).run()
+      #expect(replayed.difference?.contains("before the run: it has reached its limit") == true)
     }
   }
 }

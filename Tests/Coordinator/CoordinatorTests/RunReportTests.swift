@@ -91,13 +91,13 @@ struct RunReportTests {
   func golden() throws {
     var skipped = SkippedRecords(phase: "instructions")
     skipped.add(DataProblem(file: "pool.json", record: 2, line: 7, .imageMissing("a.jpg")))
-    let begun = JournalEvent(
-      at: Date(timeIntervalSince1970: 1_767_225_600), kind: JournalEvent.phase,
+    let begun = HistoryEvent(
+      at: Date(timeIntervalSince1970: 1_767_225_600), kind: HistoryEvent.phase,
       subject: "answering 1", words: "")
     let report = RunReport(
       run: "demo", configSha256: Digest(hashing: "config".utf8).hex, kernelSet: "SkylakeX",
       facts: Self.facts(), sets: ["shapes"], pairs: 600, studentPath: "runs/demo/student",
-      events: [JournalEntry(number: 1, event: begun)], skipped: [skipped],
+      events: [HistoryEntry(number: 1, event: begun)], skipped: [skipped],
       now: Date(timeIntervalSince1970: 1_767_225_800))
     let written = String(decoding: try ReportWriter.json(report), as: UTF8.self)
     let expected = try String(contentsOf: Self.golden, encoding: .utf8)

@@ -114,7 +114,7 @@ struct TuningSamplesTests {
       (settings.taught, settings.samples) = (taught, form)
       let builder = try samplesBuilder(settings, in: cluster.folder + "/run", store, SaidLines())
       let picture = try builder.reader.fileDigests.digest(ofFile: cluster.picture)
-      if try store.answered(iteration: 1).isEmpty {
+      if try store.tuningPool(iteration: 1).isEmpty {
         for (place, iteration) in [1, 1, 2].enumerated() {
           try store.answer(place + 1, "two", .stopToken, about: [picture], iteration: iteration)
         }

@@ -193,7 +193,8 @@ struct WholeRunTests {
   @Test("with adapters changes what they stand beside, with 1 worker as with 2")
   func adapters() async throws {
     let cluster = try TinyCluster(
-      tune: "recompute: true, lora: { rank: 3, alpha: 6, targets: [q_proj, down_proj] },")
+      tune:
+        "gradient_checkpointing: true, lora: { rank: 3, alpha: 6, targets: [q_proj, down_proj] },")
     defer { cluster.remove() }
     let one = try await run(cluster, workers: 1, name: "with-1")
     let two = try await run(cluster, workers: 2, name: "with-2")
@@ -233,7 +234,7 @@ struct WholeRunTests {
       """
     try Data(records.utf8).write(to: URL(filePath: cluster.folder + "/instructions.json"))
     let finished = try await run(cluster, workers: 1, name: "run")
-    let answered = try RunStore(folder: finished.folder).answered(iteration: 1)
+    let answered = try RunStore(folder: finished.folder).tuningPool(iteration: 1)
     #expect(answered.map(\.instruction.images.count) == [1, 2])
     let assessment = try #require(finished.report.iterations.first?["assessment"] as? [String: Any])
     #expect(assessment["instructions"] as? Int == 2)

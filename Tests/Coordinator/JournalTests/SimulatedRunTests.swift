@@ -96,7 +96,8 @@ struct SimulatedRunTests {
   ) throws -> [JournalRecord] {
     var encoder = RecordEncoder()
     for turn in life.turns { try encoder.add(turn.event, at: turn.moment, turn.effects) }
-    return try decodeRecords(encoder.take(), stored)
+    var decoder = RecordDecoder(stored)
+    return try decoder.records(encoder.take())
   }
 
   /// What the coordinators' store has at the end.

@@ -225,7 +225,7 @@ struct FolderTests {
   }
 
   @Test("of a newer version is refused and left as it is")
-  func newerVersion() throws {
+  func otherVersion() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
     try RunStore(folder: folder).close()
@@ -234,7 +234,7 @@ struct FolderTests {
       try db.execute(sql: "INSERT INTO grdb_migrations VALUES ('from the future')")
     }
     try database.close()
-    #expect(throws: StoreError.newerVersion(folder: folder)) { try RunStore(folder: folder) }
+    #expect(throws: StoreError.otherVersion(folder: folder)) { try RunStore(folder: folder) }
     let left = try DatabaseQueue(path: folder + "/run.sqlite")
     let newest = try left.read { db in
       try String.fetchAll(db, sql: "SELECT identifier FROM grdb_migrations")

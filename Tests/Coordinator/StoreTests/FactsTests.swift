@@ -131,8 +131,8 @@ struct FactsTests {
     }
   }
 
-  @Test("come with facts by name and a journal in order")
-  func journal() throws {
+  @Test("come with facts by name and a history in order")
+  func history() throws {
     try withStore { store in
       #expect(try store.fact("kernel_set") == nil)
       try store.setFact("kernel_set", "a\0b")
@@ -140,10 +140,10 @@ struct FactsTests {
       #expect(try store.fact("kernel_set") == "avx512")
       let time = Date(timeIntervalSince1970: 1_700_000_000.25)
       let events = (0..<5).map {
-        JournalEvent(at: time, kind: "phase", subject: "run", words: "event \($0)")
+        HistoryEvent(at: time, kind: "phase", subject: "run", words: "event \($0)")
       }
       try store.record(Array(events[..<3]))
-      try store.commit([], journal: Array(events[3...]))
+      try store.commit([], history: Array(events[3...]))
       let entries = try store.events(after: 1, limit: 3)
       #expect(entries.map(\.number) == [2, 3, 4])
       #expect(entries.map(\.event) == Array(events[1...3]))

@@ -1,3 +1,4 @@
+import JSON
 import Testing
 
 @testable import Formats
@@ -27,6 +28,7 @@ struct JSONTests {
       "", " ", "{", "}", "[1", "[1,]", "{\"a\"}", "{\"a\":}", "{\"a\":1,}", "{a:1}", "tru", "nul",
       "01", "+1", "1.", ".5", "1e", "--1", "1e999", "\"", "\"\\x\"", "\"\\u12\"", "\"\\ud800\"",
       "\"\\ud800\\u0041\"", "\"\\udc00\"", "\"a\nb\"", "1 2", "{\"a\":1}x", "[1 2]", "NaN", "'a'",
+      "\u{c}1", "0x1", "-", "-01", "1.e1",
     ])
   func malformed(_ text: String) {
     let error = formatError { _ = try parse(text) }

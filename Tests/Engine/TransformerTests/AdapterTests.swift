@@ -180,7 +180,7 @@ struct AdapterTests {
     let plan = outline.trainingMemory(
       .projectorAndAdapters, rows: 10, adapters: Self.shape("llava-clip"), on: compute)
     let trained = model.layout.range(of: .projectorAndAdapters).count
-    #expect(plan.state == 4 * model.parameters.count + 12 * trained)
+    #expect(plan.weights == 4 * model.parameters.count && plan.trainedWeights == 4 * trained)
     #expect(trained < outline.layout.range(of: .language).count / 2)
     let arena = Arena()
     let tower = try #require(VisionTower(model, isFrozen: true, compute: compute, arena: arena))
@@ -193,7 +193,6 @@ struct AdapterTests {
     }
     let packed = (seen + read + [tower.weights.patches, decoder.weights.head]).compactMap(\.packed)
     #expect(packed.count > 16 && plan.packed == packed.reduce(0) { $0 + $1.bytes })
-    #expect(plan.perWorker(shards: 2) == (plan.state + 1) / 2 + plan.packed + plan.activations)
     #expect(outline.partSizes.map(\.part) == [.unused, .vision, .projector, .language])
     #expect(
       model.layout.partSizes.map(\.part) == [.unused, .vision, .projector, .adapters, .language])

@@ -80,17 +80,15 @@ struct MemoryPlanTests {
     }
   }
 
-  @Test("of a training is 16 bytes for each trained parameter over the shards, and a pass")
+  @Test("of a training has all weights, and more for the more that is trained")
   func training() throws {
     let outline = ModelOutline(Self.large)
     let compute = try Compute()
     let all = outline.trainingMemory(.all, rows: 1_024, on: compute)
-    let unused = 4 * (outline.parameterCount - outline.layout.range(of: .all).count)
-    #expect(all.state - unused == 16 * outline.layout.range(of: .all).count)
-    #expect(all.perWorker(shards: 1) == all.state + all.activations)
-    #expect(all.perWorker(shards: 8) == (all.state + 7) / 8 + all.activations)
+    #expect(all.weights == 4 * outline.parameterCount)
+    #expect(all.trainedWeights == 4 * outline.layout.range(of: .all).count)
     let some = outline.trainingMemory(.projectorAndLanguage, rows: 2_048, on: compute)
-    #expect(some.state < all.state && some.activations > all.activations)
+    #expect(some.trainedWeights < all.trainedWeights && some.activations > all.activations)
   }
 
   @Test("gives keys and values what is left, and refuses what cannot fit, with what it needs")

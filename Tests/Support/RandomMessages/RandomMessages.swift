@@ -199,7 +199,7 @@ package struct RandomMessages: RandomValues {
       .welcome(
         Welcome(
           run: name(), heartbeatEvery: pick([.nanoseconds(1), .seconds(2), .seconds(86_400)]),
-          creditMax: upTo(65_536)))
+          heldJobsMax: upTo(65_536)))
     case 1: .refused(.protocolVersion(ours: count(), yours: count()))
     case 2:
       .refused(pick([.revoked, .nameInUse(at: name()), .kernelSet(ours: name(), yours: name())]))

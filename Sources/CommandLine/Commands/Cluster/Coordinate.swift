@@ -55,15 +55,6 @@ struct Coordinate: AsyncParsableCommand {
   }
 }
 
-/// Loads a settings file and logs its warnings.
-func loadSettings(
-  _ file: String, inputs: ClusterSettings.Inputs = .unchecked
-) throws(SettingsError) -> ClusterSettings {
-  let settings = try ClusterSettings.load(file: file, inputs: inputs)
-  for warning in settings.warnings { log("\(warning)", .warning) }
-  return settings
-}
-
 /// Loads the settings of a run, and makes its folder. If the teacher is to write the first
 /// questions, it does so now.
 func loadRunSettings(_ file: String, runFolder: String) async throws -> ClusterSettings {
@@ -72,7 +63,7 @@ func loadRunSettings(_ file: String, runFolder: String) async throws -> ClusterS
   if let count = settings.questionsToWrite {
     try await untilStopped { try await FirstQuestions(settings, perPicture: count).write() }
   }
-  return try loadSettings(file, inputs: .mustExist)
+  return try ClusterSettings.load(file: file, inputs: .mustExist)
 }
 
 extension ClusterSettings {

@@ -52,7 +52,7 @@ struct Replay: AsyncParsableCommand {
         },
         onProgress: { done, total in
           try Task.checkCancellation()
-          let shown = progress ?? Progress("replaying", unit: "events", total: total)
+          let shown = progress ?? Progress("replaying", unit: "batches", total: total)
           progress = shown
           shown.update(done)
         })
@@ -76,8 +76,7 @@ struct Replay: AsyncParsableCommand {
     printFact("")
     printFact(
       "at \(told.at), after \(told.events) events; \(told.comparisons) comparisons with the run, "
-        + (told.differs == nil ? "all equal" : "then it differs")
-        + (told.lacking > 0 ? "; \(told.lacking) events are not in the journal" : ""))
+        + (told.differs == nil ? "all equal" : "then it differs"))
     if let status = told.status {
       for line in statusPage(status, rows: .max) { printFact(line) }
     }
@@ -90,7 +89,6 @@ struct Replay: AsyncParsableCommand {
     var at: String
     var events: Int64
     var comparisons: Int
-    var lacking: Int64
     var differs: String?
     var happenings: [StatusReport.Happening]
     var status: StatusReport?
@@ -102,7 +100,6 @@ struct Replay: AsyncParsableCommand {
       at = written(replayed.time)
       events = replayed.events
       comparisons = replayed.comparisons
-      lacking = replayed.lacking
       differs = replayed.difference
       self.happenings = happenings
       status = replayed.status

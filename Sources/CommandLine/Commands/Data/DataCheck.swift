@@ -48,7 +48,7 @@ struct DataCheck: AsyncParsableCommand {
       try FirstQuestions(settings, perPicture: count).writeExamples()
       log("the teacher will write \(count) questions about each picture; examples stand for them")
     } else {
-      settings = try loadSettings(config, inputs: .mustExist)
+      settings = try ClusterSettings.load(file: config, inputs: .mustExist)
     }
     let found = try await untilStopped { [settings] in try await check(settings, aside: aside) }
     if facts.json { try printJSON(found) }

@@ -86,7 +86,7 @@ extension DataCheck.Found {
     return """
       memory of each worker\(teacher)
         student answers: \(sizes(memory.student))
-        training: \(training.joined(separator: ", ")) workers
+        training: \(training.joined(separator: ", ")) workers, beside the models that answer
       """
   }
 

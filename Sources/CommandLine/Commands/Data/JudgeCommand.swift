@@ -69,7 +69,7 @@ struct CheckJudge: ParsableCommand {
   }
 
   func run() throws {
-    let settings = try config.map { try loadSettings($0) }
+    let settings = try config.map { try ClusterSettings.load(file: $0) }
     let sets = try knownAnswers(settings)
     let teacher = settings?.models.teacher
     var computing = computing

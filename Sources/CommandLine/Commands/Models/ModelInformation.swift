@@ -1,3 +1,5 @@
+import Domain
+import Worker
 import ArgumentParser
 import Formats
 import Foundation
@@ -136,24 +138,25 @@ struct ModelFacts: Encodable {
 
   struct Training: Encodable {
     struct Share: Encodable {
-      var shards: Int
+      var workers: Int
       var bytesPerWorker: Int
     }
 
     var trained: String
     var rows: Int
-    var stateBytes: Int
+    var weightBytes: Int
     var packedBytes: Int
     var activationBytes: Int
     var workers: [Share]
 
     init(_ trained: String, rows: Int, _ memory: TrainingMemory) {
       (self.trained, self.rows) = (trained, rows)
-      stateBytes = memory.state
+      weightBytes = memory.weights
       packedBytes = memory.packed
       activationBytes = memory.activations
+      let defaults = TrainingRecipe(learningRate: 0, trained: .all, seed: 0)
       workers = [1, 2, 4, 8].map {
-        Share(shards: $0, bytesPerWorker: memory.perWorker(shards: $0))
+        Share(workers: $0, bytesPerWorker: memory.perWorker(of: $0, defaults))
       }
     }
   }
@@ -211,8 +214,8 @@ struct ModelFacts: Encodable {
         ["all", mebibytes(generation.totalBytes)],
       ])
     let shares = textTable(
-      ["shards", "MiB a worker"],
-      training.workers.map { ["\($0.shards)", mebibytes($0.bytesPerWorker)] })
+      ["workers", "MiB a worker"],
+      training.workers.map { ["\($0.workers)", mebibytes($0.bytesPerWorker)] })
     return """
       \(architecture)
       \(layers) layers, \(hiddenSize) wide, \(heads) heads (\(keyValueHeads) for keys and values)
@@ -226,10 +229,10 @@ struct ModelFacts: Encodable {
 
       \(plan)
 
-      Training \(training.trained): weights, gradients and moments \
-      \(mebibytes(training.stateBytes)) MiB over the shards, frozen matrices once more \
+      Training \(training.trained): each worker holds the weights \
+      \(mebibytes(training.weightBytes)) MiB, frozen matrices once more \
       \(mebibytes(training.packedBytes)) MiB and a pass of \(training.rows) rows \
-      \(mebibytes(training.activationBytes)) MiB in each worker:
+      \(mebibytes(training.activationBytes)) MiB. With gradients and AdamW's state:
 
       \(shares)
       """

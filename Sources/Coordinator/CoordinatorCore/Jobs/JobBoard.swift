@@ -205,20 +205,20 @@ struct JobBoard: Sendable {
   ) -> [Assignment] {
     if isKeptForOther(than: member.id.name, at: now) { return [] }
     var assignments: [Assignment] = []
-    var warm = member.warm
+    var lastModel = member.lastModel
     if !suspects.isEmpty, held[member.id]?.keys.contains(where: isSuspect) == true { return [] }
     let workersToAvoid = workersToAvoid(at: now)
     while assignments.count < count {
       let idle = heldCount(member.id) * 2 < max(member.capacity, 1)
       guard
         let id = open.take(
-          for: member.id.name, warm: warm, cached: member.hello.models, servers: servers,
+          for: member.id.name, lastModel: lastModel, cached: member.hello.models, servers: servers,
           workersToAvoid: workersToAvoid,
           workers: workers, mayTakeOver: idle, holdsNothing: heldCount(member.id) == 0,
           at: now),
         let assignment = give(id, to: member.id, at: now, &effects)
       else { break }
-      warm = assignment.request.model
+      lastModel = assignment.request.model
       assignments.append(assignment)
       if isSuspect(id) { break }
     }

@@ -26,14 +26,9 @@ struct LatencyEstimator: Sendable {
   /// The longest usual time per token; nil while there are too few samples.
   var usualPerToken: Duration? {
     guard samples.count >= Self.samplesMin else { return nil }
-    let middle = median(of: samples)
-    let deviation = median(of: samples.map { abs($0 - middle) })
+    let middle = median(samples)
+    let deviation = median(samples.map { abs($0 - middle) })
     let most = max(middle * Self.ratioUsual, middle + deviation * Self.deviationsUsual)
     return .seconds(most)
   }
-}
-
-private func median(of values: [Double]) -> Double {
-  let sorted = values.sorted()
-  return sorted[sorted.count / 2]
 }

@@ -112,7 +112,7 @@ struct OpenJobs: Sendable {
   /// Takes the best job for a worker out of the queues.
   ///
   /// - Parameters:
-  ///   - warm: the model in the worker's memory.
+  ///   - lastModel: the model in the worker's memory.
   ///   - cached: models on its disk, preferred among the rest.
   ///   - workersToAvoid: for each model, the names of workers that are not given its jobs now. They
   ///     are given no jobs that must run alone, either.
@@ -122,7 +122,8 @@ struct OpenJobs: Sendable {
   ///   - holdsNothing: whether the worker may be given a job that must run alone.
   ///   - now: such a job may have to wait until then.
   mutating func take(
-    for worker: String, warm: Digest?, cached: [Digest], servers: ModelServers = ModelServers(),
+    for worker: String, lastModel: Digest?, cached: [Digest],
+    servers: ModelServers = ModelServers(),
     workersToAvoid: [Digest: Set<String>] = [:],
     workers: [String], mayTakeOver: Bool, holdsNothing: Bool, at now: Moment
   ) -> JobID? {
@@ -137,7 +138,7 @@ struct OpenJobs: Sendable {
     if let job = retry {
       return job
     }
-    let models = modelsByPreference(warm: warm, cached: cached).filter { !avoids($0) }
+    let models = modelsByPreference(lastModel: lastModel, cached: cached).filter { !avoids($0) }
     for model in models {
       if let job = take(from: model, for: worker) { return job }
     }
@@ -189,9 +190,9 @@ struct OpenJobs: Sendable {
     countsOfModels[lane.model, default: 0] += difference
   }
 
-  private func modelsByPreference(warm: Digest?, cached: [Digest]) -> [Digest] {
+  private func modelsByPreference(lastModel: Digest?, cached: [Digest]) -> [Digest] {
     let models = countsOfModels.filter { $0.value > 0 }.keys.sorted()
-    func rank(_ model: Digest) -> Int { model == warm ? 0 : cached.contains(model) ? 1 : 2 }
+    func rank(_ model: Digest) -> Int { model == lastModel ? 0 : cached.contains(model) ? 1 : 2 }
     return models.enumerated()
       .sorted { (rank($0.element), $0.offset) < (rank($1.element), $1.offset) }
       .map(\.element)

@@ -61,7 +61,7 @@ extension RunMachine {
     _ purpose: JobKind, model: Digest, prompt: Prompt, _ role: RoleSampling,
     form: ReplyForm = .text
   ) -> GenerationRequest {
-    let isSampled = form == .text && role.temperature > 0 || !settings.hasCommonSeed
+    let isSampled = form == .text && role.temperature > 0
     var commonSeed: UInt64 = 0
     if case .judgement(_, _, _, let attempt) = purpose { commonSeed = UInt64(attempt - 1) }
     let format = settings.format(of: purpose.role)

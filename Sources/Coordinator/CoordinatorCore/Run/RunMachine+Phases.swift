@@ -67,7 +67,7 @@ extension RunMachine {
   mutating func createMoreJobs(_ effects: inout Effects) -> Bool {
     if backlog.isEmpty { return false }
     let limits = settings.limits
-    let most = max(limits.askedAheadMax, 2 * limits.creditMax * membership.names.count)
+    let most = max(limits.askedAheadMax, 2 * limits.heldJobsMax * membership.names.count)
     let space = most - (board.counts.unsettled - board.counts.leased)
     // Create a quarter at a time: single jobs would need a transaction each.
     guard space >= min(backlog.count, (most + 3) / 4) else { return false }

@@ -103,7 +103,7 @@ extension RunMachine {
       .welcome(
         Welcome(
           run: settings.run, heartbeatEvery: settings.timing.heartbeatEvery,
-          creditMax: settings.limits.creditMax)))
+          heldJobsMax: settings.limits.heldJobsMax)))
     let assignments = board.assignments(of: worker)
     if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
     if hello.served.isEmpty { training?.joined(worker, hello, at: now, &effects) }

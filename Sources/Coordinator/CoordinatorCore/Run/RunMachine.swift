@@ -201,7 +201,7 @@ public struct RunMachine: Sendable {
       let holds = board.heldCount(member.id)
       // A server takes what it can bear, and nobody else could take the rest.
       let most =
-        member.hello.served.isEmpty ? min(settings.limits.creditMax, share) : member.capacity
+        member.hello.served.isEmpty ? min(settings.limits.heldJobsMax, share) : member.capacity
       let wanted = min(member.capacity, most) - holds
       let assignments =
         wanted > 0
@@ -209,7 +209,7 @@ public struct RunMachine: Sendable {
       // It is full, or no job suits it: skip it until its next message or the next tick.
       if assignments.count >= wanted || assignments.isEmpty { workersWantingJobs.remove(name) }
       guard let last = assignments.last else { continue }
-      membership.update(member.id) { $0.warm = last.request.model }
+      membership.update(member.id) { $0.lastModel = last.request.model }
       effects.send(member.id, .assign(assignments))
     }
   }

@@ -32,39 +32,15 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var limits: Limits
   /// Share of a phase's jobs that may be given up. The run ends if more are, and more than
   /// `badRecordsMin`.
-  public var badRecordShare: Double {
-    get { badRecords ?? 0.01 }
-    set { badRecords = newValue }
-  }
-  /// Absent in the journals of older versions.
-  private var badRecords: Double?
-  public var scores: ScoreSource {
-    get { scoreSource ?? .written }
-    set { scoreSource = newValue }
-  }
-  /// Absent in the journals of older versions.
-  private var scoreSource: ScoreSource?
+  public var badRecordShare = 0.01
+  public var scores = ScoreSource.written
   /// The protocol version that workers have to use.
-  public var protocolVersion: Int { wireVersion ?? 7 }
-  /// Absent in the journals of versions before the eighth.
-  private var wireVersion: Int? = Domain.protocolVersion
-  /// Whether requests where nothing is sampled have seed 0, and so are the same in each iteration.
-  var hasCommonSeed: Bool { commonSeed ?? false }
-  /// Absent in the journals of older versions, where each request had a seed of its own.
-  private var commonSeed: Bool? = true
+  public private(set) var protocolVersion = Domain.protocolVersion
   /// Whether the workers have servers of their machines answer, in place of this project's engine.
-  public var hasOutsideAnswers: Bool {
-    get { outsideAnswers ?? false }
-    set { outsideAnswers = newValue }
-  }
-  private var outsideAnswers: Bool?
+  public var hasOutsideAnswers = false
   /// Whether the bits of any result depend on the workers' kernels.
-  public var dependsOnKernels: Bool {
-    get { ownKernels ?? true }
-    set { ownKernels = newValue }
-  }
-  private var ownKernels: Bool?
-  /// Which results a second worker has to confirm; nil: none, as in the journals of older versions.
+  public var dependsOnKernels = true
+  /// Which results a second worker has to confirm; nil: none.
   public var verification: Verification?
   /// The command that tunes the student on a worker's machine; nil: the workers tune it together.
   public var tuningCommand: String?
@@ -131,7 +107,7 @@ extension Timing {
 extension Limits {
   fileprivate var isSound: Bool {
     [
-      creditMax, askedAheadMax, failedWorkersMax, failuresMax, lostWithMax, lostAloneMax,
+      heldJobsMax, askedAheadMax, failedWorkersMax, failuresMax, lostWithMax, lostAloneMax,
       attemptsMax,
     ].allSatisfy(ClosedRange.counts.contains)
   }
@@ -169,28 +145,22 @@ public struct RoleSampling: Hashable, Codable, Sendable {
     self.topP = topP
     self.maxTokens = maxTokens
   }
-
-  /// Names in the journals of earlier versions, which can still be read.
-  enum CodingKeys: String, CodingKey {
-    case temperature, topP
-    case maxTokens = "tokensMax"
-  }
 }
 
 /// Time limits. They bound how long a fault can delay the run; no result depends on them.
 public struct Timing: Hashable, Codable, Sendable {
   /// How often the process promises to send `.tick`.
   public var tickEvery: Duration = .milliseconds(250)
-  public var heartbeatEvery: Duration = .milliseconds(500)
+  public var heartbeatEvery = TimingSettings().heartbeat
   /// Silence after which a worker gets no new work.
-  public var suspectAfter: Duration = .milliseconds(1500)
+  public var suspectAfter = TimingSettings().suspectAfter
   /// Silence after which a worker's jobs go to others. It is longer for a worker that has returned
   /// from a longer silence before.
-  public var goneAfter: Duration = .milliseconds(2500)
+  public var goneAfter = TimingSettings().goneAfter
   /// How long a worker may be disconnected; long enough to reconnect.
   public var reconnectPatience: Duration = .milliseconds(500)
   /// How long a worker keeps a job without confirming that it holds it.
-  public var leaseDuration: Duration = .seconds(12)
+  public var leaseDuration = TimingSettings().lease
   /// No worker counts as stuck in a job earlier than this, however short its jobs usually are.
   public var stuckAfter: Duration = .seconds(60)
   /// How long a tuning by a command waits for the lost worker that has its checkpoints.
@@ -214,14 +184,13 @@ public struct Timing: Hashable, Codable, Sendable {
   /// How long to wait for workers that have the newest training state, before an older one is used.
   public var statePatience: Duration = .seconds(30)
   /// How long the first step may take. Limits for later steps are learned from earlier ones.
-  public var firstStepPatience: Duration = .seconds(300)
+  public var firstStepPatience = TimingSettings().firstStep
   /// No step times out earlier than this.
   public var stepPatienceMin: Duration = .seconds(5)
   /// How long a worker may take to upload its part of a checkpoint, or the student.
   public var uploadPatience: Duration = .seconds(180)
   /// A member of a training that computes this many times slower than the others may be left out.
-  /// Absent in the journals of older versions, which left none out.
-  public var slowFactor: Double? = 4
+  public var slowFactor = 4.0
 
   public init() {}
 }
@@ -229,7 +198,7 @@ public struct Timing: Hashable, Codable, Sendable {
 /// Bounds, and what happens at each.
 public struct Limits: Hashable, Codable, Sendable {
   /// Jobs that one worker may hold, even if it is willing to hold more.
-  public var creditMax: Int = 16
+  public var heldJobsMax: Int = 16
   /// Jobs of a phase that are created in advance, so that a phase with millions of jobs does not
   /// fill the memory. The limit rises with the number of workers.
   public var askedAheadMax: Int = 4096

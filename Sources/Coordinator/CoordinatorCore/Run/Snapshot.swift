@@ -145,8 +145,8 @@ extension RunMachine {
     if let training, !state.trainingDone {
       groups = [training.participants.compactMapValues(\.pace)]
     } else {
-      let members = membership.members.values.filter { $0.warm != nil }
-      groups = Dictionary(grouping: members, by: \.warm).map { model, members in
+      let members = membership.members.values.filter { $0.lastModel != nil }
+      groups = Dictionary(grouping: members, by: \.lastModel).map { model, members in
         let times = members.map { member in
           (member.id, model.flatMap { board.usualPerToken(of: $0, on: member.id.name) })
         }

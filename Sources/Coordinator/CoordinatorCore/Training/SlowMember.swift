@@ -59,7 +59,8 @@ struct SlowMemberSearch: Sendable {
   }
 }
 
-private func median<Value: Comparable>(_ values: [Value]) -> Value {
+/// The middle value, or the upper one of two.
+func median<Value: Comparable>(_ values: [Value]) -> Value {
   values.sorted()[values.count / 2]
 }
 
@@ -67,12 +68,11 @@ extension TrainingMachine {
   /// Leaves out a member that costs more than it brings, for a minute at first, and for twice as
   /// long each time that it is found slow again.
   mutating func leaveOutSlowest(_ round: Round, at now: Moment, _ effects: inout Effects) {
-    guard let factorMin = timing.slowFactor else { return }
     let members = round.plan.members.map(\.worker)
     let paces = participants.compactMapValues(\.pace)
     let finding = slowMembers.add(
       now - round.openedAt, members: members, paces: paces,
-      virtualRanks: plan.recipe.virtualRanks, factorMin: factorMin)
+      virtualRanks: plan.recipe.virtualRanks, factorMin: timing.slowFactor)
     guard let finding, participants[finding.worker] != nil else { return }
     var record = record(of: finding.worker)
     let time = Self.slowFor * (1 << min(record.timesSlow, 6))

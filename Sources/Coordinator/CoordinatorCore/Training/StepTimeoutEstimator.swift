@@ -37,7 +37,3 @@ struct StepTimeoutEstimator: Sendable {
     perRank.isEmpty ? nil : median(perRank) * max(1, ranksMax)
   }
 }
-
-private func median(_ values: [Duration]) -> Duration {
-  values.sorted()[values.count / 2]
-}

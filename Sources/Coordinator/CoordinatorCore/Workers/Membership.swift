@@ -24,7 +24,7 @@ struct Member: Sendable {
   /// The value of `busyMilliseconds` in the store.
   var busyPersisted: Int64 = 0
   /// The model of the last job that it was given, which is therefore in its memory.
-  var warm: Digest?
+  var lastModel: Digest?
   var accepted = 0
   /// Leases in a row that ran out without the worker ever listing the job.
   var missedLeases = 0

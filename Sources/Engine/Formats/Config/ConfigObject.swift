@@ -1,3 +1,5 @@
+import JSON
+
 /// An object of a configuration file, read key by key with defaults and limits.
 struct ConfigObject {
   let file: String
@@ -29,10 +31,7 @@ struct ConfigObject {
   }
 
   /// The value; nil when it is absent or null.
-  func value(_ key: String) -> JSONValue? {
-    guard let value = json[key], value != .null else { return nil }
-    return value
-  }
+  func value(_ key: String) -> JSONValue? { json[key] }
 
   func object(_ key: String) throws(FormatError) -> ConfigObject? {
     guard let value = value(key) else { return nil }
@@ -127,7 +126,7 @@ extension JSONValue {
     switch self {
     case .integer(let value): Int(value)
     case .number(let value): Int(exactly: value)
-    case .null, .bool, .string, .array, .object: nil
+    case .null, .bool, .literal, .string, .array, .object: nil
     }
   }
 
@@ -135,7 +134,24 @@ extension JSONValue {
     switch self {
     case .integer(let value): Double(value)
     case .number(let value): value
-    case .null, .bool, .string, .array, .object: nil
+    case .null, .bool, .literal, .string, .array, .object: nil
     }
+  }
+}
+
+/// Reads a JSON document strictly: one value, UTF-8, nothing after it.
+/// - Throws: `FormatError` with line and column.
+func parseJSON(_ bytes: [UInt8], file: String) throws(FormatError) -> JSONValue {
+  do {
+    return try JSONParser.parse(bytes, .strict)
+  } catch {
+    let before = bytes.prefix(error.place)
+    let line = 1 + before.count { $0 == 0x0a }
+    let column = before.count - (before.lastIndex(of: 0x0a) ?? -1)
+    let found = bytes.dropFirst(error.place).first.map { "byte 0x\(String($0, radix: 16))" }
+    throw FormatError(
+      file: file, subject: "JSON at line \(line), column \(column)",
+      problem: .malformed(found: found ?? "the end"), expected: error.expected,
+      remedy: "the file is damaged or not JSON: fetch or write it again")
   }
 }

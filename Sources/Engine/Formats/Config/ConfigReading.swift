@@ -1,3 +1,4 @@
+import JSON
 import ModelTypes
 
 extension ModelConfig {

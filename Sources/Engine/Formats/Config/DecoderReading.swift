@@ -1,3 +1,4 @@
+import JSON
 import ModelTypes
 
 /// The defaults of `transformers` that differ between architectures.
@@ -66,7 +67,7 @@ func decoderConfig(
   let layers = try config.integer(
     "num_hidden_layers", default: defaults.layers, in: 1...10_000)
   func token(_ key: String, _ fallback: Int32?) throws(FormatError) -> Int32? {
-    config.json[key] == .null ? nil : try config.token(key) ?? fallback
+    config.json.member(key) == .null ? nil : try config.token(key) ?? fallback
   }
   return DecoderConfig(
     architecture: architecture,
@@ -84,7 +85,7 @@ func decoderConfig(
     feedForwardBias: architecture == .llama ? try config.bool("mlp_bias", default: false) : false,
     tiedEmbedding: try config.bool("tie_word_embeddings", default: defaults.tied),
     beginToken: try token("bos_token_id", defaults.begin),
-    endTokens: config.json["eos_token_id"] == .null
+    endTokens: config.json.member("eos_token_id") == .null
       ? [] : try config.tokens("eos_token_id") ?? defaults.ends,
     padToken: try token("pad_token_id", defaults.pad))
 }
@@ -128,7 +129,7 @@ private func slidingWindow(
     let pattern = try config.integer("sliding_window_pattern", default: 6)
     chosen = try layerTypes(config, layers) ?? every.filter { ($0 + 1) % pattern != 0 }
   }
-  if chosen.isEmpty || config.json["sliding_window"] == .null && architecture != .gemma3 {
+  if chosen.isEmpty || config.json.member("sliding_window") == .null && architecture != .gemma3 {
     return nil
   }
   return SlidingWindow(

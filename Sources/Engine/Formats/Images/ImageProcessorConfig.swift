@@ -1,3 +1,5 @@
+import JSON
+
 extension ImageProcessor {
   /// Reads `preprocessor_config.json`, or the `image_processor` of `processor_config.json`.
   ///

@@ -1,3 +1,5 @@
+import JSON
+
 extension TensorStore {
   /// Longer headers are rejected, as in the reference implementation.
   static let headerBytesMax = 100_000_000
@@ -105,7 +107,7 @@ private func safetensorsEntries(
       "the whole header")
   }
   let header = try file.withBytes(8..<dataStart) { bytes throws(FormatError) in
-    try parseJSON(bytes, file: file.path)
+    try parseJSON(bytes.indices.map { bytes[$0] }, file: file.path)
   }
   guard case .object(let members) = header else {
     throw failure("header", .malformed(found: header.kind), "an object")

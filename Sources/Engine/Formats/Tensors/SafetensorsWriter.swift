@@ -1,3 +1,5 @@
+import JSON
+
 /// A tensor to be written: its name and its row-major shape.
 public struct TensorShape: Hashable, Sendable {
   public var name: String

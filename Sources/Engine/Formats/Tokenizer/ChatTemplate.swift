@@ -1,3 +1,5 @@
+import JSON
+
 /// The template from a separate file, which takes precedence over `tokenizer_config.json`, as in
 /// transformers: `chat_template.jinja`, or `chat_template.json` of processors.
 func templateText(inFolder folder: String) throws(FormatError) -> String? {

@@ -1,3 +1,5 @@
+import JSON
+
 extension Tokenizer {
   static let fileBytesMax = 256 << 20
 
@@ -381,7 +383,7 @@ private struct TokenizerReader {
       else { return nil }
       return (left, right)
     case .string(let text): return spacedSides(text)
-    case .null, .bool, .integer, .number, .object: return nil
+    case .null, .bool, .integer, .number, .literal, .object: return nil
     }
   }
 }

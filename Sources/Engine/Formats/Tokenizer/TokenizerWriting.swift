@@ -1,3 +1,5 @@
+import JSON
+
 extension Tokenizer {
   /// Writes `tokenizer.json` and `tokenizer_config.json` so that `transformers` opens the folder.
   public func save(folder: String) throws(FormatError) {

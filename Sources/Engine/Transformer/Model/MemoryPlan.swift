@@ -262,21 +262,20 @@ extension ModelOutline {
 
 // MARK: - Training
 
-/// The memory that training needs, in bytes.
+/// The memory that a `Trainer` needs, in bytes. Gradients and the optimizer's state come on top;
+/// they depend on the number of workers.
 public struct TrainingMemory: Hashable, Sendable {
-  /// Weights, gradient and optimizer moments in f32: with AdamW 16 bytes for a trained parameter, 4
-  /// for a frozen one.
-  public var state: Int
+  /// All of them, in f32.
+  public var weights: Int
+  /// The part of `weights` that is trained.
+  public var trainedWeights: Int
+  /// The gradient of the largest layer, and of everything outside of layers.
+  public var gradientScratch: Int
   /// Packed copies of the frozen matrices, in every worker.
   public var packed: Int
   /// What a pass of `rows` rows keeps for its backward pass, and the scratch of the largest step: a
   /// layer's derivatives, or the logits of the rows that the head computes at one time.
   public var activations: Int
-
-  /// Memory of each worker when the state is divided among `shards` workers.
-  public func perWorker(shards: Int) -> Int {
-    (state + shards - 1) / shards + packed + activations
-  }
 }
 
 extension ModelOutline {
@@ -287,10 +286,11 @@ extension ModelOutline {
   ///   - compute: where it is trained.
   public func trainingMemory(
     _ trained: TrainedParts, rows: Int, gradientCheckpointing: Bool = false,
-    adapters: LowRankAdapters? = nil, optimizer: OptimizerKind = .adamw, on compute: Compute
+    adapters: LowRankAdapters? = nil, on compute: Compute
   ) -> TrainingMemory {
     let layout = adapters.map { ParameterLayout(config, adapters: $0) } ?? layout
-    let count = layout.range(of: trained).count
+    let range = layout.range(of: trained)
+    let parts = GradientParts(layout, trained: range, layers: text.layerCount)
     let keeps = trained != .projector || vlm != nil
     let pictures = vlm.map { (rows + $0.imageTokenCount - 1) / max(1, $0.imageTokenCount) } ?? 0
     let floats =
@@ -298,7 +298,8 @@ extension ModelOutline {
       + pictures
       * towerFloats(keepsLayers: trained == .all)
     return TrainingMemory(
-      state: 4 * layout.count + 4 * (1 + optimizer.momentCount) * count,
+      weights: 4 * layout.count, trainedWeights: 4 * range.count,
+      gradientScratch: 4 * (parts.largestLayerCount + parts.othersCount),
       packed: packedBytes(trained, on: compute),
       activations: 4 * (floats + packedRows(rows)))
   }

@@ -46,6 +46,11 @@ struct GradientParts {
     if start < trained.count { others.append(start..<trained.count) }
     self.others = others
   }
+
+  var largestLayerCount: Int { layers.map(size).max() ?? 0 }
+  var othersCount: Int { size(others) }
+
+  private func size(_ ranges: [Range<Int>]) -> Int { ranges.reduce(0) { $0 + $1.count } }
 }
 
 /// Memory for the largest layer, and for everything outside of layers.
@@ -60,9 +65,8 @@ struct GradientScratch {
   private let others: FloatBuffer
 
   init(_ parts: GradientParts) {
-    func size(_ ranges: [Range<Int>]) -> Int { ranges.reduce(0) { $0 + $1.count } }
-    let layer = FloatBuffer(zeros: parts.layers.map(size).max() ?? 0)
-    let others = FloatBuffer(zeros: size(parts.others))
+    let layer = FloatBuffer(zeros: parts.largestLayerCount)
+    let others = FloatBuffer(zeros: parts.othersCount)
     func places(_ ranges: [Range<Int>], in memory: FloatBuffer) -> [Place] {
       var used = 0
       return ranges.map { range in

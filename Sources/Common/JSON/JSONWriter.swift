@@ -1,6 +1,6 @@
 extension JSONValue {
   /// The document in UTF-8. `indented` writes two spaces per level, as in Hugging Face's files.
-  func encoded(indented: Bool) -> [UInt8] {
+  public func encoded(indented: Bool) -> [UInt8] {
     var bytes: [UInt8] = []
     write(into: &bytes, level: indented ? 0 : nil)
     if indented { bytes.append(UInt8(ascii: "\n")) }
@@ -15,6 +15,7 @@ extension JSONValue {
     case .number(let value):
       precondition(value.isFinite, "JSON has no infinities")
       bytes += "\(value)".utf8
+    case .literal(let word): bytes += word.utf8
     case .string(let value): writeString(value, into: &bytes)
     case .array(let values):
       writeList("[", "]", values, into: &bytes, level: level) { value, bytes, level in

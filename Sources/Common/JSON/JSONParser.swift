@@ -1,23 +1,30 @@
 /// Parses one JSON value.
-struct JSONParser {
-  struct Failure: Error {
-    /// The index of the first unexpected byte.
-    var place: Int
-    var expected: String
+public struct JSONParser {
+  public enum Dialect {
+    /// RFC 8259, for models' files, where every number counts.
+    case strict
+    /// For users' data, where most fields are ignored, and an error in one of those must not
+    /// invalidate the record: numbers stay as they are written, `NaN` and `Infinity` among them,
+    /// and strings may have line breaks, but no NUL.
+    case lenient
   }
 
-  /// Deeper nesting is refused: the recursion could overflow the stack.
-  private static let depthMax = 128
+  public struct Failure: Error {
+    /// The index of the first unexpected byte.
+    public var place: Int
+    public var expected: String
+  }
 
   private let bytes: [UInt8]
+  private let isStrict: Bool
   private var position = 0
   /// The current string's bytes, with escapes resolved.
   private var unescaped: [UInt8] = []
+  /// Deeper nesting is refused: the recursion could overflow the stack.
+  private var depthMax: Int { isStrict ? 64 : 128 }
 
-  private init(_ bytes: [UInt8]) { self.bytes = bytes }
-
-  static func parse(_ bytes: [UInt8]) throws(Failure) -> JSONValue {
-    var parser = JSONParser(bytes)
+  public static func parse(_ bytes: [UInt8], _ dialect: Dialect) throws(Failure) -> JSONValue {
+    var parser = JSONParser(bytes: bytes, isStrict: dialect == .strict)
     let value = try parser.value(depth: 0)
     guard parser.visible() == nil else { throw parser.expected("the end") }
     return value
@@ -30,15 +37,16 @@ struct JSONParser {
     while position < bytes.count {
       let byte = bytes[position]
       guard byte == 0x20 || (0x09...0x0d).contains(byte) else { return byte }
+      if isStrict, byte == 0x0b || byte == 0x0c { return byte }
       position += 1
     }
     return nil
   }
 
   private mutating func value(depth: Int) throws(Failure) -> JSONValue {
-    guard depth < Self.depthMax else { throw expected("at most \(Self.depthMax) levels") }
+    guard depth < depthMax else { throw expected("at most \(depthMax) levels") }
     switch visible() {
-    case UInt8(ascii: "\""): return .text(try text())
+    case UInt8(ascii: "\""): return .string(try text())
     case UInt8(ascii: "{"): return try object(depth: depth)
     case UInt8(ascii: "["): return try list(depth: depth)
     default: return try literal()
@@ -47,7 +55,7 @@ struct JSONParser {
 
   private mutating func object(depth: Int) throws(Failure) -> JSONValue {
     position += 1
-    var members: [JSONValue.Member] = []
+    var members: [JSONMember] = []
     if visible() == UInt8(ascii: "}") {
       position += 1
       return .object(members)
@@ -57,7 +65,7 @@ struct JSONParser {
       let name = try text()
       guard visible() == UInt8(ascii: ":") else { throw expected("a colon") }
       position += 1
-      members.append(JSONValue.Member(name: name, value: try value(depth: depth + 1)))
+      members.append(JSONMember(name: name, value: try value(depth: depth + 1)))
       if try ends(with: UInt8(ascii: "}"), "a comma or }") { return .object(members) }
     }
   }
@@ -67,11 +75,11 @@ struct JSONParser {
     var values: [JSONValue] = []
     if visible() == UInt8(ascii: "]") {
       position += 1
-      return .list(values)
+      return .array(values)
     }
     while true {
       values.append(try value(depth: depth + 1))
-      if try ends(with: UInt8(ascii: "]"), "a comma or ]") { return .list(values) }
+      if try ends(with: UInt8(ascii: "]"), "a comma or ]") { return .array(values) }
     }
   }
 
@@ -87,16 +95,12 @@ struct JSONParser {
     let start = position
     while position < bytes.count, isOfLiteral(bytes[position]) { position += 1 }
     let word = String(decoding: bytes[start..<position], as: UTF8.self)
-    switch word {
-    case "null": return .null
-    case "true", "false", "NaN", "Infinity", "-Infinity": return .literal(word)
-    default:
-      guard Double(word) != nil, word.utf8.allSatisfy({ $0 | 0x20 == 0x65 || $0 < 0x3a }) else {
-        position = start
-        throw expected("a value")
-      }
-      return .literal(word)
+    if word == "null" { return .null }
+    guard let value = isStrict ? strictValue(word) : lenientValue(word) else {
+      position = start
+      throw expected("a value")
     }
+    return value
   }
 
   /// Parses a string and returns it without its quotes.
@@ -122,6 +126,7 @@ struct JSONParser {
         position += 1
         try escape()
         start = position
+      case 0..<0x20 where isStrict: throw expected("no bare control characters in a string")
       case 0: throw expected("no NUL in a text")
       default: position += 1
       }
@@ -158,7 +163,7 @@ struct JSONParser {
       let low = try hexadecimal()
       code = (0xdc00..<0xe000).contains(low) ? 0x10000 + (code - 0xd800) << 10 + low - 0xdc00 : code
     }
-    guard code != 0, let letter = Unicode.Scalar(code) else {
+    guard code != 0 || isStrict, let letter = Unicode.Scalar(code) else {
       position = start
       throw expected(code == 0 ? "no NUL in a text" : "a whole letter, not one half of an emoji")
     }
@@ -197,4 +202,34 @@ private func isOfLiteral(_ byte: UInt8) -> Bool {
   case UInt8(ascii: "+"), UInt8(ascii: "-"), UInt8(ascii: "."): true
   default: false
   }
+}
+
+private func lenientValue(_ word: String) -> JSONValue? {
+  switch word {
+  case "true", "false", "NaN", "Infinity", "-Infinity": .literal(word)
+  default: decimal(word) == nil ? nil : .literal(word)
+  }
+}
+
+private func strictValue(_ word: String) -> JSONValue? {
+  func isDigit(_ byte: UInt8?) -> Bool { (0x30...0x39).contains(byte ?? 0) }
+  let digits = word.utf8.dropFirst(word.utf8.first == UInt8(ascii: "-") ? 1 : 0)
+  guard isDigit(digits.first) else { return Bool(word).map { .bool($0) } }
+  // Swift would read 01 and 1., too.
+  if digits.first == UInt8(ascii: "0"), isDigit(digits.dropFirst().first) { return nil }
+  if let integer = Int64(word) { return .integer(integer) }
+  let fraction = digits.drop { $0 != UInt8(ascii: ".") }
+  guard fraction.isEmpty || isDigit(fraction.dropFirst().first) else { return nil }
+  return decimal(word).flatMap { $0.isFinite ? .number($0) : nil }
+}
+
+/// Nil for words with other letters than an exponent's: Swift would read `inf` and `0x1`.
+private func decimal(_ word: String) -> Double? {
+  word.utf8.allSatisfy { $0 | 0x20 == UInt8(ascii: "e") || $0 < 0x3a } ? Double(word) : nil
+}
+
+/// Decodes UTF-8; nil if the bytes are invalid.
+private func textInUTF8(_ bytes: [UInt8], _ range: Range<Int>) -> String? {
+  guard let text = try? UTF8Span(validating: bytes.span.extracting(range)) else { return nil }
+  return String(copying: text)
 }

@@ -9,7 +9,7 @@ import Protocol
 import Store
 
 /// Performs the state machine's long-running requests: data sets, checkpoint manifests and scores.
-struct RunInputBuilder: Sendable {
+struct RequestHandler: Sendable {
   let samples: SampleBuilder
   let store: RunStore
   let evaluationSets: [Datasets.EvaluationSet]

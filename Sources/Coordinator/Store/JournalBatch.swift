@@ -1,0 +1,66 @@
+import Domain
+public import Foundation
+import GRDB
+
+/// A row of the journal: the events since the row before. It is written in the transaction that
+/// stores their effects, so the journal always explains the rest of the store.
+public struct JournalBatch: Sendable {
+  /// Whether it is the first since a coordinator started.
+  public var isStart: Bool
+  /// As the module `Journal` encodes and compresses them.
+  public var records: [UInt8]
+
+  public init(isStart: Bool, records: [UInt8]) { (self.isStart, self.records) = (isStart, records) }
+
+  /// What it takes in the database.
+  public var bytes: Int { records.count + Self.rowBytes }
+  /// The other columns, and what SQLite adds to a row.
+  private static let rowBytes = 24
+
+  func insert(into db: Database, at milliseconds: Int64) throws {
+    try db.cachedStatement(
+      sql: """
+        INSERT INTO journal (at, is_start, records, total_bytes)
+        VALUES (?, ?, ?, ? + (\(totalBytes)))
+        """
+    ).execute(arguments: [milliseconds, isStart, Data(records), bytes])
+  }
+}
+
+/// Each row has the sum so far, so that a restart need not read gigabytes.
+private let totalBytes =
+  "SELECT coalesce((SELECT total_bytes FROM journal ORDER BY id DESC LIMIT 1), 0)"
+
+extension RunStore {
+  /// The sum of `JournalBatch.bytes`.
+  public func journalBytes() throws(StoreError) -> Int {
+    try naming(path) {
+      try pool.read { db in try rows(db, totalBytes) { try $0.integer(0, in: .bytes) }[0] }
+    }
+  }
+}
+
+extension StoreView {
+  /// The numbers of the journal's last batch and of its last start, and when the former was stored;
+  /// nil if there is none. Batches are numbered from 1.
+  public func journalEnd() throws(StoreError) -> (batch: Int, start: Int, at: Date)? {
+    try read { reader in
+      try rows(
+        reader.db,
+        """
+        SELECT id, (SELECT max(id) FROM journal WHERE is_start), at FROM journal
+        ORDER BY id DESC LIMIT 1
+        """
+      ) { (try $0.integer(0, in: .ordinals), try $0.integer(1, in: .ordinals), try $0.date(2)) }
+      .first
+    }
+  }
+
+  public func journalBatch(_ number: Int) throws(StoreError) -> JournalBatch? {
+    try read { reader in
+      try rows(reader.db, "SELECT is_start, records FROM journal WHERE id = ?", [number]) {
+        JournalBatch(isStart: try $0.flag(0), records: Array(try $0.data(1)))
+      }.first
+    }
+  }
+}

@@ -1,0 +1,32 @@
+import JSON
+
+/// The fields of a record in a user's file, which is read in the lenient dialect.
+extension JSONValue {
+  var text: String? {
+    if case .string(let text) = self { text } else { nil }
+  }
+
+  /// A text or a number: ids are written as either.
+  var name: String? {
+    switch self {
+    case .string(let text), .literal(let text): text
+    case .null, .bool, .integer, .number, .array, .object: nil
+    }
+  }
+
+  var list: [JSONValue]? {
+    if case .array(let values) = self { values } else { nil }
+  }
+
+  /// The text of a required member.
+  func text(_ name: String) throws(DataProblem.Kind) -> String {
+    guard let value = self[name] else { throw .missing(name) }
+    guard let text = value.name else { throw .unexpected(name, "text") }
+    return text
+  }
+
+  func integer(_ name: String) throws(DataProblem.Kind) -> Int {
+    guard let number = Int(try text(name)) else { throw .unexpected(name, "a whole number") }
+    return number
+  }
+}

@@ -1,0 +1,78 @@
+import CoordinatorCore
+import Distillation
+import Domain
+import Foundation
+import TestSupport
+import Testing
+
+@testable import Journal
+
+@Suite("A journal's records")
+struct RecordTests {
+  @Test("are expanded batch by batch, whatever their sizes")
+  func batches() throws {
+    var random = SeededRandom(seed: 1, "batches")
+    let (compressing, expanding) = (Compression(.compress), Compression(.expand))
+    for count in [1, 0, 0, 65_535, 65_536, 65_537, 3, 300_000] {
+      let batch = (0..<count).map { _ in UInt8(random.below(200)) }
+      #expect(try expanding.next(compressing.next(batch)) == batch)
+    }
+    #expect(throws: JournalError.self) { try expanding.next([0xff, 0xff]) }
+  }
+
+  @Test("made of any bytes are refused, and nothing breaks")
+  func hostile() throws {
+    var random = SeededRandom(seed: 1, "hostile")
+    for _ in 0..<200_000 {
+      let bytes = (0..<random.below(60)).map { _ in
+        UInt8(random.below(random.below(3) == 0 ? 256 : 16))
+      }
+      var decoder = RecordDecoder()
+      _ = try? decoder.records(bytes)
+    }
+  }
+
+  /// Two a second from each: 21 bytes are 363 MB a day.
+  @Test("take a few bytes for a heartbeat of one of a hundred workers")
+  func heartbeats() throws {
+    var random = SeededRandom(seed: 2, "heartbeats")
+    var encoder = RecordEncoder()
+    let compression = Compression(.compress)
+    var bytes = 0
+    for round in 0..<200 {
+      for number in 0..<100 {
+        // Its 16 jobs take it some seconds each.
+        let first = Int64(number * 100_000 + round * 4)
+        let heartbeat = Heartbeat(
+          sequence: UInt64(round + 1), holding: (0..<16).map { JobID(first + $0) }, credit: 0,
+          busyMilliseconds: Int64(round * 480 + random.below(20)), training: nil,
+          trainingStatus: nil)
+        let nanoseconds = (round * 100 + number) * 5_000_000 + random.below(400_000)
+        try encoder.add(
+          .received(.heartbeat(heartbeat), from: WorkerID(name: "w\(number)", incarnation: 1)),
+          at: Moment(sinceStart: .nanoseconds(nanoseconds)), [])
+      }
+      bytes += try compression.next(encoder.take()).count
+    }
+    #expect(Double(bytes) / 20_000 < 21)
+  }
+
+  private func start() throws -> CoordinatorStart {
+    let role = RoleSampling(temperature: 0.1, maxTokens: 4)
+    var recipe = TrainingRecipe(learningRate: 2e-5, trained: .all, seed: UInt64.max)
+    recipe.adapters = LowRankAdapters()
+    return CoordinatorStart(
+      startedAt: 1_700_000_000_123,
+      settings: RunSettings(
+        run: "recorded", prompts: try PromptSet(), teacherTemplate: .vicunaV1,
+        studentTemplate: .plain, teacher: role, student: role, judge: role, augmentor: role,
+        pretrain: recipe, tune: recipe, kernelSet: "k"),
+      revoked: ["w7"], version: "1")
+  }
+
+  @Test("give a start back as it was: settings to the last bit")
+  func starts() throws {
+    var (encoder, decoder) = (try RecordEncoder(start()), RecordDecoder())
+    #expect(try decoder.records(encoder.take()) == [.start(start())])
+  }
+}

@@ -1,0 +1,100 @@
+import Domain
+import Foundation
+import GRDB
+import Hashing
+import Testing
+
+@testable import Store
+
+@Suite("A copy of a run")
+struct BackupTests {
+  @Test("that goes on meanwhile is the run between two turns, blobs and all, and goes on itself")
+  func running() throws {
+    let (folder, target) = (newFolder(), newFolder())
+    defer {
+      try? FileManager.default.removeItem(atPath: folder)
+      try? FileManager.default.removeItem(atPath: target)
+    }
+    var run = RandomRun(seed: 80)
+    let store = try RunStore(folder: folder)
+    for _ in 0..<30 { try store.commit(run.turn()) }
+    let blob = try store.blobs.put(Array("picture".utf8))
+    try Data("half".utf8).write(to: URL(filePath: folder + "/blobs/incoming/half"))
+    try Data("1".utf8).write(to: URL(filePath: folder + "/pids.json"))
+    try FileManager.default.createDirectory(
+      atPath: folder + "/workers/w1", withIntermediateDirectories: true)
+    try Data("result".utf8).write(to: URL(filePath: folder + "/workers/w1/spool"))
+    // The owner holds the lock and the database meanwhile, with turns in the log.
+    try RunStore.backup(of: folder, to: target)
+    let then = run
+    for _ in 0..<10 { try store.commit(run.turn()) }
+
+    let copy = try RunStore(folder: target)
+    #expect(try copy.restore() == then.model.restored)
+    #expect(try copy.blobs.read(blob) == Array("picture".utf8))
+    for name in ["/blobs/incoming/half", "/pids.json", "/workers/w1/spool"] {
+      #expect(!FileManager.default.fileExists(atPath: target + name), "\(name)")
+    }
+    var own = then
+    for _ in 0..<10 { try copy.commit(own.turn()) }
+    #expect(try copy.restore() == own.model.restored)
+    #expect(try store.restore() == run.model.restored)
+    try copy.close()
+    try store.close()
+  }
+
+  @Test("does not take the place of a folder, nor is one made of nothing")
+  func refused() throws {
+    let (folder, target) = (newFolder(), newFolder())
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    #expect {
+      try RunStore.backup(of: target, to: folder)
+    } throws: { "\($0)".hasSuffix("there is no run in it") }
+    try RunStore(folder: folder).close()
+    for taken in [target, target + ".incomplete"] {
+      try FileManager.default.createDirectory(atPath: taken, withIntermediateDirectories: true)
+      #expect(throws: StoreError.blob(.taken(path: taken))) {
+        try RunStore.backup(of: folder, to: target)
+      }
+      try FileManager.default.removeItem(atPath: taken)
+    }
+  }
+}
+
+@Suite("A disk without room")
+struct FullDiskTests {
+  @Test("ends the work with a clear error; what was committed is there, and the run goes on")
+  func full() throws {
+    let folder = newFolder()
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    var run = RandomRun(seed: 70)
+    let store = try RunStore(folder: folder)
+    for _ in 0..<20 { try store.commit(run.turn()) }
+    // SQLite takes a database of so many pages for a full disk.
+    try store.pool.writeWithoutTransaction { db in
+      let pages = try Int.fetchOne(db, sql: "PRAGMA page_count") ?? 0
+      try db.execute(sql: "PRAGMA max_page_count = \(pages + 4)")
+    }
+    var committed = run
+    var error: StoreError?
+    for _ in 0..<400 where error == nil {
+      let turn = run.turn()
+      do throws(StoreError) {
+        try store.commit(turn)
+        committed = run
+      } catch let failure {
+        error = failure
+      }
+    }
+    #expect(error == .diskFull(path: folder + "/run.sqlite"))
+    #expect((error.map { "\($0)" } ?? "").contains("make room and start again"))
+    #expect(try store.restore() == committed.model.restored)
+    try store.close()
+
+    let again = try RunStore(folder: folder)
+    #expect(try again.restore() == committed.model.restored)
+    for _ in 0..<20 { try again.commit(committed.turn()) }
+    #expect(try again.restore() == committed.model.restored)
+    try again.close()
+  }
+}
