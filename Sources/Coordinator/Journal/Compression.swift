@@ -8,6 +8,8 @@ public final class Compression {
 
   /// A batch that expands to more is damaged.
   private static let bytesMax = 1 << 30
+  /// Higher ones take longer, and make heartbeats no smaller.
+  private static let level: CInt = 4
 
   private let direction: Direction
   /// zlib keeps its address.
@@ -20,7 +22,7 @@ public final class Compression {
     let size = unsafe CInt(MemoryLayout<z_stream>.size)
     // If this fails for want of memory, so does `next`.
     switch direction {
-    case .compress: unsafe deflateInit_(stream, Z_DEFAULT_COMPRESSION, ZLIB_VERSION, size)
+    case .compress: unsafe deflateInit_(stream, Self.level, ZLIB_VERSION, size)
     case .expand: unsafe inflateInit_(stream, ZLIB_VERSION, size)
     }
   }
