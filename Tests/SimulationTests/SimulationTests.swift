@@ -50,6 +50,12 @@ struct SimulationTests {
     #expect(simulate(seed: seed, faults: .all).violations == [])
   }
 
+  /// A large pool, two workers, and half of all results computed twice: it takes 21 minutes.
+  @Test("ends when only a slow worker can confirm the results of the other")
+  func slowConfirmation() {
+    #expect(simulate(seed: 1_217_430, faults: .all).violations == [])
+  }
+
   /// In seed 1605 it was lost when acknowledgements named the job only; in 287 it would be today.
   @Test(
     "keeps a second result of a job whose first one is acknowledged late and twice",
