@@ -41,84 +41,6 @@ INLINE i16 round16_int8(v16 x, float inverse) {
   return __builtin_bit_cast(i16, shifted) - __builtin_bit_cast(int32_t, round);
 }
 
-// Each instruction set defines three functions: `int8_ready` prepares a quad of codes for many
-// rows; `int8_excess` returns by how much prepared codes exceed their values; `dot4` adds
-// Σ code · a over the four terms to `sum`. The including file may choose instructions:
-//   DOT_VNNI    AVX-512 VNNI
-//   DOT_AVX512  AVX-512 BW
-//   DOT_AVX2
-#if defined(DOT_VNNI)
-typedef vi ready_quad;
-
-// The instruction needs one unsigned operand.
-INLINE ready_quad int8_ready(vi quad, const int bits) {
-  return bits == 8 ? quad ^ (vi)(int32_t)0x80808080 : quad;
-}
-
-INLINE int32_t int8_excess(const int bits, const bool offsets) {
-  return bits == 8 ? 128 : code_middle(bits, offsets);
-}
-
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
-  (void)bits;
-  return (vi)_mm512_dpbusd_epi32((__m512i)sum, (__m512i)quad, _mm512_set1_epi32(a));
-}
-#else
-INLINE int32_t int8_excess(const int bits, const bool offsets) {
-  return code_middle(bits, offsets);
-}
-
-#if defined(DOT_AVX512) || defined(DOT_AVX2)
-// The instruction adds pairs of products in 16 bits: at most 2 · 128 · 127, which fits. One operand
-// is unsigned, so the sign of 8-bit codes moves to the other.
-#if defined(DOT_AVX512)
-typedef struct { __m512i size; __mmask64 below; } ready_quad;
-
-INLINE ready_quad int8_ready(vi quad, const int bits) {
-  const __m512i codes = (__m512i)quad;
-  if (bits < 8) return (ready_quad){codes, 0};
-  return (ready_quad){_mm512_abs_epi8(codes), _mm512_movepi8_mask(codes)};
-}
-
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
-  __m512i terms = _mm512_set1_epi32(a);
-  if (bits == 8) terms = _mm512_mask_sub_epi8(terms, quad.below, _mm512_setzero_si512(), terms);
-  const __m512i pairs = _mm512_maddubs_epi16(quad.size, terms);
-  return sum + (vi)_mm512_madd_epi16(pairs, _mm512_set1_epi16(1));
-}
-#else
-typedef struct { __m256i size, codes; } ready_quad;
-
-INLINE ready_quad int8_ready(vi quad, const int bits) {
-  const __m256i codes = (__m256i)quad;
-  return (ready_quad){bits == 8 ? _mm256_abs_epi8(codes) : codes, codes};
-}
-
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
-  __m256i terms = _mm256_set1_epi32(a);
-  if (bits == 8) terms = _mm256_sign_epi8(terms, quad.codes);
-  const __m256i pairs = _mm256_maddubs_epi16(quad.size, terms);
-  return sum + (vi)_mm256_madd_epi16(pairs, _mm256_set1_epi16(1));
-}
-#endif
-#else
-typedef vi ready_quad;
-
-INLINE ready_quad int8_ready(vi quad, const int bits) {
-  (void)bits;
-  return quad;
-}
-
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
-  (void)bits;
-#pragma clang loop unroll(full)
-  for (int t = 0; t < 4; t++)
-    sum += ((quad << (24 - 8 * t)) >> 24) * ((int32_t)((uint32_t)a << (24 - 8 * t)) >> 24);
-  return sum;
-}
-#endif
-#endif
-
 /// Rounds row `r` of `rows` to 8 bits.
 static void int8_row(
     const int8_rows *a, size_t r, size_t rows, const float *x, size_t k,
@@ -165,14 +87,41 @@ typedef struct {
   size_t bytes, first, step;
 } int8_fetch;
 
+/// sum (rows, 2) += Σ code · a over `count` quads, which fit one partial sum.
+INLINE void add_quads(
+    const int rows, vi sum[DOT_ROWS][2], const int32_t *a, const uint8_t *codes, const size_t count,
+    const int stored_bits, const int bits) {
+  vi partial[DOT_ROWS][2];
+#pragma clang loop unroll(full)
+  for (int r = 0; r < rows; r++)
+    for (int v = 0; v < 2; v++) partial[r][v] = partial_begin(sum[r][v]);
+#pragma clang loop unroll(full)
+  for (size_t q = 0; q < count; q++, codes += quad_bytes(stored_bits), a += rows) {
+    vi low, high;
+    quad_codes(&low, &high, codes, stored_bits);
+    const ready_quad ready[2] = {int8_ready(low, bits), int8_ready(high, bits)};
+#pragma clang loop unroll(full)
+    for (int r = 0; r < rows; r++)
+      for (int v = 0; v < 2; v++) {
+        partial[r][v] = dot4(partial[r][v], ready[v], a[r], bits);
+        if (q + 1 < count) {
+          KEEP_IN_ORDER(partial[r][v]);
+        } else {
+          sum[r][v] = partial_end(sum[r][v], partial[r][v]);
+          KEEP_IN_ORDER(sum[r][v]);
+        }
+      }
+  }
+}
+
 /// c (rows, PANEL) += the rows of `a` times a quantised panel; with `fresh` c is overwritten.
 ///
-/// - spread: the codes were unpacked to unsigned bytes by `spread_panel`.
+/// - bits: those of the codes. If `form` has more, `spread_panel` has unpacked them to bytes.
 INLINE void int8_tile(
     const int rows, int8_rows a, const uint8_t *unit, size_t k, float *c, size_t ldc,
-    bool fresh, int8_fetch fetch, const ck_quantized form, const bool spread) {
-  const int bits = spread ? 4 : form.bits;
+    bool fresh, int8_fetch fetch, const ck_quantized form, const int bits) {
   const size_t block = form.block, terms = ck_unit_terms(&form), quad = quad_bytes(form.bits);
+  const size_t run = partial_quads(bits) < block / 4 ? partial_quads(bits) : block / 4;
   const bool offsets = form.offsets;
   for (size_t start = 0; start < k; start += CHUNK) {
     const size_t length = k - start < CHUNK ? k - start : CHUNK;
@@ -189,16 +138,8 @@ INLINE void int8_tile(
         for (int r = 0; r < rows; r++)
           sum[r][0] = sum[r][1] = (vi)(offsets ? 0 : a.blocks[r]);
 #pragma clang loop unroll(full)
-        for (size_t q = 0; q < block / 4; q++, codes += quad, a.quads += rows) {
-          vi low, high;
-          quad_codes(&low, &high, codes, form.bits);
-          const ready_quad ready0 = int8_ready(low, bits), ready1 = int8_ready(high, bits);
-#pragma clang loop unroll(full)
-          for (int r = 0; r < rows; r++) {
-            sum[r][0] = dot4(sum[r][0], ready0, a.quads[r], bits);
-            sum[r][1] = dot4(sum[r][1], ready1, a.quads[r], bits);
-          }
-        }
+        for (size_t q = 0; q < block / 4; q += run, codes += run * quad, a.quads += run * rows)
+          add_quads(rows, sum, a.quads, codes, run, form.bits, bits);
         const vf scale0 = block_scales(unit, form, b, 0, 0);
         const vf scale1 = block_scales(unit, form, b, 0, WIDTH);
 #pragma clang loop unroll(full)
@@ -244,13 +185,16 @@ INLINE void int8_tile(
       const ck_quantized *codes, int8_rows a, const uint8_t *unit, size_t k, float *c, size_t ldc, \
       bool fresh, int8_fetch fetch) {                                                       \
     if (codes->block == 16)                                                                \
-      int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, SPREAD(16, false), true);          \
-    else if (codes->offsets)                                                               \
-      int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, SPREAD(32, true), true);           \
+      int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, SPREAD(16, false), 6);             \
+    else if (partial_quads(codes->bits) < partial_quads(4))                                \
+      SPREAD_CALL(rows, 5);                                                                \
     else                                                                                   \
-      int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, SPREAD(32, false), true);          \
+      SPREAD_CALL(rows, 4);                                                                \
   }
-#define DOT_CALL(rows, form) int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, form, false)
+#define SPREAD_CALL(rows, bits)                                                               \
+  (codes->offsets ? int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, SPREAD(32, true), bits) \
+                  : int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, SPREAD(32, false), bits))
+#define DOT_CALL(rows, form) int8_tile(rows, a, unit, k, c, ldc, fresh, fetch, form, (form).bits)
 #define DOT_CALL_1(form) DOT_CALL(1, form)
 #define DOT_CALL_2(form) DOT_CALL(2, form)
 #define DOT_CALL_3(form) DOT_CALL(3, form)

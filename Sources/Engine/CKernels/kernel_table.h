@@ -23,6 +23,7 @@
 
 #include "bf16_quantized.h"
 
+#include "int8_dot.h"
 #include "int8_matmul.h"
 
 #include "attention.h"

@@ -72,18 +72,19 @@ TILE_RATE(int8_rate, _tile_dpbssd, 64)
 /// bf16, which this set multiplies as floats.
 static double bf16_rate(void) { return fma_rate(); }
 
-/// 8-bit integers.
+/// Integers, with codes of 4 bits, and without widening the sums.
 static double int8_rate(void) {
   vi chain[RATE_CHAINS];
   for (int i = 0; i < RATE_CHAINS; i++) chain[i] = (vi)(i);
   volatile int32_t seed = 0x01020304;
   const int32_t number = seed;
-  const ready_quad quad = int8_ready((vi)(number), 4);
   struct timespec begin;
   clock_gettime(CLOCK_MONOTONIC, &begin);
   for (int round = 0; round < RATE_ROUNDS; round++) {
 #pragma clang loop unroll(full)
-    for (int i = 0; i < RATE_CHAINS; i++) chain[i] = dot4(chain[i], quad, number, 4);
+    // Each sum is the next code, so that no product can be computed before the loop.
+    for (int i = 0; i < RATE_CHAINS; i++)
+      chain[i] = dot4(chain[i], int8_ready(chain[i], 4), number, 4);
   }
   const double seconds = seconds_since(&begin);
   vi sum = (vi)(0);

@@ -59,18 +59,25 @@ static size_t quad_place(const ck_quantized *codes, size_t panel, size_t p) {
   return p / 4 * (panel / 2 * (size_t)codes->bits);
 }
 
-/// Writes the code of term `p` into its quad, whose bits must be 0.
-static void put_code(
-    const ck_quantized *codes, size_t panel, uint8_t *quad, size_t p, size_t column, uint8_t code) {
-  const size_t half = panel / 2, place = column * 4 + p % 4;
-  if (codes->bits == 8) {
-    quad[place] = code;
+/// Writes four codes of a column into their quad, whose bits must be 0.
+static void put_codes(int bits, size_t panel, uint8_t *quad, size_t column, const uint8_t *codes) {
+  const size_t half = panel / 2;
+  uint32_t four, word;
+  memcpy(&four, codes, sizeof four);
+  if (bits == 8) {
+    memcpy(quad + 4 * column, &four, sizeof four);
     return;
   }
-  quad[column % half * 4 + p % 4] |= (uint8_t)((code & 15) << (column < half ? 0 : 4));
+  uint8_t *nibbles = quad + 4 * (column < half ? column : column - half);
+  memcpy(&word, nibbles, sizeof word);
+  word |= (four & 0x0f0f0f0f) << (column < half ? 0 : 4);
+  memcpy(nibbles, &word, sizeof word);
   uint8_t *plane = quad + 4 * half;
-  for (int bit = 4; bit < codes->bits; bit++, plane += half)
-    plane[place / 8] |= (uint8_t)((code >> bit & 1) << place % 8);
+  for (int bit = 4; bit < bits; bit++, plane += half) {
+    // The product moves the lowest bit of each byte into the highest byte.
+    const uint32_t gathered = (four >> bit & 0x01010101) * 0x01020408 >> 24;
+    plane[column / 2] |= (uint8_t)(gathered << 4 * (column % 2));
+  }
 }
 
 /// The value of the code of term `p`, not yet scaled.
@@ -91,15 +98,17 @@ void ck_quantized_place(
   const size_t panel = ck_pool_kernels(pool)->panel, column = row % panel;
   const size_t terms = ck_unit_terms(codes);
   const size_t head = ck_unit_head(codes, panel), size = ck_unit_bytes(codes, panel);
+  const size_t step = quad_place(codes, panel, 4);
+  const int bits = codes->bits;
   uint8_t *unit = codes->panels + ck_unit_place(codes, panel, k, row, 0);
   for (size_t u = 0; u < k / terms; u++, unit += size) {
     place_scales(codes, panel, unit, column, 0, u, values->scales, values->scale_steps);
     if (codes->offsets)
       place_scales(codes, panel, unit, column, 1, u, values->offsets, values->offset_steps);
-    for (size_t p = 0; p < terms; p++)
-      put_code(
-          codes, panel, unit + head + quad_place(codes, panel, p), p, column,
-          values->codes[u * terms + p]);
+    uint8_t *quad = unit + head;
+    const uint8_t *from = values->codes + u * terms;
+    for (size_t p = 0; p < terms; p += 4, quad += step)
+      put_codes(bits, panel, quad, column, from + p);
   }
 }
 

@@ -157,6 +157,25 @@ struct CodesTests {
     }
   }
 
+  @Test("do not overflow with the largest codes and activations", arguments: layouts(.int8))
+  func largest(_ layout: QuantizedLayout) throws {
+    let code = layout.format.bits == 8 ? 128 : UInt8(1 << layout.format.bits - 1)
+    var values = Values(1)
+    let weight = Self.row(Array(repeating: code, count: 256), layout, &values)
+    for compute in try everyCompute() {
+      let coded = PackedMatrix(outputs: 1, inputs: 256, codes: layout, in: Arena(), on: compute)
+      coded.setRow(0, weight, on: compute)
+      for rows in [2, 30] {
+        let x = FloatBuffer((0..<rows * 256).map { $0 < 256 ? 1 : -1 })
+        let (expected, found) = (FloatBuffer(zeros: rows), FloatBuffer(zeros: rows))
+        int8MatMulReference(into: expected, x, [weight], accumulate: false)
+        let shape = MatMulShape(m: rows, n: 1, k: 256, transposeB: true)
+        matmul(into: found, x, coded, shape, on: compute)
+        #expect(found.bits == expected.bits, "\(rows) rows")
+      }
+    }
+  }
+
   @Test("take no activation that is no number, and no infinite one, for more than 0")
   func notNumbers() throws {
     for compute in try everyCompute() {

@@ -43,7 +43,7 @@ extension QuantizedRow {
           bytes, block, scale: source, minimum: source + 2, high: source + 4, low: source + 8)
       case .q80:
         scales[block] = half(bytes, source)
-        for index in 0..<32 { codes[block * 32 + index] = bytes[source + 2 + index] }
+        store(Run(bytes, at: source + 2), at: block * 32)
       case .q4K: superBlock(bytes, block, source, high: nil, low: source + 16)
       case .q5K: superBlock(bytes, block, source, high: source + 16, low: source + 48)
       case .q6K: sixBits(bytes, block, source)
@@ -77,12 +77,9 @@ extension QuantizedRow {
       let (scale, minimum) = sixBitPair(bytes, source + 4, group)
       scaleSteps[block * 8 + group] = Int8(scale)
       offsetSteps[block * 8 + group] = Int8(minimum)
-      for index in 0..<32 {
-        let pair = bytes[low + group / 2 * 32 + index]
-        var code = group % 2 == 0 ? pair & 0xF : pair >> 4
-        if let high { code |= (bytes[high + index] >> UInt8(group) & 1) << 4 }
-        codes[block * 256 + group * 32 + index] = code
-      }
+      var run = Run(bytes, at: low + group / 2 * 32) &>> UInt8(group % 2 * 4) & 0xF
+      if let high { run |= (Run(bytes, at: high) &>> UInt8(group) & 1) &<< 4 }
+      store(run, at: block * 256 + group * 32)
     }
   }
 
@@ -91,9 +88,29 @@ extension QuantizedRow {
     for group in 0..<16 {
       scaleSteps[block * 16 + group] = Int8(bitPattern: bytes[source + 192 + group])
     }
-    for element in 0..<256 {
-      codes[block * 256 + element] = sixBitCode(bytes, source, element)
+    // Four bits of a code are in the first 128 bytes of the block, the upper two in the next 64.
+    for group in 0..<8 {
+      let (part, quarter) = (group / 4, group % 4)
+      let low = Run(bytes, at: source + part * 64 + quarter % 2 * 32) &>> UInt8(quarter / 2 * 4)
+      let high = Run(bytes, at: source + 128 + part * 32) &>> UInt8(2 * quarter)
+      store(low & 0xF | (high & 3) &<< 4, at: block * 256 + group * 32)
     }
+  }
+
+  private mutating func store(_ run: Run, at index: Int) {
+    precondition(index + run.scalarCount <= codes.count, "codes beyond the row")
+    unsafe codes.withUnsafeMutableBytes {
+      unsafe $0.storeBytes(of: run, toByteOffset: index, as: Run.self)
+    }
+  }
+}
+
+/// Neighbouring codes, which are decoded together: a model has billions.
+private typealias Run = SIMD32<UInt8>
+
+extension Run {
+  fileprivate init(_ bytes: Span<UInt8>, at index: Int) {
+    self = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: index, as: Run.self)
   }
 }
 
@@ -107,15 +124,4 @@ private func sixBitPair(
     bytes[at + group + 4] & 0xF | (bytes[at + group - 4] >> 6) << 4,
     bytes[at + group + 4] >> 4 | (bytes[at + group] >> 6) << 4
   )
-}
-
-/// A code of 6 bits: four in the first 128 bytes of the block, the upper two in the next 64.
-private func sixBitCode(_ bytes: Span<UInt8>, _ source: Int, _ element: Int) -> UInt8 {
-  let part = element / 128
-  let quarter = element % 128 / 32
-  let index = element % 32
-  let pair = bytes[source + part * 64 + quarter % 2 * 32 + index]
-  let low = quarter < 2 ? pair & 0xF : pair >> 4
-  let high = bytes[source + 128 + part * 32 + index] >> UInt8(2 * quarter) & 3
-  return low | high << 4
 }

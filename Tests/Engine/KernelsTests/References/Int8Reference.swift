@@ -46,3 +46,15 @@ func int8MatMulReference(
     }
   }
 }
+
+/// Rounds values to integers −127…127 times a common scale, ties to even. All are 0 if the largest
+/// value is unusable as a scale (below 2⁻¹⁰⁰, above 2¹²⁰ or not a number).
+private func roundedToInt8(_ values: ArraySlice<Float>) -> (integers: [Int32], scale: Float) {
+  let most = values.reduce(Float(0)) { abs($1) > $0 ? abs($1) : $0 }
+  guard most >= 0x1p-100, most <= 0x1p120 else {
+    return (values.map { _ in 0 }, 0)
+  }
+  let inverse = 127 / most
+  let integers = values.map { Int32(($0.isNaN ? 0 : $0 * inverse).rounded(.toNearestOrEven)) }
+  return (integers, most / 127)
+}
