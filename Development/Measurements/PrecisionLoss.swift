@@ -18,18 +18,24 @@ public struct PrecisionLoss: Codable, Sendable {
 
   /// - Parameters:
   ///   - tokens: at least two.
+  ///   - image: a picture before them.
   ///   - other: the same model with another precision.
   /// - Throws: as `Model.logits`.
-  public init(of tokens: [Int32], exact: Model, other: Model, on compute: Compute) throws {
+  public init(
+    of tokens: [Int32], image: ModelImage? = nil, exact: Model, other: Model, on compute: Compute
+  ) throws {
     precondition(tokens.count > 1, "two tokens at least")
-    let sample = TrainingInput(prefix: tokens.map { TrainingPiece(.token($0), trained: true) })
+    let pieces = (image == nil ? [] : [Piece.image(0)]) + tokens.map(Piece.token)
+    let sample = TrainingInput(
+      images: image.map { [$0] } ?? [], prefix: pieces.map { TrainingPiece($0, trained: true) })
     let columns = exact.text.vocabularySize
     let (here, there) = (
       try exact.logits(of: sample, on: compute), try other.logits(of: sample, on: compute)
     )
     var (sum, largest, same, surprise, surpriseThere) = (0.0, 0.0, 0, 0.0, 0.0)
+    let first = here.count / columns - tokens.count
     for row in 0..<tokens.count - 1 {
-      let range = row * columns..<(row + 1) * columns
+      let range = (first + row) * columns..<(first + row + 1) * columns
       let p = logProbabilities(here[range].array)
       let q = logProbabilities(there[range].array)
       let divergence = zip(p, q).reduce(0.0) { $0 + exp($1.0) * ($1.0 - $1.1) }

@@ -84,7 +84,7 @@ struct LeaseChecker {
       }
     case .phase, .instructionsAdded, .jobsCreated, .failed, .duplicate, .assessed, .proposed,
       .trainingPlanned, .epochOpened, .rolledBack, .stepCommitted, .stepConfirmed, .shardSaved,
-      .checkpointed, .trainingFinished, .evaluated, .workerBusy, .distrusted:
+      .checkpointed, .trainingFinished, .evaluated, .workerBusy, .stepCost, .distrusted:
       break
     }
   }

@@ -108,7 +108,7 @@ struct StoreModel {
       }
     case .workerLeft(let worker, _):
       if present[worker.name] == worker { present[worker.name] = nil }
-    case .workerBusy: break
+    case .workerBusy, .stepCost: break
     case .distrusted(let worker): distrust(worker)
     }
   }

@@ -1,6 +1,7 @@
 import Store
 import ClusterFixtures
 import Coordinator
+import Domain
 import Foundation
 import Testing
 
@@ -36,6 +37,11 @@ struct EndToEndTests {
     #expect(report.iterations.count == 1)
     #expect(report.jobs?.lost == 0)
     let weights = try #require(report.student?.weightsSha256)
+    let costs = Dictionary(uniqueKeysWithValues: (report.costs ?? []).map { ($0.phase, $0.models) })
+    let tuning = try #require(costs["tuning 1"]?["student"])
+    #expect(tuning.tokensRead > 0 && tuning.trainingSeconds > 0 && tuning.exchangeSeconds > 0)
+    #expect(tuning.operations > 0 && tuning.peakOperations > 0)
+    #expect(costs["answering 1"]?["teacher"]?.tokensWritten ?? 0 > 0)
 
     let again = try start("run", "--config", cluster.config, "--dir", run, "--workers", "2")
     // Nobody was asked for anything: not a job is new, and not a worker has joined.

@@ -5,6 +5,7 @@ import Foundation
 import Shapes
 import TestSupport
 import Testing
+import Transformer
 
 @testable import CommandLineTool
 @testable import DeveloperTool

@@ -1,9 +1,10 @@
-import Store
 import Coordinator
+import Domain
 import Foundation
 import Testing
 
 @testable import CommandLineTool
+@testable import Store
 
 /// A report of two iterations, the second one under way.
 let exampleReport = """
@@ -42,6 +43,24 @@ struct ReportTests {
     #expect(report.iterations[0].tuning?.weightsSha256 == "0123456789abcdef")
     #expect(report.iterations[1].tuning == nil)
     #expect(report.evaluationRuns.map(\.categories) == [["counting_all", "scene"]])
+  }
+
+  @Test("says where the time went, over all iterations, with a phase's waiting in its last row")
+  func costs() {
+    var cost = WorkCost()
+    (cost.tokensRead, cost.tokensCached, cost.tokensWritten) = (400, 100, 7)
+    (cost.prefillSeconds, cost.headSeconds, cost.operations, cost.peakOperations) = (3, 1, 1, 2)
+    let tables = CostTables(
+      [1, 2].map {
+        RunReport.PhaseCost(
+          phase: "assessing \($0)", workerSeconds: 10, models: ["judge": cost, "student": cost])
+      })
+    #expect(tables.tokens.rows.last == ["assessing", "judge", "800", "25.0 %", "14", "0", "–"])
+    #expect(
+      tables.seconds.rows == [
+        ["assessing", "student", "6.0", "–", "2.0", "–", "–", "–", "–", "50.0 %"],
+        ["assessing", "judge", "6.0", "–", "2.0", "–", "–", "–", "4.0", "50.0 %"],
+      ])
   }
 
   @Test("speaks of the student that is saved, and warns if it is worse", arguments: [0.375, 0.75])

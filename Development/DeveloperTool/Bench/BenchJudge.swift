@@ -47,7 +47,7 @@ struct BenchJudge: ParsableCommand {
     let (loaded, compute) = try options.computing.generating(model)
     let requests = try requests(loaded)
     let limits = GenerationLimits(batchMax: batch)
-    var counts = GenerationCounts()
+    var cost = WorkCost()
     try measure(
       "judge", unit: "judgement/s", amount: Double(requests.count), operations: 0, options
     ) {
@@ -55,11 +55,11 @@ struct BenchJudge: ParsableCommand {
       let generator = Generator(
         model: loaded, compute: compute, limits: noCaches ? limits.withoutCaches : limits)
       _ = try generator.run(requests)
-      counts = generator.counts
+      cost = generator.cost
     }
     log(
-      "comd: computed \(counts.computedRows) of \(counts.promptRows) rows of prompts, "
-        + "the tower saw \(counts.pictures) pictures")
+      "comd: \(cost.tokensCached) of \(cost.tokensRead) tokens of prompts were cached, "
+        + "and \(cost.picturesCached) of \(cost.pictures) pictures")
   }
 
   private func requests(_ loaded: Model) throws -> [GenerationInput] {

@@ -26,23 +26,6 @@ enum BenchShape: String, CaseIterable, ExpressibleByArgument {
   }
 }
 
-extension DecoderConfig {
-  /// Floating-point operations of a forward pass over a sequence, two for each multiply-add: all
-  /// matrices for each token, and attention to the tokens before it.
-  ///
-  /// - Parameter logits: the number of tokens whose logits are computed.
-  func forwardOperations(length: Int, logits: Int) -> Double {
-    let (queries, keys) = (headCount * headSize, keyValueHeadCount * headSize)
-    let matrices =
-      layerCount
-      * (hiddenSize * (2 * queries + 2 * keys) + 3 * hiddenSize * intermediateSize)
-    let attention = Double(layerCount * queries) * Double(length) * Double(length + 1) / 2 * 2
-    return 2
-      * (Double(matrices) * Double(length) + attention
-        + Double(hiddenSize) * Double(vocabularySize) * Double(logits))
-  }
-}
-
 /// Token ids, the same in every run and on every machine, spread over the vocabulary.
 func benchTokens(_ count: Int, vocabulary: Int, seed: Int) -> [Int32] {
   (0..<count).map { Int32((($0 + seed * 7_919) &* 40_503 + 12_345) % vocabulary) }

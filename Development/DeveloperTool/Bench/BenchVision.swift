@@ -54,7 +54,7 @@ struct BenchVision: ParsableCommand {
         maxTokens: 1)
     }
     let operations =
-      vlm.tower.forwardOperations(side: edge, layers: vlm.visionLayersUsed)
+      vlm.tower.forwardOperations(patches: vlm.imageTokenCount, layers: vlm.visionLayersUsed)
       + vlm.decoder.forwardOperations(length: vlm.imageTokenCount, logits: 1)
     let generator = Generator(
       model: loaded, compute: compute, limits: GenerationLimits(batchMax: batch))
@@ -92,16 +92,4 @@ private func gradientPicture(_ side: Int, _ index: Int) -> PixelValues {
   return PixelValues(
     channels: 3, height: side, width: side,
     values: (0..<count).map { Float(($0 + index * 31) % count) / Float(count) * 2 - 1 })
-}
-
-extension VisionConfig {
-  /// Floating-point operations of the tower's layers for one picture, two for each multiply-add,
-  /// without the class token.
-  func forwardOperations(side: Int, layers: Int) -> Double {
-    let rows = Double((side / patchSize) * (side / patchSize))
-    let width = Double(hiddenSize)
-    let layer = 4 * width * width + 2 * width * Double(intermediateSize) + 2 * rows * width
-    let patches = Double(channelCount * patchSize * patchSize) * width
-    return 2 * rows * (Double(layers) * layer + patches)
-  }
 }

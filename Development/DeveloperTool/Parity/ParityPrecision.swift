@@ -24,6 +24,8 @@ struct ParityPrecision: ParsableCommand {
   @OptionGroup var model: ModelOptions
   @Option(help: "The text, of at least two tokens.")
   var text: String
+  @Option(help: "A picture before the text.")
+  var image: String?
   @Option(help: "The precision to compare with f32: bf16 or int8.")
   var precision = Precision.int8
   @Option(help: "Threads that compute.")
@@ -32,6 +34,7 @@ struct ParityPrecision: ParsableCommand {
 
   func validate() throws {
     try require("--threads", threads, in: 1...256)
+    if let image { try requireFile("--image", image) }
     if precision == .f32 { throw ValidationError("--precision: f32 is compared with f32") }
   }
 
@@ -46,7 +49,9 @@ struct ParityPrecision: ParsableCommand {
     guard tokens.count > 1 else {
       throw CommandError.usage("--text: \(tokens.count) tokens; two at least are needed")
     }
-    let loss = try PrecisionLoss(of: tokens, exact: exact, other: other, on: compute)
+    let loss = try PrecisionLoss(
+      of: tokens, image: try image.map { try picture($0, for: exact).image }, exact: exact,
+      other: other, on: compute)
     if facts.json { return try printJSON(loss) }
     printFact(
       """

@@ -23,6 +23,8 @@ func reportPage(
   \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
   \(examples)
   \(htmlTable("Iterations", iterationTable(report)))
+  \(htmlTable("What the models read and wrote", CostTables(report.costs ?? []).tokens))
+  \(htmlTable("Where the time went", CostTables(report.costs ?? []).seconds))
   \(htmlTable("Workers", workerTable(report.workers ?? [])))
   \(htmlTable("Models behind servers", tokenTable(report.tokens ?? [])))
   <h2>Versions</h2>

@@ -16,6 +16,9 @@ func reportText(_ report: RunReport) -> String {
   if let cutOff = cutOffText(report) { parts.append(cutOff) }
   if let judge = judgeText(report) { parts.append(judge) }
   parts += report.evaluationRuns.map(accuracyTable)
+  let costs = CostTables(report.costs ?? [])
+  add(costs.tokens)
+  add(costs.seconds)
   add(workerTable(report.workers ?? []))
   if let jobs = report.jobs { parts.append("jobs: " + jobsText(jobs)) }
   if let wrong = report.wrongWorkers, !wrong.isEmpty {

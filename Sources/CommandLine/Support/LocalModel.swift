@@ -92,7 +92,7 @@ final class LocalModel {
         }
         next += 1
       }
-      for (place, result) in generator.step() {
+      for (place, result, _) in generator.step() {
         let answer = try result.get()
         let form = questions[place].form
         if questions[place].needsEnd, answer.stop.isCutOff {

@@ -51,6 +51,8 @@ public enum Change: Hashable, Sendable {
   case rolledBack(TrainingID, epoch: UInt64, toBeginning: Bool)
   /// If a step was computed again, the commit with the highest epoch counts.
   case stepCommitted(TrainingID, step: Int, StepTotals)
+  /// What the members have spent on the attempt at a step that was committed.
+  case stepCost(TrainingID, epoch: UInt64, WorkCost)
   /// Two members have computed each gradient of this committed step, with the same result.
   case stepConfirmed(TrainingID, step: Int)
   /// A shard of the state after `step` steps is stored; it counts once all of them are.
@@ -70,6 +72,20 @@ public enum Change: Hashable, Sendable {
 }
 
 extension RunPhase {
+  /// As status, log and report name it.
+  public var name: String {
+    switch self {
+    case .preparing: "preparing"
+    case .pretraining: "pretraining"
+    case .answering(let iteration): "answering \(iteration)"
+    case .tuning(let iteration): "tuning \(iteration)"
+    case .evaluating(let iteration): "evaluating \(iteration)"
+    case .assessing(let iteration): "assessing \(iteration)"
+    case .augmenting(let iteration): "augmenting \(iteration)"
+    case .finished: "finished"
+    }
+  }
+
   /// The first phase after the last training that is over; nil where no answer has been used since.
   public var afterLastTraining: RunPhase? {
     switch self {

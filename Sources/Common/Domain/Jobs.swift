@@ -132,21 +132,25 @@ public struct JobReport: Hashable, Sendable {
   public var attempt: Int
   public var address: Digest
   public var outcome: JobOutcome
+  /// Nil if a server or a command has done the work.
+  public var cost: WorkCost?
 
   /// Identifies this report in the coordinator's acknowledgement.
   public var jobAttempt: JobAttempt { JobAttempt(job, attempt: attempt) }
   public var isSuccess: Bool { if case .success = outcome { true } else { false } }
 
-  public init(job: JobID, attempt: Int, address: Digest, outcome: JobOutcome) {
+  public init(job: JobID, attempt: Int, address: Digest, outcome: JobOutcome, cost: WorkCost? = nil)
+  {
     self.job = job
     self.attempt = attempt
     self.address = address
     self.outcome = outcome
+    self.cost = cost
   }
 
-  public init(_ assignment: Assignment, _ outcome: JobOutcome) {
+  public init(_ assignment: Assignment, _ outcome: JobOutcome, cost: WorkCost? = nil) {
     self.init(
       job: assignment.job, attempt: assignment.attempt, address: assignment.address,
-      outcome: outcome)
+      outcome: outcome, cost: cost)
   }
 }

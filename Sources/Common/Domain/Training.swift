@@ -267,10 +267,12 @@ public struct StepVote: Hashable, Sendable {
   /// A checksum of the weights that they are computed with, where `StepPlan.isComputedAnew`;
   /// otherwise 0.
   public var weightsCheck: UInt64
+  /// Of the member's work since its last vote.
+  public var cost: WorkCost?
   public init(
     training: TrainingID, epoch: UInt64, step: Int, loss: Double, tokens: Int64,
     sums: [ShardSum], computing: Duration, ranks: [RankCheck] = [],
-    weightsCheck: UInt64 = 0
+    weightsCheck: UInt64 = 0, cost: WorkCost? = nil
   ) {
     self.training = training
     self.epoch = epoch
@@ -281,6 +283,7 @@ public struct StepVote: Hashable, Sendable {
     self.computing = computing
     self.ranks = ranks
     self.weightsCheck = weightsCheck
+    self.cost = cost
   }
 }
 

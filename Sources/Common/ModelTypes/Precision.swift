@@ -6,9 +6,9 @@ public enum Precision: String, Hashable, Codable, Sendable, CaseIterable {
   /// Operands of matrix multiplications are rounded to bf16 and summed in f32; weights, keys and
   /// values take half the memory.
   case bf16
-  /// Only for generation: the language model's matrices are quantised to 8 bits, or stay at fewer
-  /// bits if their file has fewer, and activations are rounded to 8 bits. The rest is as with
-  /// `bf16`. `comd-dev parity precision` measures how much the answers change.
+  /// Only for generation: the matrices of language model and vision tower are quantised to 8 bits,
+  /// or stay at fewer bits if their file has fewer, and activations are rounded to 8 bits. The rest
+  /// is as with `bf16`. `comd-dev parity precision` measures how much the answers change.
   case int8
 }
 

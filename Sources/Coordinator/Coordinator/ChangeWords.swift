@@ -28,6 +28,7 @@ extension Change {
       "\(training) rolled back\(toBeginning ? " to its beginning" : ""), epoch \(epoch) opened"
     case .stepCommitted(let training, let step, let totals):
       "\(training) step \(step) committed, epoch \(totals.epoch)"
+    case .stepCost(let training, _, let cost): "\(training): \(cost.tokensRead) tokens in the step"
     case .stepConfirmed(let training, let step): "\(training) step \(step) confirmed"
     case .shardSaved(let training, let step, let saved):
       "\(training) shard \(saved.shard) after step \(step) saved"

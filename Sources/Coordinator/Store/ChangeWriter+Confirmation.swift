@@ -12,7 +12,7 @@ extension ChangeWriter {
     try db.run(
       "INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, 2, ?, ?, ?, ?, ?)",
       [report.job.number, report.attempt, reporter, now] + result.columns)
-    try end(report.jobAttempt, reporter: reporter)
+    try end(report, reporter: reporter)
     try db.run(
       "UPDATE job_states SET state = 0, holder = NULL WHERE job = ? AND state = 1 AND attempts = ?",
       [report.job.number, report.attempt])

@@ -68,6 +68,7 @@ struct ChangeWriter {
           training.iteration, step, totals.loss, totals.epoch, totals.tokens,
           totals.sumOfSquares,
         ])
+    case .stepCost(let training, let epoch, let cost): try keep(cost, training, epoch: epoch)
     case .stepConfirmed(let training, let step):
       try db.run(
         "UPDATE steps SET confirmed = 1 WHERE training = ? AND step = ?",
@@ -168,24 +169,26 @@ struct ChangeWriter {
       UPDATE job_states SET state = 2, holder = NULL, accepted_attempt = ?, result = ?
       WHERE job = ? AND state <> 2
       """, [report.attempt, id, report.job.number])
-    try end(report.jobAttempt, reporter: reporter)
+    try end(report, reporter: reporter)
     try compareUnconfirmed(report.job, result: id, attempt: report.attempt)
   }
 
   /// Notes that an attempt brought a result, or a failure.
   /// - Returns: false if its end was known.
   @discardableResult
-  func end(_ attempt: JobAttempt, reporter: Int64, failure: JobFailure? = nil) throws -> Bool {
-    try db.run(
+  func end(_ report: JobReport, reporter: Int64, failure: JobFailure? = nil) throws -> Bool {
+    let changed = try db.run(
       """
       INSERT INTO attempts (job, attempt, outcome, reporter, ended, reason)
       VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (job, attempt) DO UPDATE
       SET outcome = ?3, reporter = ?4, ended = ?5, reason = ?6 WHERE outcome IS NULL
       """,
       [
-        attempt.job.number, attempt.attempt, failure == nil ? 1 : 2, reporter, now,
+        report.job.number, report.attempt, failure == nil ? 1 : 2, reporter, now,
         failure?.description,
-      ]) > 0
+      ])
+    if changed > 0, let cost = report.cost { try add(cost, of: report.job) }
+    return changed > 0
   }
 
   private func result(_ address: Digest) throws -> Int64? {
@@ -206,7 +209,7 @@ struct ChangeWriter {
     guard case .failure(let failure) = report.outcome else {
       preconditionFailure("a failed report has a failure: \(report.job)")
     }
-    let isNew = try end(report.jobAttempt, reporter: row(of: worker), failure: failure)
+    let isNew = try end(report, reporter: row(of: worker), failure: failure)
     // The failure of an older attempt must not end the current lease.
     if isNew {
       try db.run(

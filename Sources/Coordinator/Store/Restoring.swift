@@ -123,7 +123,8 @@ extension Database {
     }
   }
 
-  private func purpose(_ fields: Fields) throws -> JobKind {
+  /// Reads the columns of `jobs` from `purpose` to `item`, which follow the first field.
+  func purpose(_ fields: Fields) throws -> JobKind {
     let columns = PurposeColumns(
       purpose: try fields.integer(1, in: .counts),
       iteration: try fields.optionalInteger(2, in: .iterations),

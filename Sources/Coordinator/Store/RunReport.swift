@@ -122,6 +122,16 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var began: Date
   }
 
+  /// Where the time of a phase went.
+  package struct PhaseCost: Codable, Equatable, Sendable {
+    package var phase: String
+    /// The time for which workers were there, together. What `models` does not account for, they
+    /// spent waiting, and fetching, loading and saving models.
+    package var workerSeconds = 0.0
+    /// By role: `teacher`, `judge`, `augmentor`, `student`.
+    package var models: [String: WorkCost]
+  }
+
   package var run: String
   package var configSha256: String?
   package var kernelSet: String?
@@ -140,6 +150,8 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var tokens: [ServerTokens]?
   /// In the order in which they began.
   package var phases: [Phase]?
+  /// Absent until workers have computed something with their own engine.
+  package var costs: [PhaseCost]?
   /// Skipped records and abandoned jobs, by phase: the first ones. `RUN/skipped` lists all.
   package var skipped: [SkippedRecords]?
 

@@ -13,9 +13,12 @@ extension RunStore {
   ) throws(StoreError) -> RunReport {
     var report = try read { try $0.report(run: run, sets: sets, now: now) }
     let events = try events(after: 0, limit: 100_000).map(\.event)
-    report.phases = events.filter { $0.kind == HistoryEvent.phase }.map {
+    let phases = events.filter { $0.kind == HistoryEvent.phase }.map {
       RunReport.Phase(name: $0.subject, began: $0.at)
     }
+    report.phases = phases
+    let costs = try read { try $0.costs(phases, now: now) }
+    report.costs = costs.isEmpty ? nil : costs
     report.wrongWorkers = events.filter { $0.kind == HistoryEvent.wrongWorker }.map {
       RunReport.WrongWorker(name: $0.subject, reason: $0.words)
     }

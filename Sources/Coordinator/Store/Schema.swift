@@ -1,6 +1,6 @@
 /// SQLite's `user_version` of a run's database. Raise it whenever `tables` changes: other versions
 /// are refused.
-let schemaVersion = 14
+let schemaVersion = 15
 
 /// How much the scores of an instruction depend on which answer the judge read first.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
@@ -95,6 +95,11 @@ let tables = """
     iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
     place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
     PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
+
+  -- A row for each committed epoch of a training; with epoch 0, the sum over a model's jobs.
+  CREATE TABLE costs (
+    phase INTEGER NOT NULL, iteration INTEGER NOT NULL, role TEXT NOT NULL, epoch INTEGER NOT NULL,
+    cost BLOB NOT NULL, PRIMARY KEY (phase, iteration, role, epoch)) WITHOUT ROWID;
 
   CREATE TABLE events (
     id INTEGER PRIMARY KEY AUTOINCREMENT, at INTEGER NOT NULL, kind TEXT NOT NULL,

@@ -95,7 +95,7 @@ actor ChatEngine {
   /// Generates the next token of each answer.
   /// - Returns: whether any answer goes on.
   private func step() -> Bool {
-    for (id, result) in generator.step() {
+    for (id, result, _) in generator.step() {
       guard let request = running.removeValue(forKey: id) else { continue }
       switch result {
       case .success(let answer):

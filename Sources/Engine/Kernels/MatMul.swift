@@ -111,6 +111,8 @@ public struct PackedMatrix: Sendable {
   /// The panels one after the other; if quantised, their bytes.
   let panels: FloatBuffer
 
+  public var isQuantized: Bool { codes != nil }
+
   /// Memory taken, in bytes.
   public var bytes: Int { 4 * panels.count }
 

@@ -103,6 +103,51 @@ void   comd__heartbeat__free_unpacked
   assert(message->base.descriptor == &comd__heartbeat__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   comd__work_cost__init
+                     (Comd__WorkCost         *message)
+{
+  static const Comd__WorkCost init_value = COMD__WORK_COST__INIT;
+  *message = init_value;
+}
+size_t comd__work_cost__get_packed_size
+                     (const Comd__WorkCost *message)
+{
+  assert(message->base.descriptor == &comd__work_cost__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t comd__work_cost__pack
+                     (const Comd__WorkCost *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &comd__work_cost__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t comd__work_cost__pack_to_buffer
+                     (const Comd__WorkCost *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &comd__work_cost__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Comd__WorkCost *
+       comd__work_cost__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Comd__WorkCost *)
+     protobuf_c_message_unpack (&comd__work_cost__descriptor,
+                                allocator, len, data);
+}
+void   comd__work_cost__free_unpacked
+                     (Comd__WorkCost *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &comd__work_cost__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   comd__job_report__init
                      (Comd__JobReport         *message)
 {
@@ -900,7 +945,201 @@ const ProtobufCMessageDescriptor comd__heartbeat__descriptor =
   (ProtobufCMessageInit) comd__heartbeat__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__job_report__field_descriptors[5] =
+static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[13] =
+{
+  {
+    "tokens_read",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, tokens_read),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "tokens_cached",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, tokens_cached),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "tokens_written",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, tokens_written),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "pictures",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, pictures),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "pictures_cached",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, pictures_cached),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "prefill_seconds",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, prefill_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "decode_seconds",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, decode_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "head_seconds",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, head_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "tower_seconds",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, tower_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "training_seconds",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, training_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "exchange_seconds",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, exchange_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "operations",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, operations),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "peak_operations",
+    13,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, peak_operations),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned comd__work_cost__field_indices_by_name[] = {
+  6,   /* field[6] = decode_seconds */
+  10,   /* field[10] = exchange_seconds */
+  7,   /* field[7] = head_seconds */
+  11,   /* field[11] = operations */
+  12,   /* field[12] = peak_operations */
+  3,   /* field[3] = pictures */
+  4,   /* field[4] = pictures_cached */
+  5,   /* field[5] = prefill_seconds */
+  1,   /* field[1] = tokens_cached */
+  0,   /* field[0] = tokens_read */
+  2,   /* field[2] = tokens_written */
+  8,   /* field[8] = tower_seconds */
+  9,   /* field[9] = training_seconds */
+};
+static const ProtobufCIntRange comd__work_cost__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 13 }
+};
+const ProtobufCMessageDescriptor comd__work_cost__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "comd.WorkCost",
+  "WorkCost",
+  "Comd__WorkCost",
+  "comd",
+  sizeof(Comd__WorkCost),
+  13,
+  comd__work_cost__field_descriptors,
+  comd__work_cost__field_indices_by_name,
+  1,  comd__work_cost__number_ranges,
+  (ProtobufCMessageInit) comd__work_cost__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor comd__job_report__field_descriptors[6] =
 {
   {
     "job",
@@ -962,10 +1201,23 @@ static const ProtobufCFieldDescriptor comd__job_report__field_descriptors[5] =
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "cost",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__JobReport, cost),
+    &comd__work_cost__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__job_report__field_indices_by_name[] = {
   2,   /* field[2] = address */
   1,   /* field[1] = attempt */
+  5,   /* field[5] = cost */
   4,   /* field[4] = failure */
   0,   /* field[0] = job */
   3,   /* field[3] = success */
@@ -973,7 +1225,7 @@ static const unsigned comd__job_report__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__job_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor comd__job_report__descriptor =
 {
@@ -983,7 +1235,7 @@ const ProtobufCMessageDescriptor comd__job_report__descriptor =
   "Comd__JobReport",
   "comd",
   sizeof(Comd__JobReport),
-  5,
+  6,
   comd__job_report__field_descriptors,
   comd__job_report__field_indices_by_name,
   1,  comd__job_report__number_ranges,
@@ -1194,7 +1446,7 @@ const ProtobufCMessageDescriptor comd__rank_check__descriptor =
   (ProtobufCMessageInit) comd__rank_check__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__step_vote__field_descriptors[9] =
+static const ProtobufCFieldDescriptor comd__step_vote__field_descriptors[10] =
 {
   {
     "training",
@@ -1304,9 +1556,22 @@ static const ProtobufCFieldDescriptor comd__step_vote__field_descriptors[9] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "cost",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__StepVote, cost),
+    &comd__work_cost__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__step_vote__field_indices_by_name[] = {
   6,   /* field[6] = computing_nanoseconds */
+  9,   /* field[9] = cost */
   1,   /* field[1] = epoch */
   3,   /* field[3] = loss */
   7,   /* field[7] = ranks */
@@ -1319,7 +1584,7 @@ static const unsigned comd__step_vote__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__step_vote__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 9 }
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor comd__step_vote__descriptor =
 {
@@ -1329,7 +1594,7 @@ const ProtobufCMessageDescriptor comd__step_vote__descriptor =
   "Comd__StepVote",
   "comd",
   sizeof(Comd__StepVote),
-  9,
+  10,
   comd__step_vote__field_descriptors,
   comd__step_vote__field_indices_by_name,
   1,  comd__step_vote__number_ranges,

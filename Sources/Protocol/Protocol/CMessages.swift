@@ -141,6 +141,7 @@ import CProtocol
   static let peerMessage = unsafe Self(comd__peer_message__descriptor)
   static let assignment = unsafe Self(comd__assignment__descriptor)
   static let jobReport = unsafe Self(comd__job_report__descriptor)
+  static let workCost = unsafe Self(comd__work_cost__descriptor)
   static let generationResult = unsafe Self(comd__generation_result__descriptor)
   static let trainingRecipe = unsafe Self(comd__training_recipe__descriptor)
 

@@ -30,6 +30,15 @@ public func decodeTrainingRecipe(_ bytes: [UInt8]) throws(ProtocolError) -> Trai
   try CMessageType.trainingRecipe.unpackChecked(bytes, Wire.recipe)
 }
 
+/// Encodes a cost for the store.
+public func encode(_ cost: WorkCost) -> [UInt8] {
+  CMessageType.workCost.packChecked(cost, Wire.workCost)
+}
+
+public func decodeWorkCost(_ bytes: [UInt8]) throws(ProtocolError) -> WorkCost {
+  try CMessageType.workCost.unpackChecked(bytes, Wire.workCost)
+}
+
 extension CMessageType {
   private static let checksumBytes = 8
 

@@ -54,7 +54,28 @@ extension Wire {
       job: field("job", \.job, jobID),
       attempt: field("attempt", \.attempt, integer(.attempts)),
       address: field("address", \.address, digest),
-      outcome: field(\.outcome, outcome))
+      outcome: field(\.outcome, outcome),
+      cost: field("cost", \.cost, optional(workCost)))
+  }
+
+  static let workCost = message(WorkCost.self) { field in
+    let count: FieldCoding<Int> = integer(WorkCost.countRange)
+    let amount = real(WorkCost.amountRange)
+    var cost = WorkCost()
+    cost.tokensRead = try field("tokens_read", \.tokensRead, count)
+    cost.tokensCached = try field("tokens_cached", \.tokensCached, count)
+    cost.tokensWritten = try field("tokens_written", \.tokensWritten, count)
+    cost.pictures = try field("pictures", \.pictures, count)
+    cost.picturesCached = try field("pictures_cached", \.picturesCached, count)
+    cost.prefillSeconds = try field("prefill_seconds", \.prefillSeconds, amount)
+    cost.decodeSeconds = try field("decode_seconds", \.decodeSeconds, amount)
+    cost.headSeconds = try field("head_seconds", \.headSeconds, amount)
+    cost.towerSeconds = try field("tower_seconds", \.towerSeconds, amount)
+    cost.trainingSeconds = try field("training_seconds", \.trainingSeconds, amount)
+    cost.exchangeSeconds = try field("exchange_seconds", \.exchangeSeconds, amount)
+    cost.operations = try field("operations", \.operations, amount)
+    cost.peakOperations = try field("peak_operations", \.peakOperations, amount)
+    return cost
   }
 
   static let outcome = oneOf(JobOutcome.self) { kind in

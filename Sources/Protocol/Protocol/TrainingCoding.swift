@@ -151,7 +151,8 @@ extension Wire {
       sums: field("sums", \.sums, list(required(shardSum), max: WireLimits.shardsMax)),
       computing: field("computing_nanoseconds", \.computing, nanoseconds(secondsMax: 1 << 30)),
       ranks: field("ranks", \.ranks, list(required(rankCheck), max: WireLimits.ranksMax)),
-      weightsCheck: field("weights_check", \.weightsCheck, word))
+      weightsCheck: field("weights_check", \.weightsCheck, word),
+      cost: field("cost", \.cost, optional(workCost)))
   }
 
   static let shardSum = message(ShardSum.self) { field in

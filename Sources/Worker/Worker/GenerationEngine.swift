@@ -102,7 +102,7 @@ actor GenerationEngine: JobEngine {
   /// - Returns: the reports of assignments that ended, and whether others are still running.
   func step() -> (reports: [JobReport], goesOn: Bool) {
     guard let current else { return ([], false) }
-    let reports = current.generator.step().compactMap { id, result -> JobReport? in
+    let reports = current.generator.step().compactMap { id, result, cost -> JobReport? in
       guard let assignment = assignments.removeValue(forKey: id) else { return nil }
       switch result {
       case .success(let answer):
@@ -114,7 +114,8 @@ actor GenerationEngine: JobEngine {
                 ? current.reader.answer(of: answer.tokens)
                 : assignment.request.form.reply(answer.probabilities),
               tokens: answer.tokens, stop: answer.stop,
-              promptTokens: answer.promptTokens)))
+              promptTokens: answer.promptTokens)),
+          cost: cost.withPeak(current.served.precision, threads: compute.threads))
       case .failure(let error):
         return JobReport(
           assignment, .failure(JobFailure(error, model: assignment.request.model)))

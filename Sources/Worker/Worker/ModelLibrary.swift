@@ -19,16 +19,21 @@ actor ModelLibrary {
   private let blobs: BlobClient
   private let cache: BlobCache
   private let folder: String
+  private let features: FeatureFiles?
   /// Most recently used last.
   private var loaded: [(digest: Digest, precision: Precision?, model: Model)] = []
   private let loadedMax: Int
   /// Keep the files of the most recently requested models on disk.
   private var pins: [(digest: Digest, pin: BlobCache.Pin)] = []
 
-  init(blobs: BlobClient, cache: BlobCache, folder: String, loadedMax: Int = 2) {
+  init(
+    blobs: BlobClient, cache: BlobCache, folder: String, features: FeatureFiles? = nil,
+    loadedMax: Int = 2
+  ) {
     self.blobs = blobs
     self.cache = cache
     self.folder = folder
+    self.features = features
     self.loadedMax = loadedMax
   }
 
@@ -59,7 +64,7 @@ actor ModelLibrary {
       return entry.model
     }
     let path = try await path(of: digest)
-    let model = try Model.load(path, for: purpose)
+    let model = try Model.load(path, for: purpose, towerCache: features)
     if place() != nil { return model }
     loaded.append((digest, precision, model))
     if loaded.count > loadedMax { loaded.removeFirst() }
@@ -70,7 +75,9 @@ actor ModelLibrary {
   /// generated makes room for it.
   func student(_ digest: Digest, _ recipe: TrainingRecipe) async throws -> Model {
     loaded.removeAll { $0.digest == digest }
-    return try Model.load(try await path(of: digest), adapters: recipe.adapters, seed: recipe.seed)
+    return try Model.load(
+      try await path(of: digest), adapters: recipe.adapters, seed: recipe.seed, towerCache: features
+    )
   }
 
   /// The path of a model: its folder, or the first file of one in GGUF.

@@ -17,6 +17,8 @@ struct TrainingState {
   private var order: SampleOrder
   private let schedule: LearningRateSchedule
   private let optimizer: Optimizer
+  /// Since when no vote has reported the time; nil before the first gradient.
+  private var unreportedSince: ContinuousClock.Instant?
 
   /// - Parameter model: with the recipe's adapters. The training changes its memory, so nothing
   ///   else may use it.
@@ -54,8 +56,18 @@ struct TrainingState {
     step: Int, rank: Int, into gradient: FloatBuffer?,
     finished: ((Range<Int>, FloatBuffer, LossSum) -> Void)? = nil
   ) throws -> LossSum {
+    unreportedSince = unreportedSince ?? .now
     let samples = order.samples(step: step, rank: rank).map { inputs[$0] }
     return try trainer.gradient(of: samples, into: gradient, finished: finished)
+  }
+
+  /// What the training has cost since the last call. All time outside of gradients is exchange.
+  mutating func takeCost(threads: Int) -> WorkCost {
+    var cost = trainer.cost
+    let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
+    cost.exchangeSeconds = max(0, elapsed - cost.seconds)
+    (trainer.cost, unreportedSince) = (WorkCost(), .now)
+    return cost.withPeak(plan.recipe.precision == .bf16 ? .bf16 : .f32, threads: threads)
   }
 
   /// Applies one cell of a step's summed gradient.

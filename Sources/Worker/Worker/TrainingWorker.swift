@@ -156,7 +156,7 @@ actor TrainingWorker {
     case .load(let shard, let plan): await load(shard, plan)
     case .vote(var vote):
       guard vote.epoch == epoch, vote.training == state?.plan.training else { return }
-      vote.computing = times.ofAll
+      (vote.computing, vote.cost) = (times.ofAll, state?.takeCost(threads: compute.threads))
       vote.ranks = sums.checks.sorted { $0.key < $1.key }
         .map { RankCheck(rank: $0.key, check: $0.value) }
       if isComputedAnew, let state { vote.weightsCheck = state.weightsCheck }

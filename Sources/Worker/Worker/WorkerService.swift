@@ -20,6 +20,8 @@ public struct WorkerOptions: Sendable {
   public var memoryBytes: Int64?
   /// Limit of the disk cache. Nil: most of the free disk space.
   public var cacheBytes: Int64?
+  /// Limit of the features of pictures on disk. Nil: a tenth of the free disk space.
+  public var featureBytes: Int64?
   /// The first two free ones are for connections of other workers.
   public var ports: ClosedRange<Int>
   /// The host at which other workers reach this one. Nil: the address from which it connects to
@@ -34,7 +36,7 @@ public struct WorkerOptions: Sendable {
 
   public init(
     access: AccessFile, folder: String, threads: Int, pinsThreads: Bool = false,
-    memoryBytes: Int64? = nil, cacheBytes: Int64? = nil,
+    memoryBytes: Int64? = nil, cacheBytes: Int64? = nil, featureBytes: Int64? = nil,
     ports: ClosedRange<Int> = defaultPorts, advertised: String? = nil,
     awayMax: Duration? = nil, engine: EngineSettings? = nil
   ) {
@@ -44,6 +46,7 @@ public struct WorkerOptions: Sendable {
     self.pinsThreads = pinsThreads
     self.memoryBytes = memoryBytes
     self.cacheBytes = cacheBytes
+    self.featureBytes = featureBytes
     self.ports = ports
     self.advertised = advertised
     self.awayMax = awayMax
@@ -132,7 +135,8 @@ public struct WorkerService: Sendable {
   ) async throws -> WorkerEnd {
     let folder = options.folder
     try claim(
-      folder, marker: "spool", names: ["spool.new", "blobs", "models", "exports", "engine"])
+      folder, marker: "spool",
+      names: ["spool.new", "blobs", "models", "exports", "engine", FeatureFiles.fileName])
     let lock = try held(folder)
     defer { withExtendedLifetime(lock) {} }
     let spool = try Spool(path: folder + "/spool")
@@ -163,8 +167,9 @@ public struct WorkerService: Sendable {
       log: log)
     let share = BlobShare(server: sharing, cache: cache, log: log)
     let library = ModelLibrary(
-      blobs: blobs, cache: cache, folder: URL(filePath: folder + "/models").standardizedFileURL.path
-    )
+      blobs: blobs, cache: cache,
+      folder: URL(filePath: folder + "/models").standardizedFileURL.path,
+      features: FeatureFiles(folder: folder, bytesMax: options.featureBytes))
     let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
     let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
     let fence = EpochFence()

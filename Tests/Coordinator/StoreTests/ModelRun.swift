@@ -125,7 +125,7 @@ struct ModelRun {
     case .workerLeft(let worker, _):
       if present[worker.name] == worker { present[worker.name] = nil }
     // Compared with the simulation's store, by `WrongWorkerTests`.
-    case .workerBusy, .distrusted: return
+    case .workerBusy, .stepCost, .distrusted: return
     }
   }
 

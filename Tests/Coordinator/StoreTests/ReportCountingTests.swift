@@ -15,6 +15,46 @@ struct ReportCountingTests {
     store.close()
   }
 
+  @Test(
+    "count each attempt's cost once, by phase and model, beside the time that workers were there")
+  func costs() throws {
+    try withStore { store in
+      let start = Date(timeIntervalSince1970: 1_700_000_000)
+      func begin(_ phase: RunPhase, after seconds: Double) throws {
+        let event = HistoryEvent(
+          at: start + seconds, kind: HistoryEvent.phase, subject: phase.name, words: "")
+        try store.commit([.phase(phase)], history: [event], at: start + seconds)
+      }
+      var cost = WorkCost()
+      (cost.tokensRead, cost.tokensWritten) = (10, WorkCost.countRange.upperBound)
+      let id = InstructionID(1)
+      let jobs = [
+        job(1, .studentAnswer(id, iteration: 1)),
+        job(2, .judgement(id, iteration: 1, order: .teacherFirst, attempt: 1)),
+        job(3, .judgement(id, iteration: 1, order: .studentFirst, attempt: 1)),
+      ]
+      let results = jobs.map { job in
+        Change.accepted(
+          JobReport(
+            job: job.id, attempt: 1, address: job.address, outcome: .success(answer(job)),
+            cost: cost), from: workerA)
+      }
+      let steps = [1, 2, 2].map { Change.stepCost(TrainingID(iteration: 1), epoch: $0, cost) }
+      try store.commit([.workerJoined(workerA, kernelSet: "x")], at: start)
+      try begin(.tuning(iteration: 1), after: 10)
+      try store.commit(steps + [.workerJoined(workerB, kernelSet: "x")], at: start + 25)
+      try begin(.assessing(iteration: 1), after: 30)
+      try store.commit([.jobsCreated(jobs)] + results + results)
+      try store.commit([.workerLeft(workerA, reason: "lost")], at: start + 40)
+      let costs = try #require(try store.report(run: "", now: start + 100).costs)
+      #expect(costs.map(\.phase) == ["tuning 1", "assessing 1"])
+      #expect(costs.map(\.workerSeconds) == [20 + 5, 10 + 70])
+      let read = costs.map { $0.models.mapValues(\.tokensRead) }
+      #expect(read == [["student": 20], ["student": 10, "judge": 20]])
+      #expect(costs[1].models["judge"]?.tokensWritten == WorkCost.countRange.upperBound)
+    }
+  }
+
   @Test("count jobs by how they ended, attempts, twins and who worked")
   func jobs() throws {
     try withStore { store in

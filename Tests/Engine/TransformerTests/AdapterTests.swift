@@ -69,16 +69,22 @@ struct AdapterTests {
   func reference(name: String) throws {
     let (golden, model, store) = try adapted(name)
     let logits = try model.logits(of: golden.sample, on: Compute())
-    #expect(relativeDifference(logits.array, try store.floats("logits")) < 1e-4)
+    let logitsOff = relativeDifference(logits.array, try store.floats("logits"))
+    #expect(logitsOff < 1e-4)
     let (loss, _, gradients) = try model.gradients(
       of: [golden.sample], trained: .projectorAndAdapters, on: Compute())
     #expect(abs(loss - Double(try store.floats("loss")[0])) < 1e-4)
     let expected = store.names.filter { $0.hasPrefix("gradient/") }
     #expect(Set(gradients.map { "gradient/" + $0.name }) == Set(expected))
-    for gradient in gradients {
+    let gradientsOff = try gradients.map { gradient in
       let reference = try store.floats("gradient/" + gradient.name)
-      #expect(relativeDifference(gradient.values.array, reference) < 1e-3, "\(gradient.name)")
+      let off = relativeDifference(gradient.values.array, reference)
+      #expect(off < 1e-3, "\(gradient.name)")
+      return off
     }
+    // `swift test --attachments-path FOLDER` keeps it.
+    Attachment.record(
+      "logits \(logitsOff), gradients \(gradientsOff.max() ?? 0)\n", named: "lora-\(name).txt")
   }
 
   @Test(

@@ -51,7 +51,7 @@ struct ArchitectureTests {
       let generator = Generator(
         model: model, compute: compute, limits: GenerationLimits(batchMax: 3, stepRowsMax: rows))
       #expect(try generator.run(requests) == alone)
-      #expect(generator.counts.computedRows < generator.counts.promptRows)
+      #expect(generator.cost.tokensCached > 0)
     }
   }
 

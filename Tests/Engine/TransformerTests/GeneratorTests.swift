@@ -107,7 +107,7 @@ struct GeneratorTests {
         if answers[id] == nil { gone.insert(id) }
       }
       step += 1
-      for (id, result) in generator.step(at: start + .seconds(step)) {
+      for (id, result, _) in generator.step(at: start + .seconds(step)) {
         #expect(!gone.contains(id) && answers[id] == nil)
         switch result {
         case .success(let answer): answers[id] = answer
@@ -130,18 +130,24 @@ struct GeneratorTests {
         ModelInput(pieces: common + [.token(Int32(10 + index)), .token(9)], images: images),
         maxTokens: 3)
     }
-    func counts(_ limits: GenerationLimits) throws -> GenerationCounts {
+    func counts(_ limits: GenerationLimits) throws -> WorkCost {
       let generator = Generator(model: golden.model, compute: try Compute(), limits: limits)
       _ = try generator.run(requests)
-      return generator.counts
+      return generator.cost
     }
     let limits = GenerationLimits(stepRowsMax: 40, pageRows: 16)
     let (with, without) = (try counts(limits), try counts(limits.withoutCaches))
-    let rows = without.promptRows
-    #expect(without == GenerationCounts(promptRows: rows, computedRows: rows, pictures: 6))
+    let rows = without.tokensRead
+    #expect(without.tokensCached == 0 && without.pictures == 6 && without.picturesCached == 0)
     // The first computes all, the others their own last two rows, though those lie in one page
     // with the last common ones.
-    #expect(with == GenerationCounts(promptRows: rows, computedRows: rows / 6 + 5 * 2, pictures: 1))
+    #expect(with.tokensRead == rows && with.tokensCached == 5 * (rows / 6 - 2))
+    #expect(with.pictures == 6 && with.picturesCached == 5 && with.tokensWritten == 6 * 3)
+    #expect(with.operations < without.operations / 2)
+    #expect(
+      [with.prefillSeconds, with.decodeSeconds, with.headSeconds, with.towerSeconds].allSatisfy {
+        $0 > 0
+      })
   }
 
   @Test("lets answers go on while a long prompt is read, and a short prompt pass it")
@@ -177,7 +183,7 @@ struct GeneratorTests {
     #expect(generator.step(at: start + .seconds(1)).isEmpty)
     func late(_ ended: [Generator.Ended]) -> [Int: Int] {
       Dictionary(
-        uniqueKeysWithValues: ended.compactMap { id, result in
+        uniqueKeysWithValues: ended.compactMap { id, result, _ in
           if case .failure(let late as DeadlinePassed) = result { (id, late.tokens) } else { nil }
         })
     }
@@ -317,7 +323,7 @@ struct GeneratorTests {
         try generator.admit(request, id: 72)
         waiting = nil
       }
-      for (id, result) in generator.step() { answers[id] = try result.get() }
+      for (id, result, _) in generator.step() { answers[id] = try result.get() }
     }
     #expect([70, 71, 72].map { answers[$0] } == alone)
   }

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 328_642_780_959_067_414)
+    #expect(hash == 7_894_440_320_977_258_897)
   }
 
   @Test("is the same for what lies on a disk", arguments: 0..<100)

@@ -55,7 +55,24 @@ package struct RandomMessages: RandomValues {
     let index = upTo(7)
     return JobReport(
       job: job(), attempt: attempt(), address: digest(),
-      outcome: index == 7 ? .success(result()) : .failure(failure(index)))
+      outcome: index == 7 ? .success(result()) : .failure(failure(index)), cost: cost())
+  }
+
+  package mutating func cost() -> WorkCost? {
+    var cost = WorkCost()
+    for count in [
+      \WorkCost.tokensRead, \.tokensCached, \.tokensWritten, \.pictures, \.picturesCached,
+    ] {
+      cost[keyPath: count] = number(WorkCost.countRange)
+    }
+    let amounts = [
+      \WorkCost.prefillSeconds, \.decodeSeconds, \.headSeconds, \.towerSeconds, \.trainingSeconds,
+      \.exchangeSeconds, \.operations, \.peakOperations,
+    ]
+    for amount in amounts {
+      cost[keyPath: amount] = pick([0, 0.25, WorkCost.amountRange.upperBound])
+    }
+    return pick([cost, nil])
   }
 
   package mutating func part() -> PromptPart {
@@ -180,7 +197,7 @@ package struct RandomMessages: RandomValues {
           sums: several(16) {
             ShardSum(
               shard: $0.upTo(65_535), sumOfSquares: $0.pick([0, 2.5]), check: $0.word())
-          }, computing: .nanoseconds(upTo(1_000_000))))
+          }, computing: .nanoseconds(upTo(1_000_000)), cost: cost()))
     case 5: .shardSaved(training(), step: number(.steps), saved())
     case 6: .exported(TrainingExport(training: training(), model: digest(), weights: digest()))
     case 7:

@@ -41,6 +41,11 @@ struct Work: AsyncParsableCommand {
   var cache: Bytes?
   @Option(
     help: ArgumentHelp(
+      "Disk space for the features of pictures (default: a tenth of the free space).",
+      discussion: "With it, a frozen vision tower computes each picture once in a run."))
+  var featureCache: Bytes?
+  @Option(
+    help: ArgumentHelp(
       "The ports at which other workers reach this one.",
       discussion: "It takes the first two free ones, for gradients and for files.",
       valueName: "first-last"))
@@ -154,6 +159,7 @@ struct Work: AsyncParsableCommand {
       WorkerOptions(
         access: access, folder: folder, threads: threads,
         pinsThreads: pinsThreads, memoryBytes: memory?.count, cacheBytes: cache?.count,
+        featureBytes: featureCache?.count,
         ports: ports.ports, advertised: advertise, awayMax: stay ? nil : Self.awayMax,
         engine: engine),
       log: makeLogger("worker"))

@@ -112,6 +112,7 @@ public struct EffectsHash: Hashable, Sendable {
     case .rolledBack(_, let epoch, let toBeginning): combine(34, epoch, toBeginning ? 1 : 0)
     case .stepCommitted(_, let step, let totals):
       combine(24, totals.epoch ^ totals.loss.bitPattern ^ totals.sumOfSquares.bitPattern, step)
+    case .stepCost(_, let epoch, let cost): combine(36, epoch, cost.tokensRead)
     case .stepConfirmed(_, let step): combine(35, 0, step)
     case .shardSaved(_, let step, let saved):
       combine(31, saved.weights.words.0 ^ saved.moments.words.0, step)

@@ -136,22 +136,6 @@ public func rounded(_ value: Double, _ decimals: Int) -> Double {
   return (value * factor).rounded() / factor
 }
 
-extension RunPhase {
-  /// As status and log name it.
-  public var name: String {
-    switch self {
-    case .preparing: "preparing"
-    case .pretraining: "pretraining"
-    case .answering(let iteration): "answering \(iteration)"
-    case .tuning(let iteration): "tuning \(iteration)"
-    case .evaluating(let iteration): "evaluating \(iteration)"
-    case .assessing(let iteration): "assessing \(iteration)"
-    case .augmenting(let iteration): "augmenting \(iteration)"
-    case .finished: "finished"
-    }
-  }
-}
-
 /// What a coordinator is reading before it can assign jobs, and how far it has got.
 public struct PreparationStep: Codable, Hashable, Sendable {
   public var what: String

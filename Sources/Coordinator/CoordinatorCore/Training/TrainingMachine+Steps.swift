@@ -267,6 +267,11 @@ extension TrainingMachine {
   ) {
     let step = round.plan.step
     effects.persist(.stepCommitted(plan.training, step: step, totals))
+    let costs = round.voters.compactMap { round.votes[$0]?.cost }
+    if !costs.isEmpty {
+      effects.persist(
+        .stepCost(plan.training, epoch: totals.epoch, costs.reduce(into: .init(), +=)))
+    }
     position = step + 1
     // Steps that are repeated after a rollback do not show that the next one will work.
     if position > committed {

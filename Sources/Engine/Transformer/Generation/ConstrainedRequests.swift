@@ -15,6 +15,8 @@ struct ConstrainedRequests {
     fileprivate var known: [Int: [Double]?] = [:]
     /// Branches that are being computed, by request id.
     fileprivate var asked: [Int: Int] = [:]
+    /// Of the branches that are done.
+    fileprivate var cost = WorkCost()
 
     init(
       tree: TokenTree, temperature: Double, promptTokens: Int, priority: Int,
@@ -59,12 +61,13 @@ struct ConstrainedRequests {
   /// Records the result of a branch; returns nil if its request is no longer active. The caller
   /// must cancel a request that has ended.
   mutating func take(
-    _ request: Int, _ result: Result<GeneratedAnswer, any Error>
+    _ request: Int, _ result: Result<GeneratedAnswer, any Error>, _ cost: WorkCost
   ) -> Outcome? {
     guard let id = owners.removeValue(forKey: request),
       let branch = entries[id]?.asked.removeValue(forKey: request)
     else { return nil }
-    guard case .success(let answer) = result else { return .ended((id, result)) }
+    guard case .success(let answer) = result else { return .ended((id, result, cost)) }
+    entries[id]?.cost += cost
     entries[id]?.known[branch] = .some(answer.probabilities)
     let further = askFurther(id)
     guard let entry = entries[id] else { return nil }
@@ -72,7 +75,7 @@ struct ConstrainedRequests {
     var whole = GeneratedAnswer(tokens: [], stop: .stopToken, promptTokens: entry.promptTokens)
     whole.probabilities = entry.tree.probabilities(
       entry.tree.branches.indices.map { entry.known[$0] ?? nil }, temperature: entry.temperature)
-    return .ended((id, .success(whole)))
+    return .ended((id, .success(whole), entry.cost))
   }
 
   /// Requests for new branches, once it is known that the model may reach them.

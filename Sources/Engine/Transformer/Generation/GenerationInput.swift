@@ -76,22 +76,6 @@ public struct NotFinite: Error, Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Counters since the generator was created.
-public struct GenerationCounts: Hashable, Sendable {
-  /// Rows of all prompts that have begun.
-  public var promptRows = 0
-  /// How many of these rows were computed; the others came from the prefix cache.
-  public var computedRows = 0
-  /// Pictures that went through the vision tower.
-  public var pictures = 0
-
-  public init(promptRows: Int = 0, computedRows: Int = 0, pictures: Int = 0) {
-    self.promptRows = promptRows
-    self.computedRows = computedRows
-    self.pictures = pictures
-  }
-}
-
 /// Limits of a generator.
 public struct GenerationLimits: Hashable, Sendable {
   /// Requests that run together.

@@ -1,5 +1,5 @@
 import Formats
-import ModelTypes
+public import ModelTypes
 public import Kernels
 
 /// Answers many requests at once: requests join and leave at every token, and prompts are read in
@@ -35,10 +35,11 @@ public final class Generator {
   var positions = RowPositions()
   var weights: [Double] = []
   private var scheduler: StepScheduler
-  public internal(set) var counts = GenerationCounts()
+  /// The sum over all requests that have ended.
+  public private(set) var cost = WorkCost()
 
   /// The result of a request: an answer, `DeadlinePassed` or `NotFinite`.
-  public typealias Ended = (id: Int, result: Result<GeneratedAnswer, any Error>)
+  public typealias Ended = (id: Int, result: Result<GeneratedAnswer, any Error>, cost: WorkCost)
 
   /// A common prefix shorter than this is computed again instead of copied.
   private static let sharedRowsMin = 8
@@ -84,11 +85,18 @@ public final class Generator {
     deadline: ContinuousClock.Instant? = nil
   ) throws {
     precondition(id >= 0 && !isActive(id), "a second request \(id)")
+    var stopwatch = Stopwatch()
     let prompt = try prompt(of: request.input)
+    var cost = WorkCost()
+    cost.pictures = request.input.pieces.count { if case .image = $0 { true } else { false } }
+    // Until they go through the tower.
+    cost.picturesCached = cost.pictures
+    if cost.pictures > 0 { cost.towerSeconds = stopwatch.lap() }
     guard prompt.rows > 0 else { throw InputError.empty }
     guard let tree = request.allowed else {
-      let new = RunningRequest(
+      var new = RunningRequest(
         id: id, request, prompt, contextMax: contextMax, deadline: deadline)
+      new.cost = cost
       try check(new)
       add(new, priority: priority)
       return
@@ -105,7 +113,10 @@ public final class Generator {
     if let longest = tree.branches.max(by: { $0.prefix.count < $1.prefix.count }) {
       try check(entry.request(longest))
     }
-    for request in constrained.begin(id, entry) { add(request, priority: priority) }
+    for var request in constrained.begin(id, entry) {
+      if request.sharesPrompt { request.cost = cost }
+      add(request, priority: priority)
+    }
   }
 
   private func isActive(_ id: Int) -> Bool {
@@ -159,9 +170,11 @@ public final class Generator {
   public func step(at now: ContinuousClock.Instant = .now) -> [Ended] {
     var ended: [Ended] = []
     func end(_ id: Int, _ result: Result<GeneratedAnswer, any Error>) {
+      let cost = place(of: id).map { requests[$0].cost } ?? WorkCost()
+      self.cost += cost
       remove(id)
-      guard id < 0 else { return ended.append((id, result)) }
-      switch constrained.take(id, result) {
+      guard id < 0 else { return ended.append((id, result, cost)) }
+      switch constrained.take(id, result, cost) {
       case nil: break
       case .goesOn(let requests, let priority):
         // Ahead of other waiting requests, while the prompt is still cached.
@@ -192,7 +205,7 @@ public final class Generator {
         try admit(inputs[next], id: next)
         next += 1
       }
-      for (id, result) in step() { answers[id] = try result.get() }
+      for (id, result, _) in step() { answers[id] = try result.get() }
     }
     return answers.compactMap { $0 }
   }
@@ -233,9 +246,11 @@ extension Generator {
       requests[place].append(page, pool.memory(page))
       requests[place].length += partial.rows
     }
-    counts.promptRows += keys.count
-    counts.computedRows += keys.count - requests[place].length
-    return .now(cachedRows: requests[place].length)
+    let cached = requests[place].length
+    // The branches of a constrained reply have one prompt, which counts once.
+    requests[place].cost.tokensCached = requests[place].sharesPrompt ? cached : 0
+    requests[place].cost.tokensRead = keys.count - cached + requests[place].cost.tokensCached
+    return .now(cachedRows: cached)
   }
 
   /// Whether a running request is computing a longer prefix of this prompt, which will be cached.

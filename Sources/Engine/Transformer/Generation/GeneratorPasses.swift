@@ -36,7 +36,7 @@ extension Generator {
   }
 
   /// The embeddings of a picture: (levels, rows, columns).
-  private func projected(_ picture: Prompt.Picture) -> FloatBuffer {
+  private func projected(_ picture: Prompt.Picture, cost: inout WorkCost) -> FloatBuffer {
     guard let tower, let projector else { preconditionFailure("admitted without a tower") }
     switch picture.source {
     case .projected(let kept): return kept
@@ -44,10 +44,12 @@ extension Generator {
       if let key = picture.key, let kept = features.features(of: key) {
         return kept.features
       }
+      var stopwatch = Stopwatch()
+      cost.picturesCached = max(0, cost.picturesCached - 1)
       let (layout, width) = (picture.layout, projector.levels * projector.outputs)
       let embeddings = FloatBuffer(zeros: layout.rows * width)
       arena.scope {
-        let state = tower.forward([pixels], grids: [grid], keepsLayers: false)
+        let state = tower.frozenForward([pixels], grids: [grid], cost: &cost)
         let selected = arena.floats(layout.features * tower.featureColumns)
         tower.selectFeatures(into: selected, state.output, [grid])
         let projected = arena.floats(layout.features * width)
@@ -57,7 +59,7 @@ extension Generator {
         rows.embed(
           into: embeddings.split(into: projector.levels), projected: projected, decoder, projector)
       }
-      counts.pictures += 1
+      cost.towerSeconds += stopwatch.lap()
       if let key = picture.key { features.keep(embeddings, layout, of: key) }
       return embeddings
     }
@@ -82,7 +84,7 @@ extension Generator {
       switch part {
       case .token(let token): decoder.embed([token], into: levels[0][target])
       case .picture(var picture):
-        let embeddings = projected(picture)
+        let embeddings = projected(picture, cost: &requests[place].cost)
         for (x, source) in zip(levels, embeddings.split(into: levels.count)) {
           x[target].copy(from: source[values(taken, from: rows.lowerBound)])
         }
@@ -97,6 +99,8 @@ extension Generator {
 // MARK: - Passes
 
 extension Generator {
+  typealias Outcome = (id: Int, result: Result<GeneratedAnswer, any Error>)
+
   func answer(at place: Int, _ stop: StopReason) -> GeneratedAnswer {
     let request = requests[place]
     return GeneratedAnswer(
@@ -106,7 +110,7 @@ extension Generator {
 
   /// Runs all layers over the parts' rows, then samples a token for each complete prompt.
   /// - Returns: the requests that ended.
-  func run(_ parts: [StepScheduler.Part]) -> [Ended] {
+  func run(_ parts: [StepScheduler.Part]) -> [Outcome] {
     guard !parts.isEmpty else { return [] }
     arena.reset()
     let columns = decoder.columns
@@ -135,12 +139,21 @@ extension Generator {
       if !requests[place].isReading { predicted.append((place, Int32(first + part.rows - 1))) }
     }
     batch.lookahead = positions.lookahead
+    var stopwatch = Stopwatch()
     let output = runLayers(levels[0], decoder.rows(at: positions, embedded: levels))
+    let secondsPerRow = stopwatch.lap() / Double(positions.rows.count)
     for part in parts {
       guard let place = place(of: part.id) else { continue }
+      requests[place].charge(rows: part.rows, secondsPerRow: secondsPerRow, model.text)
       if requests[place].tokens.isEmpty, requests[place].sharesPrompt { share(place) }
     }
-    return sample(predicted, from: output)
+    let ended = sample(predicted, from: output)
+    let seconds = stopwatch.lap()
+    for (place, _) in predicted {
+      requests[place].cost.headSeconds += seconds / Double(predicted.count)
+      requests[place].cost.operations += model.text.headOperations
+    }
+    return ended
   }
 
   /// - Parameter x: (rows, columns), overwritten.
@@ -163,7 +176,7 @@ extension Generator {
   /// Samples the next token of each request from the output of its last row.
   private func sample(
     _ predicted: [(place: Int, row: Int32)], from x: FloatBuffer
-  ) -> [Ended] {
+  ) -> [Outcome] {
     guard !predicted.isEmpty else { return [] }
     let last = arena.floats(predicted.count * decoder.columns)
     gatherRows(into: last, x, ids: predicted.map(\.row), columns: decoder.columns)
@@ -172,7 +185,7 @@ extension Generator {
     decoder.head(last, into: logits, rows: predicted.count)
     var best = [Int32](repeating: 0, count: predicted.count)
     argmaxRows(into: &best, logits, columns: vocabulary, on: compute)
-    var ended: [Ended] = []
+    var ended: [Outcome] = []
     for (index, (place, _)) in predicted.enumerated() {
       // A NaN in any layer makes all logits of the row NaN, so checking one is enough.
       guard logits[index * vocabulary + Int(best[index])].isFinite else {

@@ -1,3 +1,4 @@
+import Formats
 import Kernels
 import ModelTypes
 
@@ -23,6 +24,7 @@ struct RunningRequest {
   var candidates: [Int32] = []
   /// Whether the rows of its prompt are cached for other requests.
   var sharesPrompt = true
+  var cost = WorkCost()
 
   init(
     id: Int, _ request: GenerationInput, _ prompt: Prompt, contextMax: Int,
@@ -44,9 +46,20 @@ struct RunningRequest {
     self.memory.append(memory)
   }
 
+  /// Adds the layers' work for the last `rows` rows to its cost.
+  mutating func charge(rows: Int, secondsPerRow: Double, _ config: DecoderConfig) {
+    if tokens.isEmpty {
+      cost.prefillSeconds += Double(rows) * secondsPerRow
+    } else {
+      cost.decodeSeconds += Double(rows) * secondsPerRow
+    }
+    cost.operations += config.layerOperations(length - rows..<length)
+  }
+
   /// Adds the next token to the answer.
   /// - Returns: why the answer is complete; nil if it is not.
   mutating func accept(_ token: Int32, contextMax: Int) -> StopReason? {
+    cost.tokensWritten += 1
     if request.stops.contains(token) { return .stopToken }
     tokens.append(token)
     if tokens.count == request.maxTokens { return .maxTokens }

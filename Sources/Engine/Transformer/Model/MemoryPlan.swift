@@ -97,8 +97,8 @@ extension ParameterLayout.Parameter {
   ///
   /// - Parameter stored: the quantisation in the file; nil: floats.
   func codes(_ stored: QuantizationFormat?, _ precision: Precision) -> QuantizedLayout? {
-    guard shape.count == 2,
-      let format = stored ?? (part == .language ? precision.quantization : nil)
+    let isRounded = part == .language || (part == .vision && !isPositionTable)
+    guard shape.count == 2, let format = stored ?? (isRounded ? precision.quantization : nil)
     else { return nil }
     let layout = QuantizedLayout(format, activations: precision.activations)
     return shape[1] % layout.group == 0 ? layout : nil

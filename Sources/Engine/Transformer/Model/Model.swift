@@ -24,6 +24,8 @@ public struct Model: Sendable {
   public private(set) var matmulFormat = FloatFormat.f32
   /// The number format of keys and values, in attention and in the KV cache.
   let keyValues: FloatFormat
+  /// Where the outputs of its tower are kept, as long as the tower is frozen.
+  var cachedTower: CachedTower?
 
   /// - Precondition: the config describes a model that writes text (`decoder` or `visionLanguage`),
   ///   and `parameters` has the layout's count.

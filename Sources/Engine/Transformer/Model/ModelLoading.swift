@@ -8,15 +8,19 @@ extension Model {
   /// file.
   ///
   /// Tokenizer and image processor are optional in a folder, but existing files must be valid.
-  /// - Parameter purpose: what the model is for.
+  /// - Parameters:
+  ///   - purpose: what the model is for.
+  ///   - towerCache: used wherever the vision tower is frozen, so its weights must not be changed.
   /// - Throws: `FormatError` naming file, tensor or key, and what was expected.
   public static func load(
-    _ path: String, for purpose: ModelPurpose = .anything
+    _ path: String, for purpose: ModelPurpose = .anything, towerCache: (any TowerCache)? = nil
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
-    return try load(
+    var model = try load(
       files.config, files.tensors, purpose, tokenizer: files.tokenizer,
       imageProcessor: files.imageProcessor)
+    model.cachedTower = try CachedTower(files, in: towerCache)
+    return model
   }
 
   /// Loads a model for a training, with new adapters for its language model if a shape is given.
@@ -24,15 +28,16 @@ extension Model {
   /// - Parameter seed: for the adapters' first values.
   /// - Throws: as `load(_:for:)`.
   public static func load(
-    _ path: String, adapters: LowRankAdapters?, seed: UInt64
+    _ path: String, adapters: LowRankAdapters?, seed: UInt64, towerCache: (any TowerCache)? = nil
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
     let layout = ParameterLayout(files.config, adapters: adapters)
-    let model = Model(
+    var model = Model(
       config: files.config, adapters: adapters,
       parameters: try readParameters(layout, files.tensors), tokenizer: files.tokenizer,
       imageProcessor: files.imageProcessor)
     model.drawAdapters(seed: seed)
+    model.cachedTower = try CachedTower(files, in: towerCache)
     return model
   }
 

@@ -1,18 +1,6 @@
 import Formats
 public import Kernels
-
-/// Loss of some samples: a sum over their counted tokens, in nats.
-public struct LossSum: Hashable, Sendable {
-  public var loss: Double
-  public var tokens: Int
-  public init(loss: Double, tokens: Int) {
-    self.loss = loss
-    self.tokens = tokens
-  }
-
-  /// Mean loss per token; 0 if none is counted.
-  public var mean: Double { tokens == 0 ? 0 : loss / Double(tokens) }
-}
+public import ModelTypes
 
 /// Computes losses of samples, and their gradients for the trained parts of a model.
 ///
@@ -43,6 +31,8 @@ public final class Trainer {
   /// Memory for gradients when the caller provides no vector; allocated when first needed.
   private var scratch: GradientScratch?
   private var spare: FloatBuffer?
+  /// Of the gradients since it was last set, without the time of their `finished`.
+  public var cost = WorkCost()
 
   /// - Parameter featureBytesMax: memory for cached picture features; used if the tower is frozen.
   public init(
@@ -85,13 +75,18 @@ public final class Trainer {
     precondition(
       gradient.map { $0.count == trainedRange.count } ?? true,
       "a gradient of \(trainedRange.count)")
+    var stopwatch = Stopwatch()
+    let towerSeconds = cost.towerSeconds
+    defer { cost.trainingSeconds += max(0, stopwatch.lap() - (cost.towerSeconds - towerSeconds)) }
     let passes = try passes(samples)
     let memory = gradient.map { .vector($0) } ?? memory(passes: passes.count)
     memory.clear()
     let targets = GradientTargets(model, trained, memory, from: trainedRange.lowerBound)
     var unreported = Set(parts.layers.indices)
     func report(_ ranges: [Range<Int>], _ sum: LossSum) {
+      let before = ContinuousClock.now
       for range in ranges { finished?(range, memory.window(range), sum) }
+      stopwatch.leaveOut(.now - before)
     }
     let sum = try forEachPass(samples, passes) { pass, before in
       backward(pass, targets, imageLoss: imageLoss) { layer, loss in
@@ -216,7 +211,9 @@ extension Trainer {
     if !trained.contains(.vision), let key = image.key, let kept = cache.features(of: key) {
       return SeenPicture(layout: kept.layout, source: .kept(kept.features))
     }
+    var stopwatch = Stopwatch()
     let pixels = try image.load()
+    cost.towerSeconds += stopwatch.lap()
     let (grid, layout) = try model.arrange(pixels)
     return SeenPicture(layout: layout, source: .pixels(pixels, grid, key: image.key))
   }
@@ -276,8 +273,17 @@ extension Trainer {
       pixels.append(values)
       grids.append(grid)
     }
-    let state = tower.forward(
-      pixels, grids: grids, keepsLayers: trained.contains(.vision))
+    cost.pictures += pictures.count
+    cost.picturesCached += pictures.count - pixels.count
+    let state: VisionState
+    if trained.contains(.vision) {
+      state = tower.forward(pixels, grids: grids, keepsLayers: true)
+      cost.operations += 3 * tower.operations(grids)
+    } else {
+      var stopwatch = Stopwatch()
+      state = tower.frozenForward(pixels, grids: grids, cost: &cost)
+      cost.towerSeconds += stopwatch.lap()
+    }
     let computed = arena.floats(
       grids.reduce(0) { $0 + tower.vlm.featureCount(of: $1) } * tower.featureColumns)
     tower.selectFeatures(into: computed, state.output, grids)
@@ -318,6 +324,13 @@ extension Trainer {
     let packed = pass.packed
     let layout = packed.layout
     let (x, rows) = embed(pass)
+    cost.tokensRead += packed.tokens.count
+    // Forward, back to the input, and back to the weights. Attention is counted as if each row saw
+    // only itself, adapters not at all.
+    cost.operations +=
+      (targets.decoder == nil ? 2 : 3)
+      * (model.text.layerOperations(0..<1) * Double(packed.tokens.count)
+        + model.text.headOperations * Double(packed.targets.count))
     if targets.decoder == nil && targets.adapters == nil && pass.features.isEmpty {
       decoder.forward(x, layout, rows)
       return decoder.loss(x, packed.targets, dx: nil, gradient: nil)

@@ -13,11 +13,13 @@ struct VisionTower {
   let shape: AttentionShape
   let compute: Compute
   let arena: Arena
+  let cached: CachedTower?
 
   /// - Parameter isPacked: as for `Decoder`.
   init?(_ model: Model, isPacked: Bool, compute: Compute, arena: Arena) {
     guard let vlm = model.vlm, let tensors = model.visionTensors() else { return nil }
     self.vlm = vlm
+    cached = model.cachedTower
     layersUsed = vlm.visionLayersUsed
     weights =
       isPacked

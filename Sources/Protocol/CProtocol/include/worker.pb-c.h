@@ -19,6 +19,7 @@ PROTOBUF_C__BEGIN_DECLS
 typedef struct Comd__WorkerHello Comd__WorkerHello;
 typedef struct Comd__Heartbeat Comd__Heartbeat;
 typedef struct Comd__Heartbeat__Training Comd__Heartbeat__Training;
+typedef struct Comd__WorkCost Comd__WorkCost;
 typedef struct Comd__JobReport Comd__JobReport;
 typedef struct Comd__JobReports Comd__JobReports;
 typedef struct Comd__TrainingStatusReport Comd__TrainingStatusReport;
@@ -91,6 +92,31 @@ struct  Comd__Heartbeat
     , 0, 0,NULL, 0, 0, NULL, NULL, {0,NULL} }
 
 
+/*
+ * Seconds are those of the worker with all its threads.
+ */
+struct  Comd__WorkCost
+{
+  ProtobufCMessage base;
+  uint64_t tokens_read;
+  uint64_t tokens_cached;
+  uint64_t tokens_written;
+  uint64_t pictures;
+  uint64_t pictures_cached;
+  double prefill_seconds;
+  double decode_seconds;
+  double head_seconds;
+  double tower_seconds;
+  double training_seconds;
+  double exchange_seconds;
+  double operations;
+  double peak_operations;
+};
+#define COMD__WORK_COST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&comd__work_cost__descriptor) \
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+
+
 typedef enum {
   COMD__JOB_REPORT__OUTCOME__NOT_SET = 0,
   COMD__JOB_REPORT__OUTCOME_SUCCESS = 4,
@@ -107,6 +133,10 @@ struct  Comd__JobReport
   uint64_t job;
   uint32_t attempt;
   ProtobufCBinaryData address;
+  /*
+   * absent: not known
+   */
+  Comd__WorkCost *cost;
   Comd__JobReport__OutcomeCase outcome_case;
   union {
     Comd__GenerationResult *success;
@@ -115,7 +145,7 @@ struct  Comd__JobReport
 };
 #define COMD__JOB_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__job_report__descriptor) \
-    , 0, 0, {0,NULL}, COMD__JOB_REPORT__OUTCOME__NOT_SET, {0} }
+    , 0, 0, {0,NULL}, NULL, COMD__JOB_REPORT__OUTCOME__NOT_SET, {0} }
 
 
 struct  Comd__JobReports
@@ -180,10 +210,14 @@ struct  Comd__StepVote
    * 0: not computed
    */
   uint64_t weights_check;
+  /*
+   * absent: not known
+   */
+  Comd__WorkCost *cost;
 };
 #define COMD__STEP_VOTE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__step_vote__descriptor) \
-    , 0, 0, 0, 0, 0, 0,NULL, 0, 0,NULL, 0 }
+    , 0, 0, 0, 0, 0, 0,NULL, 0, 0,NULL, 0, NULL }
 
 
 struct  Comd__ShardSaved
@@ -324,6 +358,25 @@ Comd__Heartbeat *
                       const uint8_t       *data);
 void   comd__heartbeat__free_unpacked
                      (Comd__Heartbeat *message,
+                      ProtobufCAllocator *allocator);
+/* Comd__WorkCost methods */
+void   comd__work_cost__init
+                     (Comd__WorkCost         *message);
+size_t comd__work_cost__get_packed_size
+                     (const Comd__WorkCost   *message);
+size_t comd__work_cost__pack
+                     (const Comd__WorkCost   *message,
+                      uint8_t             *out);
+size_t comd__work_cost__pack_to_buffer
+                     (const Comd__WorkCost   *message,
+                      ProtobufCBuffer     *buffer);
+Comd__WorkCost *
+       comd__work_cost__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   comd__work_cost__free_unpacked
+                     (Comd__WorkCost *message,
                       ProtobufCAllocator *allocator);
 /* Comd__JobReport methods */
 void   comd__job_report__init
@@ -548,6 +601,9 @@ typedef void (*Comd__Heartbeat__Training_Closure)
 typedef void (*Comd__Heartbeat_Closure)
                  (const Comd__Heartbeat *message,
                   void *closure_data);
+typedef void (*Comd__WorkCost_Closure)
+                 (const Comd__WorkCost *message,
+                  void *closure_data);
 typedef void (*Comd__JobReport_Closure)
                  (const Comd__JobReport *message,
                   void *closure_data);
@@ -593,6 +649,7 @@ typedef void (*Comd__WorkerMessage_Closure)
 extern const ProtobufCMessageDescriptor comd__worker_hello__descriptor;
 extern const ProtobufCMessageDescriptor comd__heartbeat__descriptor;
 extern const ProtobufCMessageDescriptor comd__heartbeat__training__descriptor;
+extern const ProtobufCMessageDescriptor comd__work_cost__descriptor;
 extern const ProtobufCMessageDescriptor comd__job_report__descriptor;
 extern const ProtobufCMessageDescriptor comd__job_reports__descriptor;
 extern const ProtobufCMessageDescriptor comd__training_status_report__descriptor;

@@ -1,0 +1,63 @@
+import Domain
+import Foundation
+import Store
+
+/// Where a run's time went: the work of each model in each kind of phase, over all iterations.
+struct CostTables {
+  private struct Phase {
+    var name: String
+    var workerSeconds = 0.0
+    var models: [String: WorkCost] = [:]
+  }
+
+  private var phases: [Phase] = []
+
+  init(_ costs: [RunReport.PhaseCost]) {
+    for cost in costs {
+      let name = String(cost.phase.prefix { $0 != " " })
+      let place = phases.firstIndex { $0.name == name } ?? phases.count
+      if place == phases.count { phases.append(Phase(name: name)) }
+      phases[place].workerSeconds += cost.workerSeconds
+      for (role, more) in cost.models { phases[place].models[role, default: WorkCost()] += more }
+    }
+  }
+
+  /// What the models have read and written, and how much of it they found in caches.
+  var tokens: Table {
+    func share(_ part: Int, of whole: Int) -> String {
+      percent(whole > 0 ? Double(part) / Double(whole) : nil)
+    }
+    let rows = rows { _, cost, _ in
+      [
+        "\(cost.tokensRead)", share(cost.tokensCached, of: cost.tokensRead),
+        "\(cost.tokensWritten)", "\(cost.pictures)", share(cost.picturesCached, of: cost.pictures),
+      ]
+    }
+    return (["phase", "model", "tokens read", "cached", "written", "pictures", "cached"], rows)
+  }
+
+  /// Seconds of all workers together. A phase's waiting stands in its last row.
+  var seconds: Table {
+    let rows = rows { phase, cost, isLast in
+      let waiting = phase.models.values.reduce(phase.workerSeconds) { $0 - $1.seconds }
+      let times = [
+        cost.prefillSeconds, cost.decodeSeconds, cost.headSeconds, cost.towerSeconds,
+        cost.trainingSeconds, cost.exchangeSeconds, isLast ? waiting : 0,
+      ]
+      return times.map { $0 > 0 ? String(format: "%.1f", $0) : "–" }
+        + [percent(cost.peakOperations > 0 ? cost.operations / cost.peakOperations : nil)]
+    }
+    let kinds = ["prefill", "decode", "head", "tower", "training", "exchange", "waiting"]
+    return (["seconds", "model"] + kinds + ["of peak"], rows)
+  }
+
+  private func rows(_ cells: (Phase, WorkCost, _ isLast: Bool) -> [String]) -> [[String]] {
+    phases.flatMap { phase in
+      // The student answers before the judge reads.
+      let models = phase.models.sorted { $0.key > $1.key }
+      return models.map { role, cost in
+        [phase.name, role] + cells(phase, cost, role == models.last?.key)
+      }
+    }
+  }
+}

@@ -1,0 +1,67 @@
+import Domain
+import Foundation
+import Protocol
+
+// Where the time of a run goes: what workers report with their results and votes, by phase.
+
+extension ChangeWriter {
+  /// Adds the cost of an attempt to the phase in which its result arrives.
+  func add(_ cost: WorkCost, of job: JobID) throws {
+    let purposes = try db.rows(
+      """
+      SELECT id, purpose, iteration, instruction, presentation, judge_attempt, subject, eval_set,
+        item FROM jobs WHERE id = ?
+      """, [job.number]
+    ) { try db.purpose($0) }
+    guard let role = purposes.first?.role else { return }
+    let (phase, iteration) = try db.phase().numbers
+    let key: SQLValues = [phase, iteration, role.rawValue]
+    var sum = cost
+    _ = try db.rows(
+      "SELECT cost FROM costs WHERE phase = ? AND iteration = ? AND role = ? AND epoch = 0", key
+    ) { sum += try $0.decoded(0, decodeWorkCost) }
+    try db.run("INSERT OR REPLACE INTO costs VALUES (?, ?, ?, 0, ?)", key + [encode(sum)])
+  }
+
+  func keep(_ cost: WorkCost, _ training: TrainingID, epoch: UInt64) throws {
+    let phase: RunPhase =
+      training == .pretraining ? .pretraining : .tuning(iteration: training.iteration)
+    try db.run(
+      "INSERT OR IGNORE INTO costs VALUES (?, ?, ?, ?, ?)",
+      [phase.numbers.phase, training.iteration, ModelRole.student.rawValue, epoch, encode(cost)])
+  }
+}
+
+extension Database {
+  /// The phases in which workers have computed, in the order in which they first began.
+  ///
+  /// - Parameter begun: all beginnings of phases, in order. A phase may begin more than once.
+  func costs(_ begun: [RunReport.Phase], now: Date) throws -> [RunReport.PhaseCost] {
+    var costs: [String: [String: WorkCost]] = [:]
+    _ = try rows("SELECT phase, iteration, role, cost FROM costs") { fields in
+      let phase = try RunPhase(
+        phase: fields.integer(0, in: .counts), iteration: fields.integer(1, in: .iterations))
+      guard let phase else { throw fields.damaged(0) }
+      costs[phase.name, default: [:]][try fields.text(2), default: WorkCost()] +=
+        try fields.decoded(3, decodeWorkCost)
+    }
+    var phases: [RunReport.PhaseCost] = []
+    for (phase, end) in zip(begun, begun.dropFirst().map(\.began) + [now]) {
+      guard let models = costs[phase.name] else { continue }
+      let place = phases.firstIndex { $0.phase == phase.name } ?? phases.count
+      if place == phases.count { phases.append(.init(phase: phase.name, models: models)) }
+      phases[place].workerSeconds += try workerSeconds(from: phase.began, to: end)
+    }
+    return phases
+  }
+
+  /// How long workers that compute were there in an interval, together.
+  private func workerSeconds(from start: Date, to end: Date) throws -> Double {
+    try rows(
+      """
+      SELECT total(max(0, min(coalesce(left, ?2), ?2) - max(joined, ?1))) / 1000 FROM workers
+      WHERE kernel_set <> 'none'
+      """, [start.milliseconds, end.milliseconds]
+    ) { try $0.real(0) }.first ?? 0
+  }
+}

@@ -1,0 +1,86 @@
+public import Formats
+public import Kernels
+import ModelTypes
+
+/// Keeps the outputs of frozen vision towers beyond the life of a generator or a trainer. All
+/// students of a run have the same tower unless it is trained, so each picture passes it once.
+public protocol TowerCache: Sendable {
+  /// Fills `output` with what is kept for the picture, or else by `compute`.
+  ///
+  /// - Parameter tower: equal only for towers whose outputs have the same bits.
+  func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void)
+}
+
+/// A model's tower in a `TowerCache`.
+struct CachedTower: Sendable {
+  let cache: any TowerCache
+  /// The tower's configuration and a checksum of its weights.
+  let identity: String
+
+  /// A disk reads a byte in the time of about 500 operations. Below this many for each byte of
+  /// output, the gain is not worth the space.
+  private static let operationsPerByteMin = 4_000.0
+
+  /// Nil if the model has no tower, or one that is so small that it may as well run again.
+  init?(_ files: ModelFiles, in cache: (any TowerCache)?) throws(FormatError) {
+    guard let cache, case .visionLanguage(let vlm) = files.config else { return nil }
+    let operations = vlm.tower.forwardOperations(patches: 1, layers: vlm.visionLayersUsed)
+    let bytes = 4 * vlm.featureLevels * vlm.tower.hiddenSize
+    guard operations >= Self.operationsPerByteMin * Double(bytes) else { return nil }
+    var checksums: [UInt64] = []
+    for parameter in ParameterLayout(files.config).parameters where parameter.part == .vision {
+      var checksum = Checksum()
+      checksum.take(FloatBuffer(try files.tensors.floats(parameter.name)))
+      files.tensors.release(parameter.name)
+      checksums.append(checksum.value)
+    }
+    self.cache = cache
+    identity = "\(vlm.tower) \(vlm.deepstackLayers) \(checksums)"
+  }
+}
+
+extension VisionTower {
+  /// As `forward` without keeping layers, but takes what it can from the model's `TowerCache`.
+  ///
+  /// - Parameter cost: gets the operations, and the pictures that were cached.
+  func frozenForward(
+    _ pictures: [PixelValues], grids: [PictureGrid], cost: inout WorkCost
+  ) -> VisionState {
+    guard let cached else {
+      cost.operations += operations(grids)
+      return forward(pictures, grids: grids, keepsLayers: false)
+    }
+    let counts = grids.map { $0.tileCount * rows($0.patches) * columns }
+    let output = arena.floats(vlm.featureLevels * counts.reduce(0, +))
+    let matrices = weights.layers.flatMap { $0.queryKeyValue + [$0.output, $0.first, $0.second] }
+    let isQuantized = matrices.contains { $0.packed?.isQuantized == true }
+    let tower = "\(cached.identity) \(compute.matmulFormat) \(isQuantized)"
+    var start = 0
+    for (index, count) in counts.enumerated() {
+      arena.scope {
+        let own = arena.floats(vlm.featureLevels * count)
+        cost.picturesCached += 1
+        cached.cache.fill(own, tower: tower, picture: pictures[index]) {
+          own.copy(
+            from: forward([pictures[index]], grids: [grids[index]], keepsLayers: false).output)
+          cost.picturesCached -= 1
+          cost.operations += operations([grids[index]])
+        }
+        let levels = vlm.featureLevels
+        for (level, values) in zip(output.split(into: levels), own.split(into: levels)) {
+          level[start..<start + count].copy(from: values)
+        }
+      }
+      start += count
+    }
+    return VisionState(grids: grids, output: output, kept: nil)
+  }
+
+  /// Operations of a forward pass over pictures.
+  func operations(_ grids: [PictureGrid]) -> Double {
+    grids.reduce(0) {
+      $0 + Double($1.tileCount)
+        * config.forwardOperations(patches: $1.patches.count, layers: layersUsed)
+    }
+  }
+}

@@ -1,0 +1,101 @@
+import Domain
+import Formats
+import Foundation
+import Hashing
+import Kernels
+import Synchronization
+import Transformer
+
+/// The outputs of frozen vision towers on a worker's disk, for as long as the process lives.
+///
+/// Each tower has a file without a name, so nothing is left after a crash. When the limit is
+/// reached, nothing more is added: a run goes through its pictures again and again, so evicting the
+/// oldest would remove each one just before it is needed. Whatever cannot be read or written is
+/// computed.
+final class FeatureFiles: TowerCache {
+  private struct Entry {
+    var offset: UInt64
+    var checksum: UInt64
+  }
+
+  private struct Tower {
+    var identity: String
+    var file: FileHandle
+    var bytes: UInt64 = 0
+    var entries: [Digest: Entry] = [:]
+  }
+
+  private let folder: String
+  private let bytesMax: UInt64
+  /// Most recently used last.
+  private let towers = Mutex<[Tower]>([])
+
+  /// One for each role of a model.
+  private static let towersMax = ModelRole.allCases.count
+
+  /// - Parameter bytesMax: nil: a tenth of the free disk space, which `BlobCache` leaves.
+  init(folder: String, bytesMax: Int64?) {
+    let free =
+      try? FileManager.default.attributesOfFileSystem(forPath: folder)[.systemFreeSize] as? Int64
+    self.folder = folder
+    self.bytesMax = UInt64(clamping: bytesMax ?? (free ?? 0) / 10)
+  }
+
+  func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void) {
+    var hash = IncrementalHash()
+    hash.update(Array("\(picture.height) \(picture.width) ".utf8))
+    picture.values.withUnsafeBytes { hash.update($0) }
+    let key = hash.finish()
+    if (try? read(key, of: tower, into: output)) == true { return }
+    compute()
+    try? keep(output, key, of: tower)
+  }
+
+  private func read(_ key: Digest, of identity: String, into output: FloatBuffer) throws -> Bool {
+    try towers.withLock { towers in
+      guard let place = towers.firstIndex(where: { $0.identity == identity }) else { return false }
+      towers.append(towers.remove(at: place))
+      guard let tower = towers.last, let entry = tower.entries[key] else { return false }
+      try tower.file.seek(toOffset: entry.offset)
+      let bytes = try tower.file.read(upToCount: 4 * output.count) ?? Data()
+      let count = output.withUnsafeMutableBufferPointer { bytes.copyBytes(to: $0) }
+      return count == 4 * output.count && checksum(output) == entry.checksum
+    }
+  }
+
+  private func keep(_ output: FloatBuffer, _ key: Digest, of identity: String) throws {
+    try towers.withLock { towers in
+      if !towers.contains(where: { $0.identity == identity }) {
+        if towers.count == Self.towersMax { towers.removeFirst() }
+        towers.append(Tower(identity: identity, file: try unnamedFile()))
+      }
+      let size = UInt64(4 * output.count)
+      guard let place = towers.firstIndex(where: { $0.identity == identity }),
+        towers.reduce(size, { $0 + $1.bytes }) <= bytesMax
+      else { return }
+      let (file, offset) = (towers[place].file, towers[place].bytes)
+      try file.seek(toOffset: offset)
+      try file.write(contentsOf: output.withUnsafeMutableBufferPointer { Data(buffer: $0) })
+      towers[place].entries[key] = Entry(offset: offset, checksum: checksum(output))
+      towers[place].bytes += size
+    }
+  }
+
+  private func unnamedFile() throws -> FileHandle {
+    let path = "\(folder)/\(Self.fileName)"
+    unlink(path)
+    let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else { throw CocoaError(.fileWriteUnknown) }
+    unlink(path)
+    return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+  }
+
+  /// The name that a file has for a moment.
+  static let fileName = "features"
+
+  private func checksum(_ values: FloatBuffer) -> UInt64 {
+    var checksum = Checksum()
+    checksum.take(values)
+    return checksum.value
+  }
+}

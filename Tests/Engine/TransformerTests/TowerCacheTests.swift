@@ -1,0 +1,97 @@
+import Formats
+import Kernels
+import ModelTypes
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import Transformer
+
+private final class MemoryCache: TowerCache {
+  private let outputs = Mutex<[String: [PixelValues: [Float]]]>([:])
+
+  var towerCount: Int { outputs.withLock(\.count) }
+
+  func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void) {
+    if let kept = outputs.withLock({ $0[tower]?[picture] }) {
+      return output.copy(from: FloatBuffer(kept))
+    }
+    compute()
+    outputs.withLock { $0[tower, default: [:]][picture] = output.array }
+  }
+}
+
+@Suite("The outputs of a frozen tower")
+struct TowerCacheTests {
+  private let cache = MemoryCache()
+  private let folder: TemporaryFolder
+  private let golden: Golden
+
+  /// A model with pictures of different sizes and several levels of features, and with a tower that
+  /// is large enough to be cached.
+  init() throws {
+    (folder, golden) = (try TemporaryFolder(), try Golden("qwen3-vl"))
+    var vlm = try #require(golden.model.vlm)
+    vlm.tower.intermediateSize = 8_192
+    try Model.random(.visionLanguage(vlm), RandomInitialisation(seed: 1))
+      .save(folder: folder.path("first"))
+  }
+
+  private func load(_ name: String, for purpose: ModelPurpose = .anything) throws -> Model {
+    try Model.load(folder.path(name), for: purpose, towerCache: cache)
+  }
+
+  private func gradient(
+    _ model: Model, _ trained: TrainedParts = .projectorAndLanguage
+  ) throws -> (values: [Float], cost: WorkCost) {
+    let trainer = Trainer(model: model, trained: trained, compute: try Compute())
+    let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
+    _ = try trainer.gradient(of: [golden.sample], into: gradient)
+    return (gradient.array, trainer.cost)
+  }
+
+  private func generationCost(_ name: String, _ precision: Precision) throws -> WorkCost {
+    let compute = try Compute()
+    let generator = Generator(
+      model: try load(name, for: .generation(precision, on: compute)), compute: compute)
+    let input = ModelInput(pieces: [.image(0), .image(1), .token(7)], images: try golden.images)
+    _ = try generator.run([GenerationInput(input, maxTokens: 1)])
+    return generator.cost
+  }
+
+  @Test("give the same bits as the tower, and save its operations")
+  func sameBits() throws {
+    let plain = try gradient(Model.load(folder.path("first")))
+    let (first, second) = (try gradient(load("first")), try gradient(load("first")))
+    #expect(first.values == plain.values && second.values == plain.values)
+    #expect([plain, first, second].map(\.cost.picturesCached) == [0, 0, 2])
+    #expect(first.cost.operations == plain.cost.operations)
+    #expect(second.cost.operations < first.cost.operations)
+  }
+
+  @Test(
+    "serve a tuned student when it answers, unless its tower was changed",
+    arguments: [ParameterLayout.Part.language, .projector, .vision])
+  func tuned(changed: ParameterLayout.Part) throws {
+    let model = try load("first")
+    _ = try gradient(model)
+    model.parameters[model.layout.range(of: changed).upperBound - 1] += 1
+    try model.save(folder: folder.path("tuned"))
+    #expect(try generationCost("tuned", .f32).picturesCached == (changed == .vision ? 0 : 2))
+  }
+
+  @Test("of one precision do not serve another")
+  func precisions() throws {
+    for precision in Precision.allCases {
+      #expect(try generationCost("first", precision).picturesCached == 0)
+    }
+    #expect(cache.towerCount == 3)
+  }
+
+  @Test("are not kept while it is trained, or if it is quick to run")
+  func notKept() throws {
+    _ = try gradient(load("first"), .all)
+    _ = try gradient(Model.load(golden.path, towerCache: cache))
+    #expect(cache.towerCount == 0)
+  }
+}
