@@ -2,15 +2,21 @@
 """Prints what `comd model info` forecasts for a generation and a training, beside the most that one took.
 
 usage: memory.py MODEL [COMD]      (a language model with the dialogue form chatml, such as SmolLM2-135M)
+       memory.py --image FILE projector-and-language|lora MODEL [COMD]      (a vision-language model)
 
 The model is its own teacher, for two steps on 16 short questions. The forecast includes the teacher's
 weights, which a worker keeps while it trains. Generation is measured with comd-dev, in one process:
 other workers do not change it.
+
+With a picture, which should be as large as the model takes them, one worker learns it for two steps from a tiny
+teacher, and is stopped before it saves the student.
 """
 
 import json
 import os
 import pathlib
+import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -65,7 +71,50 @@ def main(model, comd=TOP / ".build/release/comd"):
             show(trained, workers, said, taken)
 
 
+def measured_seeing(comd, model, image, tune, folder):
+    """The peak resident memory of a worker, in bytes."""
+    (folder / "questions.json").write_text(json.dumps([{"image": image.name, "conversations": [{"from": "human", "value": "a"}]}]))
+    (folder / "system.txt").write_text("")
+    (folder / "cluster.yaml").write_text(json.dumps({
+        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
+        "models": {"teacher": {"path": str(TOP / "Tests/Fixtures/Transformer/smolvlm")}, "student": {"path": model}},
+        "data": {"instructions": "questions.json", "images": str(image.parent)}, "prompts": ".", "verify": 0,
+        "method": {"iterations": 1, "scores": "agreement"}, "tokens_max": {"answer": 4, "instruction": 2},
+        "tune": {"epochs": 1000} | tune,
+    }))  # fmt: skip
+    command = [comd, "run", f"--config={folder}/cluster.yaml", f"--dir={folder}/run", "--workers=1"]
+    process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=os.environ | {"COMD_LOG": "trace"})
+    taken, lines = None, []
+    for line in process.stderr:
+        lines.append(line)
+        if taken is None and "tuning 1 step 1 committed" in line:
+            worker = re.search(r'"w1": *(\d+)', (folder / "run/pids.json").read_text())[1]
+            taken = 1024 * int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[1])
+            process.send_signal(signal.SIGTERM)
+    process.wait()
+    return taken or sys.exit("".join(lines[-20:]))
+
+
+def main_seeing(image, trained, model, comd=TOP / ".build/release/comd"):
+    def forecast(*options):
+        return json.loads(subprocess.check_output([comd, "model", "info", model, f"--train={trained}", "--json", *options]))
+
+    rows = forecast()["image_tokens"] + ROWS
+    info = forecast(f"--rows={rows}", f"--context={rows}")
+    prefill = [f"{comd}-dev", "bench", "prefill", f"--model={model}", f"--image={image}", f"--length={ROWS}", "--runs=1"]
+    with tempfile.TemporaryDirectory() as folder:
+        folder, tune = pathlib.Path(folder), {"lora": {"rank": 16}} if trained == "lora" else {}
+        # One picture does not fill the cache of features.
+        said = info["generation"]["total_bytes"] - info["generation"]["feature_bytes"]
+        show("nothing: 1 request", 1, said, peak(prefill, folder))
+        taken = measured_seeing(comd, os.path.abspath(model), pathlib.Path(image).resolve(), tune, folder)
+    show(trained, 1, info["training"]["workers"][0]["bytes_per_worker"], taken)
+
+
 if __name__ == "__main__":
-    if len(sys.argv) not in (2, 3):
+    if sys.argv[1:2] == ["--image"] and len(sys.argv) in (5, 6):
+        main_seeing(*sys.argv[2:])
+    elif len(sys.argv) in (2, 3):
+        main(*sys.argv[1:])
+    else:
         sys.exit(__doc__)
-    main(*sys.argv[1:])

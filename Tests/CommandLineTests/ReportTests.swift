@@ -63,6 +63,15 @@ struct ReportTests {
       ])
   }
 
+  @Test("is refused if the counts of its costs could overflow")
+  func hugeCosts() throws {
+    var (damaged, cost) = (report, WorkCost())
+    cost.tokensRead = .max
+    damaged.costs = [RunReport.PhaseCost(phase: "answering 1", models: ["teacher": cost])]
+    let json = try RunReport.encoder().encode(damaged)
+    #expect(throws: CommandError.self) { try RunReport(json: json, path: "report.json") }
+  }
+
   @Test("speaks of the student that is saved, and warns if it is worse", arguments: [0.375, 0.75])
   func saved(before: Double) throws {
     let json = exampleReport.replacing("shapes", with: "held-out")

@@ -24,9 +24,7 @@ struct CostTables {
 
   /// What the models have read and written, and how much of it they found in caches.
   var tokens: Table {
-    func share(_ part: Int, of whole: Int) -> String {
-      percent(whole > 0 ? Double(part) / Double(whole) : nil)
-    }
+    func share(_ part: Int, of whole: Int) -> String { shareText(Double(part), of: Double(whole)) }
     let rows = rows { _, cost, _ in
       [
         "\(cost.tokensRead)", share(cost.tokensCached, of: cost.tokensRead),
@@ -45,10 +43,15 @@ struct CostTables {
         cost.trainingSeconds, cost.exchangeSeconds, isLast ? waiting : 0,
       ]
       return times.map { $0 > 0 ? String(format: "%.1f", $0) : "–" }
-        + [percent(cost.peakOperations > 0 ? cost.operations / cost.peakOperations : nil)]
+        + [shareText(cost.operations, of: cost.peakOperations)]
     }
     let kinds = ["prefill", "decode", "head", "tower", "training", "exchange", "waiting"]
     return (["seconds", "model"] + kinds + ["of peak"], rows)
+  }
+
+  /// Workers may report a part that exceeds its whole.
+  private func shareText(_ part: Double, of whole: Double) -> String {
+    percent(whole > 0 ? min(1, part / whole) : nil)
   }
 
   private func rows(_ cells: (Phase, WorkCost, _ isLast: Bool) -> [String]) -> [[String]] {

@@ -1,5 +1,6 @@
 import Store
 import Coordinator
+import Domain
 import Evaluation
 import Foundation
 
@@ -54,6 +55,12 @@ extension RunReport {
       self = try RunReport.decoder().decode(RunReport.self, from: json)
     } catch {
       throw CommandError.failed("\(path) is no report of a run: \(error)")
+    }
+    let counts = (costs ?? []).flatMap(\.models.values).flatMap {
+      [$0.tokensRead, $0.tokensCached, $0.tokensWritten, $0.pictures, $0.picturesCached]
+    }
+    if let wrong = counts.first(where: { !WorkCost.countRange.contains($0) }) {
+      throw CommandError.failed("\(path) is damaged: `costs` has the count \(wrong)")
     }
   }
 

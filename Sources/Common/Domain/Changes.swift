@@ -51,7 +51,7 @@ public enum Change: Hashable, Sendable {
   case rolledBack(TrainingID, epoch: UInt64, toBeginning: Bool)
   /// If a step was computed again, the commit with the highest epoch counts.
   case stepCommitted(TrainingID, step: Int, StepTotals)
-  /// What the members have spent on the attempt at a step that was committed.
+  /// What the members have spent on an attempt at a step that all of them have voted on.
   case stepCost(TrainingID, epoch: UInt64, WorkCost)
   /// Two members have computed each gradient of this committed step, with the same result.
   case stepConfirmed(TrainingID, step: Int)

@@ -96,7 +96,7 @@ let tables = """
     place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
     PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
 
-  -- A row for each committed epoch of a training; with epoch 0, the sum over a model's jobs.
+  -- A row for each attempt at a training step; with epoch 0, the sum over a model's jobs.
   CREATE TABLE costs (
     phase INTEGER NOT NULL, iteration INTEGER NOT NULL, role TEXT NOT NULL, epoch INTEGER NOT NULL,
     cost BLOB NOT NULL, PRIMARY KEY (phase, iteration, role, epoch)) WITHOUT ROWID;

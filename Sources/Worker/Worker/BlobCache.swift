@@ -4,6 +4,11 @@ import Hashing
 import Logging
 import Synchronization
 
+/// The free space of the disk that has this path; 0 if it is not known.
+func freeBytes(at path: String) -> Int64 {
+  (try? FileManager.default.attributesOfFileSystem(forPath: path)[.systemFreeSize] as? Int64) ?? 0
+}
+
 /// A worker's disk cache of blobs, complete and partly received, with a size limit.
 final class BlobCache: Sendable {
   let folder: BlobFolder
@@ -23,10 +28,8 @@ final class BlobCache: Sendable {
     folder = try BlobFolder(path: path)
     self.log = log
     let contents = try folder.contents()
-    let free =
-      try? FileManager.default.attributesOfFileSystem(forPath: path)[.systemFreeSize] as? Int64
     let here = contents.reduce(0) { $0 + $1.size }
-    let room = here + Int64(Double(free ?? 0) * Self.shareOfDisk)
+    let room = here + Int64(Double(freeBytes(at: path)) * Self.shareOfDisk)
     var ledger = CacheLedger(bytesMax: bytesMax ?? room)
     for (blob, size) in contents { ledger.note(blob, bytes: size) }
     state = Mutex(State(ledger: ledger))

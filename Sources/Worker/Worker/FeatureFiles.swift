@@ -27,25 +27,31 @@ final class FeatureFiles: TowerCache {
 
   private let folder: String
   private let bytesMax: UInt64
+  /// Nothing is added while the disk has less free space: other workers may share it.
+  private let freeBytesMin: Int64
   /// Most recently used last.
   private let towers = Mutex<[Tower]>([])
 
   /// One for each role of a model.
   private static let towersMax = ModelRole.allCases.count
 
-  /// - Parameter bytesMax: nil: a tenth of the free disk space, which `BlobCache` leaves.
+  /// - Parameter bytesMax: nil: a tenth of the free disk space, as long as half of it stays free.
   init(folder: String, bytesMax: Int64?) {
-    let free =
-      try? FileManager.default.attributesOfFileSystem(forPath: folder)[.systemFreeSize] as? Int64
+    let free = freeBytes(at: folder)
     self.folder = folder
-    self.bytesMax = UInt64(clamping: bytesMax ?? (free ?? 0) / 10)
+    self.bytesMax = UInt64(clamping: bytesMax ?? free / 10)
+    freeBytesMin = bytesMax == nil ? free / 2 : 0
+  }
+
+  func digest(of weights: [Float]) -> [UInt8] {
+    var hash = IncrementalHash()
+    weights.withUnsafeBytes { hash.update($0) }
+    return hash.finish().bytes
   }
 
   func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void) {
-    var hash = IncrementalHash()
-    hash.update(Array("\(picture.height) \(picture.width) ".utf8))
-    picture.values.withUnsafeBytes { hash.update($0) }
-    let key = hash.finish()
+    let key = Digest(
+      hashing: digest(of: picture.values) + "\(picture.height) \(picture.width)".utf8)
     if (try? read(key, of: tower, into: output)) == true { return }
     compute()
     try? keep(output, key, of: tower)
@@ -71,7 +77,7 @@ final class FeatureFiles: TowerCache {
       }
       let size = UInt64(4 * output.count)
       guard let place = towers.firstIndex(where: { $0.identity == identity }),
-        towers.reduce(size, { $0 + $1.bytes }) <= bytesMax
+        towers.reduce(size, { $0 + $1.bytes }) <= bytesMax, freeBytes(at: folder) >= freeBytesMin
       else { return }
       let (file, offset) = (towers[place].file, towers[place].bytes)
       try file.seek(toOffset: offset)

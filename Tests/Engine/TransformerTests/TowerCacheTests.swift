@@ -12,6 +12,8 @@ private final class MemoryCache: TowerCache {
 
   var towerCount: Int { outputs.withLock(\.count) }
 
+  func digest(of weights: [Float]) -> [UInt8] { Array("\(weights.hashValue)".utf8) }
+
   func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void) {
     if let kept = outputs.withLock({ $0[tower]?[picture] }) {
       return output.copy(from: FloatBuffer(kept))

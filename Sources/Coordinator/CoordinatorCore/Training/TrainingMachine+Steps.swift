@@ -235,6 +235,11 @@ extension TrainingMachine {
   /// All votes have arrived: commits the step if the replicas agree.
   mutating func settle(_ round: Round, at now: Moment, _ effects: inout Effects) {
     let votes = round.voters.compactMap { worker in round.votes[worker].map { (worker, $0) } }
+    let costs = votes.compactMap(\.1.cost)
+    if !costs.isEmpty {
+      let sum = costs.reduce(into: WorkCost(), +=)
+      effects.persist(.stepCost(plan.training, epoch: round.plan.epoch, sum))
+    }
     var sums: [Int: (worker: WorkerID, sum: ShardSum)] = [:]
     for (place, replicas) in round.plan.shards.enumerated() {
       let owner = round.plan.members[replicas.owner].worker
@@ -267,11 +272,6 @@ extension TrainingMachine {
   ) {
     let step = round.plan.step
     effects.persist(.stepCommitted(plan.training, step: step, totals))
-    let costs = round.voters.compactMap { round.votes[$0]?.cost }
-    if !costs.isEmpty {
-      effects.persist(
-        .stepCost(plan.training, epoch: totals.epoch, costs.reduce(into: .init(), +=)))
-    }
     position = step + 1
     // Steps that are repeated after a rollback do not show that the next one will work.
     if position > committed {

@@ -43,7 +43,7 @@ extension QuantizedRow {
           bytes, block, scale: source, minimum: source + 2, high: source + 4, low: source + 8)
       case .q80:
         scales[block] = half(bytes, source)
-        store(Run(bytes, at: source + 2), at: block * 32)
+        store(at: block * 32) { fields(bytes, source + 2 + $0, from: 0, bits: 8) }
       case .q4K: superBlock(bytes, block, source, high: nil, low: source + 16)
       case .q5K: superBlock(bytes, block, source, high: source + 16, low: source + 48)
       case .q6K: sixBits(bytes, block, source)
@@ -77,9 +77,11 @@ extension QuantizedRow {
       let (scale, minimum) = sixBitPair(bytes, source + 4, group)
       scaleSteps[block * 8 + group] = Int8(scale)
       offsetSteps[block * 8 + group] = Int8(minimum)
-      var run = Run(bytes, at: low + group / 2 * 32) &>> UInt8(group % 2 * 4) & 0xF
-      if let high { run |= (Run(bytes, at: high) &>> UInt8(group) & 1) &<< 4 }
-      store(run, at: block * 256 + group * 32)
+      store(at: block * 256 + group * 32) { index in
+        let fifth = high.map { fields(bytes, $0 + index, from: group, bits: 1) } ?? 0
+        return fields(bytes, low + group / 2 * 32 + index, from: group % 2 * 4, bits: 4) | fifth
+          << 4
+      }
     }
   }
 
@@ -91,27 +93,31 @@ extension QuantizedRow {
     // Four bits of a code are in the first 128 bytes of the block, the upper two in the next 64.
     for group in 0..<8 {
       let (part, quarter) = (group / 4, group % 4)
-      let low = Run(bytes, at: source + part * 64 + quarter % 2 * 32) &>> UInt8(quarter / 2 * 4)
-      let high = Run(bytes, at: source + 128 + part * 32) &>> UInt8(2 * quarter)
-      store(low & 0xF | (high & 3) &<< 4, at: block * 256 + group * 32)
+      let (low, high) = (source + part * 64 + quarter % 2 * 32, source + 128 + part * 32)
+      store(at: block * 256 + group * 32) { index in
+        fields(bytes, low + index, from: quarter / 2 * 4, bits: 4)
+          | fields(bytes, high + index, from: 2 * quarter, bits: 2) << 4
+      }
     }
   }
 
-  private mutating func store(_ run: Run, at index: Int) {
-    precondition(index + run.scalarCount <= codes.count, "codes beyond the row")
-    unsafe codes.withUnsafeMutableBytes {
-      unsafe $0.storeBytes(of: run, toByteOffset: index, as: Run.self)
+  /// Sets 32 codes, eight at a time: a model has billions.
+  @inline(__always)
+  private mutating func store(at start: Int, _ eight: (_ index: Int) -> UInt64) {
+    precondition(start + 32 <= codes.count, "codes beyond the row")
+    unsafe codes.withUnsafeMutableBytes { target in
+      for index in stride(from: 0, to: 32, by: 8) {
+        unsafe target.storeBytes(of: eight(index), toByteOffset: start + index, as: UInt64.self)
+      }
     }
   }
 }
 
-/// Neighbouring codes, which are decoded together: a model has billions.
-private typealias Run = SIMD32<UInt8>
-
-extension Run {
-  fileprivate init(_ bytes: Span<UInt8>, at index: Int) {
-    self = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: index, as: Run.self)
-  }
+/// Some bits of each of eight bytes, moved to the low end of their byte.
+@inline(__always)
+private func fields(_ bytes: Span<UInt8>, _ at: Int, from first: Int, bits: Int) -> UInt64 {
+  let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: at, as: UInt64.self)
+  return word &>> first & (0x0101_0101_0101_0101 &* (1 &<< bits &- 1))
 }
 
 /// Scale and minimum of a group, 6 bits each. Groups 0…3 use the low 6 bits of bytes 0…7. Groups

@@ -9,12 +9,16 @@ public protocol TowerCache: Sendable {
   ///
   /// - Parameter tower: equal only for towers whose outputs have the same bits.
   func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void)
+
+  /// A cryptographic hash of some of a tower's weights. A student comes from another worker, which
+  /// could make a mere checksum fit.
+  func digest(of weights: [Float]) -> [UInt8]
 }
 
 /// A model's tower in a `TowerCache`.
 struct CachedTower: Sendable {
   let cache: any TowerCache
-  /// The tower's configuration and a checksum of its weights.
+  /// The tower's configuration and a hash of each of its tensors.
   let identity: String
 
   /// A disk reads a byte in the time of about 500 operations. Below this many for each byte of
@@ -27,15 +31,13 @@ struct CachedTower: Sendable {
     let operations = vlm.tower.forwardOperations(patches: 1, layers: vlm.visionLayersUsed)
     let bytes = 4 * vlm.featureLevels * vlm.tower.hiddenSize
     guard operations >= Self.operationsPerByteMin * Double(bytes) else { return nil }
-    var checksums: [UInt64] = []
+    var digests: [[UInt8]] = []
     for parameter in ParameterLayout(files.config).parameters where parameter.part == .vision {
-      var checksum = Checksum()
-      checksum.take(FloatBuffer(try files.tensors.floats(parameter.name)))
+      digests.append(cache.digest(of: try files.tensors.floats(parameter.name)))
       files.tensors.release(parameter.name)
-      checksums.append(checksum.value)
     }
     self.cache = cache
-    identity = "\(vlm.tower) \(vlm.deepstackLayers) \(checksums)"
+    identity = "\(vlm.tower) \(vlm.deepstackLayers) \(digests)"
   }
 }
 

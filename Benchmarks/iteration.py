@@ -1,0 +1,173 @@
+#!/usr/bin/env python3
+"""Measures one whole iteration, phase by phase, in turns with a pipeline of other people's parts.
+
+usage: iteration.py text|pictures [--questions N] [--turns N] [--comd FILE] [--before FILE]
+
+  text      Qwen2.5-Coder-1.5B (Q4_K_M, from $COMD_MODELS_DIR) teaches SmolLM2-135M
+  pictures  SmolLM2-135M behind the tower of facebook/dinov2-small teaches another one like it
+
+The questions are ScienceQA's, from $COMD_DATA_DIR. `--before` names another build of comd, which takes
+its turns, too. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run, and
+writes as many tokens for each; a batch of transformers goes on until its longest answer ends. Times include loading the models and saving the student.
+"""
+
+import argparse
+import hashlib
+import json
+import os
+import pathlib
+import signal
+import sqlite3
+import statistics
+import struct
+import subprocess
+import sys
+import tempfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+TOP = HERE.parent
+STUDENT, TOWER = "HuggingFaceTB/SmolLM2-135M-Instruct", "facebook/dinov2-small"
+TEACHER = "Qwen2.5-Coder-1.5B-Instruct.Q4_K_M.gguf"
+PHASES = ["answering", "tuning", "assessing", "augmenting"]
+# By their codes in a run's database.
+PURPOSES = ["teacher", "student", "judge", "augmentor"]
+
+
+def make_models(comd, work):
+    """Teacher and student, as in cluster.yaml."""
+
+    def made(name, *command):
+        folder = TOP / ".build/bench" / name
+        if not folder.exists():
+            folder.parent.mkdir(parents=True, exist_ok=True)
+            subprocess.run([comd, "model", *command, f"--out={folder}"], check=True, stdout=sys.stderr)
+        return {"path": str(folder), "conversation": "chatml"}
+
+    if work == "text":
+        teacher = pathlib.Path(os.environ.get("COMD_MODELS_DIR", TOP / "models"), TEACHER).resolve()
+        return {"teacher": {"path": str(teacher), "precision": "int8"}, "student": made("smollm2", "convert", STUDENT)}
+    # The projectors are untrained, which takes the same time.
+    parts = ["assemble", f"--language={STUDENT}", f"--vision={TOWER}", "--image-token=<|endoftext|>"]
+    # With the same tower, the student would find the teacher's features in comd's cache.
+    return {role: made(f"seeing-{role}", *parts, f"--feature-layer={layer}") for role, layer in [("teacher", -1), ("student", -2)]}
+
+
+def write_settings(chosen, folder):
+    """Writes questions and cluster.yaml; returns the models and the pictures by their digests."""
+    data = pathlib.Path(os.environ.get("COMD_DATA_DIR", TOP / "data"), "scienceqa").resolve()
+    items = map(json.loads, (data / "test_4241.jsonl").read_text().splitlines())
+    items = [item for item in items if bool(item.get("image")) == (chosen.work == "pictures")][: chosen.questions]
+    questions = [
+        {"conversations": [{"from": "human", "value": item["question"]}]} | {key: item[key] for key in ["image"] if item.get(key)}
+        for item in items
+    ]
+    (folder / "questions.json").write_text(json.dumps(questions))
+    models = make_models(chosen.comd, chosen.work)
+    (folder / "cluster.yaml").write_text(json.dumps({
+        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
+        "models": models, "data": {"instructions": "questions.json", "images": str(data), "held_out": 0},
+        "method": {"iterations": 2}, "tokens_max": {"answer": 128, "instruction": 64}, "verify": 0,
+    }))  # fmt: skip
+    files = [data / item["image"] for item in items if item.get("image")]
+    return models, {hashlib.sha256(file.read_bytes()).digest(): str(file) for file in files}
+
+
+def run_comd(comd, settings, run):
+    """Runs until the new questions are written; the seconds of each phase."""
+    command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1"]
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    lines = []
+    for line in process.stderr:
+        lines.append(line)
+        if "phase: answering 2" in line:
+            process.send_signal(signal.SIGTERM)
+    process.wait()
+    with sqlite3.connect(run / "run.sqlite") as store:
+        begun = store.execute("SELECT subject, at FROM events WHERE kind = 'phase' ORDER BY id").fetchall()
+    seconds = {name: (end - start) / 1000 for (name, start), (_, end) in zip(begun, begun[1:])}
+    if "augmenting 1" not in seconds:
+        sys.exit("".join(lines[-20:]))
+    return {phase: seconds[f"{phase} 1"] for phase in PHASES}
+
+
+def prompt_of(request, pictures):
+    """The text of a request's canonical bytes, with <image> in place of its picture, and the picture's file."""
+    place = len("comd-request-1") + 32
+    (count,) = struct.unpack_from(">Q", request, place)
+    text, picture, place = "", None, place + 8
+    for _ in range(count):
+        kind, length = struct.unpack_from(">BQ", request, place)
+        part, place = request[place + 9 : place + 9 + length], place + 9 + length
+        text += "<image>" if kind == 2 else part.decode()
+        picture = pictures[part] if kind == 2 else picture
+    return {"prompt": text, "picture": picture}
+
+
+def requests_of(run, pictures):
+    """What the models were asked in the first iteration, and what they answered, by role."""
+    with sqlite3.connect(run / "run.sqlite") as store:
+        rows = store.execute(
+            """SELECT j.purpose, j.instruction, j.request, r.prompt_tokens, length(r.tokens) / 4, r.text
+            FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
+            JOIN instructions i ON i.id = j.instruction WHERE i.parent IS NULL AND coalesce(j.iteration, 1) = 1
+            ORDER BY j.id"""
+        ).fetchall()
+    requests = {role: [] for role in PURPOSES}
+    for purpose, question, request, read, written, text in rows:
+        asked = prompt_of(request, pictures) | {"question": question, "read": read, "written": written, "answer": text}
+        requests[PURPOSES[purpose]].append(asked)
+    return requests
+
+
+def run_pipeline(models, requests, folder):
+    file = folder / "requests.json"
+    file.write_text(json.dumps({"models": {role: model["path"] for role, model in models.items()}, "requests": requests}))
+    python = os.environ.get("COMD_PYTHON", TOP / ".build/peers/bin/python")
+    output = subprocess.check_output([python, HERE / "peers/pipeline.py", file, folder / "tuned"], text=True)
+    return json.loads(output.splitlines()[-1])
+
+
+def print_table(turns, requests):
+    """Medians with their spread, and tokens read or written a second, cached or not."""
+    tokens = {role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES}
+    learnt = sum(one["read"] for one in requests["student"]) + sum(one["written"] for one in requests["teacher"])
+    tokens = dict(zip(PHASES, [tokens["teacher"], learnt, tokens["student"] + tokens["judge"], tokens["augmentor"]]))
+    print("| phase | tokens |", " | ".join(turns), "|\n|---|---:|" + "---:|" * len(turns))
+    for name, phases in [(phase, [phase]) for phase in PHASES] + [("all", PHASES)]:
+        count, cells = sum(tokens[phase] for phase in phases), []
+        for side in turns.values():
+            seconds = [sum(turn[phase] for phase in phases) for turn in side]
+            middle = statistics.median(seconds)
+            spread = f" ({min(seconds):.0f}–{max(seconds):.0f})" if len(seconds) > 1 else ""
+            cells.append(f"{middle:.0f} s{spread}, {count / middle:.0f} tok/s")
+        print(f"| {name} | {count:,} |", " | ".join(cells), "|")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("work", choices=["text", "pictures"])
+    parser.add_argument("--questions", type=int, default=32)
+    parser.add_argument("--turns", type=int, default=3)
+    parser.add_argument("--comd", default=TOP / ".build/release/comd")
+    parser.add_argument("--before", help="another build of comd")
+    chosen = parser.parse_args()
+    builds = ({"comd before": chosen.before} if chosen.before else {}) | {"comd": chosen.comd}
+    turns = {side: [] for side in [*builds, "pipeline"]}
+    for turn in range(chosen.turns):
+        with tempfile.TemporaryDirectory() as folder:
+            folder = pathlib.Path(folder)
+            models, pictures = write_settings(chosen, folder)
+            for side, seconds in turns.items():
+                if side in builds:
+                    seconds.append(run_comd(builds[side], folder / "cluster.yaml", folder / side))
+                else:
+                    requests = requests_of(folder / "comd", pictures)
+                    seconds.append(run_pipeline(models, requests, folder))
+                print(f"{turn + 1}/{chosen.turns} {side}: {seconds[-1]}", file=sys.stderr, flush=True)
+            report = subprocess.check_output([chosen.comd, "report", f"--dir={folder}/comd"], text=True)
+    print_table(turns, requests)
+    print("", *(part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))), sep="\n\n")
+
+
+if __name__ == "__main__":
+    main()
