@@ -157,8 +157,12 @@ extension Simulator {
     sendStatus(worker)
   }
 
-  func computed(epoch: UInt64, _ program: [ReductionInstruction], _ worker: SimulatedWorker) {
-    guard let local = worker.training, local.epochSeen == epoch, let plan = local.member?.plan
+  func computed(
+    _ id: TrainingID, epoch: UInt64, _ program: [ReductionInstruction], _ worker: SimulatedWorker
+  ) {
+    // Epochs begin anew in each training, and a slow worker may be in the next one by now.
+    guard let local = worker.training, local.plan.training == id, local.epochSeen == epoch,
+      let plan = local.member?.plan
     else { return }
     if let failure = world.failure(of: local.plan.training, plan.step, program) ?? worker.fail() {
       return fail(failure, worker)
@@ -249,7 +253,7 @@ extension Simulator {
     let place = worker.training?.member?.place
     let ranks = plan.rankOwners.count { $0 == place }
     let time = Duration.milliseconds(50 + random.below(100)) * worker.slowness * (1 + ranks)
-    schedule(.computed(epoch: plan.epoch, program), for: worker, after: time)
+    schedule(.computed(plan.training, epoch: plan.epoch, program), for: worker, after: time)
   }
 
   /// Consequences of a failure, up to the next try, do not count as failures of their own.

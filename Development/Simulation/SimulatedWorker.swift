@@ -16,7 +16,7 @@ enum WorkerTimer: Hashable, Sendable {
   /// Model, samples and state have been fetched.
   case fetched(token: Int)
   /// The gradients of its virtual ranks are computed.
-  case computed(epoch: UInt64, [ReductionInstruction])
+  case computed(TrainingID, epoch: UInt64, [ReductionInstruction])
   /// Lost messages of the epoch are sent again.
   case exchange(epoch: UInt64)
   case momentsLoaded(shard: Int, epoch: UInt64)
@@ -173,7 +173,8 @@ extension Simulator {
       offer(worker)
       schedule(.offer, for: worker, after: .seconds(2))
     case .fetched(let token): fetched(token: token, worker)
-    case .computed(let epoch, let program): computed(epoch: epoch, program, worker)
+    case .computed(let training, let epoch, let program):
+      computed(training, epoch: epoch, program, worker)
     case .exchange(let epoch): exchangeAgain(epoch: epoch, worker)
     case .momentsLoaded(let shard, let epoch):
       momentsLoaded(shard: shard, epoch: epoch, worker)

@@ -56,6 +56,11 @@ struct SimulationTests {
     #expect(simulate(seed: 1_217_430, faults: .all).violations == [])
   }
 
+  @Test("drops a gradient that a very slow worker finishes in the next training")
+  func lateGradient() {
+    #expect(simulate(seed: 1_216_205, faults: .all).violations == [])
+  }
+
   /// In seed 1605 it was lost when acknowledgements named the job only; in 287 it would be today.
   @Test(
     "keeps a second result of a job whose first one is acknowledged late and twice",
