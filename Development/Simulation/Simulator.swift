@@ -140,12 +140,9 @@ final class Simulator {
     for (at, action) in plan.actions {
       queue.schedule(.fault(action), at: Moment(sinceStart: at))
     }
-    // A slow worker may have to do all the work if another always fails, or if only it can confirm
-    // its results. One that hardly gets any processor time has to try what failed elsewhere.
-    let isSlowConfirming = world.settings.verification != nil && plan.slowness.contains { $0 > 1 }
-    let share =
-      (plan.failures.contains(.max) || isSlowConfirming ? 3 : 1)
-      * (plan.slowness.contains { $0 > 6 } ? 8 : 1)
+    // If one worker always fails, a slow one may have to do all the work, and one that hardly gets
+    // any processor time has to try what failed elsewhere.
+    let share = (plan.failures.contains(.max) ? 3 : 1) * (plan.slowness.contains { $0 > 6 } ? 8 : 1)
     let limit = Moment(sinceStart: plan.healAt + Simulator.boundAfterHealing * share)
     while violations.isEmpty, completion == nil, failure == nil, let (at, happening) = queue.next()
     {

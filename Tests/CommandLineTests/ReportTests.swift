@@ -63,6 +63,15 @@ struct ReportTests {
       ])
   }
 
+  @Test("shows no share above 100 %, whatever a worker has reported")
+  func impossibleShares() {
+    var cost = WorkCost()
+    (cost.tokensRead, cost.tokensCached) = (1, WorkCost.countRange.upperBound)
+    (cost.operations, cost.peakOperations) = (1, .leastNonzeroMagnitude)
+    let tables = CostTables([RunReport.PhaseCost(phase: "answering 1", models: ["teacher": cost])])
+    #expect(tables.tokens.rows[0][3] == "100.0 %" && tables.seconds.rows[0].last == "100.0 %")
+  }
+
   @Test("is refused if the counts of its costs could overflow")
   func hugeCosts() throws {
     var (damaged, cost) = (report, WorkCost())

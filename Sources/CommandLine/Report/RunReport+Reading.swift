@@ -56,8 +56,8 @@ extension RunReport {
     } catch {
       throw CommandError.failed("\(path) is no report of a run: \(error)")
     }
-    let counts = (costs ?? []).flatMap(\.models.values).flatMap {
-      [$0.tokensRead, $0.tokensCached, $0.tokensWritten, $0.pictures, $0.picturesCached]
+    let counts = (costs ?? []).flatMap(\.models.values).flatMap { cost in
+      WorkCost.counts.map { cost[keyPath: $0] }
     }
     if let wrong = counts.first(where: { !WorkCost.countRange.contains($0) }) {
       throw CommandError.failed("\(path) is damaged: `costs` has the count \(wrong)")

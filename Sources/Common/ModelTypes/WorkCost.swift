@@ -31,7 +31,18 @@ public struct WorkCost: Hashable, Codable, Sendable {
   /// What the processors could have done in all this time at their peak rate.
   public var peakOperations = 0.0
 
-  /// The limits of all fields. Sums stop there, as workers may report anything within them.
+  public static var counts: [WritableKeyPath<WorkCost, Int>] {
+    [\.tokensRead, \.tokensCached, \.tokensWritten, \.pictures, \.picturesCached]
+  }
+
+  public static var amounts: [WritableKeyPath<WorkCost, Double>] {
+    [
+      \.prefillSeconds, \.decodeSeconds, \.headSeconds, \.towerSeconds, \.trainingSeconds,
+      \.exchangeSeconds, \.operations, \.peakOperations,
+    ]
+  }
+
+  /// The limits of these fields. Sums stop there, as workers may report anything within them.
   public static let countRange = 0...1 << 48
   public static let amountRange = 0...1e30
 
@@ -42,22 +53,11 @@ public struct WorkCost: Hashable, Codable, Sendable {
   }
 
   public static func += (sum: inout WorkCost, more: WorkCost) {
-    func add(_ count: inout Int, _ more: Int) { count = min(count + more, countRange.upperBound) }
-    func add(_ amount: inout Double, _ more: Double) {
-      amount = min(amount + more, amountRange.upperBound)
+    for field in counts {
+      sum[keyPath: field] = min(sum[keyPath: field] + more[keyPath: field], countRange.upperBound)
     }
-    add(&sum.tokensRead, more.tokensRead)
-    add(&sum.tokensCached, more.tokensCached)
-    add(&sum.tokensWritten, more.tokensWritten)
-    add(&sum.pictures, more.pictures)
-    add(&sum.picturesCached, more.picturesCached)
-    add(&sum.prefillSeconds, more.prefillSeconds)
-    add(&sum.decodeSeconds, more.decodeSeconds)
-    add(&sum.headSeconds, more.headSeconds)
-    add(&sum.towerSeconds, more.towerSeconds)
-    add(&sum.trainingSeconds, more.trainingSeconds)
-    add(&sum.exchangeSeconds, more.exchangeSeconds)
-    add(&sum.operations, more.operations)
-    add(&sum.peakOperations, more.peakOperations)
+    for field in amounts {
+      sum[keyPath: field] = min(sum[keyPath: field] + more[keyPath: field], amountRange.upperBound)
+    }
   }
 }

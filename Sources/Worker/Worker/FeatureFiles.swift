@@ -88,16 +88,13 @@ final class FeatureFiles: TowerCache {
   }
 
   private func unnamedFile() throws -> FileHandle {
-    let path = "\(folder)/\(Self.fileName)"
-    unlink(path)
-    let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    var path = Array("\(folder)/features-XXXXXX".utf8CString)
+    let descriptor = mkstemp(&path)
     guard descriptor >= 0 else { throw CocoaError(.fileWriteUnknown) }
     unlink(path)
+    _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
     return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
   }
-
-  /// The name that a file has for a moment.
-  static let fileName = "features"
 
   private func checksum(_ values: FloatBuffer) -> UInt64 {
     var checksum = Checksum()

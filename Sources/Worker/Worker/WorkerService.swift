@@ -136,7 +136,7 @@ public struct WorkerService: Sendable {
     let folder = options.folder
     try claim(
       folder, marker: "spool",
-      names: ["spool.new", "blobs", "models", "exports", "engine", FeatureFiles.fileName])
+      names: ["spool.new", "blobs", "models", "exports", "engine"])
     let lock = try held(folder)
     defer { withExtendedLifetime(lock) {} }
     let spool = try Spool(path: folder + "/spool")

@@ -60,16 +60,8 @@ package struct RandomMessages: RandomValues {
 
   package mutating func cost() -> WorkCost? {
     var cost = WorkCost()
-    for count in [
-      \WorkCost.tokensRead, \.tokensCached, \.tokensWritten, \.pictures, \.picturesCached,
-    ] {
-      cost[keyPath: count] = number(WorkCost.countRange)
-    }
-    let amounts = [
-      \WorkCost.prefillSeconds, \.decodeSeconds, \.headSeconds, \.towerSeconds, \.trainingSeconds,
-      \.exchangeSeconds, \.operations, \.peakOperations,
-    ]
-    for amount in amounts {
+    for count in WorkCost.counts { cost[keyPath: count] = number(WorkCost.countRange) }
+    for amount in WorkCost.amounts {
       cost[keyPath: amount] = pick([0, 0.25, WorkCost.amountRange.upperBound])
     }
     return pick([cost, nil])

@@ -22,13 +22,14 @@ struct FeatureFilesTests {
     return isFound
   }
 
-  @Test("are found for the same tower and picture only, and leave no file behind")
+  @Test("are found for the same tower and picture only, and leave the folder as it was")
   func found() throws {
     let folder = try TemporaryFolder()
+    try Data("the user's".utf8).write(to: URL(filePath: folder.path("features")))
     let files = FeatureFiles(folder: folder.path, bytesMax: nil)
     #expect([1, 2, 1, 2].map { isFound($0, in: files) } == [false, false, true, true])
     #expect(!isFound(1, tower: "bb", in: files) && isFound(1, in: files))
-    #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [])
+    #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == ["features"])
   }
 
   @Test("stay when the limit is reached, so that each pass over the pictures finds them")

@@ -79,8 +79,8 @@ extension QuantizedRow {
       offsetSteps[block * 8 + group] = Int8(minimum)
       store(at: block * 256 + group * 32) { index in
         let fifth = high.map { fields(bytes, $0 + index, from: group, bits: 1) } ?? 0
-        return fields(bytes, low + group / 2 * 32 + index, from: group % 2 * 4, bits: 4) | fifth
-          << 4
+        let lowFour = fields(bytes, low + group / 2 * 32 + index, from: group % 2 * 4, bits: 4)
+        return lowFour | fifth << 4
       }
     }
   }

@@ -31,7 +31,7 @@ public final class Trainer {
   /// Memory for gradients when the caller provides no vector; allocated when first needed.
   private var scratch: GradientScratch?
   private var spare: FloatBuffer?
-  /// Of the gradients since it was last set, without the time of their `finished`.
+  /// What `gradient` has cost so far, without the time in its `finished`. The owner may reset it.
   public var cost = WorkCost()
 
   /// - Parameter featureBytesMax: memory for cached picture features; used if the tower is frozen.

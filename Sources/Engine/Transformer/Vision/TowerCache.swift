@@ -21,8 +21,8 @@ struct CachedTower: Sendable {
   /// The tower's configuration and a hash of each of its tensors.
   let identity: String
 
-  /// A disk reads a byte in the time of about 500 operations. Below this many for each byte of
-  /// output, the gain is not worth the space.
+  /// Towers with fewer operations for each byte of output are not cached. An estimate: at 100
+  /// GFLOP/s and 200 MB/s, reading a byte takes as long as 500 operations.
   private static let operationsPerByteMin = 4_000.0
 
   /// Nil if the model has no tower, or one that is so small that it may as well run again.

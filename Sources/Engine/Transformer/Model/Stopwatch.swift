@@ -1,0 +1,13 @@
+/// Measures the parts of some work, one after the other.
+struct Stopwatch {
+  private var start = ContinuousClock.now
+
+  /// Seconds since the last call, or since the stopwatch was made.
+  mutating func lap() -> Double {
+    let now = ContinuousClock.now
+    defer { start = now }
+    return (now - start) / .seconds(1)
+  }
+
+  mutating func leaveOut(_ time: Duration) { start += time }
+}
