@@ -21,8 +21,8 @@ enum PeerPart: Hashable, Sendable {
   }
 }
 
-/// An event of a history.
-enum SimulatedEvent {
+/// An event of a history. Indirect, because the queue moves it many times.
+indirect enum SimulatedEvent {
   case toCoordinator(WorkerMessage, from: WorkerID, incarnation: Int)
   /// The coordinator is notified that a worker's connection has ended.
   case closed(WorkerID, incarnation: Int)

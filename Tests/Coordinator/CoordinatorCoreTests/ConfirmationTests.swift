@@ -41,6 +41,36 @@ struct ConfirmationTests {
     #expect((jobs.duplicatesCompared, jobs.duplicatesDiffering) == (1, 0))
   }
 
+  @Test(
+    "comes before a second attempt when there are enough to fill the worker", arguments: [2, 3])
+  func backlog(capacity: Int) throws {
+    var driver = Driver(instructions: 3) { $0.verification = all }
+    _ = driver.join(alice)
+    let given = driver.beat(alice, credit: 3).assignments(to: alice)
+    try #require(given.count == 3)
+    _ = driver.join(bob)
+    for done in given.suffix(2) { _ = driver.report(done, "yes", from: alice) }
+    _ = driver.fail(given[0], on: alice)
+    let first = try #require(driver.beat(bob, credit: capacity).assignments(to: bob).first)
+    let expected = capacity == 2 ? given.suffix(2) : given.prefix(1)
+    #expect(first.job == expected.map(\.job).min())
+  }
+
+  @Test("does not keep a job from the only worker on which it has not failed twice")
+  func secondRetry() throws {
+    var driver = Driver(instructions: 3) { $0.verification = all }
+    _ = driver.join(alice)
+    let given = driver.beat(alice, credit: 3).assignments(to: alice)
+    try #require(given.count == 3)
+    let effects =
+      driver.fail(given[0], on: alice) + driver.beat(alice, holding: given.suffix(2).map(\.job))
+    let again = try #require(effects.assignments(to: alice).first)
+    _ = driver.join(bob)
+    for done in given.suffix(2) { _ = driver.report(done, "yes", from: alice) }
+    _ = driver.fail(again, on: alice)
+    #expect(driver.beat(bob, credit: 2).assignments(to: bob).first?.job == given[0].job)
+  }
+
   @Test("and differs is settled by a third worker; who computed wrongly is named and left out")
   func settled() throws {
     var (driver, effects) = driver([alice, bob, carol])

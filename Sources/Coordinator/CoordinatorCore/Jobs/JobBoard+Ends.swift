@@ -242,7 +242,7 @@ extension JobBoard {
     entry.state = .waiting
     entries[id] = entry
     open.insert(
-      entry.job, failedOn: entry.failedOn + entry.stuckOn,
+      entry.job, failedOn: entry.failedOn + entry.stuckOn, attempts: entry.attempts,
       aloneFrom: isSuspect(id) ? entry.aloneFrom : nil, cannotConfirm: entry.cannotConfirm)
     counts.waiting = open.count
   }

@@ -213,9 +213,8 @@ struct JobBoard: Sendable {
       guard
         let id = open.take(
           for: joined.id.name, lastModel: lastModel, cached: joined.hello.models, servers: servers,
-          workersToAvoid: workersToAvoid,
-          workers: workers, mayTakeOver: idle, holdsNothing: heldCount(joined.id) == 0,
-          at: now),
+          workersToAvoid: workersToAvoid, workers: workers, capacity: joined.capacity,
+          mayTakeOver: idle, holdsNothing: heldCount(joined.id) == 0, at: now),
         let assignment = give(id, to: joined.id, at: now, &effects)
       else { break }
       lastModel = assignment.request.model

@@ -12,7 +12,9 @@ import HeapModule
 /// were lost, for workers that hold nothing else.
 ///
 /// Results that have to be confirmed come before other jobs with the same model, so that a machine
-/// that computes wrongly is found early.
+/// that computes wrongly is found early. When there are enough to fill a worker, they also come
+/// before other models, and before second attempts: that worker may be the only one that can
+/// confirm them, and a second attempt can be made where the first has failed.
 struct OpenJobs: Sendable {
   private struct Lane: Hashable, Sendable {
     var home: String?
@@ -48,6 +50,7 @@ struct OpenJobs: Sendable {
     var model: Digest
     /// Names of workers.
     var failedOn: [String]
+    var attempts: Int
     /// Since when it has been kept from a worker on which it had failed.
     var keptSince: Moment?
   }
@@ -77,7 +80,7 @@ struct OpenJobs: Sendable {
   ///   - cannotConfirm: set if workers have results of the job that another one has to confirm:
   ///     names of those that cannot.
   mutating func insert(
-    _ job: Job, failedOn: [String], aloneFrom: Moment?, cannotConfirm: [String]? = nil
+    _ job: Job, failedOn: [String], attempts: Int, aloneFrom: Moment?, cannotConfirm: [String]?
   ) {
     if let cannotConfirm {
       let lane = Lane(model: job.request.model, cannotConfirm: cannotConfirm)
@@ -92,7 +95,8 @@ struct OpenJobs: Sendable {
     }
     guard failedOn.isEmpty else {
       retries.insert(job.id)
-      retryFailures[job.id] = Retry(model: job.request.model, failedOn: failedOn)
+      retryFailures[job.id] = Retry(
+        model: job.request.model, failedOn: failedOn, attempts: attempts)
       return
     }
     let picture = job.request.prompt.image
@@ -118,6 +122,7 @@ struct OpenJobs: Sendable {
   ///     are given no jobs that must run alone, either.
   ///   - workers: names of all workers that take jobs. A retry waits for a worker that has not
   ///     failed at it, as long as there is one.
+  ///   - capacity: how many jobs the worker holds at most.
   ///   - mayTakeOver: whether a group may be taken from another worker.
   ///   - holdsNothing: whether the worker may be given a job that must run alone.
   ///   - now: such a job may have to wait until then.
@@ -125,7 +130,7 @@ struct OpenJobs: Sendable {
     for worker: String, lastModel: Digest?, cached: [Digest],
     servers: ModelServers = ModelServers(),
     workersToAvoid: [Digest: Set<String>] = [:],
-    workers: [String], mayTakeOver: Bool, holdsNothing: Bool, at now: Moment
+    workers: [String], capacity: Int, mayTakeOver: Bool, holdsNothing: Bool, at now: Moment
   ) -> JobID? {
     func avoids(_ model: Digest) -> Bool {
       !servers.mayCompute(model, worker) || workersToAvoid[model]?.contains(worker) == true
@@ -133,13 +138,13 @@ struct OpenJobs: Sendable {
     if holdsNothing, !workersToAvoid.keys.contains(where: avoids), let job = takeAlone(at: now) {
       return job
     }
-    let retry = takeRetry(
-      for: worker, servers: servers, workersToAvoid: workersToAvoid, workers: workers, at: now)
-    if let job = retry {
-      return job
-    }
     let models = modelsByPreference(lastModel: lastModel, cached: cached).filter { !avoids($0) }
-    for model in models {
+    let behind = models.filter { confirmable(of: $0, by: worker) >= max(capacity, 1) }
+    let retry = takeRetry(
+      for: worker, servers: servers, workersToAvoid: workersToAvoid, workers: workers,
+      attemptsMin: behind.isEmpty ? 0 : 2, at: now)
+    if let retry { return retry }
+    for model in behind + models {
       if let job = take(from: model, for: worker) { return job }
     }
     guard mayTakeOver else { return nil }
@@ -196,6 +201,13 @@ struct OpenJobs: Sendable {
     return models.enumerated()
       .sorted { (rank($0.element), $0.offset) < (rank($1.element), $1.offset) }
       .map(\.element)
+  }
+
+  /// The number of waiting results that this worker can confirm.
+  private func confirmable(of model: Digest, by worker: String) -> Int {
+    (confirming[model] ?? []).reduce(0) { sum, lane in
+      lane.cannotConfirm?.contains(worker) == false ? sum + counts[lane, default: 0] : sum
+    }
   }
 
   private mutating func take(from model: Digest, for worker: String) -> JobID? {
@@ -264,7 +276,7 @@ struct OpenJobs: Sendable {
 
   private mutating func takeRetry(
     for worker: String, servers: ModelServers, workersToAvoid: [Digest: Set<String>],
-    workers: [String], at now: Moment
+    workers: [String], attemptsMin: Int, at now: Moment
   ) -> JobID? {
     var passed: [JobID] = []
     defer { for job in passed { retries.insert(job) } }
@@ -275,7 +287,9 @@ struct OpenJobs: Sendable {
         $0 != worker && !retry.failedOn.contains($0) && !avoiding.contains($0)
           && servers.mayCompute(retry.model, $0)
       }
-      let isAvoided = avoiding.contains(worker) || !servers.mayCompute(retry.model, worker)
+      let isAvoided =
+        avoiding.contains(worker) || !servers.mayCompute(retry.model, worker)
+        || retry.attempts < attemptsMin
       let hasWaited = retry.keptSince.map { now - $0 >= Self.retryPatience } ?? false
       if isAvoided || (retry.failedOn.contains(worker) && others && !hasWaited) {
         if !isAvoided, retry.keptSince == nil { retryFailures[job]?.keptSince = now }
