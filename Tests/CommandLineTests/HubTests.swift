@@ -59,11 +59,13 @@ private final class TinyHub: Sendable {
     ]
   }
 
-  @discardableResult func fetch(_ name: String = "owner/tiny") throws -> String {
+  @discardableResult func fetch(
+    _ name: String = "owner/tiny", onWait: (String) -> Void = { _ in }
+  ) throws -> String {
     var hub = ModelHub(environment: variables)
     hub.pause = .zero
     let snapshot = try hub.snapshot(of: #require(HubName(name, exists: { _ in false })))
-    try snapshot.fetch()
+    try snapshot.fetch(onWait: onWait)
     return snapshot.folder
   }
 
@@ -97,6 +99,23 @@ struct HubTests {
     try FileManager.default.removeItem(atPath: root + "/.comd")
     hub.server.close()
     #expect(try ModelFiles(hub.fetch()).seesPictures)
+  }
+
+  @Test("is waited for while another process fetches it, and says so")
+  func locked() throws {
+    let hub = try TinyHub()
+    let locks = hub.home.path("hub/.locks/models--owner--tiny")
+    try makeFolder(locks)
+    let hash = try Digest(ofFile: TinyHub.source + "/model.safetensors").hex
+    let lock = open("\(locks)/\(hash).lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+    defer { close(lock) }
+    try #require(flock(lock, LOCK_EX) == 0)
+    var awaited: [String] = []
+    try hub.fetch { file in
+      awaited.append(file)
+      flock(lock, LOCK_UN)
+    }
+    #expect(awaited == ["model.safetensors of owner/tiny"])
   }
 
   @Test("goes on where the connection was cut", arguments: [true, false])
@@ -224,7 +243,7 @@ struct HubTests {
   func realHub() throws {
     try withTemporaryFolder { home in
       let snapshot = try #require(Self.real(home))
-      try snapshot.fetch(weights: false)
+      try snapshot.fetch(weights: false, onWait: { _ in })
       #expect(
         snapshot.missing.map(\.path) == ["model.safetensors"] && snapshot.missingBytes > 80_000_000)
     }

@@ -25,7 +25,7 @@ package func requireModel(_ option: String, _ model: String) throws {
 package func modelPath(_ model: String, weights: Bool = true) throws -> String {
   guard let name = hubName(model) else { return model }
   let snapshot = try hub.snapshot(of: name)
-  try snapshot.fetch(weights: false)
+  try snapshot.fetch(weights: false, onWait: announceWait)
   if weights {
     // No gigabytes are fetched of an architecture that is not supported.
     _ = try ModelConfig(folder: snapshot.folder)
@@ -34,12 +34,16 @@ package func modelPath(_ model: String, weights: Bool = true) throws -> String {
   return snapshot.folder
 }
 
+private func announceWait(for file: String) {
+  log("comd: another process is fetching \(file); waiting until it has done so, or ends")
+}
+
 private func download(_ snapshot: HubSnapshot) throws {
   let (bytes, megabyte) = (snapshot.missingBytes, 1_000_000)
   let total = (bytes + megabyte - 1) / megabyte
   let progress = Progress("fetching \(snapshot.name)", unit: "MB", total: total)
   var done = 0
-  try snapshot.fetch { count in
+  try snapshot.fetch(onWait: announceWait) { count in
     done += count
     if done % megabyte < count { progress.update(done / megabyte) }
   }
@@ -61,7 +65,7 @@ extension ClusterSettings {
         let fact = "commit_\(name)"
         name.revision = try store?.fact(fact) ?? name.revision
         let snapshot = try hub.snapshot(of: name, isWhole: engine != nil)
-        try snapshot.fetch(weights: false)
+        try snapshot.fetch(weights: false, onWait: announceWait)
         model.path = snapshot.folder
         if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
       }

@@ -88,11 +88,14 @@ public struct HubSnapshot: Sendable {
   ///
   /// - Parameters:
   ///   - weights: false: only the small files, which describe the model.
+  ///   - onWait: is told of each file that another process is fetching, before it is waited for.
   ///   - onBytes: is told how many more have come.
   /// - Throws: `HubError`.
-  public func fetch(weights: Bool = true, onBytes: @escaping (Int) -> Void = { _ in }) throws {
+  public func fetch(
+    weights: Bool = true, onWait: (String) -> Void, onBytes: @escaping (Int) -> Void = { _ in }
+  ) throws {
     do {
-      for file in missing where weights || !file.isWeights { try fetch(file, onBytes) }
+      for file in missing where weights || !file.isWeights { try fetch(file, onWait, onBytes) }
     } catch let error where !(error is HubError) {
       throw HubError(name, .unwritable(cache: hub.cache, error.localizedDescription))
     }
@@ -103,11 +106,16 @@ public struct HubSnapshot: Sendable {
     if name.revision != commit { try? write(Data(commit.utf8), to: reference) }
   }
 
-  private func fetch(_ file: HubFile, _ onBytes: @escaping (Int) -> Void) throws {
+  private func fetch(
+    _ file: HubFile, _ onWait: (String) -> Void, _ onBytes: @escaping (Int) -> Void
+  ) throws {
     // The same lock as `huggingface_hub` takes.
     let lock = try appending(to: "\(hub.cache)/.locks/\(repository)/\(file.hash).lock")
     defer { try? lock.close() }
-    flock(lock.fileDescriptor, LOCK_EX)
+    if flock(lock.fileDescriptor, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
+      onWait("\(file.path) of \(name)")
+      flock(lock.fileDescriptor, LOCK_EX)
+    }
     let link = "\(folder)/\(file.path)"
     if size(of: link) == file.size { return }
     if size(of: blob(file)) != file.size { try download(file, onBytes) }
