@@ -112,7 +112,8 @@ tune:
 noun_phrases: builtin             # or a spaCy process:
 # noun_phrases: { spacy: "python3 noun_phrases.py" }
 # A folder whose files take the place of the built-in prompts: judge.txt, preference.txt,
-# augmentor.txt, system.txt, captions.txt, tasks.txt.
+# augmentor.txt, system.txt, captions.txt, tasks.txt. In the first three, {picture} says where
+# the picture stands; a fixed text before it and the question is read once, not for each job.
 # prompts: prompts
 
 # Commands of the workers' machines that answer or tune in place of comd's own engine:

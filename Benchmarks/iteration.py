@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 """Measures one whole iteration, phase by phase, in turns with a pipeline of other people's parts.
 
-usage: iteration.py text|pictures [--questions N] [--turns N] [--comd FILE] [--before FILE]
+usage: iteration.py text|pictures [--questions N] [--turns N] [--comd FILE] [--before FILE] [--record FILE]
 
   text      Qwen2.5-Coder-1.5B (Q4_K_M, from $COMD_MODELS_DIR) teaches SmolLM2-135M
   pictures  SmolLM2-135M behind the tower of facebook/dinov2-small teaches another one like it
 
 The questions are ScienceQA's, from $COMD_DATA_DIR. `--before` names another build of comd, which takes
 its turns, too. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run, and
-writes as many tokens for each; a batch of transformers goes on until its longest answer ends. Times include loading the models and saving the student.
+writes as many tokens for each; a batch of transformers goes on until its longest answer ends. Times run from
+the start of the process to the last new question; `starting` is comd's check of its inputs, and Python's imports.
+A turn takes about half an hour on two cores: `--record` keeps each, so that the same command goes on later.
 """
 
 import argparse
@@ -23,12 +25,13 @@ import struct
 import subprocess
 import sys
 import tempfile
+import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent
 STUDENT, TOWER = "HuggingFaceTB/SmolLM2-135M-Instruct", "facebook/dinov2-small"
 TEACHER = "Qwen2.5-Coder-1.5B-Instruct.Q4_K_M.gguf"
-PHASES = ["answering", "tuning", "assessing", "augmenting"]
+PHASES = ["starting", "answering", "tuning", "assessing", "augmenting"]
 # By their codes in a run's database.
 PURPOSES = ["teacher", "student", "judge", "augmentor"]
 
@@ -75,6 +78,7 @@ def write_settings(chosen, folder):
 def run_comd(comd, settings, run):
     """Runs until the new questions are written; the seconds of each phase."""
     command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1"]
+    started = time.time()
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
     lines = []
     for line in process.stderr:
@@ -87,6 +91,7 @@ def run_comd(comd, settings, run):
     seconds = {name: (end - start) / 1000 for (name, start), (_, end) in zip(begun, begun[1:])}
     if "augmenting 1" not in seconds:
         sys.exit("".join(lines[-20:]))
+    seconds["starting 1"] = round(dict(begun)["answering 1"] / 1000 - started, 3)
     return {phase: seconds[f"{phase} 1"] for phase in PHASES}
 
 
@@ -123,24 +128,52 @@ def run_pipeline(models, requests, folder):
     file = folder / "requests.json"
     file.write_text(json.dumps({"models": {role: model["path"] for role, model in models.items()}, "requests": requests}))
     python = os.environ.get("COMD_PYTHON", TOP / ".build/peers/bin/python")
+    started = time.time()
     output = subprocess.check_output([python, HERE / "peers/pipeline.py", file, folder / "tuned"], text=True)
-    return json.loads(output.splitlines()[-1])
+    seconds = json.loads(output.splitlines()[-1])
+    return {"starting": round(seconds.pop("begun") - started, 3)} | seconds
 
 
-def print_table(turns, requests):
-    """Medians with their spread, and tokens read or written a second, cached or not."""
+def tokens_of(requests):
+    """Read or written in each phase, cached or not."""
     tokens = {role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES}
     learnt = sum(one["read"] for one in requests["student"]) + sum(one["written"] for one in requests["teacher"])
-    tokens = dict(zip(PHASES, [tokens["teacher"], learnt, tokens["student"] + tokens["judge"], tokens["augmentor"]]))
-    print("| phase | tokens |", " | ".join(turns), "|\n|---|---:|" + "---:|" * len(turns))
+    return dict(zip(PHASES, [0, tokens["teacher"], learnt, tokens["student"] + tokens["judge"], tokens["augmentor"]]))
+
+
+def run_turn(chosen):
+    """For each side: its seconds and tokens by phase, and the tables of comd's report."""
+    builds = ({"comd before": chosen.before} if chosen.before else {}) | {"comd": chosen.comd}
+    turn = {}
+    with tempfile.TemporaryDirectory() as folder:
+        folder = pathlib.Path(folder)
+        models, pictures = write_settings(chosen, folder)
+        for side, comd in builds.items():
+            seconds = run_comd(comd, folder / "cluster.yaml", folder / side)
+            requests = requests_of(folder / side, pictures)
+            report = subprocess.check_output([comd, "report", f"--dir={folder / side}"], text=True)
+            tables = [part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))]
+            turn[side] = {"seconds": seconds, "tokens": tokens_of(requests), "tables": tables}
+            print(f"{side}: {seconds}", file=sys.stderr, flush=True)
+        turn["pipeline"] = {"seconds": run_pipeline(models, requests, folder), "tokens": tokens_of(requests), "tables": []}
+        print(f"pipeline: {turn['pipeline']['seconds']}", file=sys.stderr, flush=True)
+    return turn
+
+
+def print_table(turns):
+    """Medians with their spread; then where comd's time went in the last turn."""
+    print("| phase |", " | ".join(turns[0]), "|\n|---|" + "---:|" * len(turns[0]))
     for name, phases in [(phase, [phase]) for phase in PHASES] + [("all", PHASES)]:
-        count, cells = sum(tokens[phase] for phase in phases), []
-        for side in turns.values():
-            seconds = [sum(turn[phase] for phase in phases) for turn in side]
-            middle = statistics.median(seconds)
+        cells = []
+        for side, first in turns[0].items():
+            seconds = [sum(turn[side]["seconds"][phase] for phase in phases) for turn in turns]
+            middle, tokens = statistics.median(seconds), sum(first["tokens"][phase] for phase in phases)
             spread = f" ({min(seconds):.0f}–{max(seconds):.0f})" if len(seconds) > 1 else ""
-            cells.append(f"{middle:.0f} s{spread}, {count / middle:.0f} tok/s")
-        print(f"| {name} | {count:,} |", " | ".join(cells), "|")
+            cells.append(f"{middle:.0f} s{spread}" + (f", {tokens / middle:.0f} tok/s" if tokens else ""))
+        print(f"| {name} |", " | ".join(cells), "|")
+    for side, last in turns[-1].items():
+        if last["tables"]:
+            print(f"\n{side}:", *last["tables"], sep="\n\n")
 
 
 def main():
@@ -150,23 +183,20 @@ def main():
     parser.add_argument("--turns", type=int, default=3)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--before", help="another build of comd")
+    parser.add_argument("--record", type=pathlib.Path, help="JSON lines; turns of the same programs that are in it are not run again")
     chosen = parser.parse_args()
-    builds = ({"comd before": chosen.before} if chosen.before else {}) | {"comd": chosen.comd}
-    turns = {side: [] for side in [*builds, "pipeline"]}
-    for turn in range(chosen.turns):
-        with tempfile.TemporaryDirectory() as folder:
-            folder = pathlib.Path(folder)
-            models, pictures = write_settings(chosen, folder)
-            for side, seconds in turns.items():
-                if side in builds:
-                    seconds.append(run_comd(builds[side], folder / "cluster.yaml", folder / side))
-                else:
-                    requests = requests_of(folder / "comd", pictures)
-                    seconds.append(run_pipeline(models, requests, folder))
-                print(f"{turn + 1}/{chosen.turns} {side}: {seconds[-1]}", file=sys.stderr, flush=True)
-            report = subprocess.check_output([chosen.comd, "report", f"--dir={folder}/comd"], text=True)
-    print_table(turns, requests)
-    print("", *(part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))), sep="\n\n")
+    lines = chosen.record.read_text().splitlines() if chosen.record and chosen.record.exists() else []
+    files = [chosen.before, chosen.comd, HERE / "peers/pipeline.py"]
+    programs = [hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest()[:12] for file in files if file]
+    workload = {"work": chosen.work, "questions": chosen.questions, "programs": programs}
+    turns = [record["sides"] for record in map(json.loads, lines) if record["workload"] == workload]
+    while len(turns) < chosen.turns:
+        print(f"turn {len(turns) + 1} of {chosen.turns}", file=sys.stderr, flush=True)
+        turns.append(run_turn(chosen))
+        if chosen.record:
+            with chosen.record.open("a") as file:
+                print(json.dumps({"generator": "Benchmarks/iteration.py", "workload": workload, "sides": turns[-1]}), file=file)
+    print_table(turns)
 
 
 if __name__ == "__main__":

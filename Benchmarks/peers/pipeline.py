@@ -1,11 +1,12 @@
-"""One iteration with other people's parts; prints the seconds of each phase. See ../iteration.py.
+"""One iteration with other people's parts; prints when it began, and each phase's seconds. See ../iteration.py.
 
 usage: pipeline.py REQUESTS.json FOLDER_OF_THE_TUNED_STUDENT
 
 A teacher in GGUF runs in llama.cpp's server, with continuous batching and its prompt cache; both orders
-of a judgement go to the same slot. A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in
-transformers, in batches of similar length. So does the student, which is then not converted after its
-tuning. A judge writes its two scores and nothing else.
+of a judgement go to the same slot. Each slot reads the fixed text of judge and augmentor anew, so these get
+fewer slots. A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in transformers, in batches of
+similar length. So does the student, which is then not converted after its tuning. A judge writes its two
+scores and nothing else.
 """
 
 import concurrent.futures
@@ -15,6 +16,7 @@ import os
 import pathlib
 import queue
 import sys
+import time
 import urllib.request
 
 import measuring
@@ -44,14 +46,14 @@ class LlamaServer:
         settings.n_parallel, settings.n_ctx = SLOTS, 1024 * SLOTS
         settings.cpuparams.n_threads = settings.cpuparams_batch.n_threads = THREADS
         self.server = xllamacpp.Server(settings)
-        self.slots = queue.SimpleQueue()
-        for slot in range(SLOTS):
-            self.slots.put(slot)
 
-    def answer(self, requests):
+    def answer(self, requests, slots=SLOTS):
+        self.slots = queue.SimpleQueue()
+        for slot in range(slots):
+            self.slots.put(slot)
         by_question = sorted(requests, key=lambda request: request["question"])
         groups = [list(group) for _, group in itertools.groupby(by_question, lambda request: request["question"])]
-        with concurrent.futures.ThreadPoolExecutor(SLOTS) as pool:
+        with concurrent.futures.ThreadPoolExecutor(slots) as pool:
             list(pool.map(self.answer_in_one_slot, groups))
 
     def answer_in_one_slot(self, requests):
@@ -83,7 +85,8 @@ class Transformers:
         return dict(given) | (dict(self.processor(pictures, return_tensors="pt")) if pictures else {})
 
     @torch.inference_mode()
-    def answer(self, requests):
+    def answer(self, requests, slots=None):
+        """It has no prompt cache, so its batches are always full."""
         self.model.eval()
         for batch in batches(sorted(requests, key=lambda request: request["read"]), SLOTS):
             given = self.inputs(batch, [request["prompt"] for request in batch])
@@ -120,6 +123,7 @@ class Transformers:
 
 
 def main(file, tuned):
+    begun = time.time()
     torch.set_num_threads(THREADS)
     transformers.logging.disable_progress_bar()
     work = json.loads(pathlib.Path(file).read_text())
@@ -136,10 +140,11 @@ def main(file, tuned):
     phases = {
         "answering": lambda: model("teacher").answer(requests["teacher"]),
         "tuning": lambda: model("student").tune(samples, tuned),
-        "assessing": lambda: (model("student").answer(requests["student"]), model("teacher").answer(requests["judge"])),
-        "augmenting": lambda: model("teacher").answer(requests["augmentor"]),
+        "assessing": lambda: (model("student").answer(requests["student"]), model("teacher").answer(requests["judge"], slots=2)),
+        "augmenting": lambda: model("teacher").answer(requests["augmentor"], slots=4),
     }
-    print(json.dumps({name: round(measuring.seconds(phase), 3) for name, phase in phases.items()}), flush=True)
+    seconds = {name: round(measuring.seconds(phase), 3) for name, phase in phases.items()}
+    print(json.dumps({"begun": begun} | seconds), flush=True)
 
 
 main(*sys.argv[1:])

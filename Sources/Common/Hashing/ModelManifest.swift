@@ -103,30 +103,25 @@ public struct ModelManifest: Hashable, Sendable {
 
   /// Reads and hashes the files of a folder, following links and skipping hidden files; or a single
   /// file, such as a GGUF.
-  public init(scanning path: String) throws(ManifestError) {
+  ///
+  /// - Parameter hash: the digest of the file at a path.
+  /// - Throws: `ManifestError`, and what `hash` throws.
+  public init(
+    scanning path: String, hash: (String) throws -> Digest = Digest.init(ofFile:)
+  ) throws {
+    func file(_ name: String, at path: String) throws -> File {
+      File(path: name, size: fileSize(path) ?? 0, sha256: try hash(path))
+    }
     var isFolder: ObjCBool = false
     guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) else {
-      throw .unreadable(path: path, reason: "no such file or folder")
+      throw ManifestError.unreadable(path: path, reason: "no such file or folder")
     }
     guard isFolder.boolValue else {
-      try self.init(files: [
-        ModelManifest.file(URL(filePath: path).lastPathComponent, at: path)
-      ])
+      try self.init(files: [file(URL(filePath: path).lastPathComponent, at: path)])
       return
     }
-    var files: [File] = []
-    for name in try ModelManifest.names(in: path, below: "", depth: 0) {
-      files.append(try ModelManifest.file(name, at: path + "/" + name))
-    }
-    try self.init(files: files)
-  }
-
-  private static func file(_ name: String, at path: String) throws(ManifestError) -> File {
-    do {
-      return File(path: name, size: fileSize(path) ?? 0, sha256: try Digest(ofFile: path))
-    } catch {
-      throw .unreadable(path: path, reason: "\(error)")
-    }
+    let names = try ModelManifest.names(in: path, below: "", depth: 0)
+    try self.init(files: names.map { try file($0, at: path + "/" + $0) })
   }
 
   /// Paths of the files below a folder. The depth is bounded: a link may lead back up.

@@ -1,4 +1,6 @@
+import Dispatch
 public import Domain
+import Synchronization
 
 /// Bytes in each piece of a blob; the last piece may be shorter. Files are also read and written in
 /// blocks of this size.
@@ -38,23 +40,25 @@ public struct PieceList: Hashable, Sendable {
 
   public var bytes: [UInt8] { digests.flatMap(\.bytes) }
 
-  /// Reads a file once.
+  /// Reads a file once; one thread hashes the whole and another one the pieces.
   /// - Returns: the list, and the digest of the whole.
   public static func reading(_ path: String) throws(BlobError) -> (pieces: PieceList, blob: Digest)
   {
-    var whole = IncrementalHash()
+    let whole = Mutex(IncrementalHash())
+    let digests = Mutex<[UInt8]>([])
     var size: Int64 = 0
-    var digests: [UInt8] = []
     try naming(path) {
       try forEachPiece(of: path) { piece in
-        whole.update(piece)
         size += Int64(piece.count)
-        digests += Digest(hashing: piece).bytes
+        DispatchQueue.concurrentPerform(iterations: 2) { thread in
+          if thread == 0 { return whole.withLock { $0.update(piece) } }
+          digests.withLock { $0 += Digest(hashing: piece).bytes }
+        }
       }
     }
-    let blob = whole.finish()
+    let blob = whole.withLock { $0.finish() }
     if size == 0 { return (PieceList(only: blob, size: 0), blob) }
-    guard let list = PieceList(size: size, bytes: digests) else {
+    guard let list = PieceList(size: size, bytes: digests.withLock { $0 }) else {
       throw .io(path: path, reason: "it changed while it was read")
     }
     return (list, blob)

@@ -67,10 +67,12 @@ final class FileDigestCache: Sendable {
   private static func end(_ count: Int) -> String { "end\t\(count)\n" }
 
   /// The digest of a file, hashed unless it is known and unchanged. Links are followed.
-  func digest(ofFile file: String) throws -> Digest {
+  func digest(
+    ofFile file: String, hash: (String) throws -> Digest = Digest.init(ofFile:)
+  ) throws -> Digest {
     let status = try FileStatus(file)
     if let known = known(file, status) { return known.digest }
-    let digest = try Digest(ofFile: file)
+    let digest = try hash(file)
     remember(file, Entry(digest: digest, size: status.size, changed: status.changed))
     return digest
   }

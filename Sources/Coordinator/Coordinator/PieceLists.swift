@@ -3,8 +3,8 @@ import Executors
 import Foundation
 import Hashing
 
-/// The piece lists of blobs that workers fetch from each other. A list is made at the first
-/// request, by reading the whole blob, and kept in `RUN/pieces`.
+/// The piece lists of blobs that workers fetch from each other, kept in `RUN/pieces`. Those of the
+/// user's models are made while these are hashed, others at the first request.
 ///
 /// Runs on its own thread: reading a model of several gigabytes takes seconds.
 actor PieceLists {
@@ -24,19 +24,25 @@ actor PieceLists {
   /// - Throws: `BlobError`; `.corrupt` when the file no longer has the blob's digest.
   func list(of blob: Digest, size: Int64, at path: String) throws(BlobError) -> PieceList {
     if let list = known.first(where: { $0.blob == blob })?.pieces { return list }
-    let file = "\(folder)/\(blob.hex)"
     let list: PieceList
-    if let kept = read(file, size: size) {
+    if let kept = read("\(folder)/\(blob.hex)", size: size) {
       list = kept
     } else {
       let (made, found) = try PieceList.reading(path)
       guard found == blob else { throw .corrupt(blob, path: path) }
       list = made
-      write(list, to: file)
+      Self.write(list, of: blob, into: folder)
     }
     known.append((blob, list))
     if known.count > Self.knownMax { known.removeFirst() }
     return list
+  }
+
+  /// Hashes a file, and keeps its list in this folder, so that the file need not be read again.
+  static func digest(ofFile path: String, keepingListIn folder: String) throws -> Digest {
+    let (list, blob) = try PieceList.reading(path)
+    if list.count > 1 { write(list, of: blob, into: folder) }
+    return blob
   }
 
   /// A stored list ends with the digest of its content; a damaged one is made again.
@@ -48,10 +54,10 @@ actor PieceLists {
   }
 
   /// Ignores errors: a list that cannot be stored is made again after a restart.
-  private func write(_ list: PieceList, to file: String) {
+  private static func write(_ list: PieceList, of blob: Digest, into folder: String) {
     let bytes = list.bytes
     try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     try? Data(bytes + Digest(hashing: bytes).bytes).write(
-      to: URL(filePath: file), options: .atomic)
+      to: URL(filePath: "\(folder)/\(blob.hex)"), options: .atomic)
   }
 }

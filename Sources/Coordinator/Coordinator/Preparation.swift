@@ -124,7 +124,9 @@ struct Preparation {
     defer { progress.end() }
     let files = try concurrentMap(paths, chunk: 1) { path in
       Result {
-        let digest = try fileDigests.digest(ofFile: path)
+        let digest = try fileDigests.digest(ofFile: path) {
+          try PieceLists.digest(ofFile: $0, keepingListIn: folder.pieces)
+        }
         progress.add(1)
         return ModelManifest.File(
           path: lastPart(of: path), size: fileDigests.file(of: digest)?.size ?? 0, sha256: digest)

@@ -155,20 +155,29 @@ struct ChatQuestion: Decodable {
     var rest = messages[...]
     var system: [String] = []
     while let first = rest.first, ["system", "developer"].contains(first.role) {
-      system.append(try text(of: first))
+      system.append(try text(of: first.parts))
       rest = rest.dropFirst()
     }
     var pictures: [Digest: [UInt8]] = [:]
     var order: [Digest] = []
     var placement = ImagePlacement.beforeQuestion
-    if let first = rest.first, first.role == "user" {
+    var lead = ""
+    if var first = rest.first, first.role == "user" {
       for part in first.parts where part.type == "image_url" {
         let bytes = try picture(part)
         let digest = Digest(hashing: bytes)
         pictures[digest] = bytes
         order.append(digest)
       }
-      if !order.isEmpty, first.parts.first?.type == "text" { placement = .afterQuestion }
+      if let place = first.parts.firstIndex(where: { $0.type == "image_url" }), place > 0 {
+        if first.parts[place...].contains(where: { $0.type == "text" }) {
+          lead = try text(of: first.parts[..<place])
+          first.parts.removeFirst(place)
+          rest[rest.startIndex] = first
+        } else {
+          placement = .afterQuestion
+        }
+      }
     }
     var turns: [Turn] = []
     while rest.count > 1 {
@@ -178,19 +187,20 @@ struct ChatQuestion: Decodable {
       }
       turns.append(
         Turn(
-          question: try text(of: question, mayShow: turns.isEmpty), answer: try text(of: answer)))
+          question: try text(of: question.parts, mayShow: turns.isEmpty),
+          answer: try text(of: answer.parts)))
     }
     guard let last = rest.first, last.role == "user" else {
       throw ChatProblem("messages: the last one must be the user's")
     }
     let prompt = template.prompt(
-      system: system.joined(separator: "\n"), images: order, placement: placement, history: turns,
-      question: try text(of: last, mayShow: turns.isEmpty))
+      system: system.joined(separator: "\n"), lead: lead, images: order, placement: placement,
+      history: turns, question: try text(of: last.parts, mayShow: turns.isEmpty))
     return (prompt, pictures)
   }
 
-  private func text(of message: Message, mayShow: Bool = false) throws -> String {
-    let texts = try message.parts.compactMap { part -> String? in
+  private func text(of parts: some Sequence<Message.Part>, mayShow: Bool = false) throws -> String {
+    let texts = try parts.compactMap { part -> String? in
       switch part.type {
       case "text": return part.text ?? ""
       case "image_url" where mayShow: return nil

@@ -122,7 +122,7 @@ private func bare(_ text: String) -> String {
 private let labels = [
   "new question:", "new instruction:", "question:", "instruction:", "new question or instruction:",
   "新问题:", "问题:", "新しい質問:", "質問:", "новый вопрос:", "вопрос:", "nueva pregunta:", "pregunta:",
-  "nouvelle question:", "neue frage:", "frage:",
+  "given question:", "nouvelle question:", "neue frage:", "frage:",
 ]
 
 private func withoutLabel(_ text: String) -> String {

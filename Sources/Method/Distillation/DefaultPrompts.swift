@@ -10,16 +10,17 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
   case .judge:
     """
-    {question}
-
-    Two assistants were asked the above about this picture, and you are the referee. Compare their \
-    answers with what the picture shows. Weigh how useful each is, how relevant to the question, \
-    how accurate, and its level of detail. Longer is not better, and which answer comes first \
-    means nothing.
+    Two assistants were asked the question below about a picture, and you are the referee. Compare \
+    their answers with what the picture shows. Weigh how useful each is, how relevant to the \
+    question, how accurate, and its level of detail. Longer is not better, and which answer comes \
+    first means nothing.
     Give each answer one overall score from \(scoreScale.lowerBound) (worst) to \
     \(scoreScale.upperBound) (best). The first line of your reply \
     holds only two numbers with one space between them: the score of answer 1, then the score of \
     answer 2. From the second line on, explain your scores.
+    {picture}
+    [Question]
+    {question}
 
     [Answer 1]
     {answer_1}
@@ -44,13 +45,15 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
   case .augmentor:
     """
-    {question}
+    Below is a question that was asked about this picture or another one. Write one new question \
+    or instruction about this picture. It has to be of the same kind ({task}), at least as \
+    difficult, and about something else than the given one. It must be possible to answer it from \
+    the picture. Reply with the new question or instruction alone, on one line, without an answer. \
+    If the given one has choices, put new choices below the new one in the same way.
+    {picture}
+    Given question: {question}
 
-    The above was asked about this picture or another one. Write one new question or instruction \
-    about this picture. It has to be of the same kind ({task}), at least as difficult, and about \
-    something else than the one above. It must be possible to answer it from the picture. Reply \
-    with the new question or instruction alone, on one line, without an answer. If the one above \
-    has choices, put new choices below the new one in the same way.
+    Do not answer it, but write the new one.
     """
   case .captions:
     """

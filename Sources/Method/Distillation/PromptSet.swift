@@ -47,24 +47,19 @@ extension PromptSet {
 
   /// Asks the judge for both scores, in one order of the answers (eq. 5), or for the better answer.
   ///
-  /// System text, picture and question come first, as in the prompt that asks the question itself,
-  /// and the answers last, so that the prompts about one instruction have the longest possible
-  /// prefix in common.
+  /// The built-in text for scores has the task first, then picture and question, and the answers
+  /// last, so that prompts have the longest possible prefix in common.
   public func judgement(
     of question: String, images: [Digest], teacher: String, student: String,
     order: PresentationOrder, scores: ScoreSource = .expected,
     in template: ConversationTemplate
   ) -> Prompt {
     let asked = scores == .preference ? preference : judge
-    let text = asked.filled { placeholder in
-      switch (placeholder, order) {
-      case (.question, _): question
-      case (.firstAnswer, .teacherFirst), (.secondAnswer, .studentFirst): trimmed(teacher)
-      case (.firstAnswer, .studentFirst), (.secondAnswer, .teacherFirst): trimmed(student)
-      case (.task, _): preconditionFailure("a judge's text has no task")
-      }
-    }
-    return template.prompt(system: system, images: images, question: text)
+    let answers = order == .teacherFirst ? [teacher, student] : [student, teacher]
+    let (lead, rest) = asked.filled([
+      .question: question, .firstAnswer: trimmed(answers[0]), .secondAnswer: trimmed(answers[1]),
+    ])
+    return template.prompt(system: system, lead: lead, images: images, question: rest)
   }
 
   /// Asks the augmentor for one new instruction about the pictures: same task type, other content.
@@ -73,15 +68,10 @@ extension PromptSet {
   public func newInstruction(
     from instruction: Instruction, in template: ConversationTemplate
   ) -> Prompt {
-    let text = augmentor.filled { placeholder in
-      switch placeholder {
-      case .question: instruction.text
-      case .task: tasks[instruction.task] ?? instruction.task.name
-      case .firstAnswer, .secondAnswer:
-        preconditionFailure("an augmentor's text has no answers")
-      }
-    }
-    return template.prompt(system: system, images: instruction.images, question: text)
+    let (lead, rest) = augmentor.filled([
+      .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
+    ])
+    return template.prompt(system: system, lead: lead, images: instruction.images, question: rest)
   }
 
   /// Turns a caption pair of stage 1 into a conversation of one turn: a randomly chosen request for

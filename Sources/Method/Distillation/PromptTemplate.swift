@@ -26,6 +26,9 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     case .system, .captions, .tasks: []
     }
   }
+
+  /// These, and those that it may leave out.
+  var allowedPlaceholders: [Placeholder] { placeholders.isEmpty ? [] : placeholders + [.picture] }
 }
 
 /// A place in a prompt text that is filled in, written `{name}`.
@@ -34,6 +37,9 @@ public enum Placeholder: String, Hashable, Codable, Sendable, CaseIterable {
   case firstAnswer = "answer_1"
   case secondAnswer = "answer_2"
   case task
+  /// Without it, pictures come before the text. What precedes both it and `question` is the same in
+  /// many prompts, so that a model reads it once.
+  case picture
 }
 
 /// What is wrong with a user's prompt text.
@@ -78,7 +84,7 @@ public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 
   private func allowed(in role: PromptRole) -> String {
-    let names = role.placeholders.map { "{\($0.rawValue)}" }
+    let names = role.allowedPlaceholders.map { "{\($0.rawValue)}" }
     return names.isEmpty
       ? "it has no placeholders, remove the braces" : "allowed are " + names.joined(separator: ", ")
   }
@@ -112,7 +118,7 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
         continue
       }
       guard let placeholder = Placeholder(rawValue: String(name)),
-        role.placeholders.contains(placeholder)
+        role.allowedPlaceholders.contains(placeholder)
       else { throw .unknown(String(name), role) }
       guard !segments.contains(.placeholder(placeholder)) else {
         throw .repeated(placeholder, role)
@@ -129,13 +135,24 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
     self.segments = segments.filter { $0 != .literal("") }
   }
 
-  /// Fills in every placeholder. Values are inserted unchanged: braces in them are plain text.
-  func filled(_ value: (Placeholder) -> String) -> String {
-    segments.map { segment in
-      switch segment {
-      case .literal(let text): text
-      case .placeholder(let placeholder): value(placeholder)
-      }
-    }.joined()
+  /// Fills in the placeholders. Values are inserted unchanged: braces in them are plain text.
+  ///
+  /// - Parameter values: for all that the role needs.
+  /// - Returns: the texts before and after the pictures, without the white space next to these.
+  func filled(_ values: [Placeholder: String]) -> (lead: String, rest: String) {
+    func text(_ segments: ArraySlice<Segment>) -> String {
+      segments.map { segment in
+        switch segment {
+        case .literal(let text): return text
+        case .placeholder(let placeholder):
+          guard let value = values[placeholder] else { preconditionFailure("no \(placeholder)") }
+          return value
+        }
+      }.joined()
+    }
+    guard let picture = segments.firstIndex(of: .placeholder(.picture)) else {
+      return ("", text(segments[...]))
+    }
+    return (trimmed(text(segments[..<picture])), trimmed(text(segments[(picture + 1)...])))
   }
 }

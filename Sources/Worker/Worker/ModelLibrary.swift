@@ -118,13 +118,15 @@ actor ModelLibrary {
 
   /// Puts a saved model folder into the cache, uploads it and returns its digest.
   func publish(folder saved: String) async throws -> Digest {
-    let manifest = try ModelManifest(scanning: saved)
-    let pin = cache.pin([manifest.digest] + manifest.files.map(\.sha256))
-    defer { withExtendedLifetime(pin) {} }
-    for file in manifest.files {
-      _ = try cache.put(file: saved + "/" + file.path)
-      try await blobs.upload(file.sha256)
+    var pins: [BlobCache.Pin] = []
+    defer { withExtendedLifetime(pins) {} }
+    let manifest = try ModelManifest(scanning: saved) { file in
+      let blob = try cache.put(file: file)
+      pins.append(cache.pin([blob]))
+      return blob
     }
+    pins.append(cache.pin([manifest.digest]))
+    for file in manifest.files { try await blobs.upload(file.sha256) }
     let digest = try cache.put(manifest.canonicalBytes)
     try await blobs.upload(digest)
     return digest

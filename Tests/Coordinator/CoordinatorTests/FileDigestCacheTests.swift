@@ -38,6 +38,21 @@ struct InventoryTests {
     #expect(try again.digest(ofFile: file) == Digest(hashing: "seven".utf8))
   }
 
+  @Test("come with a list of pieces for a large file, which is then not read again")
+  func pieces() async throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let (file, lists) = (folder + "/weights", folder + "/pieces")
+    let pieces = [[UInt8](repeating: 1, count: pieceBytes), [2, 3]]
+    try Data(pieces.joined()).write(to: URL(filePath: file))
+    let blob = try PieceLists.digest(ofFile: file, keepingListIn: lists)
+    #expect(blob == Digest(hashing: pieces.joined()))
+    try FileManager.default.removeItem(atPath: file)
+    let size = Int64(pieceBytes + 2)
+    let list = try await PieceLists(folder: lists).list(of: blob, size: size, at: file)
+    #expect(list.digests == pieces.map { Digest(hashing: $0) })
+  }
+
   @Test("finds the pictures again when their folder has moved, and leaves others where they are")
   func moved() throws {
     let (before, now) = (folder + "/photos", folder + "/other place/photos")

@@ -175,4 +175,16 @@ struct ChatServerTests {
           system: "be brief", images: [picture], history: [Turn(question: "a", answer: "b")],
           question: "c"))
   }
+
+  @Test("leaves a picture between two texts, or behind one", arguments: [true, false])
+  func placement(isBetween: Bool) throws {
+    let body = """
+      {"messages": [{"role": "user", "content": [{"type": "text", "text": "a"},
+        {"type": "image_url", "image_url": {"url": "data:image/png;base64,AAEC"}}
+        \(isBetween ? #", {"type": "text", "text": "b"}"# : "")]}]}
+      """
+    let (prompt, pictures) = try ChatQuestion(Data(body.utf8)).prompt(in: .plain)
+    let picture = PromptPart.image(try #require(pictures.keys.first))
+    #expect(prompt.parts.dropLast() == [.text("a"), picture] + (isBetween ? [.text("b")] : []))
+  }
 }

@@ -65,6 +65,19 @@ struct TokenTreeTests {
     #expect(twins.probabilities([[-5]]) == [0.5, 0.5])
   }
 
+  @Test("computes no token twice where each branch has one that continues it")
+  func rows() throws {
+    let model = try Golden("llava-clip").served(.f32)
+    let prompt: [Int32] = [7, 12, 30, 8, 21]
+    let replies: [[Int32]] = [10, 11].flatMap { [[$0, 9, 12], [$0, 9, 13], [$0, 9, 13, 14]] }
+    let input = GenerationInput(
+      ModelInput(tokens: prompt), allowed: try #require(TokenTree(replies)), temperature: 100)
+    let generator = Generator(model: model, compute: try Compute())
+    _ = try generator.run([input])
+    #expect(generator.cost.tokensRead == prompt.count + 2 * 3)
+    #expect(generator.pool.usedCount == 0)
+  }
+
   @Test("weighs replies as the model's logits of each whole reply do")
   func logits() throws {
     let golden = try Golden("llava-clip")

@@ -83,6 +83,7 @@ struct ProposalCleaningTests {
       ("What does \"STOP\" mean?", "What does \"STOP\" mean?"),
       ("\"A\" or \"B\"", "\"A\" or \"B\""), ("这是什么？", "这是什么？"),
       ("**New question:** What is it?", "What is it?"), ("**What is it?**", "What is it?"),
+      ("Given question: What?", "What?"),
       ("**Question**: *What?*", "What?"), ("New question:\n\nWhat is it?", "What is it?"),
       ("新问题：这是什么？", "这是什么？"), ("「これは何？」", "これは何？"), ("Вопрос: «Что это?»", "Что это?"),
       ("What is 2 * 3 * 4?", "What is 2 * 3 * 4?"),

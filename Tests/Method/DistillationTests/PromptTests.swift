@@ -1,6 +1,7 @@
-import Distillation
 import Domain
 import Testing
+
+@testable import Distillation
 
 @Suite("A prompt text")
 struct PromptTemplateTests {
@@ -21,6 +22,9 @@ struct PromptTemplateTests {
         == .repeated(.firstAnswer, .judge))
     #expect(reason(.judge, "{question} {answer_1} {answer_2} {task}") == .unknown("task", .judge))
     #expect(reason(.augmentor, "{question}") == .missing(.task, .augmentor))
+    #expect(
+      reason(.augmentor, "{picture} {question} {task} {picture}")
+        == .repeated(.picture, .augmentor))
     #expect(reason(.augmentor, " \n") == .empty(.augmentor))
     #expect(reason(.captions, "\n \n") == .empty(.captions))
     #expect(reason(.tasks, "detail: in detail\nno colon") == .taskLine(2, "no colon"))
@@ -33,7 +37,7 @@ struct PromptTemplateTests {
     #expect(
       PromptError.unknown("answer_3", .judge).description
         == "the judge prompt has {answer_3}, which nothing fills in: "
-        + "allowed are {question}, {answer_1}, {answer_2}")
+        + "allowed are {question}, {answer_1}, {answer_2}, {picture}")
     #expect(PromptError.missing(.task, .augmentor).description.contains("{task}"))
   }
 
@@ -94,30 +98,54 @@ struct PromptSetTests {
     }
   }
 
-  @Test("share their beginning: picture and question for all, and the answers come last")
-  func sharedBeginning() {
-    let question = "What is the dog doing?"
+  @Test("begin with the task, which is the same for all pictures and questions; answers come last")
+  func sharedBeginning() throws {
     for template in ConversationTemplate.all {
-      let answer = prompts.answer(question, images: [image], in: template).parts
-      let judgements = PresentationOrder.allCases.map {
-        prompts.judgement(
-          of: question, images: [image], teacher: "T", student: "S", order: $0, in: template
-        ).parts
-      }
-      let new = prompts.newInstruction(
-        from: instruction(1, of: image, question), in: template
-      ).parts
-      for other in judgements + [new] {
-        let picture = answer.firstIndex(of: .image(image)) ?? 0
-        #expect(Array(other[...picture]) == Array(answer[...picture]))
-        guard case .text(let text) = other[picture + 1] else {
-          Issue.record("the question is expected after the picture")
-          continue
+      func asked(_ question: String, _ image: Digest) -> [[PromptPart]] {
+        let judgements = PresentationOrder.allCases.map {
+          prompts.judgement(
+            of: question, images: [image], teacher: "T", student: "S", order: $0, in: template)
         }
-        #expect(text.drop { $0.isNewline }.hasPrefix(question))
+        let new = prompts.newInstruction(from: instruction(1, of: image, question), in: template)
+        return (judgements + [new]).map(\.parts)
       }
-      #expect(text(Prompt(judgements[0])).contains("[Answer 1]\nT\n"))
+      let (some, others) = (asked("Who runs?", image), asked("Why?", picture(4)))
+      for (parts, other) in zip(some, others) {
+        let place = try #require(parts.firstIndex(of: .image(image)))
+        #expect(parts[..<place] == other[..<place])
+        let rest = text(Prompt(Array(parts[place...])))
+        #expect(rest.contains("Who runs?") && rest.count < 120)
+      }
+      #expect(text(Prompt(some[0])).contains("Who runs?\n\n[Answer 1]\nT\n"))
     }
+  }
+
+  @Test("show the picture where they say, or first if they do not or the model's form needs that")
+  func pictures() throws {
+    func asked(
+      _ text: String, _ images: [Digest], _ template: ConversationTemplate = .chatML
+    ) throws -> String {
+      let prompts = try PromptSet(replacing: [.system: "", .augmentor: text, .tasks: "k: K"])
+      var instruction = instruction(1, "Q", task: TaskType("k"))
+      instruction.images = images
+      let parts = prompts.newInstruction(from: instruction, in: template).parts.map { part in
+        switch part {
+        case .text(let text): text
+        case .image: "#"
+        case .control: "|"
+        }
+      }
+      return String(parts.joined().split(separator: "|")[0].dropFirst("user\n".count))
+    }
+    let between = "{task}\n\n{picture} {question}"
+    #expect(try asked(between, [image, picture(4)]) == "K\n##\nQ")
+    #expect(try asked(between, []) == "K\n\nQ")
+    #expect(try asked("{task} {question}", [image]) == "#\nK Q")
+    #expect(try asked("{picture}\n{task} {question}", [image]) == "#\nK Q")
+    #expect(try asked("{task} {question} {picture}", [image]) == "K Q\n#")
+    var strict = ConversationTemplate.chatML
+    strict.picturesLast = nil
+    #expect(try asked(between, [image], strict) == "#\nK\n\nQ")
   }
 
   @Test("name the task type to the augmentor: by its description, or else by its name")

@@ -41,8 +41,8 @@ public final class Generator {
   /// The result of a request: an answer, `DeadlinePassed` or `NotFinite`.
   public typealias Ended = (id: Int, result: Result<GeneratedAnswer, any Error>, cost: WorkCost)
 
-  /// A common prefix shorter than this is computed again instead of copied.
-  private static let sharedRowsMin = 8
+  /// A request does not wait for fewer rows than this that another one is computing.
+  private static let awaitedRowsMin = 8
 
   public init(model: Model, compute: Compute, limits: GenerationLimits = GenerationLimits()) {
     let compute = compute.with(matmul: model.matmulFormat)
@@ -172,13 +172,15 @@ public final class Generator {
     func end(_ id: Int, _ result: Result<GeneratedAnswer, any Error>) {
       let cost = place(of: id).map { requests[$0].cost } ?? WorkCost()
       self.cost += cost
-      remove(id)
+      defer { remove(id) }
       guard id < 0 else { return ended.append((id, result, cost)) }
       switch constrained.take(id, result, cost) {
       case nil: break
       case .goesOn(let requests, let priority):
         // Ahead of other waiting requests, while the prompt is still cached.
-        for request in requests { add(request, priority: priority + 1) }
+        for request in requests where !handOver(from: id, to: request) {
+          add(request, priority: priority + 1)
+        }
       case .ended(let whole):
         ended.append(whole)
         cancel(whole.id)
@@ -239,9 +241,7 @@ extension Generator {
       requests[place].append(page, pool.memory(page))
     }
     requests[place].length = match.pages.count * pool.layout.rows
-    if let partial = match.partial, partial.rows >= Self.sharedRowsMin,
-      let page = takePage(sparing: partial.page)
-    {
+    if let partial = match.partial, let page = takePage(sparing: partial.page) {
       pool.memory(page).copy(from: pool.memory(partial.page))
       requests[place].append(page, pool.memory(page))
       requests[place].length += partial.rows
@@ -253,6 +253,26 @@ extension Generator {
     return .now(cachedRows: cached)
   }
 
+  /// Gives the place and the pages of a branch that has ended to one that continues it, which then
+  /// computes only its own rows.
+  ///
+  /// - Returns: false if they are given away already, or the new one would need another page.
+  private func handOver(from id: Int, to next: RunningRequest) -> Bool {
+    guard let place = place(of: id) else { return false }
+    let ended = requests[place]
+    guard pool.layout.pages(next.rowsMax) == ended.pages.count,
+      next.prompt.keys.starts(with: ended.prompt.keys)
+    else { return false }
+    var next = next
+    for (page, memory) in zip(ended.pages, ended.memory) { next.append(page, memory) }
+    (next.hasBegun, next.length) = (true, ended.length)
+    next.cost.tokensRead = next.prompt.rows - ended.length
+    requests[place] = next
+    scheduler.replace(
+      id, by: next.id, promptRows: next.prompt.rows, lookahead: next.prompt.positions.lookahead)
+    return true
+  }
+
   /// Whether a running request is computing a longer prefix of this prompt, which will be cached.
   private func isComputedByOthers(_ keys: [Int], beyond rows: Int) -> Bool {
     requests.contains { other in
@@ -260,7 +280,7 @@ extension Generator {
       let common = min(commonCount(keys[...], other.prompt.keys[...]), keys.count - 1)
       let pages = pool.layout.pages(common)
       let kept = min(pages * pool.layout.rows, other.prompt.rows)
-      return common >= rows + Self.sharedRowsMin && other.length < kept
+      return common >= rows + Self.awaitedRowsMin && other.length < kept
         && pages <= prefixes.pagesMax
     }
   }

@@ -3,7 +3,7 @@ import Kernels
 /// Pages of memory for keys and values, up to a fixed number; allocated when first needed.
 ///
 /// A page may be held by several sequences and by the prefix cache. Only the sequence that took the
-/// page writes to it, after the rows that others read.
+/// page, or one that continues it, writes to it, after the rows that others read.
 struct PagePool {
   typealias Page = Int
 

@@ -65,6 +65,15 @@ struct StepScheduler {
     waiting.insert(entry, at: waiting.firstIndex { comes(entry, before: $0) } ?? waiting.count)
   }
 
+  /// A request with a longer prompt takes the place of a running one, and has its rows.
+  mutating func replace(_ id: Int, by new: Int, promptRows: Int, lookahead: [Int32]) {
+    for index in running.indices where running[index].id == id {
+      running[index].id = new
+      running[index].promptRows = promptRows
+      running[index].lookahead = lookahead
+    }
+  }
+
   mutating func remove(_ id: Int) {
     waiting.removeAll { $0.id == id }
     running.removeAll { $0.id == id }
