@@ -222,7 +222,7 @@ class Teacher(http.server.BaseHTTPRequestHandler):
                 objects = self.objects.get(hashlib.sha256(photo).hexdigest())
         if objects is None:
             return self.send_error(400, "a photograph that objects.jsonl does not have")
-        # A new question is asked for by an old one, and words about it.
+        # prompts/augmentor.txt asks for a new question by an old one, and words about it.
         question, _, wish = text.strip().partition("\n")
         words = self.another(question, objects, request.get("seed")) if wish else answer(question, objects)
         message = {"role": "assistant", "content": words}
