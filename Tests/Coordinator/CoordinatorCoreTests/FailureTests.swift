@@ -269,6 +269,9 @@ struct JobFailureTests {
 
   @Test("all of them, in a phase as small as can be, end the run: nothing was learned")
   func nothingLearned() {
+    let unjudged = RunFailure.nothingLearned(
+      .assessing(iteration: 1), jobs: 3, givenUp: 0, first: [])
+    #expect(unjudged.description.contains("`method.scores: agreement`"))
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
     var effects = driver.beat(alice, credit: 1)

@@ -53,6 +53,10 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
     case .badRecords(let phase, let count, let all, let allowed, let first):
       "\(phase.name): \(count) of \(all) jobs were given up, \(allowed) are allowed. "
         + list(first, of: count)
+    case .nothingLearned(.assessing(let iteration), _, givenUp: 0, _):
+      "assessing \(iteration) brought nothing: the judge's replies have no scores. Name a larger "
+        + "model as `models.judge`, or set `method.scores: agreement`, which needs no judge, and "
+        + "begin a new run. `comd judge check` tries a judge before a run"
     case .nothingLearned(let phase, let jobs, let givenUp, let first):
       "\(phase.name) brought nothing: of \(jobs) jobs \(givenUp) were given up, and what the "
         + "teacher wrote for the others cannot be used. " + list(first, of: givenUp)
