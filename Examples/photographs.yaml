@@ -10,7 +10,7 @@ data:
   images: ../models/photographs/images
   captions: ../models/photographs/captions.json   # also of photographs that are asked about later
   held_out: 0                                     # `evaluate` measures the rounds
-prompts: photographs/prompts                      # the teacher knows these; no system text, so samples are short
+prompts: photographs/prompts                      # specialist.py expects these; no system text, so samples are short
 # Answers of a word need no judge. Questions that differ in one word are new ones.
 method: { iterations: 3, new_questions: 5000, scores: agreement, rouge_l_max: 1, seed: 1 }
 tokens_max: { answer: 8, instruction: 32 }

@@ -60,12 +60,13 @@ private final class TinyHub: Sendable {
   }
 
   @discardableResult func fetch(
-    _ name: String = "owner/tiny", onWait: (String) -> Void = { _ in }
+    _ name: String = "owner/tiny", onWait: (String) -> Void = { _ in },
+    onBytes: @escaping (Int) -> Void = { _ in }
   ) throws -> String {
     var hub = ModelHub(environment: variables)
     hub.pause = .zero
     let snapshot = try hub.snapshot(of: #require(HubName(name, exists: { _ in false })))
-    try snapshot.fetch(onWait: onWait)
+    try snapshot.fetch(onWait: onWait, onBytes: onBytes)
     return snapshot.folder
   }
 
@@ -111,10 +112,18 @@ struct HubTests {
     defer { close(lock) }
     try #require(flock(lock, LOCK_EX) == 0)
     var awaited: [String] = []
-    try hub.fetch { file in
-      awaited.append(file)
-      flock(lock, LOCK_UN)
-    }
+    var wasLockFree: Bool?
+    try hub.fetch(
+      onWait: { file in
+        awaited.append(file)
+        flock(lock, LOCK_UN)
+      },
+      onBytes: { _ in
+        if !awaited.isEmpty, wasLockFree == nil {
+          wasLockFree = flock(lock, LOCK_EX | LOCK_NB) == 0
+        }
+      })
+    #expect(wasLockFree == false)
     #expect(awaited == ["model.safetensors of owner/tiny"])
   }
 

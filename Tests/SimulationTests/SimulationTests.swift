@@ -50,6 +50,12 @@ struct SimulationTests {
     #expect(simulate(seed: seed, faults: .all).violations == [])
   }
 
+  /// A large pool, two workers, and half of all results computed twice: 20 seconds are to spare.
+  @Test("ends in time when only a slow worker can confirm the results of the other")
+  func slowConfirmation() {
+    #expect(simulate(seed: 1_217_430, faults: .all).violations == [])
+  }
+
   @Test("drops a gradient that a very slow worker finishes in the next training")
   func lateGradient() {
     #expect(simulate(seed: 1_216_205, faults: .all).violations == [])

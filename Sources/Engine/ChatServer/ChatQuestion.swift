@@ -161,7 +161,7 @@ struct ChatQuestion: Decodable {
     var pictures: [Digest: [UInt8]] = [:]
     var order: [Digest] = []
     var placement = ImagePlacement.beforeQuestion
-    var lead = ""
+    var preamble = ""
     if var first = rest.first, first.role == "user" {
       for part in first.parts where part.type == "image_url" {
         let bytes = try picture(part)
@@ -171,7 +171,7 @@ struct ChatQuestion: Decodable {
       }
       if let place = first.parts.firstIndex(where: { $0.type == "image_url" }), place > 0 {
         if first.parts[place...].contains(where: { $0.type == "text" }) {
-          lead = try text(of: first.parts[..<place])
+          preamble = try text(of: first.parts[..<place])
           first.parts.removeFirst(place)
           rest[rest.startIndex] = first
         } else {
@@ -194,7 +194,8 @@ struct ChatQuestion: Decodable {
       throw ChatProblem("messages: the last one must be the user's")
     }
     let prompt = template.prompt(
-      system: system.joined(separator: "\n"), lead: lead, images: order, placement: placement,
+      system: system.joined(separator: "\n"), preamble: preamble, images: order,
+      placement: placement,
       history: turns, question: try text(of: last.parts, mayShow: turns.isEmpty))
     return (prompt, pictures)
   }

@@ -90,21 +90,22 @@ extension ConversationTemplate {
   ///
   /// - Parameters:
   ///   - system: `P`; ignored if the template has no system text.
-  ///   - lead: begins the first question, before its pictures if the family allows that.
+  ///   - preamble: begins the first question, before its pictures if the family allows that.
   ///   - images: `V`, one after another; empty for a dialogue without a picture.
   ///   - placement: whether the images come before or after the first question.
   ///   - history: turns before this question, answers included.
   ///   - question: `Q_t`, the question to answer.
-  /// - Returns: without a lead, exactly the parts with which `trainingSample` of the same dialogue
-  ///   begins.
+  /// - Returns: without a preamble, exactly the parts with which `trainingSample` of the same
+  ///   dialogue begins.
   public func prompt(
-    system: String, lead: String = "", images: [Digest],
+    system: String, preamble: String = "", images: [Digest],
     placement: ImagePlacement = .beforeQuestion,
     history: [Turn] = [], question: String
   ) -> Prompt {
     var builder = PartBuilder()
     appendDialogue(
-      to: &builder, system: system, lead: lead, images, placement, turns: history, open: question)
+      to: &builder, system: system, preamble: preamble, images, placement, turns: history,
+      open: question)
     return Prompt(builder.parts.map(\.part))
   }
 
@@ -140,7 +141,7 @@ extension ConversationTemplate {
   }
 
   private func appendDialogue(
-    to builder: inout PartBuilder, system text: String, lead: String = "", _ images: [Digest],
+    to builder: inout PartBuilder, system text: String, preamble: String = "", _ images: [Digest],
     _ placement: ImagePlacement, turns: [Turn], open: String?
   ) {
     builder.append(opening + systemParts(text))
@@ -148,7 +149,8 @@ extension ConversationTemplate {
     for (index, asked) in questions.map(cleaned).enumerated() {
       builder.append(index == 0 ? [] : nextTurn)
       builder.append(question)
-      builder.append(index == 0 ? illustrated(lead, asked, by: images, placement) : [.text(asked)])
+      builder.append(
+        index == 0 ? illustrated(preamble, asked, by: images, placement) : [.text(asked)])
       builder.append(index + 1 < questions.count ? earlierQuestionEnd ?? questionEnd : questionEnd)
       if index < turns.count {
         let turn = turns[index]
@@ -167,23 +169,24 @@ extension ConversationTemplate {
 
   private func cleaned(_ text: String) -> String { trims ? trimmed(text) : text }
 
-  /// `[V, Q]` or `[Q, V]`; with a lead, `[lead, V, Q]`.
+  /// `[V, Q]` or `[Q, V]`; with a preamble, `[preamble, V, Q]`.
   private func illustrated(
-    _ lead: String, _ question: String, by images: [Digest], _ placement: ImagePlacement
+    _ preamble: String, _ question: String, by images: [Digest], _ placement: ImagePlacement
   ) -> [PromptPart] {
-    let whole = PromptPart.text([lead, question].filter { !$0.isEmpty }.joined(separator: "\n\n"))
+    let whole = PromptPart.text(
+      [preamble, question].filter { !$0.isEmpty }.joined(separator: "\n\n"))
     if images.isEmpty { return textLead + [whole] }
     func shown(_ frame: Frame) -> [PromptPart] {
       frame.before + images.map { [PromptPart.image($0)] }.joined(separator: frame.between)
         + frame.after
     }
     guard var last = picturesLast else { return shown(picturesFirst) + [whole] }
-    if placement == .afterQuestion || question.isEmpty && !lead.isEmpty {
+    if placement == .afterQuestion || question.isEmpty && !preamble.isEmpty {
       return textLead + [whole] + shown(last)
     }
-    if lead.isEmpty { return shown(picturesFirst) + [whole] }
+    if preamble.isEmpty { return shown(picturesFirst) + [whole] }
     last.after = picturesFirst.after
-    return textLead + [.text(lead)] + shown(last) + [.text(question)]
+    return textLead + [.text(preamble)] + shown(last) + [.text(question)]
   }
 }
 

@@ -47,8 +47,8 @@ extension PromptSet {
 
   /// Asks the judge for both scores, in one order of the answers (eq. 5), or for the better answer.
   ///
-  /// The built-in text for scores has the task first, then picture and question, and the answers
-  /// last, so that prompts have the longest possible prefix in common.
+  /// The built-in text for scores has its fixed part first, then picture and question, and the
+  /// answers last, so that prompts have the longest possible prefix in common.
   public func judgement(
     of question: String, images: [Digest], teacher: String, student: String,
     order: PresentationOrder, scores: ScoreSource = .expected,
@@ -56,10 +56,10 @@ extension PromptSet {
   ) -> Prompt {
     let asked = scores == .preference ? preference : judge
     let answers = order == .teacherFirst ? [teacher, student] : [student, teacher]
-    let (lead, rest) = asked.filled([
+    let (preamble, rest) = asked.filled([
       .question: question, .firstAnswer: trimmed(answers[0]), .secondAnswer: trimmed(answers[1]),
     ])
-    return template.prompt(system: system, lead: lead, images: images, question: rest)
+    return template.prompt(system: system, preamble: preamble, images: images, question: rest)
   }
 
   /// Asks the augmentor for one new instruction about the pictures: same task type, other content.
@@ -68,10 +68,11 @@ extension PromptSet {
   public func newInstruction(
     from instruction: Instruction, in template: ConversationTemplate
   ) -> Prompt {
-    let (lead, rest) = augmentor.filled([
+    let (preamble, rest) = augmentor.filled([
       .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
     ])
-    return template.prompt(system: system, lead: lead, images: instruction.images, question: rest)
+    return template.prompt(
+      system: system, preamble: preamble, images: instruction.images, question: rest)
   }
 
   /// Turns a caption pair of stage 1 into a conversation of one turn: a randomly chosen request for

@@ -27,7 +27,7 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     }
   }
 
-  /// These, and those that it may leave out.
+  /// The placeholders that the text must contain, and those that it may.
   var allowedPlaceholders: [Placeholder] { placeholders.isEmpty ? [] : placeholders + [.picture] }
 }
 
@@ -139,7 +139,7 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
   ///
   /// - Parameter values: for all that the role needs.
   /// - Returns: the texts before and after the pictures, without the white space next to these.
-  func filled(_ values: [Placeholder: String]) -> (lead: String, rest: String) {
+  func filled(_ values: [Placeholder: String]) -> (preamble: String, rest: String) {
     func text(_ segments: ArraySlice<Segment>) -> String {
       segments.map { segment in
         switch segment {

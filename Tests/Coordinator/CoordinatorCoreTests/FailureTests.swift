@@ -267,11 +267,15 @@ struct JobFailureTests {
         == "job 1 (record r): it failed 6 times: the prompt has 9 tokens, 8 fit")
   }
 
+  @Test("or not, a judge without scores ends the run with a remedy", arguments: 0...3)
+  func unjudged(givenUp: Int) {
+    let failure = RunFailure.nothingLearned(
+      .assessing(iteration: 1), jobs: 3, givenUp: givenUp, first: [])
+    #expect(failure.description.contains("`method.scores: agreement`") == (givenUp < 3))
+  }
+
   @Test("all of them, in a phase as small as can be, end the run: nothing was learned")
   func nothingLearned() {
-    let unjudged = RunFailure.nothingLearned(
-      .assessing(iteration: 1), jobs: 3, givenUp: 0, first: [])
-    #expect(unjudged.description.contains("`method.scores: agreement`"))
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
     var effects = driver.beat(alice, credit: 1)

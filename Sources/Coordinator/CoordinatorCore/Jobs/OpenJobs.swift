@@ -139,12 +139,12 @@ struct OpenJobs: Sendable {
       return job
     }
     let models = modelsByPreference(lastModel: lastModel, cached: cached).filter { !avoids($0) }
-    let behind = models.filter { confirmable(of: $0, by: worker) >= max(capacity, 1) }
+    let backlogged = models.filter { confirmable(of: $0, by: worker) >= max(capacity, 1) }
     let retry = takeRetry(
       for: worker, servers: servers, workersToAvoid: workersToAvoid, workers: workers,
-      attemptsMin: behind.isEmpty ? 0 : 2, at: now)
+      attemptsMin: backlogged.isEmpty ? 0 : 2, at: now)
     if let retry { return retry }
-    for model in behind + models {
+    for model in backlogged + models {
       if let job = take(from: model, for: worker) { return job }
     }
     guard mayTakeOver else { return nil }

@@ -53,13 +53,14 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
     case .badRecords(let phase, let count, let all, let allowed, let first):
       "\(phase.name): \(count) of \(all) jobs were given up, \(allowed) are allowed. "
         + list(first, of: count)
-    case .nothingLearned(.assessing(let iteration), _, givenUp: 0, _):
-      "assessing \(iteration) brought nothing: the judge's replies have no scores. Name a larger "
-        + "model as `models.judge`, or set `method.scores: agreement`, which needs no judge, and "
-        + "begin a new run. `comd judge check` tries a judge before a run"
     case .nothingLearned(let phase, let jobs, let givenUp, let first):
-      "\(phase.name) brought nothing: of \(jobs) jobs \(givenUp) were given up, and what the "
-        + "teacher wrote for the others cannot be used. " + list(first, of: givenUp)
+      // Only in an assessment can jobs succeed and still be of no use.
+      "\(phase.name) brought nothing: of \(jobs) jobs \(givenUp) were given up. "
+        + (givenUp == jobs
+          ? ""
+          : "No reply of the judge has scores: begin a new run with a larger `models.judge`, or "
+            + "with `method.scores: agreement`, which needs none. `comd judge check` tries one. ")
+        + list(first, of: givenUp)
     case .noSamples(let training):
       "\(training) has no samples to learn from: all of its records were left out, as the log tells"
     }
