@@ -18,9 +18,9 @@ INLINE int32_t int8_excess(const int bits, const bool offsets) {
   return bits == 8 ? 128 : code_middle(bits, offsets);
 }
 
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
+INLINE vi dot4(vi sum, ready_quad quad, vi a, const int bits) {
   (void)bits;
-  return (vi)_mm512_dpbusd_epi32((__m512i)sum, (__m512i)quad, _mm512_set1_epi32(a));
+  return (vi)_mm512_dpbusd_epi32((__m512i)sum, (__m512i)quad, (__m512i)a);
 }
 #else
 INLINE int32_t int8_excess(const int bits, const bool offsets) {
@@ -39,8 +39,8 @@ INLINE ready_quad int8_ready(vi quad, const int bits) {
   return (ready_quad){_mm512_abs_epi8(codes), _mm512_movepi8_mask(codes)};
 }
 
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
-  __m512i terms = _mm512_set1_epi32(a);
+INLINE vi dot4(vi sum, ready_quad quad, vi a, const int bits) {
+  __m512i terms = (__m512i)a;
   if (bits == 8) terms = _mm512_mask_sub_epi8(terms, quad.below, _mm512_setzero_si512(), terms);
   return (vi)_mm512_add_epi16((__m512i)sum, _mm512_maddubs_epi16(quad.size, terms));
 }
@@ -54,8 +54,8 @@ INLINE ready_quad int8_ready(vi quad, const int bits) {
   return (ready_quad){bits == 8 ? _mm256_abs_epi8(codes) : codes, codes};
 }
 
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
-  __m256i terms = _mm256_set1_epi32(a);
+INLINE vi dot4(vi sum, ready_quad quad, vi a, const int bits) {
+  __m256i terms = (__m256i)a;
   if (bits == 8) terms = _mm256_sign_epi8(terms, quad.codes);
   return (vi)_mm256_add_epi16((__m256i)sum, _mm256_maddubs_epi16(quad.size, terms));
 }
@@ -70,11 +70,11 @@ INLINE ready_quad int8_ready(vi quad, const int bits) {
   return quad;
 }
 
-INLINE vi dot4(vi sum, ready_quad quad, int32_t a, const int bits) {
+INLINE vi dot4(vi sum, ready_quad quad, vi a, const int bits) {
   (void)bits;
 #pragma clang loop unroll(full)
   for (int t = 0; t < 4; t++)
-    sum += ((quad << (24 - 8 * t)) >> 24) * ((int32_t)((uint32_t)a << (24 - 8 * t)) >> 24);
+    sum += ((quad << (24 - 8 * t)) >> 24) * ((a << (24 - 8 * t)) >> 24);
   return sum;
 }
 #endif
@@ -108,3 +108,15 @@ INLINE vi partial_end(vi sum, vi partial) {
 
 #define KEEP_IN_ORDER(sum) (void)(sum)
 #endif
+
+/// A quad of activations in every lane.
+INLINE vi int8_terms(const int32_t *a) {
+#if defined(DOT_AVX2)
+  // The compiler would load it once for each use, and by an instruction that takes a vector unit.
+  vi terms;
+  __asm__("vbroadcastss %1, %0" : "=x"(terms) : "m"(*a));
+  return terms;
+#else
+  return (vi)(*a);
+#endif
+}

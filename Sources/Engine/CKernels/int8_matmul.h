@@ -8,8 +8,9 @@
 enum {
   /// Terms of a row of A that share a scale.
   CHUNK = SUPER_BLOCK,
-  /// Rows of a tile. Each row needs two registers of integer sums and two of float sums.
-  DOT_ROWS = WIDE_ROWS,
+  /// Rows of a tile. Each row needs two registers of integer sums and two of float sums. AVX2 keeps
+  /// the latter on the stack, which costs less than reading the codes for every three rows.
+  DOT_ROWS = 6,
   /// How many groups of codes ahead a single tile of rows prefetches. Without this, generating text
   /// token by token spends a fifth of its time waiting for memory.
   GROUPS_AHEAD = 8,
@@ -101,9 +102,10 @@ INLINE void add_quads(
     quad_codes(&low, &high, codes, stored_bits);
     const ready_quad ready[2] = {int8_ready(low, bits), int8_ready(high, bits)};
 #pragma clang loop unroll(full)
-    for (int r = 0; r < rows; r++)
+    for (int r = 0; r < rows; r++) {
+      const vi terms = int8_terms(a + r);
       for (int v = 0; v < 2; v++) {
-        partial[r][v] = dot4(partial[r][v], ready[v], a[r], bits);
+        partial[r][v] = dot4(partial[r][v], ready[v], terms, bits);
         if (q + 1 < count) {
           KEEP_IN_ORDER(partial[r][v]);
         } else {
@@ -111,6 +113,7 @@ INLINE void add_quads(
           KEEP_IN_ORDER(sum[r][v]);
         }
       }
+    }
   }
 }
 
@@ -198,13 +201,10 @@ INLINE void int8_tile(
 #define DOT_CALL_1(form) DOT_CALL(1, form)
 #define DOT_CALL_2(form) DOT_CALL(2, form)
 #define DOT_CALL_3(form) DOT_CALL(3, form)
-DOT_TILE(1) DOT_TILE(2) DOT_TILE(3)
-#if WIDE_ROWS == 6
 #define DOT_CALL_4(form) DOT_CALL(4, form)
 #define DOT_CALL_5(form) DOT_CALL(5, form)
 #define DOT_CALL_6(form) DOT_CALL(6, form)
-DOT_TILE(4) DOT_TILE(5) DOT_TILE(6)
-#endif
+DOT_TILE(1) DOT_TILE(2) DOT_TILE(3) DOT_TILE(4) DOT_TILE(5) DOT_TILE(6)
 #undef DOT_TILE
 
 typedef void int8_function(
@@ -213,16 +213,10 @@ typedef void int8_function(
 
 /// [rows − 1], for packed codes and for codes unpacked to bytes.
 static int8_function *const int8_tiles[DOT_ROWS] = {
-    int8_tile_1, int8_tile_2, int8_tile_3,
-#if WIDE_ROWS == 6
-    int8_tile_4, int8_tile_5, int8_tile_6,
-#endif
+    int8_tile_1, int8_tile_2, int8_tile_3, int8_tile_4, int8_tile_5, int8_tile_6,
 };
 static int8_function *const spread_tiles[DOT_ROWS] = {
-    spread_tile_1, spread_tile_2, spread_tile_3,
-#if WIDE_ROWS == 6
-    spread_tile_4, spread_tile_5, spread_tile_6,
-#endif
+    spread_tile_1, spread_tile_2, spread_tile_3, spread_tile_4, spread_tile_5, spread_tile_6,
 };
 
 INLINE void spread_unit(uint8_t *to, const uint8_t *unit, const ck_quantized form) {

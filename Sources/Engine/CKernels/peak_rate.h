@@ -84,7 +84,7 @@ static double int8_rate(void) {
 #pragma clang loop unroll(full)
     // Each sum is the next code, so that no product can be computed before the loop.
     for (int i = 0; i < RATE_CHAINS; i++)
-      chain[i] = dot4(chain[i], int8_ready(chain[i], 4), number, 4);
+      chain[i] = dot4(chain[i], int8_ready(chain[i], 4), (vi)(number), 4);
   }
   const double seconds = seconds_since(&begin);
   vi sum = (vi)(0);
