@@ -253,11 +253,17 @@ final class FileDigestCache: Sendable {
   }
 
   /// Files that have been changed or removed since they were read. Pictures that could not be read
-  /// are not used, whatever becomes of them.
+  /// are not used, whatever becomes of them. A file has only moved if its content was last read at
+  /// another place, and is still there.
   func changedFiles() -> [String] {
-    state.withLock { $0.byPath }.filter { file, entry in
+    let (entries, paths) = state.withLock { ($0.byPath, $0.paths) }
+    return entries.filter { file, entry in
       if case .unreadable = entry.picture { return false }
-      return !isUnchanged(file.text, entry)
+      if isUnchanged(file.text, entry) { return false }
+      guard let other = paths[entry.digest], FileName(other) != file,
+        let moved = entries[FileName(other)], moved.digest == entry.digest
+      else { return true }
+      return !isUnchanged(other, moved)
     }.keys.sorted().map(\.text)
   }
 

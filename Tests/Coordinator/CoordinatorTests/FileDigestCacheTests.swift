@@ -92,6 +92,22 @@ struct InventoryTests {
     #expect(again.changedFiles() == [before + "/a deleted one.png"])
   }
 
+  @Test("does not miss a file that was read again at another place, as long as it is there")
+  func movedFile() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let (before, now) = (folder + "/before.json", folder + "/now.json")
+    let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
+    try Data("{}".utf8).write(to: URL(filePath: before))
+    _ = try fileDigests.digest(ofFile: before)
+    try FileManager.default.moveItem(atPath: before, toPath: now)
+    #expect(fileDigests.changedFiles() == [before])
+    _ = try fileDigests.digest(ofFile: now)
+    #expect(fileDigests.changedFiles() == [])
+    try FileManager.default.removeItem(atPath: now)
+    #expect(fileDigests.changedFiles() == [before, now])
+  }
+
   @Test("knows whether all of it is there: torn, cut off or lost, its files are looked at again")
   func whole() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
