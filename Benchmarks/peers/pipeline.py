@@ -2,11 +2,11 @@
 
 usage: pipeline.py REQUESTS.json FOLDER_OF_THE_TUNED_STUDENT
 
-A teacher in GGUF runs in llama.cpp's server, with continuous batching and its prompt cache; both orders
-of a judgement go to the same slot. Each slot reads the fixed text of judge and augmentor anew, so these get
-fewer slots. A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in transformers, in batches of
-similar length. So does the student, which is then not converted after its tuning. A judge writes its two
-scores and nothing else.
+A teacher in GGUF runs in llama.cpp's server, with continuous batching and its prompt cache; both orders of a
+judgement go to the same slot. Each slot reads a prompt's fixed text anew, so each role has the number of slots
+that was quickest (docs/log/generation.md). A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in
+transformers, in batches of similar length. So does the student, which is then not converted after its tuning. A
+judge writes its two scores and nothing else.
 """
 
 import concurrent.futures
@@ -27,8 +27,9 @@ from PIL import Image
 
 THREADS = len(os.sched_getaffinity(0))
 TEMPERATURE, SCORE_TOKENS = 0.5, 3
-# Requests at a time, samples of a step, and samples of a pass.
-SLOTS, BATCH, MICRO_BATCH = 16, 16, 4
+SLOTS = {"teacher": 8, "judge": 1, "augmentor": 2}
+# Requests or samples of a batch of transformers, and samples of a pass in a training step.
+BATCH, MICRO_BATCH = 16, 4
 
 
 def batches(items, size):
@@ -43,11 +44,12 @@ class LlamaServer:
     def __init__(self, file):
         settings = xllamacpp.CommonParams()
         settings.model.path, settings.warmup, settings.verbosity = file, False, 1
-        settings.n_parallel, settings.n_ctx = SLOTS, 1024 * SLOTS
+        settings.n_parallel = max(SLOTS.values())
+        settings.n_ctx = 2048 * settings.n_parallel
         settings.cpuparams.n_threads = settings.cpuparams_batch.n_threads = THREADS
         self.server = xllamacpp.Server(settings)
 
-    def answer(self, requests, slots=SLOTS):
+    def answer(self, requests, slots):
         self.slots = queue.SimpleQueue()
         for slot in range(slots):
             self.slots.put(slot)
@@ -88,7 +90,7 @@ class Transformers:
     def answer(self, requests, slots=None):
         """It has no prompt cache, so its batches are always full."""
         self.model.eval()
-        for batch in batches(sorted(requests, key=lambda request: request["read"]), SLOTS):
+        for batch in batches(sorted(requests, key=lambda request: request["read"]), BATCH):
             given = self.inputs(batch, [request["prompt"] for request in batch])
             assert given["attention_mask"].sum() == sum(request["read"] for request in batch)
             # A batch goes on until its longest answer ends.
@@ -137,11 +139,14 @@ def main(file, tuned):
             loaded[role] = LlamaServer(path) if path.endswith(".gguf") else Transformers(path)
         return loaded[role]
 
+    def ask_teacher(role):
+        model("teacher").answer(requests[role], SLOTS[role])
+
     phases = {
-        "answering": lambda: model("teacher").answer(requests["teacher"]),
+        "answering": lambda: ask_teacher("teacher"),
         "tuning": lambda: model("student").tune(samples, tuned),
-        "assessing": lambda: (model("student").answer(requests["student"]), model("teacher").answer(requests["judge"], slots=2)),
-        "augmenting": lambda: model("teacher").answer(requests["augmentor"], slots=4),
+        "assessing": lambda: (model("student").answer(requests["student"]), ask_teacher("judge")),
+        "augmenting": lambda: ask_teacher("augmentor"),
     }
     seconds = {name: round(measuring.seconds(phase), 3) for name, phase in phases.items()}
     print(json.dumps({"begun": begun} | seconds), flush=True)
