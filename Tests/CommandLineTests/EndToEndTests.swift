@@ -68,6 +68,8 @@ struct EndToEndTests {
     let before = RunHistory(await first.said())
     #expect(!before.accepted.isEmpty && !before.steps.isEmpty)
     #expect(try await start("status", "--dir", run).end().status == 5)
+    // The report is that of the moment of the stop.
+    #expect(try RunReport(runFolder: run).jobs?.accepted == before.accepted.count)
 
     let again = try start(
       "run", "--config", cluster.config, "--dir", run, "--workers", "1", log: "trace")

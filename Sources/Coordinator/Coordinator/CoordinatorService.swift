@@ -195,6 +195,11 @@ public struct CoordinatorService: Sendable {
     if case .success(.finished) = result {
       store.uploads.removeAll()
       try await background.writeLastReport()
+    } else if case .success(.stopped) = result {
+      // The run resumes without it, so a full disk is no reason to fail.
+      do { try await background.writeLastReport() } catch {
+        log.warning("report.json is not up to date: \(error)")
+      }
     }
     await loop.finishSweeping()
     await loop.finishRecording()
