@@ -34,10 +34,3 @@ public struct LowRankAdapters: Hashable, Codable, Sendable {
     AdaptedLayer.allCases.filter { targets.contains($0) }
   }
 }
-
-extension LowRankAdapters: CustomStringConvertible {
-  /// The same in every process, unlike that of a set: a resumed run compares its settings by it.
-  public var description: String {
-    "rank \(rank), alpha \(alpha), \(orderedTargets.map(\.rawValue))"
-  }
-}

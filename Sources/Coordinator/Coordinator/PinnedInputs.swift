@@ -20,10 +20,11 @@ extension RunStore {
     var now = settings.pinnedDigests
     for input in files { now[input.key] = try input.digest(fileDigests) }
     let before: [String: String] = try value(Fact.method) ?? [:]
-    // A file that is not there has no key.
+    // A file that is not there has no key, nor has a setting that the run's version lacked.
     let keys = before.keys.filter { now[$0] != nil && before[$0] != now[$0] }.sorted()
     let names = Dictionary(files.map { ($0.key, "other \($0.name)") }) { $1 }
-    let other = keys.filter { names[$0] == nil }.joined(separator: ", ")
+    let sections = Set(keys.filter { names[$0] == nil }.map { $0.prefix { $0 != "/" } })
+    let other = sections.sorted().joined(separator: ", ")
     let changed =
       (other.isEmpty ? [] : ["other settings under \(other)"]) + keys.compactMap { names[$0] }
     if !changed.isEmpty {
@@ -91,11 +92,12 @@ extension ClusterSettings {
 }
 
 extension ClusterSettings {
-  /// Digests of the settings that the run's results depend on, by their key in the settings file.
+  /// Digests of the settings that the run's results depend on, one for each value. A key is a
+  /// section of the settings file and the value's path in it, such as `tune/adapters/some/rank`.
   ///
   /// Files count by name and not by folder, so that a run can move to another machine. That models
-  /// are the same is checked by their contents. The digests are of the values' descriptions, which
-  /// must be the same in every process; a new field stops older runs from resuming.
+  /// are the same is checked by their contents. Older runs resume after a field was added, but
+  /// not after an enum's case was renamed.
   var pinnedDigests: [String: String] {
     var settings = self
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
@@ -120,6 +122,20 @@ extension ClusterSettings {
       // The commands may have to be mended.
       "engine": [engine?.serve != nil, engine?.train != nil],
     ]
-    return parts.mapValues { Digest(hashing: String(describing: $0).utf8).hex }
+    let values = parts.flatMap { describe($0.value, at: $0.key) }
+    return Dictionary(uniqueKeysWithValues: values).mapValues { Digest(hashing: $0.utf8).hex }
   }
+}
+
+/// Describes each value inside `value` by itself, in the same way in every process.
+private func describe(_ value: Any, at path: String) -> [(path: String, text: String)] {
+  let mirror = Mirror(reflecting: value)
+  if mirror.children.isEmpty { return [(path, "\(value)")] }
+  if mirror.displayStyle == .set || mirror.displayStyle == .dictionary {
+    return [(path, "\(mirror.children.map { "\($0.value)" }.sorted())")]
+  }
+  let children = mirror.children.enumerated().map { ($1.label ?? "\($0)", $1.value) }
+  let inner = children.flatMap { describe($1, at: "\(path)/\($0)") }
+  // Another case of an enum or another length of a list has other paths, which nothing compares.
+  return mirror.displayStyle == .struct ? inner : inner + [(path, "\(children.map(\.0))")]
 }

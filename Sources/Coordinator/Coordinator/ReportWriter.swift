@@ -7,7 +7,7 @@ import Settings
 package import Store
 
 /// The version of this program, as `comd --version`, reports and manifests name it.
-public let comdVersion = "0.1.0"
+public let comdVersion = "1.0.0"
 
 /// The content of `manifest.json`: what a run was made from.
 package struct RunManifest: Codable, Sendable {

@@ -1,5 +1,5 @@
-/// SQLite's `user_version` of a run's database. Raise it whenever `tables` changes: other versions
-/// are refused.
+/// SQLite's `user_version` of a run's database. Raise it whenever `tables` changes, and migrate
+/// older databases when they are opened: every later version opens the runs of 1.0.
 let schemaVersion = 15
 
 /// How much the scores of an instruction depend on which answer the judge read first.

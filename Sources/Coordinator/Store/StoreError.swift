@@ -25,7 +25,7 @@ extension StoreError: CustomStringConvertible {
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop that "
         + "one, or choose another folder"
     case .otherVersion(let folder):
-      "\(folder) was written by another version of this program: use that one"
+      "\(folder) was written by a later version of this program, or one before 1.0: use that one"
     case .corrupt(let path, let reason):
       "\(path) is damaged (\(reason)); restore it from a copy, or start in a new folder"
     case .diskFull(let path): "\(path): no space left on the device; make room and start again"

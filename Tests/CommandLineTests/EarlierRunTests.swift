@@ -1,0 +1,69 @@
+import ClusterFixtures
+import Coordinator
+import Foundation
+import Store
+import TestSupport
+import Testing
+
+@testable import CommandLineTool
+
+/// Each release leaves a finished and a stopped run in `Tests/Fixtures/Runs`, with their models and
+/// data. Such a file is never changed: it stands for the runs on users' disks.
+@Suite("The runs of a released version", .timeLimit(.minutes(5)))
+struct EarlierRunTests {
+  private static let folder = fixture("Runs")
+  private static let archives =
+    ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? [])
+    .filter { $0.hasSuffix(".tar.gz") }.sorted()
+
+  @Test(
+    "are reported, exported, and resumed to the student that this version made", arguments: archives
+  )
+  func opened(archive: String) async throws {
+    let place = try TemporaryFolder()
+    try tar("-xzf", "\(Self.folder)/\(archive)", "-C", place.path)
+    let (finished, stopped) = (place.path("finished"), place.path("stopped"))
+    func comd(_ words: String...) async throws -> (output: String, history: RunHistory) {
+      let process = try ComdProcess(words, in: place.path, log: "trace")
+      let (said, end) = (await process.said(), await process.end())
+      try #require(end.status == 0, "\(words): \(said.suffix(10).joined(separator: "\n"))")
+      return (end.output, RunHistory(said))
+    }
+    #expect(try await comd("report", "--dir", finished).output.contains("assessing"))
+    #expect(try await comd("show", "1", "--dir", finished).output.contains("teacher"))
+    _ = try await comd(
+      "export", "--dir", stopped, "--model", place.path("student"), "--out", place.path("so-far"))
+
+    let resumed = try await comd("run", "--config", place.path("cluster.yaml"), "--dir", stopped)
+    #expect(try Student(of: stopped) == Student(of: finished))
+    // It has gone on from its checkpoint.
+    #expect(resumed.history.stepCount(of: "tuning 1") > 0)
+    #expect(resumed.history.steps["tuning 1 step 0"] == nil)
+    withExtendedLifetime(place) {}
+  }
+
+  @Test("are there for the present version, too; if not, they are made now")
+  func recorded() async throws {
+    let archive = comdVersion.split(separator: ".").prefix(2).joined(separator: ".") + ".tar.gz"
+    if Self.archives.contains(archive) { return }
+    let cluster = try TinyCluster(tune: "epochs: 3,")
+    defer { cluster.remove() }
+    let words = ["run", "--config", cluster.config, "--workers", "1", "--dir"]
+    let finished = try ComdProcess(words + [cluster.folder + "/finished"], in: cluster.folder)
+    try #require(await finished.end().status == 0)
+    let stop = Reaction(texts: ["durable: tuning 1 checkpoint"]) { kill($0, SIGTERM) }
+    let stopped = try ComdProcess(
+      words + [cluster.folder + "/stopped"], in: cluster.folder, log: "trace", reaction: stop)
+    try #require(await stopped.end().status == 130)
+    try tar(
+      "-czf", "\(Self.folder)/\(archive)", "-C", cluster.folder, "--owner=0", "--group=0",
+      "--exclude=out-*", "--exclude=keys", "--exclude=workers", ".")
+    Issue.record("Tests/Fixtures/Runs/\(archive) was missing and has been made: commit it")
+  }
+
+  private func tar(_ arguments: String...) throws {
+    let process = try Process.run(URL(filePath: "/bin/tar"), arguments: arguments)
+    process.waitUntilExit()
+    try #require(process.terminationStatus == 0)
+  }
+}
