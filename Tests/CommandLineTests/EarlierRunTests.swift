@@ -1,11 +1,12 @@
 import ClusterFixtures
-import Coordinator
 import Foundation
+import Settings
 import Store
 import TestSupport
 import Testing
 
 @testable import CommandLineTool
+@testable import Coordinator
 
 /// Each release leaves a finished and a stopped run in `Tests/Fixtures/Runs`, with their models and
 /// data. Such a file is never changed: it stands for the runs on users' disks.
@@ -34,9 +35,18 @@ struct EarlierRunTests {
     _ = try await comd(
       "export", "--dir", stopped, "--model", place.path("student"), "--out", place.path("so-far"))
 
+    // A field that was renamed would no longer be compared.
+    let pinned: [String: String] = try #require(try RunStore(reading: stopped).value(Fact.method))
+    let present = try ClusterSettings.load(file: place.path("cluster.yaml")).pinnedDigests
+    #expect(pinned.keys.filter { present[$0] == nil && !$0.hasPrefix("content of ") } == [])
+
     let resumed = try await comd("run", "--config", place.path("cluster.yaml"), "--dir", stopped)
     #expect(try Student(of: stopped) == Student(of: finished))
-    // It has gone on from its checkpoint.
+    // It has gone on from its checkpoint, and has not asked the teacher again.
+    #expect(
+      try RunReport(runFolder: stopped).jobs?.accepted
+        == RunReport(runFolder: finished).jobs?.accepted)
+    #expect(!resumed.history.phases.contains("answering 1"))
     #expect(resumed.history.stepCount(of: "tuning 1") > 0)
     #expect(resumed.history.steps["tuning 1 step 0"] == nil)
     withExtendedLifetime(place) {}

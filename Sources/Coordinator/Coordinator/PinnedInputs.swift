@@ -96,8 +96,8 @@ extension ClusterSettings {
   /// section of the settings file and the value's path in it, such as `tune/adapters/some/rank`.
   ///
   /// Files count by name and not by folder, so that a run can move to another machine. That models
-  /// are the same is checked by their contents. Older runs resume after a field was added, but
-  /// not after an enum's case was renamed.
+  /// are the same is checked by their contents. A new field does not keep older runs from
+  /// resuming. A new default, a renamed case of an enum, or a field that becomes optional does.
   var pinnedDigests: [String: String] {
     var settings = self
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
@@ -129,6 +129,10 @@ extension ClusterSettings {
 
 /// Describes each value inside `value` by itself, in the same way in every process.
 private func describe(_ value: Any, at path: String) -> [(path: String, text: String)] {
+  // A model's own template is among its files. What is derived from it may differ between versions.
+  if type(of: value) == ConversationTemplate.self, let form = value as? ConversationTemplate {
+    return [(path, form.name)]
+  }
   let mirror = Mirror(reflecting: value)
   if mirror.children.isEmpty { return [(path, "\(value)")] }
   if mirror.displayStyle == .set || mirror.displayStyle == .dictionary {

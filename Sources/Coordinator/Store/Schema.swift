@@ -1,6 +1,7 @@
-/// SQLite's `user_version` of a run's database. Raise it whenever `tables` changes, and migrate
-/// older databases when they are opened: every later version opens the runs of 1.0.
-let schemaVersion = 15
+/// SQLite's `user_version` of a run's database. Raise it whenever what is stored changes: older
+/// versions then refuse the run. 16 is that of 1.0, which all later versions have to read: a
+/// coordinator may migrate a database, but `RunStore(reading:)` must not change it.
+let schemaVersion = 16
 
 /// How much the scores of an instruction depend on which answer the judge read first.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"

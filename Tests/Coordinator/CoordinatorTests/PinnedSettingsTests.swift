@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 import Settings
 import Testing
@@ -33,6 +34,7 @@ struct PinnedSettingsTests {
     }
     #expect(changed { $0.tune.batch += 1 } == ["tune/batch"])
     #expect(changed { $0.tune.adapters = LowRankAdapters() } == ["tune/adapters"])
+    #expect(changed { $0.models.teacher.conversation = .chatML } == ["models/teacher/conversation"])
     let set = EvaluationSettings(name: .exactMatch, path: "e")
     #expect(changed { $0.evaluate = [set] } == ["evaluate"])
     #expect(
