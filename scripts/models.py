@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares comd with transformers and llama.cpp on whole models, and prints the largest deviations.
 
-usage: models.py [--comd FILE] [--image FILE] [MODEL...]
+usage: models.py [--comd FILE] [--image FILE] [--llama-server FILE] [MODEL...]
 needs: pip install torch torchvision transformers pillow num2words xllamacpp
 
 Without a model, it takes the small random ones of the tests. Each is asked about one picture.
@@ -15,13 +15,17 @@ Without a model, it takes the small random ones of the tests. Each is asked abou
 
 import argparse
 import base64
+import contextlib
 import itertools
 import json
 import pathlib
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
+import time
+import urllib.request
 
 import torch
 import transformers
@@ -71,14 +75,36 @@ def gradients(model, work):
     return load_file(work / "gradients/model.safetensors")
 
 
-def llama_server(folder):
-    settings = xllamacpp.CommonParams()
-    settings.model.path = str(folder / "model.gguf")
-    if (folder / "mmproj.gguf").exists():
-        settings.mmproj.path = str(folder / "mmproj.gguf")
-    settings.n_parallel, settings.n_ctx, settings.warmup, settings.verbosity = 1, 2048, False, 1
-    settings.cpuparams.n_threads = settings.cpuparams_batch.n_threads = 1
-    return xllamacpp.Server(settings)
+@contextlib.contextmanager
+def llama_server(folder, program):
+    """The address of a server of the files in the folder: xllamacpp's, unless a program is named."""
+    model, tower = folder / "model.gguf", folder / "mmproj.gguf"
+    if program is None:
+        settings = xllamacpp.CommonParams()
+        settings.model.path, settings.mmproj.path = str(model), str(tower) if tower.exists() else ""
+        settings.n_parallel, settings.n_ctx, settings.warmup, settings.verbosity = 1, 2048, False, 1
+        settings.cpuparams.n_threads = settings.cpuparams_batch.n_threads = 1
+        server = xllamacpp.Server(settings)
+        yield server.listening_address
+        return
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    options = f"--port {port} --parallel 1 --ctx-size 2048 --threads 1 --no-warmup --verbosity 1".split()
+    with subprocess.Popen([program, "--model", model, *options, *(["--mmproj", tower] if tower.exists() else [])]) as process:
+        try:
+            wait_for(f"http://127.0.0.1:{port}/health", process)
+            yield f"http://127.0.0.1:{port}"
+        finally:
+            process.terminate()
+
+
+def wait_for(url, process):
+    deadline = time.time() + 300
+    while process.poll() is None and time.time() < deadline:
+        with contextlib.suppress(OSError), urllib.request.urlopen(url):
+            return
+        time.sleep(0.2)
+    sys.exit(f"{process.args[0]} does not answer at {url}")
 
 
 def llama_tokens(server, image):
@@ -86,11 +112,13 @@ def llama_tokens(server, image):
     if image:
         url = "data:image/png;base64," + base64.b64encode(image.read_bytes()).decode()
         content.insert(0, {"type": "image_url", "image_url": {"url": url}})
-    reply = server.handle_chat_completions({
+    body = {
         "messages": [{"role": "user", "content": content}], "max_tokens": TOKENS, "temperature": 0,
         "logprobs": True, "chat_template_kwargs": {"enable_thinking": False},
-    })  # fmt: skip
-    return [(token["id"], token["logprob"]) for token in reply["choices"][0]["logprobs"]["content"]]
+    }  # fmt: skip
+    request = urllib.request.Request(f"{server}/v1/chat/completions", json.dumps(body).encode(), {"Content-Type": "application/json"})
+    with urllib.request.urlopen(request) as reply:
+        return [(token["id"], token["logprob"]) for token in json.load(reply)["choices"][0]["logprobs"]["content"]]
 
 
 def greedy(model, inputs):
@@ -108,7 +136,7 @@ def llama_cells(found, own, expected):
     return [agreement(own, tokens), f"{max(distances):.0e}" if distances else "–"]
 
 
-def compare(comd, folder, image, work):
+def compare(comd, llama, folder, image, work):
     """The cells of the model's row, and whether it agrees with transformers."""
     model, inputs = load(folder, image)
     shown = ["--image", image] if "pixel_values" in inputs else []
@@ -133,10 +161,10 @@ def compare(comd, folder, image, work):
         deviation(again.requires_grad_(False)(**inputs_again).logits[0], logits),
     ]
     output(comd, "model", "export", folder, "--gguf", "--out", work / "gguf")
-    server = llama_server(work / "gguf")
     cells = [f"{value:.0e}" if value else "0" for value in deviations] + [agreement(own["tokens"], written)]
-    cells += llama_cells(llama_tokens(server, None), json.loads(output(*ask))["tokens"], [])[:1]
-    cells += llama_cells(llama_tokens(server, image if shown else None), own["tokens"], expected)
+    with llama_server(work / "gguf", llama) as server:
+        cells += llama_cells(llama_tokens(server, None), json.loads(output(*ask))["tokens"], [])[:1]
+        cells += llama_cells(llama_tokens(server, image if shown else None), own["tokens"], expected)
     is_equal = own["prompt_tokens"] == len(ids) and own["tokens"] == written[: len(own["tokens"])]
     return cells, is_equal and max(deviations) < 1e-3
 
@@ -158,6 +186,7 @@ def main():
     parser.add_argument("models", nargs="*", default=[FIXTURES / name for name in NAMES])
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--image", type=pathlib.Path, help="default: one that the small models need not scale")
+    parser.add_argument("--llama-server", help="a build of llama.cpp's server, in place of the one in xllamacpp")
     chosen = parser.parse_args()
     transformers.logging.disable_progress_bar()
     print("| model | logits | gradients | folder | generation | llama.cpp | with picture | log p |")
@@ -167,7 +196,8 @@ def main():
         with tempfile.TemporaryDirectory() as work:
             work = pathlib.Path(work)
             Image.open(FIXTURES / "smolvlm/picture-0.png").resize((48, 32)).save(work / "picture.png")
-            cells, agrees = compare(chosen.comd, comparable(folder, work), chosen.image or work / "picture.png", work)
+            image = chosen.image or work / "picture.png"
+            cells, agrees = compare(chosen.comd, chosen.llama_server, comparable(folder, work), image, work)
         print("|", " | ".join([pathlib.Path(folder).name, *cells]), "|", flush=True)
         failed += [] if agrees else [str(folder)]
     if failed:
