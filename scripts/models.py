@@ -101,7 +101,7 @@ def llama_server(folder, program):
 def wait_for(url, process):
     deadline = time.time() + 300
     while process.poll() is None and time.time() < deadline:
-        with contextlib.suppress(OSError), urllib.request.urlopen(url):
+        with contextlib.suppress(OSError), urllib.request.urlopen(url, timeout=5):
             return
         time.sleep(0.2)
     sys.exit(f"{process.args[0]} does not answer at {url}")
@@ -117,7 +117,7 @@ def llama_tokens(server, image):
         "logprobs": True, "chat_template_kwargs": {"enable_thinking": False},
     }  # fmt: skip
     request = urllib.request.Request(f"{server}/v1/chat/completions", json.dumps(body).encode(), {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request) as reply:
+    with urllib.request.urlopen(request, timeout=3600) as reply:
         return [(token["id"], token["logprob"]) for token in json.load(reply)["choices"][0]["logprobs"]["content"]]
 
 

@@ -253,8 +253,8 @@ final class FileDigestCache: Sendable {
   }
 
   /// Files that have been changed or removed since they were read. Pictures that could not be read
-  /// are not used, whatever becomes of them. A file has only moved if its content was last read at
-  /// another place, and is still there.
+  /// are not used, whatever becomes of them. A moved file is not among them once it has been read
+  /// at its new place.
   func changedFiles() -> [String] {
     let (entries, paths) = state.withLock { ($0.byPath, $0.paths) }
     return entries.filter { file, entry in
