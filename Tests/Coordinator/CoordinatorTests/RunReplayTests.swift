@@ -59,6 +59,11 @@ private struct Life {
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
       augmentor: role, pretrain: recipe, tune: recipe, kernelSet: kernelSet)
     settings.limits.heldJobsMax = credit
+    // These workers send no heartbeats by themselves. However slowly the test runs, none of them
+    // may be lost for its silence.
+    settings.timing.suspectAfter = .seconds(3600)
+    settings.timing.goneAfter = .seconds(3600)
+    settings.timing.leaseDuration = .seconds(3600)
     return settings
   }
 
