@@ -8,9 +8,8 @@ usage: iteration.py text|pictures [--questions N] [--turns N] [--comd FILE] [--b
 
 The questions are ScienceQA's, from $COMD_DATA_DIR. `--before` names another build of comd, which takes
 its turns, too. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run, and
-writes as many tokens for each; a batch of transformers goes on until its longest answer ends. Times run from
-the start of the process to the last new question; `starting` is comd's check of its inputs, and Python's imports.
-With pictures, the pipeline is transformers alone, which keeps neither prompts nor a picture's features between requests.
+writes as many tokens for each; with pictures, it is transformers alone. Times run from the start of the
+process to the last new question; `starting` is comd's check of its inputs, and Python's imports.
 A turn takes about half an hour on two cores: `--record` keeps each, so that the same command goes on later.
 """
 

@@ -44,10 +44,9 @@ install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 put "$root/usr/lib/sysusers.d/comd.conf" <deploy/debian/comd.sysusers
 install -m 755 -t "$root/DEBIAN" deploy/debian/{postinst,prerm}
 
-install -m 644 -t "$share/doc/comd" README.md
-install -D -m 644 -t "$share/doc/comd/docs" docs/*.md
-# What the documents point to.
-cp -r --parents docs/images deploy Examples "$share/doc/comd"
+install -m 644 -t "$share/doc/comd" {README,CHANGELOG,ARCHITECTURE,CONTRIBUTING}.md
+# The documents, and what they point to but for the sources.
+cp -r --parents docs deploy Examples Benchmarks/RESULTS.md "$share/doc/comd"
 chmod -R u=rwX,go=rX "$share/doc/comd"
 put "$share/doc/comd/copyright" <deploy/debian/copyright
 put "$licenses/swift" <"$swift/../../../share/swift/LICENSE.txt"
@@ -65,19 +64,20 @@ depends=$(dpkg-shlibdeps -O --ignore-missing-info -l"$library" "$comd" "$library
   exit 1
 }
 version=$("$comd" --version)
+# libcurl only recommends the certificates, which the hub and teachers behind HTTPS need.
 cat >"$root/DEBIAN/control" <<END
 Package: comd
 Version: ${version#comd }
 Architecture: $(dpkg --print-architecture)
 Maintainer: comd maintainers <comd@localhost>
 Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
-Depends: ${depends#shlibs:Depends=}
+Depends: ${depends#shlibs:Depends=}, ca-certificates
 Suggests: libopenblas0
 Section: science
 Priority: optional
 Description: train a small vision-language model to answer like a large one
  In each round, the small model is tuned on the large model's answers. Then the
- large model judges the answers of both, and writes new questions where the
- small one is weak. A run uses one machine or many, and goes on when one fails.
+ large model judges the answers of both, and writes new questions. A run uses
+ one machine or many, and goes on when one fails.
 END
 dpkg-deb --build --root-owner-group "$root" "$folder"

@@ -5,13 +5,14 @@ usage: pipeline.py REQUESTS.json FOLDER_OF_THE_TUNED_STUDENT
 A teacher in GGUF runs in llama.cpp's server, with continuous batching and its prompt cache; both orders of a
 judgement go to the same slot. Each slot reads a prompt's fixed text anew, so each role has the number of slots
 that was quickest (docs/log/generation.md). A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in
-transformers, in batches of similar length. So does the student, which is then not converted after its tuning. A
-judge writes its two scores and nothing else.
+transformers; so does the student, which is then not converted after its tuning. Unlike a plain `generate`, it keeps
+the beginnings of prompts and the features of pictures, and pads no prompt. A judge writes its two scores and nothing else.
 """
 
 import concurrent.futures
 import itertools
 import json
+import operator
 import os
 import pathlib
 import queue
@@ -28,8 +29,8 @@ from PIL import Image
 THREADS = len(os.sched_getaffinity(0))
 TEMPERATURE, SCORE_TOKENS = 0.5, 3
 SLOTS = {"teacher": 8, "judge": 1, "augmentor": 2}
-# Requests or samples of a batch of transformers, and samples of a pass in a training step.
-BATCH, MICRO_BATCH = 16, 4
+# Answers that transformers writes together, samples of a training step, and samples of one of its passes.
+DECODE_BATCH, BATCH, MICRO_BATCH = 16, 16, 4
 
 
 def batches(items, size):
@@ -73,32 +74,74 @@ class Transformers:
     def __init__(self, folder):
         config = transformers.AutoConfig.from_pretrained(folder)
         self.model = getattr(transformers, config.architectures[0]).from_pretrained(folder, dtype=torch.float32)
-        self.tokenizer = transformers.AutoTokenizer.from_pretrained(folder, padding_side="left")
-        self.tokenizer.pad_token = "<|im_end|>"
+        self.tokenizer = transformers.AutoTokenizer.from_pretrained(folder)
+        self.features = {}
         if hasattr(config, "vision_config"):
             self.processor = transformers.AutoImageProcessor.from_pretrained(folder)
-            self.picture = self.tokenizer.convert_ids_to_tokens(config.image_token_id) * config.image_seq_length
             self.model.model.vision_tower.requires_grad_(False)
 
-    def inputs(self, requests, texts):
-        pictures = [Image.open(request["picture"]).convert("RGB") for request in requests if request["picture"]]
-        texts = [text.replace("<image>", self.picture) for text in texts] if pictures else texts
-        given = self.tokenizer(texts, padding=True, add_special_tokens=False, return_tensors="pt")
-        return dict(given) | (dict(self.processor(pictures, return_tensors="pt")) if pictures else {})
+    def features_of(self, picture):
+        """The frozen tower sees each picture once."""
+        if picture not in self.features:
+            given = self.processor(Image.open(picture).convert("RGB"), return_tensors="pt")
+            layers = self.model.model.vision_tower(given["pixel_values"], output_hidden_states=True).hidden_states
+            self.features[picture] = layers[self.model.config.vision_feature_layer][0, 1:]
+        return self.features[picture]
 
-    @torch.inference_mode()
+    def embed(self, text, picture):
+        """What stands at each position (a token, or the picture's file), and its embedding: [positions, width]."""
+        before, *after = (self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>"))
+        table = self.model.get_input_embeddings()
+        if not picture:
+            return before, table(torch.tensor(before))
+        seen = self.model.model.multi_modal_projector(self.features_of(picture))
+        words = table(torch.tensor(before + after[0]))
+        return before + [picture] * len(seen) + after[0], torch.cat([words[: len(before)], seen, words[len(before) :]])
+
+    def prefill(self, requests):
+        """Yields each request with its keys and values by layer, and its first logits. What a prompt has in common
+        with the one before it stays in the cache."""
+        cache, cached = transformers.DynamicCache(), []
+        for request in requests:
+            positions, rows = self.embed(request["prompt"], request["picture"])
+            assert len(positions) == request["read"]
+            common = sum(1 for _ in itertools.takewhile(bool, map(operator.eq, cached, positions[:-1])))
+            cache.crop(common - len(cached))
+            logits = self.model(inputs_embeds=rows[None, common:], cache=cache, use_cache=True, logits_to_keep=1).logits
+            cached = positions
+            yield request, [(layer.keys, layer.values) for layer in cache.layers], logits[:, -1]
+
+    def decode(self, batch):
+        """Answers leave the batch when they end."""
+        requests, caches, logits = zip(*batch)
+        read = torch.tensor([request["read"] for request in requests])
+        left, width, logits = torch.tensor([length(request) for request in requests]), int(read.max()), torch.cat(logits)
+
+        def padded(tensors):
+            return torch.cat([torch.nn.functional.pad(one, (0, 0, width - one.shape[2], 0)) for one in tensors])
+
+        cache = transformers.DynamicCache([tuple(map(padded, zip(*layer))) for layer in zip(*caches)])
+        while True:
+            tokens = torch.multinomial((logits / TEMPERATURE).softmax(-1), 1)
+            left -= 1
+            if not left.any():
+                return
+            if not left.all():
+                going = left.nonzero()[:, 0]
+                cache.batch_select_indices(going)
+                tokens, read, left = tokens[going], read[going], left[going]
+            width += 1
+            mask = torch.arange(width) >= width - 1 - read[:, None]
+            logits = self.model(tokens, attention_mask=mask, position_ids=read[:, None], cache=cache, use_cache=True).logits[:, -1]
+            read = read + 1
+
+    @torch.no_grad()
     def answer(self, requests, slots=None):
-        """It has no prompt cache, so its batches are always full."""
+        """Prompts are read one by one, without padding; those about one picture follow each other."""
         self.model.eval()
-        for batch in batches(sorted(requests, key=lambda request: request["read"]), BATCH):
-            given = self.inputs(batch, [request["prompt"] for request in batch])
-            assert given["attention_mask"].sum() == sum(request["read"] for request in batch)
-            # A batch goes on until its longest answer ends.
-            count = max(map(length, batch))
-            self.model.generate(
-                **given, min_new_tokens=count, max_new_tokens=count, do_sample=True, temperature=TEMPERATURE,
-                pad_token_id=self.tokenizer.pad_token_id,
-            )  # fmt: skip
+        prefilled = self.prefill(sorted(requests, key=lambda request: (request["picture"] or "", request["prompt"])))
+        while batch := list(itertools.islice(prefilled, DECODE_BATCH)):
+            self.decode(batch)
 
     def tune(self, samples, folder):
         self.model.train()
@@ -114,14 +157,14 @@ class Transformers:
         self.model.save_pretrained(folder)
 
     def loss(self, samples):
-        """Logits are computed for the length of the longest answer only."""
+        """Padding is at the end, so that attention needs no mask. Logits are computed for the answers only."""
         answers = [sample["answer"] + "<|im_end|>" for sample in samples]
-        given = self.inputs(samples, [sample["prompt"] + answer for sample, answer in zip(samples, answers)])
-        counts = torch.tensor([len(self.tokenizer.tokenize(answer)) for answer in answers])
-        most = int(counts.max())
-        logits = self.model(**given, use_cache=False, logits_to_keep=most + 1).logits[:, :-1]
-        targets = given["input_ids"][:, -most:].masked_fill(torch.arange(most) < most - counts[:, None], -100)
-        return torch.nn.functional.cross_entropy(logits.flatten(0, 1), targets.flatten(), reduction="sum")
+        embedded = [self.embed(sample["prompt"] + answer, sample["picture"]) for sample, answer in zip(samples, answers)]
+        given = torch.nn.utils.rnn.pad_sequence([rows for _, rows in embedded], batch_first=True)
+        hidden = self.model.model(inputs_embeds=given, use_cache=False).last_hidden_state
+        rows = torch.cat([one[sample["read"] - 1 : len(positions) - 1] for one, sample, (positions, _) in zip(hidden, samples, embedded)])
+        targets = [token for sample, (positions, _) in zip(samples, embedded) for token in positions[sample["read"] :]]
+        return torch.nn.functional.cross_entropy(self.model.lm_head(rows), torch.tensor(targets), reduction="sum")
 
 
 def main(file, tuned):
@@ -152,4 +195,5 @@ def main(file, tuned):
     print(json.dumps({"begun": begun} | seconds), flush=True)
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    main(*sys.argv[1:])
