@@ -29,8 +29,10 @@ from PIL import Image
 THREADS = len(os.sched_getaffinity(0))
 TEMPERATURE, SCORE_TOKENS = 0.5, 3
 SLOTS = {"teacher": 8, "judge": 1, "augmentor": 2}
-# Answers that transformers writes together, samples of a training step, and samples of one of its passes.
-DECODE_BATCH, BATCH, MICRO_BATCH = 16, 16, 4
+# Answers that transformers writes together. For a judge's few tokens, a large batch is not worth its padding.
+DECODE_BATCH, JUDGE_BATCH = 64, 4
+# Samples of a training step, and of one of its passes.
+BATCH, MICRO_BATCH = 16, 4
 
 
 def batches(items, size):
@@ -140,7 +142,8 @@ class Transformers:
         """Prompts are read one by one, without padding; those about one picture follow each other."""
         self.model.eval()
         prefilled = self.prefill(sorted(requests, key=lambda request: (request["picture"] or "", request["prompt"])))
-        while batch := list(itertools.islice(prefilled, DECODE_BATCH)):
+        size = DECODE_BATCH if any(request["written"] for request in requests) else JUDGE_BATCH
+        while batch := list(itertools.islice(prefilled, size)):
             self.decode(batch)
 
     def tune(self, samples, folder):
