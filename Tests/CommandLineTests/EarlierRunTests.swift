@@ -30,7 +30,10 @@ struct EarlierRunTests {
       try #require(end.status == 0, "\(words): \(said.suffix(10).joined(separator: "\n"))")
       return (end.output, RunHistory(said))
     }
-    #expect(try await comd("report", "--dir", finished).output.contains("assessing"))
+    let report = try await comd("report", "--dir", finished).output
+    #expect(report.contains("assessing"))
+    // The run was made in another folder.
+    #expect(report.contains("student: \(finished)/student\n"))
     #expect(try await comd("show", "1", "--dir", finished).output.contains("teacher"))
     _ = try await comd(
       "export", "--dir", stopped, "--model", place.path("student"), "--out", place.path("so-far"))

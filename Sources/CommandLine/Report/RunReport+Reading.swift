@@ -48,6 +48,9 @@ extension RunReport {
         "there is no \(path): the run has not reached its first report, or this is no run's folder")
     }
     try self.init(json: data, path: path)
+    // The run may have been moved or copied since its report was written.
+    let saved = URL(fileURLWithPath: runFolder).appendingPathComponent("student").path
+    if FileManager.default.fileExists(atPath: saved) { student?.path = saved }
   }
 
   init(json: Data, path: String) throws {
