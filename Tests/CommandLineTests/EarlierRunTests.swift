@@ -30,10 +30,12 @@ struct EarlierRunTests {
       try #require(end.status == 0, "\(words): \(said.suffix(10).joined(separator: "\n"))")
       return (end.output, RunHistory(said))
     }
-    let report = try await comd("report", "--dir", finished).output
+    // The run was made in another folder, and is now named by a relative path.
+    let depth = FileManager.default.currentDirectoryPath.split(separator: "/").count
+    let relative = String(repeating: "../", count: depth) + finished.dropFirst()
+    let report = try await comd("report", "--dir", relative).output
     #expect(report.contains("assessing"))
-    // The run was made in another folder.
-    #expect(report.contains("student: \(finished)/student\n"))
+    #expect(report.contains("student: \(relative)/student\n"))
     #expect(try await comd("show", "1", "--dir", finished).output.contains("teacher"))
     _ = try await comd(
       "export", "--dir", stopped, "--model", place.path("student"), "--out", place.path("so-far"))

@@ -49,7 +49,7 @@ extension RunReport {
     }
     try self.init(json: data, path: path)
     // The run may have been moved or copied since its report was written.
-    let saved = URL(fileURLWithPath: runFolder).appendingPathComponent("student").path
+    let saved = (runFolder as NSString).appendingPathComponent("student")
     if FileManager.default.fileExists(atPath: saved) { student?.path = saved }
   }
 
