@@ -27,7 +27,7 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     let reply = HTTPReply(
       address: "http://a/v1", status: status, retryAfter: String(decoding: data, as: UTF8.self),
       data: data)
-    _ = readReply(reply, to: request, tokensMax: 9)
+    _ = readReply(reply, to: request, maxTokens: 9)
   }
   return 0
 }
