@@ -56,6 +56,14 @@ func tests(
     path: "Tests/\(area)/\(name)Tests", swiftSettings: settings)
 }
 
+/// A target of the package in `Fuzz/`, compiled with the tests and linked into nothing: a change
+/// that breaks it fails `make test`.
+func fuzzTarget(_ name: String, _ dependencies: Target.Dependency...) -> Target {
+  .target(
+    name: "Unlinked" + name, dependencies: dependencies, path: "Fuzz/Sources/\(name)",
+    swiftSettings: unoptimized)
+}
+
 let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
@@ -85,9 +93,10 @@ let package = Package(
     // What all others share.
     module("Common", "ModelTypes"),
     module("Common", "Domain", ["ModelTypes"]),
-    module("Common", "Executors"),
+    module("Common", "Locks"),
+    module("Common", "Executors", ["Locks"]),
     module("Common", "JSON", settings: strict + optimized),
-    module("Common", "Hashing", ["Domain", "COpenSSL"]),
+    module("Common", "Hashing", ["Domain", "Locks", "COpenSSL"]),
     module(
       "Common", "Settings", ["Domain", "Distillation", yams], settings: strict + unoptimized),
 
@@ -101,8 +110,9 @@ let package = Package(
     cModule("Protocol", "CProtocol", libraries: ["protobuf-c"]),
     module("Protocol", "Protocol", ["Domain", "CProtocol"], settings: unsafeModule),
     module(
-      "Protocol", "Transport", ["CZeroMQ", "COpenFiles", "COpenSSL"], settings: unsafeModule),
-    module("Protocol", "HTTP", ["COpenFiles", "Executors"], settings: unsafeModule),
+      "Protocol", "Transport", ["Locks", "CZeroMQ", "COpenFiles", "COpenSSL"],
+      settings: unsafeModule),
+    module("Protocol", "HTTP", ["COpenFiles", "Executors", "Locks"], settings: unsafeModule),
 
     // Models, from file to logits to gradients.
     cModule("Engine", "CKernels"),
@@ -111,16 +121,19 @@ let package = Package(
       "Engine", "Kernels", ["ModelTypes", "CKernels", "COpenBLAS"],
       settings: unsafeModule + optimized),
     module(
-      "Engine", "Formats", ["ModelTypes", "CImages", "JSON"], settings: unsafeModule + optimized),
+      "Engine", "Formats", ["ModelTypes", "CImages", "JSON", "Locks"],
+      settings: unsafeModule + optimized),
     module(
-      "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats"], settings: strict + optimized),
+      "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks"],
+      settings: strict + optimized),
     module("Engine", "Jinja", settings: strict + unoptimized),
     module("Engine", "Preflight", ["Domain", "Distillation", "Formats", "Jinja", "Transformer"]),
     module(
       "Engine", "Hub", ["Domain", "Endpoints", "Hashing", "Transformer", "COpenSSL"],
       settings: strict + unoptimized),
     module(
-      "Engine", "Endpoints", ["Domain", "Formats", "Executors", "CCurl"], settings: unsafeModule),
+      "Engine", "Endpoints", ["Domain", "Formats", "Executors", "Locks", "CCurl"],
+      settings: unsafeModule),
     module(
       "Engine", "ChatServer",
       [
@@ -135,20 +148,20 @@ let package = Package(
     module(
       "Coordinator", "Journal", ["Domain", "CoordinatorCore", "Protocol", "CZlib"],
       settings: unsafeModule),
-    module("Coordinator", "Store", ["Domain", "Hashing", "Protocol", "CSQLite"]),
+    module("Coordinator", "Store", ["Domain", "Hashing", "Protocol", "Locks", "CSQLite"]),
     module(
       "Coordinator", "Coordinator",
       [
         "Domain", "Distillation", "CoordinatorCore", "Protocol", "Journal", "Transport", "Store",
         "Settings", "Hashing", "Datasets", "Evaluation", "Executors",
-        "Preflight", "Formats", "Endpoints", logging,
+        "Preflight", "Formats", "Endpoints", "Locks", logging,
       ]),
 
     // The files of the page are built into the program.
     cModule("Coordinator", "CPages", exclude: ["files"]),
     module(
       "Coordinator", "Dashboard",
-      ["Coordinator", "CoordinatorCore", "CPages", "Domain", "HTTP", "Settings", "Store"],
+      ["Coordinator", "CoordinatorCore", "CPages", "Domain", "HTTP", "Locks", "Settings", "Store"],
       settings: unsafeModule + unoptimized),
 
     // Generation, a training step, the cache.
@@ -158,7 +171,7 @@ let package = Package(
       [
         "Domain", "Distillation", "WorkerCore", "ExchangePlan", "Protocol", "Transport",
         "Settings", "Hashing", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
-        "Preflight", "Endpoints", logging,
+        "Preflight", "Endpoints", "Locks", logging,
       ]),
 
     // The built-in example world.
@@ -179,7 +192,8 @@ let package = Package(
         "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "Protocol",
         "Transport", "Store", "Settings", "Hashing", "ModelTypes", "Kernels", "Formats",
         "Transformer", "Coordinator", "Worker", "Datasets", "Evaluation", "Executors", "Preflight",
-        "ChatServer", "Dashboard", "Endpoints", "Hub", "Shapes", "COpenFiles", arguments, logging,
+        "ChatServer", "Dashboard", "Endpoints", "Hub", "Shapes", "Locks", "COpenFiles", arguments,
+        logging,
       ],
       path: "Sources/CommandLine", exclude: ["Main"], swiftSettings: strict + unoptimized),
     .executableTarget(
@@ -211,13 +225,14 @@ let package = Package(
         "CommandLineTool", "Coordinator", "Datasets", "Distillation", "Domain", "Executors",
         "Formats", "Hashing", "Kernels", "ModelTypes", "Protocol", "Settings", "ShapesTraining",
         "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
-        "Worker", arguments,
+        "Worker", "Locks", arguments,
       ],
       path: "Development/DeveloperTool", swiftSettings: strict + unoptimized),
 
     // What tests of several modules use.
     .target(
-      name: "TestSupport", dependencies: ["Domain", "Executors"], path: "Tests/Support/TestSupport",
+      name: "TestSupport", dependencies: ["Domain", "Executors", "Locks"],
+      path: "Tests/Support/TestSupport",
       swiftSettings: strict),
     .target(
       name: "ClusterFixtures",
@@ -235,6 +250,10 @@ let package = Package(
         "RandomMessages", "TestSupport", "Domain", "Kernels", "Protocol", "Transport",
       ],
       path: "Tests/Support/HostilePeer", swiftSettings: strict),
+    fuzzTarget("FuzzGGUF", "Formats"), fuzzTarget("FuzzSafetensors", "Formats"),
+    fuzzTarget("FuzzTokenizer", "Formats"), fuzzTarget("FuzzImages", "Formats"),
+    fuzzTarget("FuzzWire", "Protocol"), fuzzTarget("FuzzJournal", "Journal"),
+    fuzzTarget("FuzzHTTP", "HTTP"), fuzzTarget("FuzzChat", "ChatServer", "Endpoints"),
     tests("Support", "TestSupport"),
 
     tests("Common", "Domain", ["TestSupport"]),
@@ -250,12 +269,12 @@ let package = Package(
     // Their naive twins compute a lot.
     tests("Engine", "Kernels", ["TestSupport", "ModelTypes"], settings: strict),
     tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
-    tests("Engine", "Transformer", ["TestSupport", "ModelTypes", "Kernels", "Formats"]),
+    tests("Engine", "Transformer", ["TestSupport", "ModelTypes", "Kernels", "Formats", "Locks"]),
     tests(
       "Engine", "Preflight",
       [
         "TestSupport", "ClusterFixtures", "Domain", "Distillation", "Formats", "Hashing",
-        "Jinja", "Transformer",
+        "Jinja", "Locks", "Transformer",
       ]),
     tests("Engine", "Jinja", ["TestSupport"]),
     tests("Engine", "Endpoints", ["TestSupport", "Domain", "Executors"]),
@@ -278,11 +297,11 @@ let package = Package(
       [
         "TestSupport", "ClusterFixtures", "Datasets", "Domain", "Distillation", "Formats",
         "Preflight", "CoordinatorCore", "Settings", "Store", "Protocol", "Journal", "Transport",
-        "Hashing", "Worker", logging,
+        "Hashing", "Worker", "Locks", logging,
       ]),
     tests(
       "Coordinator", "Dashboard",
-      ["TestSupport", "Coordinator", "CoordinatorCore", "Domain", "Settings"]),
+      ["TestSupport", "Coordinator", "CoordinatorCore", "Domain", "Locks", "Settings"]),
     tests("Worker", "WorkerCore", ["TestSupport", "Domain", "ExchangePlan"]),
     tests(
       "Worker", "Worker",
@@ -303,7 +322,7 @@ let package = Package(
       dependencies: [
         "CommandLineTool", "ClusterFixtures", "TestSupport", "Coordinator", "Domain", "Hashing",
         "Protocol", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer", "Shapes",
-        "CoordinatorCore", "DeveloperTool", "Hub", "Main", arguments,
+        "CoordinatorCore", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),

@@ -7,7 +7,7 @@ export ASAN_OPTIONS=detect_leaks=0
 common=(-c release -Xswiftc -enable-testing --disable-xctest)
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address \
   --filter '^(Kernels|Formats|Transformer|Protocol|Transport|HTTP|Journal)Tests'
-# THREAD_SANITIZER: a lock that it understands, see Transport/Locked.swift. What it takes for a race on
+# THREAD_SANITIZER: a lock that it understands, see Locks/Mutex.swift. What it takes for a race on
 # the one empty array that all of Swift shares is the same value written again.
 mkdir -p .build-thread
 echo 'race:_swiftEmptyArrayStorage' >.build-thread/suppressions

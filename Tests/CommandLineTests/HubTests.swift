@@ -2,7 +2,7 @@ import Domain
 import Formats
 import Foundation
 import Hashing
-import Synchronization
+import Locks
 import TestSupport
 import Testing
 import Transformer

@@ -2,7 +2,7 @@ import Store
 import ClusterFixtures
 import Coordinator
 import Foundation
-import Synchronization
+import Locks
 import Testing
 import Transport
 

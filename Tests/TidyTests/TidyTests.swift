@@ -80,6 +80,14 @@ struct TidyTests {
     }
   }
 
+  @Test("takes every Mutex from Locks, so that ThreadSanitizer sees it")
+  func locks() throws {
+    for file in try Self.files("Sources") + Self.files("Development") + Self.files("Tests")
+    where !file.path.hasPrefix("Sources/Common/Locks/") {
+      #expect(!Self.imports(of: file).contains("Synchronization"), "\(file.path): import Locks")
+    }
+  }
+
   private static let impure = [
     "Task {", "Task.detached", "SystemRandomNumberGenerator", "ContinuousClock", "SuspendingClock",
   ]

@@ -2,7 +2,7 @@ import CommandLineTool
 import Executors
 import Foundation
 import Settings
-import Synchronization
+import Locks
 
 /// The worker processes of a measurement: this program, started once for each member.
 final class BenchMembers: Sendable {

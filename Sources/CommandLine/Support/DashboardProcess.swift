@@ -2,7 +2,7 @@ import Executors
 import Foundation
 import Logging
 import Settings
-import Synchronization
+import Locks
 
 /// Does a run's work while another process shows it to browsers, so that no request, however large
 /// or malicious, disturbs the run. If there can be no page, the run goes on without one.

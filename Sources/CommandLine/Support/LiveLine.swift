@@ -1,5 +1,5 @@
 import Foundation
-import Synchronization
+import Locks
 
 /// The progress on standard error: a line, or several on a terminal, where it is redrawn in place.
 /// Elsewhere it becomes a plain line every few seconds, as long as it changes.

@@ -1,7 +1,7 @@
 import Executors
 import Foundation
 import Logging
-import Synchronization
+import Locks
 
 /// Starts, watches and ends the worker processes of `comd run`.
 final class LocalWorkers: Sendable {

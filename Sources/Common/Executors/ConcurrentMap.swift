@@ -1,5 +1,5 @@
 import Dispatch
-import Synchronization
+import Locks
 
 /// Applies a function to all elements on all cores and waits for the results, which are in the
 /// order of the elements. Useful if each element takes at least microseconds.

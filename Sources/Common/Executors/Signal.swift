@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// Wakes one waiting task. If none is waiting, the next `wait` returns at once.
 public final class Signal: Sendable {

@@ -1,6 +1,6 @@
 public import Domain
 import Foundation
-import Synchronization
+import Locks
 
 /// `SEEK_DATA` of Linux's `lseek`, which Swift does not import.
 private let seekData: Int32 = 3

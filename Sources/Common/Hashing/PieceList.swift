@@ -1,6 +1,6 @@
 import Dispatch
 public import Domain
-import Synchronization
+import Locks
 
 /// Bytes in each piece of a blob; the last piece may be shorter. Files are also read and written in
 /// blocks of this size.

@@ -1,6 +1,6 @@
 public import Domain
 import Foundation
-import Synchronization
+import Locks
 
 /// The blobs that workers have uploaded and nothing in the run refers to yet.
 ///

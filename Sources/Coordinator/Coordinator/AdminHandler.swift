@@ -4,7 +4,6 @@ import Executors
 import Foundation
 import Logging
 import Store
-import Synchronization
 import Transport
 
 /// An operator's commands to a running coordinator.

@@ -4,7 +4,7 @@ import Executors
 import Formats
 import Foundation
 import Hashing
-import Synchronization
+import Locks
 
 /// The user's models and pictures, which are served as blobs without being copied.
 ///

@@ -1,5 +1,5 @@
 import CoordinatorCore
-import Synchronization
+import Locks
 
 /// The current step, updated by the reading code and shown by `comd status` and the progress line.
 package final class PreparationProgress: Sendable {

@@ -3,7 +3,7 @@ import Formats
 import Foundation
 import Hashing
 public import Store
-import Synchronization
+import Locks
 
 /// What people want to look at in a run: questions, pictures, answers, scores. Reads the run's
 /// folder beside its coordinator.

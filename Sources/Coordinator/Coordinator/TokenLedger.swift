@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 import CoordinatorCore
 import Domain
 import Endpoints

@@ -3,7 +3,7 @@ import Foundation
 import HTTP
 public import Settings
 import Store
-import Synchronization
+import Locks
 
 /// Shows a run to browsers and monitoring: the page, what it shows as JSON, `/metrics` for
 /// Prometheus, and `/healthz`. docs/dashboard.md lists all addresses.

@@ -1,6 +1,6 @@
 import CSQLite
 import Domain
-import Synchronization
+import Locks
 
 /// A connection to SQLite, which is closed with the last reference to it. A transaction belongs to
 /// the connection, so `RunStore` gives each to one caller at a time.

@@ -1,7 +1,7 @@
 public import Domain
 public import Foundation
 public import Hashing
-import Synchronization
+import Locks
 
 /// The durable state of a run: everything in its folder that must survive a power failure.
 ///

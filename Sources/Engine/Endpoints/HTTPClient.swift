@@ -1,6 +1,6 @@
 import CCurl
 package import Foundation
-import Synchronization
+import Locks
 
 /// A server's reply to a request.
 struct HTTPReply: Sendable {

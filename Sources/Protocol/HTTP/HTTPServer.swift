@@ -1,6 +1,6 @@
 import Executors
 import Foundation
-import Synchronization
+import Locks
 
 /// Serves HTTP/1.1 within the limits of `HTTPRules`.
 ///

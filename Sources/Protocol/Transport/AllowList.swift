@@ -1,12 +1,12 @@
-import Synchronization
+import Locks
 
 /// The CURVE keys that may connect to a server, each with its holder's name. Changes apply from the
 /// next message on, also to open connections.
 public final class AllowList: Sendable {
-  private let names: Locked<[String: String]>
+  private let names: Mutex<[String: String]>
 
   /// - Parameter names: from public key (Z85) to name.
-  public init(_ names: [String: String] = [:]) { self.names = Locked(names) }
+  public init(_ names: [String: String] = [:]) { self.names = Mutex(names) }
 
   public func allow(publicKey: String, name: String) {
     names.withLock { $0[publicKey] = name }

@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// A work queue for each connection of a server. Items of one connection are processed in order,
 /// those of different connections concurrently, so that a slow peer delays no other.
@@ -9,7 +9,7 @@ public final class ConnectionQueues<Item: Sendable>: Sendable {
   }
 
   private let itemsMax: Int
-  private let open = Locked<[ConnectionID: AsyncStream<Item>.Continuation]>([:])
+  private let open = Mutex<[ConnectionID: AsyncStream<Item>.Continuation]>([:])
   private let queues: AsyncStream<Queue>
   private let continuation: AsyncStream<Queue>.Continuation
 

@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// A bounded queue from a socket's thread to one consumer.
 ///
@@ -16,7 +16,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
 
     var count: Int { items.count - first }
   }
-  private let state = Locked(State())
+  private let state = Mutex(State())
   private let messagesMax: Int
   private let bytesMax: Int
   /// Wakes the socket's thread when there is space again.

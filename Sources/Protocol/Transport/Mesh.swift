@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import Synchronization
+import Locks
 
 /// The address and key of a mesh's member.
 public struct MeshPeer: Hashable, Sendable {
@@ -40,7 +40,7 @@ public enum MeshSecurity: Sendable {
 /// as its executor, so that received data is processed while it is in that core's cache.
 public final class Mesh: SerialExecutor {
   public let endpoint: String
-  private let jobs: Locked<Jobs>
+  private let jobs: Mutex<Jobs>
   private let wakeUp: WakeUp
   private let ended = Completion()
   // Created before the thread starts and then used only on it, which `loop` checks.
@@ -56,7 +56,7 @@ public final class Mesh: SerialExecutor {
     endpoint: String, security: MeshSecurity, limits: SocketLimits = .mesh
   ) throws(TransportError) {
     wakeUp = try WakeUp()
-    jobs = Locked(Jobs())
+    jobs = Mutex(Jobs())
     let loop = try MeshLoop(endpoint: endpoint, security: security, limits: limits, wakeUp)
     unsafe owned = loop
     self.endpoint = loop.endpoint

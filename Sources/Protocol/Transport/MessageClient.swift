@@ -1,6 +1,6 @@
 import CZeroMQ
 import Foundation
-import Synchronization
+import Locks
 
 /// How a client and its server authenticate each other.
 public enum ClientSecurity: Sendable {
@@ -94,8 +94,8 @@ public final class MessageClient: Sendable {
 
 /// The endpoint to connect to, which may change.
 final class Target: Sendable {
-  let endpoint: Locked<String>
-  init(_ endpoint: String) { self.endpoint = Locked(endpoint) }
+  let endpoint: Mutex<String>
+  init(_ endpoint: String) { self.endpoint = Mutex(endpoint) }
 }
 
 /// The work of the client's thread; no other thread uses these sockets.

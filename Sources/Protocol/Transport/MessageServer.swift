@@ -1,6 +1,6 @@
 import CZeroMQ
 import Foundation
-import Synchronization
+import Locks
 
 /// One TCP connection of a peer. After a reconnect, the peer has a new one.
 public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
@@ -120,5 +120,5 @@ public final class MessageServer: Sendable {
 }
 
 final class Counts: Sendable {
-  let value = Locked(ServerCounters())
+  let value = Mutex(ServerCounters())
 }

@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// A message on its way to the socket's thread.
 struct Outgoing: Sendable {
@@ -23,14 +23,14 @@ final class Outbox: Sendable {
     var waiters: [UInt64: CheckedContinuation<Void, Never>] = [:]
     var nextWaiter: UInt64 = 0
   }
-  private let state: Locked<State>
+  private let state: Mutex<State>
   private let limits: SocketLimits
   let wakeUp: WakeUp
 
   /// - Parameter open: false while there is no connection to send over.
   init(limits: SocketLimits, open: Bool) throws(TransportError) {
     self.limits = limits
-    state = Locked(State(open: open))
+    state = Mutex(State(open: open))
     wakeUp = try WakeUp()
   }
 
@@ -177,7 +177,7 @@ final class Completion: Sendable {
     var done = false
     var waiters: [CheckedContinuation<Void, Never>] = []
   }
-  private let state = Locked(State())
+  private let state = Mutex(State())
 
   func finish() {
     let waiters = state.withLock { state in

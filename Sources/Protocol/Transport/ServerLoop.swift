@@ -1,6 +1,6 @@
 import CZeroMQ
 import Glibc
-import Synchronization
+import Locks
 
 /// The work of the server's thread; no other thread uses these sockets.
 final class ServerLoop {

@@ -1,11 +1,11 @@
 import CZeroMQ
 import Glibc
-import Synchronization
+import Locks
 
 /// Wakes a socket's thread out of its poll; any thread may call it.
 final class WakeUp: Sendable {
   let descriptor: Int32
-  private let sleeper = Locked<pthread_t?>(nil)
+  private let sleeper = Mutex<pthread_t?>(nil)
 
   init() throws(TransportError) {
     descriptor = eventfd(0, Int32(EFD_NONBLOCK | EFD_CLOEXEC))

@@ -2,7 +2,7 @@ import Domain
 import Foundation
 import Hashing
 import Logging
-import Synchronization
+import Locks
 
 /// The free space of the disk that has this path; 0 if it is not known.
 func freeBytes(at path: String) -> Int64 {

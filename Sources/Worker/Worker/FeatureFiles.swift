@@ -3,7 +3,7 @@ import Formats
 import Foundation
 import Hashing
 import Kernels
-import Synchronization
+import Locks
 import Transformer
 
 /// The outputs of frozen vision towers on a worker's disk, for as long as the process lives.

@@ -2,7 +2,7 @@ import Domain
 import Executors
 import Foundation
 import Protocol
-import Synchronization
+import Locks
 import Transport
 
 /// What a worker says of its work to people: that it loads a model, how far a tuning is.

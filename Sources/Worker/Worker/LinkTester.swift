@@ -1,7 +1,7 @@
 import Domain
 import Executors
 import Protocol
-import Synchronization
+import Locks
 import Transport
 
 /// Tests now and then whether this worker can connect to the others of a training, and tells the

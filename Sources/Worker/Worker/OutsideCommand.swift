@@ -1,7 +1,7 @@
 import Executors
 import Foundation
 import Settings
-import Synchronization
+import Locks
 
 /// A running command of this machine's settings, with all processes that it starts. They end when
 /// this process does, however that ends.

@@ -1,5 +1,5 @@
 import Domain
-import Synchronization
+import Locks
 
 /// The newest attempt at a step that this worker knows of. Everything that belongs to an older one
 /// is void, and a rank that is being computed for it may stop.

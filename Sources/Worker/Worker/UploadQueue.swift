@@ -4,7 +4,7 @@ import Foundation
 import Hashing
 import Logging
 import Protocol
-import Synchronization
+import Locks
 import Transformer
 import Transport
 

@@ -2,7 +2,7 @@ import Domain
 import Foundation
 import Hashing
 import Logging
-import Synchronization
+import Locks
 import TestSupport
 import Testing
 import Transport

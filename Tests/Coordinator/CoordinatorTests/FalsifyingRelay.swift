@@ -1,6 +1,6 @@
 import Domain
 import Protocol
-import Synchronization
+import Locks
 import Transport
 
 @testable import Coordinator

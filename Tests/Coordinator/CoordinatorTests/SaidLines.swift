@@ -1,5 +1,5 @@
 import Logging
-import Synchronization
+import Locks
 
 /// Keeps everything that is logged to it, in order.
 final class SaidLines: Sendable {

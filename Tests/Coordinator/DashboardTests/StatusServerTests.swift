@@ -2,7 +2,7 @@ import CoordinatorCore
 import Coordinator
 import Foundation
 import Settings
-import Synchronization
+import Locks
 import TestSupport
 import Testing
 

@@ -4,7 +4,7 @@ import Domain
 import Foundation
 import Hashing
 import Preflight
-import Synchronization
+import Locks
 import Testing
 import Transformer
 

@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// Counts calls from any thread.
 final class Counter: Sendable {

@@ -1,7 +1,7 @@
 import Formats
 import Kernels
 import ModelTypes
-import Synchronization
+import Locks
 import TestSupport
 import Testing
 

@@ -1,5 +1,5 @@
 import Foundation
-import Synchronization
+import Locks
 
 /// A chat server on this machine that does what a test tells it to, right or wrong.
 public final class ScriptedServer: Sendable {

@@ -5,7 +5,7 @@ import Foundation
 import Logging
 import Hashing
 import Preflight
-import Synchronization
+import Locks
 
 /// A model's answer to a question: its reply, and the choice that it finds most likely.
 struct EvaluationAnswer: Codable {

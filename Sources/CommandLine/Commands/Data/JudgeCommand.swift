@@ -8,7 +8,7 @@ import Foundation
 import Logging
 import Hashing
 import Settings
-import Synchronization
+import Locks
 
 struct JudgeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

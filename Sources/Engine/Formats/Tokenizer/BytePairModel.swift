@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// Byte-pair encoding: merges the neighbouring pair with the lowest rank until no merge applies.
 ///

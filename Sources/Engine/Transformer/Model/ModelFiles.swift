@@ -1,7 +1,7 @@
 import Dispatch
 public import Formats
 import Foundation
-import Synchronization
+import Locks
 
 /// A model's files, opened: the config, the tokenizer and the headers of the weights have been read
 /// and checked, but not the weights themselves.
