@@ -26,6 +26,7 @@ dev: build ## and .build/release/comd-dev, which measures and checks comd itself
 # Without a bound, all tests begin at once, and the time limit of one runs while others work.
 # Simulations keep all threads for minutes, so they come after the tests that have time limits.
 test: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
+test: export COMPILE_FUZZ_TARGETS = 1
 test: packages ## all quick tests, on a release build (ONLY=CoordinatorCoreTests for some)
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')

@@ -56,14 +56,6 @@ func tests(
     path: "Tests/\(area)/\(name)Tests", swiftSettings: settings)
 }
 
-/// A target of the package in `Fuzz/`, compiled with the tests and linked into nothing: a change
-/// that breaks it fails `make test`.
-func fuzzTarget(_ name: String, _ dependencies: Target.Dependency...) -> Target {
-  .target(
-    name: "Unlinked" + name, dependencies: dependencies, path: "Fuzz/Sources/\(name)",
-    swiftSettings: unoptimized)
-}
-
 let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
@@ -250,10 +242,6 @@ let package = Package(
         "RandomMessages", "TestSupport", "Domain", "Kernels", "Protocol", "Transport",
       ],
       path: "Tests/Support/HostilePeer", swiftSettings: strict),
-    fuzzTarget("FuzzGGUF", "Formats"), fuzzTarget("FuzzSafetensors", "Formats"),
-    fuzzTarget("FuzzTokenizer", "Formats"), fuzzTarget("FuzzImages", "Formats"),
-    fuzzTarget("FuzzWire", "Protocol"), fuzzTarget("FuzzJournal", "Journal"),
-    fuzzTarget("FuzzHTTP", "HTTP"), fuzzTarget("FuzzChat", "ChatServer", "Endpoints"),
     tests("Support", "TestSupport"),
 
     tests("Common", "Domain", ["TestSupport"]),
@@ -328,3 +316,20 @@ let package = Package(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),
   ]
 )
+
+// `make test` compiles the targets of the package in `Fuzz/`, so that a change that breaks one is
+// seen. They are linked into nothing, and need `-enable-testing`, which a plain build has not.
+if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
+  let modules: KeyValuePairs<String, [Target.Dependency]> = [
+    "GGUF": ["Formats"], "Safetensors": ["Formats"], "Tokenizer": ["Formats"],
+    "Images": ["Formats"], "Wire": ["Protocol"], "Journal": ["Journal"], "HTTP": ["HTTP"],
+    "Chat": ["ChatServer", "Endpoints"],
+  ]
+  package.targets += modules.map { name, dependencies in
+    .target(
+      name: "UnlinkedFuzz\(name)", dependencies: dependencies, path: "Fuzz/Sources/Fuzz\(name)",
+      swiftSettings: unoptimized + [
+        .treatAllWarnings(as: .error), .enableUpcomingFeature("MemberImportVisibility"),
+      ])
+  }
+}

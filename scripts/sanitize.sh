@@ -13,4 +13,5 @@ mkdir -p .build-thread
 echo 'race:_swiftEmptyArrayStorage' >.build-thread/suppressions
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
 swift test "${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread \
-  --filter '^(Kernels|Transformer|Transport|Store|Coordinator|Worker)Tests'
+  --filter '^(Kernels|Transformer|Transport|Store|Coordinator|Worker)Tests' \
+  --filter '^(Hashing|Formats|Preflight|HTTP|Endpoints|ChatServer|Dashboard)Tests'

@@ -36,6 +36,9 @@ struct EarlierRunTests {
     let report = try await comd("report", "--dir", relative).output
     #expect(report.contains("assessing"))
     #expect(report.contains("student: \(relative)/student\n"))
+    let unfinished = try await comd("report", "--dir", stopped).output
+    #expect(unfinished.contains("student: \(stopped)/student\n"))
+    #expect(unfinished.contains("comd export") && !report.contains("comd export"))
     #expect(try await comd("show", "1", "--dir", finished).output.contains("teacher"))
     _ = try await comd(
       "export", "--dir", stopped, "--model", place.path("student"), "--out", place.path("so-far"))

@@ -49,8 +49,7 @@ extension RunReport {
     }
     try self.init(json: data, path: path)
     // The run may have been moved or copied since its report was written.
-    let saved = (runFolder as NSString).appendingPathComponent("student")
-    if FileManager.default.fileExists(atPath: saved) { student?.path = saved }
+    student?.path = (runFolder as NSString).appendingPathComponent("student")
   }
 
   init(json: Data, path: String) throws {

@@ -33,7 +33,8 @@ public final class ScriptedServer: Sendable {
   }
   private let state = Mutex(State())
 
-  public var requests: [String] { state.withLock { $0.requests } }
+  /// In storage of their own: ThreadSanitizer does not see when a shared one is released.
+  public var requests: [String] { state.withLock { $0.requests.map { $0 } } }
   /// Without those that only find out whether the server answers.
   public var questions: [String] { requests.filter { !$0.contains("Hello") } }
   public var mostAtOnce: Int { state.withLock { $0.mostAtOnce } }

@@ -45,6 +45,9 @@ struct Report: ParsableCommand {
       try printJSON(report)
     } else {
       printFact(reportText(report))
+      if let student = report.student, !FileManager.default.fileExists(atPath: student.path) {
+        printFact("that folder is not there until the run ends; `comd export` writes a student now")
+      }
     }
   }
 }
