@@ -110,6 +110,7 @@ public final class MessageServer: Sendable {
     try await outbox.sendWaiting(frames, to: connection)
   }
 
+  /// A message is counted before its event can be taken.
   public var counters: ServerCounters { counts.value.withLock { $0 } }
 
   /// Sends queued messages for at most the limits' `linger`, then ends the thread.

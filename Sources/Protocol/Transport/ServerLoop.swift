@@ -32,7 +32,6 @@ final class ServerLoop {
     /// Another connection has the descriptor now.
     var isReused = false
   }
-  private var seen = ServerCounters()
 
   /// Messages that are read before outgoing ones get their turn.
   private static let turnMessages = 512
@@ -98,13 +97,14 @@ final class ServerLoop {
     outbox.wakeUp.drain()
     if let authenticator {
       let refused = authenticator.answer()
-      seen.refusedHandshakes += refused.count
-      for key in refused where seen.refusedKeys.count < 64 { seen.refusedKeys.insert(key) }
+      counts.value.withLock { seen in
+        seen.refusedHandshakes += refused.count
+        for key in refused where seen.refusedKeys.count < 64 { seen.refusedKeys.insert(key) }
+      }
     }
     watch()
     send()
     if readable { receive() }
-    counts.value.withLock { $0 = seen }
   }
 
   /// Reads which connections have ended or begun.
@@ -148,9 +148,9 @@ final class ServerLoop {
     func attempt(_ message: Outgoing, to connection: ConnectionID) -> Bool {
       switch deliver(message, to: connection) {
       case .wouldBlock: return false
-      case .sent: seen.sent += 1
+      case .sent: counts.value.withLock { $0.sent += 1 }
       case .unreachable, .failed:
-        seen.undeliverable += 1
+        counts.value.withLock { $0.undeliverable += 1 }
         lost.append((.undeliverable(connection, message.frames), message.bytes))
       }
       settled.append(message)
@@ -192,11 +192,11 @@ final class ServerLoop {
       guard let routing = frames.first, frames.count > 1 else { continue }
       let connection = ConnectionID(routing: routing.bytes)
       guard let peer = name(of: sender, on: connection) else {
-        seen.droppedRevoked += 1
+        counts.value.withLock { $0.droppedRevoked += 1 }
         sender.disconnect()
         continue
       }
-      seen.received += 1
+      counts.value.withLock { $0.received += 1 }
       if sender.descriptor >= 0 {
         descriptors[sender.descriptor] = connection
         silent.remove(sender.descriptor)
