@@ -218,6 +218,8 @@ def connections(run, options):
               "--conversation", "plain")  # fmt: skip
     run.wait_for("coordinator", "w2#")
     run.wait_for("serve", "http://")
+    # The page is a process of its own, which may listen later than a worker joins.
+    answers(run.page, run, "coordinator")
     ports = {port: name for name, ports in run.ports().items() for port in ports}
     if len(ports) < 8:
         fail(f"only {len(ports)} ports are found: {ports}")
