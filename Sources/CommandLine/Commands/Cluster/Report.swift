@@ -46,7 +46,8 @@ struct Report: ParsableCommand {
     } else {
       printFact(reportText(report))
       if let student = report.student, !FileManager.default.fileExists(atPath: student.path) {
-        printFact("that folder is not there until the run ends; `comd export` writes a student now")
+        printFact(
+          "that folder is not there: a run writes it when it ends; see also `comd export --help`")
       }
     }
   }
