@@ -310,7 +310,7 @@ let package = Package(
       dependencies: [
         "CommandLineTool", "ClusterFixtures", "TestSupport", "Coordinator", "Domain", "Hashing",
         "Protocol", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer", "Shapes",
-        "CoordinatorCore", "DeveloperTool", "Hub", "Locks", "Main", arguments,
+        "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),

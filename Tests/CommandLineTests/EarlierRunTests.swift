@@ -79,7 +79,7 @@ struct EarlierRunTests {
     Issue.record("Tests/Fixtures/Runs/\(archive) was missing and has been made: commit it")
   }
 
-  private func tar(_ arguments: String...) throws {
+  func tar(_ arguments: String...) throws {
     let process = try Process.run(URL(filePath: "/bin/tar"), arguments: arguments)
     process.waitUntilExit()
     try #require(process.terminationStatus == 0)
