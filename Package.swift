@@ -73,7 +73,7 @@ let package = Package(
     .library(name: "Formats", targets: ["Formats"]),
     .library(name: "HTTP", targets: ["HTTP"]),
     .library(name: "Journal", targets: ["Journal"]),
-    .library(name: "Protocol", targets: ["Protocol"]),
+    .library(name: "WireFormat", targets: ["WireFormat"]),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -88,19 +88,19 @@ let package = Package(
     module("Common", "Locks"),
     module("Common", "Executors", ["Locks"]),
     module("Common", "JSON", settings: strict + optimized),
-    module("Common", "Hashing", ["Domain", "Locks", "COpenSSL"]),
+    module("Common", "BlobStore", ["Domain", "Locks", "COpenSSL"]),
     module(
       "Common", "Settings", ["Domain", "Distillation", yams], settings: strict + unoptimized),
 
     // The paper as pure functions, the files that people bring, the scorers.
     module("Method", "Distillation", ["Domain"]),
-    module("Method", "Datasets", ["Domain", "Hashing", "JSON"]),
+    module("Method", "Datasets", ["Domain", "BlobStore", "JSON"]),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
     // What goes over the wire, and how.
     module("Protocol", "ExchangePlan", ["Domain"], settings: strict + inlined),
     cModule("Protocol", "CProtocol", libraries: ["protobuf-c"]),
-    module("Protocol", "Protocol", ["Domain", "CProtocol"], settings: unsafeModule),
+    module("Protocol", "WireFormat", ["Domain", "CProtocol"], settings: unsafeModule),
     module(
       "Protocol", "Transport", ["Locks", "CZeroMQ", "COpenFiles", "COpenSSL"],
       settings: unsafeModule),
@@ -119,9 +119,9 @@ let package = Package(
       "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks"],
       settings: strict + optimized),
     module("Engine", "Jinja", settings: strict + unoptimized),
-    module("Engine", "Preflight", ["Domain", "Distillation", "Formats", "Jinja", "Transformer"]),
+    module("Engine", "PromptEncoding", ["Domain", "Distillation", "Formats", "Jinja", "Transformer"]),
     module(
-      "Engine", "Hub", ["Domain", "Endpoints", "Hashing", "Transformer", "COpenSSL"],
+      "Engine", "Hub", ["Domain", "Endpoints", "BlobStore", "Transformer", "COpenSSL"],
       settings: strict + unoptimized),
     module(
       "Engine", "Endpoints", ["Domain", "Formats", "Executors", "Locks", "CCurl"],
@@ -129,8 +129,8 @@ let package = Package(
     module(
       "Engine", "ChatServer",
       [
-        "Domain", "Distillation", "Hashing", "ModelTypes", "Formats", "Kernels", "Transformer",
-        "Preflight", "Executors", "HTTP",
+        "Domain", "Distillation", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
+        "PromptEncoding", "Executors", "HTTP",
       ], settings: strict + unoptimized),
 
     // Who gets which job, and what is remembered.
@@ -138,32 +138,32 @@ let package = Package(
       "Coordinator", "CoordinatorCore", ["Domain", "Distillation", "ExchangePlan", heap],
       settings: strict + inlined),
     module(
-      "Coordinator", "Journal", ["Domain", "CoordinatorCore", "Protocol", "CZlib"],
+      "Coordinator", "Journal", ["Domain", "CoordinatorCore", "WireFormat", "CZlib"],
       settings: unsafeModule),
-    module("Coordinator", "Store", ["Domain", "Hashing", "Protocol", "Locks", "CSQLite"]),
+    module("Coordinator", "Store", ["Domain", "BlobStore", "WireFormat", "Locks", "CSQLite"]),
     module(
-      "Coordinator", "Coordinator",
+      "Coordinator", "CoordinatorRuntime",
       [
-        "Domain", "Distillation", "CoordinatorCore", "Protocol", "Journal", "Transport", "Store",
-        "Settings", "Hashing", "Datasets", "Evaluation", "Executors",
-        "Preflight", "Formats", "Endpoints", "Locks", logging,
+        "Domain", "Distillation", "CoordinatorCore", "WireFormat", "Journal", "Transport", "Store",
+        "Settings", "BlobStore", "Datasets", "Evaluation", "Executors",
+        "PromptEncoding", "Formats", "Endpoints", "Locks", logging,
       ]),
 
     // The files of the page are built into the program.
     cModule("Coordinator", "CPages", exclude: ["files"]),
     module(
       "Coordinator", "Dashboard",
-      ["Coordinator", "CoordinatorCore", "CPages", "Domain", "HTTP", "Locks", "Settings", "Store"],
+      ["CoordinatorRuntime", "CoordinatorCore", "CPages", "Domain", "HTTP", "Locks", "Settings", "Store"],
       settings: unsafeModule + unoptimized),
 
     // Generation, a training step, the cache.
     module("Worker", "WorkerCore", ["Domain", "ExchangePlan"], settings: strict + inlined),
     module(
-      "Worker", "Worker",
+      "Worker", "WorkerRuntime",
       [
-        "Domain", "Distillation", "WorkerCore", "ExchangePlan", "Protocol", "Transport",
-        "Settings", "Hashing", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
-        "Preflight", "Endpoints", "Locks", logging,
+        "Domain", "Distillation", "WorkerCore", "ExchangePlan", "WireFormat", "Transport",
+        "Settings", "BlobStore", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
+        "PromptEncoding", "Endpoints", "Locks", logging,
       ]),
 
     // The built-in example world.
@@ -181,9 +181,9 @@ let package = Package(
     .target(
       name: "CommandLineTool",
       dependencies: [
-        "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "Protocol",
-        "Transport", "Store", "Settings", "Hashing", "ModelTypes", "Kernels", "Formats",
-        "Transformer", "Coordinator", "Worker", "Datasets", "Evaluation", "Executors", "Preflight",
+        "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
+        "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
+        "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors", "PromptEncoding",
         "ChatServer", "Dashboard", "Endpoints", "Hub", "Shapes", "Locks", "COpenFiles", arguments,
         logging,
       ],
@@ -206,18 +206,18 @@ let package = Package(
     .target(
       name: "Measurements",
       dependencies: [
-        "Coordinator", "CoordinatorCore", "Distillation", "Domain", "ExchangePlan", "Executors",
-        "Formats", "Hashing", "Kernels", "Preflight", "Protocol", "Store", "Transformer",
-        "Transport", "Worker", logging,
+        "CoordinatorRuntime", "CoordinatorCore", "Distillation", "Domain", "ExchangePlan", "Executors",
+        "Formats", "BlobStore", "Kernels", "PromptEncoding", "WireFormat", "Store", "Transformer",
+        "Transport", "WorkerRuntime", logging,
       ],
       path: "Development/Measurements", swiftSettings: strict),
     .executableTarget(
       name: "DeveloperTool",
       dependencies: [
-        "CommandLineTool", "Coordinator", "Datasets", "Distillation", "Domain", "Executors",
-        "Formats", "Hashing", "Kernels", "ModelTypes", "Protocol", "Settings", "ShapesTraining",
+        "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain", "Executors",
+        "Formats", "BlobStore", "Kernels", "ModelTypes", "WireFormat", "Settings", "ShapesTraining",
         "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
-        "Worker", "Locks", arguments,
+        "WorkerRuntime", "Locks", arguments,
       ],
       path: "Development/DeveloperTool", swiftSettings: strict + unoptimized),
 
@@ -233,25 +233,25 @@ let package = Package(
       ],
       path: "Tests/Support/ClusterFixtures", swiftSettings: strict),
     .target(
-      name: "RandomMessages", dependencies: ["TestSupport", "Domain", "Protocol"],
+      name: "RandomMessages", dependencies: ["TestSupport", "Domain", "WireFormat"],
       path: "Tests/Support/RandomMessages", swiftSettings: strict),
     // For scripts/hostile.py.
     .executableTarget(
       name: "HostilePeer",
       dependencies: [
-        "RandomMessages", "TestSupport", "Domain", "Kernels", "Protocol", "Transport",
+        "RandomMessages", "TestSupport", "Domain", "Kernels", "WireFormat", "Transport",
       ],
       path: "Tests/Support/HostilePeer", swiftSettings: strict),
     tests("Support", "TestSupport"),
 
     tests("Common", "Domain", ["TestSupport"]),
-    tests("Common", "Hashing", ["TestSupport", "Domain"]),
+    tests("Common", "BlobStore", ["TestSupport", "Domain"]),
     tests("Common", "Settings", ["TestSupport", "Domain", "Distillation"]),
     tests("Method", "Distillation", ["TestSupport", "Domain"]),
-    tests("Method", "Datasets", ["TestSupport", "Domain", "Hashing"]),
+    tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),
-    tests("Protocol", "Protocol", ["TestSupport", "RandomMessages", "Domain"]),
+    tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "Domain"]),
     tests("Protocol", "Transport", ["TestSupport", "COpenFiles", "COpenSSL"]),
     tests("Protocol", "HTTP", ["TestSupport"]),
     // Their naive twins compute a lot.
@@ -259,9 +259,9 @@ let package = Package(
     tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
     tests("Engine", "Transformer", ["TestSupport", "ModelTypes", "Kernels", "Formats", "Locks"]),
     tests(
-      "Engine", "Preflight",
+      "Engine", "PromptEncoding",
       [
-        "TestSupport", "ClusterFixtures", "Domain", "Distillation", "Formats", "Hashing",
+        "TestSupport", "ClusterFixtures", "Domain", "Distillation", "Formats", "BlobStore",
         "Jinja", "Locks", "Transformer",
       ]),
     tests("Engine", "Jinja", ["TestSupport"]),
@@ -269,7 +269,7 @@ let package = Package(
     tests(
       "Engine", "ChatServer",
       [
-        "ClusterFixtures", "Distillation", "Domain", "Endpoints", "Formats", "Kernels", "Preflight",
+        "ClusterFixtures", "Distillation", "Domain", "Endpoints", "Formats", "Kernels", "PromptEncoding",
         "TestSupport", "Transformer",
       ]),
     tests(
@@ -279,23 +279,23 @@ let package = Package(
       ["TestSupport", "Domain", "Distillation", "CoordinatorCore", "Simulation"]),
     tests(
       "Coordinator", "Store",
-      ["TestSupport", "Domain", "Hashing", "CoordinatorCore", "Simulation"]),
+      ["TestSupport", "Domain", "BlobStore", "CoordinatorCore", "Simulation"]),
     tests(
-      "Coordinator", "Coordinator",
+      "Coordinator", "CoordinatorRuntime",
       [
         "TestSupport", "ClusterFixtures", "Datasets", "Domain", "Distillation", "Formats",
-        "Preflight", "CoordinatorCore", "Settings", "Store", "Protocol", "Journal", "Transport",
-        "Hashing", "Worker", "Locks", logging,
+        "PromptEncoding", "CoordinatorCore", "Settings", "Store", "WireFormat", "Journal", "Transport",
+        "BlobStore", "WorkerRuntime", "Locks", logging,
       ]),
     tests(
       "Coordinator", "Dashboard",
-      ["TestSupport", "Coordinator", "CoordinatorCore", "Domain", "Locks", "Settings"]),
+      ["TestSupport", "CoordinatorRuntime", "CoordinatorCore", "Domain", "Locks", "Settings"]),
     tests("Worker", "WorkerCore", ["TestSupport", "Domain", "ExchangePlan"]),
     tests(
-      "Worker", "Worker",
+      "Worker", "WorkerRuntime",
       [
-        "TestSupport", "ClusterFixtures", "Domain", "WorkerCore", "ExchangePlan", "Protocol",
-        "Transport", "Hashing", "Transformer", "Kernels", "Executors", "Measurements", logging,
+        "TestSupport", "ClusterFixtures", "Domain", "WorkerCore", "ExchangePlan", "WireFormat",
+        "Transport", "BlobStore", "Transformer", "Kernels", "Executors", "Measurements", logging,
       ]),
     tests("Shapes", "Shapes", ["TestSupport", "Domain", "ShapesTraining"]),
     tests(
@@ -308,8 +308,8 @@ let package = Package(
     .testTarget(
       name: "CommandLineTests",
       dependencies: [
-        "CommandLineTool", "ClusterFixtures", "TestSupport", "Coordinator", "Domain", "Hashing",
-        "Protocol", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer", "Shapes",
+        "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "Domain", "BlobStore",
+        "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer", "Shapes",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
@@ -322,7 +322,7 @@ let package = Package(
 if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
   let modules: KeyValuePairs<String, [Target.Dependency]> = [
     "GGUF": ["Formats"], "Safetensors": ["Formats"], "Tokenizer": ["Formats"],
-    "Images": ["Formats"], "Wire": ["Protocol"], "Journal": ["Journal"], "HTTP": ["HTTP"],
+    "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal"], "HTTP": ["HTTP"],
     "Chat": ["ChatServer", "Endpoints"],
   ]
   package.targets += modules.map { name, dependencies in

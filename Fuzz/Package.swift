@@ -21,7 +21,7 @@ let package = Package(
   targets: [
     fuzzer("FuzzGGUF", modules: "Formats"), fuzzer("FuzzSafetensors", modules: "Formats"),
     fuzzer("FuzzTokenizer", modules: "Formats"), fuzzer("FuzzImages", modules: "Formats"),
-    fuzzer("FuzzWire", modules: "Protocol"), fuzzer("FuzzJournal", modules: "Journal"),
+    fuzzer("FuzzWire", modules: "WireFormat"), fuzzer("FuzzJournal", modules: "Journal"),
     fuzzer("FuzzHTTP", modules: "HTTP"), fuzzer("FuzzChat", modules: "ChatServer", "Endpoints"),
   ]
 )

@@ -1,10 +1,10 @@
 import Executors
-import Coordinator
+import CoordinatorRuntime
 import CoordinatorCore
 import Distillation
 import Domain
 public import Foundation
-import Hashing
+import BlobStore
 public import Logging
 import Store
 import Transport

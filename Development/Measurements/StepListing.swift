@@ -1,6 +1,6 @@
-import Worker
+import WorkerRuntime
 public import Domain
-import Preflight
+import PromptEncoding
 public import Transformer
 
 /// The input of each step of a training, for reproducing it with other software: samples as token

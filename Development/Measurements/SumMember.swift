@@ -1,9 +1,9 @@
-import Worker
+import WorkerRuntime
 public import Domain
 import ExchangePlan
 import Kernels
 public import Logging
-import Protocol
+import WireFormat
 import Transport
 
 /// The address at which other members of a sum reach one of them.

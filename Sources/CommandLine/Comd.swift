@@ -1,6 +1,6 @@
 package import ArgumentParser
 import COpenFiles
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 
 /// The root command. Each subcommand has a file of its own under `Commands`.

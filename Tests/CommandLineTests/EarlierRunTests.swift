@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 @testable import CommandLineTool
-@testable import Coordinator
+@testable import CoordinatorRuntime
 
 /// Each release leaves a finished and a stopped run in `Tests/Fixtures/Runs`, with their models and
 /// data. Such a file is never changed: it stands for the runs on users' disks.

@@ -1,5 +1,5 @@
 import Store
-import Coordinator
+import CoordinatorRuntime
 import Domain
 import Foundation
 import Shapes

@@ -1,7 +1,7 @@
 import Domain
 import Formats
 import Foundation
-import Hashing
+import BlobStore
 import Locks
 import TestSupport
 import Testing

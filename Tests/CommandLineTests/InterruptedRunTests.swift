@@ -5,7 +5,7 @@ import Store
 import TestSupport
 import Testing
 
-@testable import Coordinator
+@testable import CoordinatorRuntime
 
 /// `Tests/Fixtures/Runs/record.py` interrupts runs of a release in several phases, and records what
 /// that release did to finish them. Every later version has to do the same work, and no more.

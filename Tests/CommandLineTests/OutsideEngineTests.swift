@@ -1,6 +1,6 @@
 import Store
 import ClusterFixtures
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 import TestSupport
 import Testing

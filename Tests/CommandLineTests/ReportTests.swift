@@ -1,4 +1,4 @@
-import Coordinator
+import CoordinatorRuntime
 import Domain
 import Foundation
 import Testing

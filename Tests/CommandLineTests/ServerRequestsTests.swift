@@ -2,7 +2,7 @@ import Settings
 import Testing
 
 @testable import CommandLineTool
-@testable import Coordinator
+@testable import CoordinatorRuntime
 
 @Suite("What a run will ask of servers")
 struct ServerRequestsTests {

@@ -1,8 +1,8 @@
 import ClusterFixtures
 import Domain
 import Foundation
-import Hashing
-import Protocol
+import BlobStore
+import WireFormat
 import Testing
 import Transport
 

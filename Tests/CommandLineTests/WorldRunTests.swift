@@ -1,4 +1,4 @@
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 import Store
 import Testing

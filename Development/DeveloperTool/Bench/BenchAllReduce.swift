@@ -5,7 +5,7 @@ import Foundation
 import Kernels
 import ModelTypes
 import Transport
-import Worker
+import WorkerRuntime
 
 struct BenchAllReduce: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

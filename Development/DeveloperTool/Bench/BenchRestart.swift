@@ -1,7 +1,7 @@
 import Measurements
 import CommandLineTool
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 import Transport
 

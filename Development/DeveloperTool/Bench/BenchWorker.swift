@@ -1,7 +1,7 @@
 import CommandLineTool
 import Domain
 import Foundation
-import Protocol
+import WireFormat
 import Transport
 
 /// A worker that computes nothing: it answers every job, until the coordinator is gone.

@@ -2,11 +2,11 @@ import Measurements
 import CommandLineTool
 import ArgumentParser
 import Domain
-import Hashing
-import Protocol
+import BlobStore
+import WireFormat
 import Store
 import Transformer
-import Worker
+import WorkerRuntime
 
 struct ParityTraining: ParsableCommand {
   static let configuration = CommandConfiguration(

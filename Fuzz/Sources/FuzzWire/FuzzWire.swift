@@ -1,4 +1,4 @@
-import Protocol
+import WireFormat
 
 /// Any bytes are a message of some kind, or an error: for every decoder that a network or a disk can
 /// reach. What one of them takes, it takes again from its own encoding.

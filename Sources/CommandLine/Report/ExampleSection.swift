@@ -1,4 +1,4 @@
-import Coordinator
+import CoordinatorRuntime
 import Distillation
 import Domain
 import Foundation

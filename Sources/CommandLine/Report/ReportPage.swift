@@ -1,5 +1,5 @@
 import Store
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 
 /// A run's report as a single HTML file that needs no other files: what the run did and cost,

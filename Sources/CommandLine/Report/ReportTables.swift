@@ -1,6 +1,6 @@
 import Domain
 import Store
-import Coordinator
+import CoordinatorRuntime
 import Evaluation
 import Foundation
 

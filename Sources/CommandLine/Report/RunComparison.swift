@@ -1,7 +1,7 @@
 import CoordinatorCore
 import Domain
 import Store
-import Coordinator
+import CoordinatorRuntime
 import Evaluation
 import Foundation
 import Settings

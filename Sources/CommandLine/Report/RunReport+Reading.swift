@@ -1,5 +1,5 @@
 import Store
-import Coordinator
+import CoordinatorRuntime
 import Domain
 import Evaluation
 import Foundation

@@ -1,7 +1,7 @@
 import Domain
 import Store
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 
 /// What a run did, how well the student does, and what it cost: a sentence each, as far as it is

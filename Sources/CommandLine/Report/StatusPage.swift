@@ -1,6 +1,6 @@
 import Domain
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 
 extension StatusReport {

@@ -1,10 +1,10 @@
 import ArgumentParser
-import Hashing
+import BlobStore
 import Logging
 import Settings
 import Store
 import Transformer
-import Worker
+import WorkerRuntime
 
 /// The exit codes of every command.
 enum ExitStatus: Int32 {

@@ -1,12 +1,12 @@
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Datasets
 import Distillation
 import Domain
 import Endpoints
 import Formats
 import Foundation
-import Hashing
+import BlobStore
 import Logging
 import Settings
 

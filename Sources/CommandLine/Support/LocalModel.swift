@@ -1,9 +1,9 @@
 import Distillation
 import Domain
 import Formats
-import Hashing
+import BlobStore
 import Kernels
-import Preflight
+import PromptEncoding
 import Transformer
 
 /// A question to a model on this machine.

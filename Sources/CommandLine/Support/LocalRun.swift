@@ -1,6 +1,6 @@
 import Executors
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 import Logging
 import Settings

@@ -1,5 +1,5 @@
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 
 /// Shows the progress of long work on standard error. The rate is the mean since the start; the

@@ -1,6 +1,6 @@
 import Executors
 import Foundation
-import Hashing
+import BlobStore
 
 /// A model's replies in a JSON Lines file. Each is written as it arrives, so that the same command
 /// goes on after an interruption.

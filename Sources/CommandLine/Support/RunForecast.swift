@@ -5,7 +5,7 @@ import Formats
 import Kernels
 import Settings
 import Transformer
-import Worker
+import WorkerRuntime
 
 /// What a run will take, from the configurations of its models alone: a count of operations for
 /// questions and pictures of a usual size. `comd data check` measures, but needs the weights.

@@ -1,5 +1,5 @@
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Domain
 
 /// The status in Prometheus's text format; `Examples/monitoring/metrics.txt` is an example.

@@ -1,7 +1,7 @@
 import Domain
 import Store
 public import CoordinatorCore
-public import Coordinator
+public import CoordinatorRuntime
 import Foundation
 
 /// Where the page gets what it shows, and who does what its buttons ask for.

@@ -1,7 +1,7 @@
 import CoordinatorCore
 import Domain
 import Foundation
-import Protocol
+import WireFormat
 
 /// Decodes the records since a coordinator's start, in order.
 public struct RecordDecoder {

@@ -1,7 +1,7 @@
 public import CoordinatorCore
 public import Domain
 import Foundation
-import Protocol
+import WireFormat
 
 /// The first byte of a record.
 enum RecordKind: UInt8 {

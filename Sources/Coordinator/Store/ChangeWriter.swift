@@ -1,4 +1,4 @@
-import Protocol
+import WireFormat
 import Domain
 import Foundation
 

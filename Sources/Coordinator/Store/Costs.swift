@@ -1,6 +1,6 @@
 import Domain
 import Foundation
-import Protocol
+import WireFormat
 
 // Where the time of a run goes: what workers report with their results and votes, by phase.
 

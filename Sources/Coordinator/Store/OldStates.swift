@@ -1,6 +1,6 @@
 import Domain
 import Foundation
-import Hashing
+import BlobStore
 
 extension RunStore {
   /// Removes the large checkpoints that no restart needs: all those of finished trainings, and all

@@ -1,6 +1,6 @@
 public import Domain
 public import Foundation
-public import Hashing
+public import BlobStore
 import Locks
 
 /// The durable state of a run: everything in its folder that must survive a power failure.

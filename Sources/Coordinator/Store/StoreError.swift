@@ -1,6 +1,6 @@
 import CSQLite
 public import Domain
-public import Hashing
+public import BlobStore
 
 /// Why a store operation failed. The cause lies outside the program.
 public enum StoreError: Error, Hashable, Sendable {

@@ -4,7 +4,7 @@ import Executors
 import Formats
 import Foundation
 import Kernels
-import Preflight
+import PromptEncoding
 import Transformer
 
 /// A part of an answer.

@@ -1,7 +1,7 @@
 import Distillation
 import Domain
 import Foundation
-import Hashing
+import BlobStore
 
 /// Why a request is not answered, as the protocol reports it.
 struct ChatProblem: Error {

@@ -2,7 +2,7 @@ import COpenSSL
 public import Domain
 import Endpoints
 import Foundation
-import Hashing
+import BlobStore
 
 /// A file as the hub lists it.
 struct HubFile: Codable, Sendable {

@@ -1,5 +1,5 @@
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 import Settings
 import Locks

@@ -1,5 +1,5 @@
 import Domain
-import Hashing
+import BlobStore
 import TestSupport
 
 /// Draws turns of a run: changes as the machines would emit them, late and repeated ones too.

@@ -1,6 +1,6 @@
 import Domain
 import Foundation
-import Hashing
+import BlobStore
 import Store
 import Testing
 

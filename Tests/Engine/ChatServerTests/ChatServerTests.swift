@@ -5,7 +5,7 @@ import Endpoints
 import Formats
 import Foundation
 import Kernels
-import Preflight
+import PromptEncoding
 import TestSupport
 import Testing
 import Transformer

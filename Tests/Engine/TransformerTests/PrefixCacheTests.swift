@@ -182,12 +182,12 @@ struct PromptKeyTests {
   @Test("are equal for equal tokens and for pictures of one key, and for no others")
   func keys() {
     var numbers = PictureNumbers()
-    func prompt(_ key: String?) -> Prompt {
-      var prompt = Prompt()
+    func prompt(_ key: String?) -> PreparedPrompt {
+      var prompt = PreparedPrompt()
       prompt.append(7)
       var layout = PictureLayout()
       layout.append(features: 3)
-      let picture = Prompt.Picture(
+      let picture = PreparedPrompt.Picture(
         key: key, layout: layout, source: .projected(FloatBuffer(zeros: 3)))
       prompt.append(picture, number: numbers.number(of: key))
       return prompt

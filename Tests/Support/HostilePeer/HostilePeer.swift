@@ -1,7 +1,7 @@
 import Domain
 import Foundation
 import Kernels
-import Protocol
+import WireFormat
 import RandomMessages
 import TestSupport
 import Transport

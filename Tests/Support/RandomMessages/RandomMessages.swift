@@ -1,5 +1,5 @@
 package import Domain
-package import Protocol
+package import WireFormat
 import TestSupport
 
 /// Draws values of the vocabulary, awkward ones among them: empty texts, U+0000, characters of

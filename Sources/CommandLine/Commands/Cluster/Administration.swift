@@ -1,5 +1,5 @@
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import CoordinatorCore
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 import Settings
 

@@ -1,6 +1,6 @@
 import Store
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Foundation
 
 struct Report: ParsableCommand {

@@ -1,6 +1,6 @@
 import CoordinatorCore
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 
 struct Status: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -4,7 +4,7 @@ import Foundation
 import Kernels
 import Settings
 import Transport
-import Worker
+import WorkerRuntime
 
 struct Work: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

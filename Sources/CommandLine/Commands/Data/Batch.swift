@@ -1,5 +1,5 @@
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Domain
 import Settings
 

@@ -1,13 +1,13 @@
 import Store
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Distillation
 import Domain
 import Executors
 import Foundation
-import Hashing
+import BlobStore
 import Settings
-import Worker
+import WorkerRuntime
 
 struct DataCheck: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

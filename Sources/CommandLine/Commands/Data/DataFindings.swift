@@ -1,7 +1,7 @@
 import CoordinatorCore
-import Coordinator
+import CoordinatorRuntime
 import Foundation
-import Worker
+import WorkerRuntime
 
 extension DataCheck {
   /// Everything that the check reports.

@@ -3,8 +3,8 @@ import Distillation
 import Domain
 import Foundation
 import Logging
-import Hashing
-import Preflight
+import BlobStore
+import PromptEncoding
 import Locks
 
 /// A model's answer to a question: its reply, and the choice that it finds most likely.

@@ -1,4 +1,4 @@
-import Coordinator
+import CoordinatorRuntime
 import Datasets
 import Domain
 import Evaluation

@@ -1,12 +1,12 @@
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Datasets
 import Distillation
 import Domain
 import Evaluation
 import Foundation
 import Logging
-import Hashing
+import BlobStore
 import Settings
 import Locks
 

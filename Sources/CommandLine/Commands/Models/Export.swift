@@ -1,11 +1,11 @@
 import ArgumentParser
-import Coordinator
+import CoordinatorRuntime
 import Domain
 import Foundation
-import Hashing
+import BlobStore
 import Store
 import Transformer
-import Worker
+import WorkerRuntime
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(

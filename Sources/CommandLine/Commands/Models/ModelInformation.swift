@@ -1,5 +1,5 @@
 import Domain
-import Worker
+import WorkerRuntime
 import ArgumentParser
 import Formats
 import Foundation

@@ -2,8 +2,8 @@ package import Distillation
 package import Domain
 package import Formats
 import Foundation
-import Hashing
-import Preflight
+import BlobStore
+import PromptEncoding
 package import Transformer
 
 /// The conversation template of a model's chat template; without one, what fits its vocabulary.

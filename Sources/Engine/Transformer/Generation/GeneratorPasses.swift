@@ -7,12 +7,12 @@ import ModelTypes
 extension Generator {
   /// Checks an input and loads those of its pictures whose features are not cached.
   /// - Throws: `InputError`, and errors from loading a picture.
-  func prompt(of input: ModelInput) throws -> Prompt {
+  func prompt(of input: ModelInput) throws -> PreparedPrompt {
     for piece in input.pieces {
       try piece.check(
         pictures: input.images.count, canSee: tower != nil, vocabulary: model.text.vocabularySize)
     }
-    var prompt = Prompt()
+    var prompt = PreparedPrompt()
     for piece in input.pieces {
       switch piece {
       case .token(let token): prompt.append(token)
@@ -24,19 +24,19 @@ extension Generator {
     return prompt
   }
 
-  private func picture(_ image: ModelImage) throws -> Prompt.Picture {
+  private func picture(_ image: ModelImage) throws -> PreparedPrompt.Picture {
     if let key = image.key, let kept = features.features(of: key) {
-      return Prompt.Picture(
+      return PreparedPrompt.Picture(
         key: key, layout: kept.layout, source: .projected(kept.features))
     }
     let pixels = try image.load()
     let (grid, layout) = try model.arrange(pixels)
-    return Prompt.Picture(
+    return PreparedPrompt.Picture(
       key: image.key, layout: layout, source: .pixels(pixels, grid))
   }
 
   /// The embeddings of a picture: (levels, rows, columns).
-  private func projected(_ picture: Prompt.Picture, cost: inout WorkCost) -> FloatBuffer {
+  private func projected(_ picture: PreparedPrompt.Picture, cost: inout WorkCost) -> FloatBuffer {
     guard let tower, let projector else { preconditionFailure("admitted without a tower") }
     switch picture.source {
     case .projected(let kept): return kept

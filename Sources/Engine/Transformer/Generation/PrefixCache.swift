@@ -1,7 +1,7 @@
 /// Cached beginnings of prompts, as a tree: a node is a page of keys and values, its ancestors are
 /// the pages before it.
 ///
-/// Prompts are identified by their row keys (`Prompt.keys`), compared in full. At most `pagesMax`
+/// Prompts are identified by their row keys (`PreparedPrompt.keys`), compared in full. At most `pagesMax`
 /// pages are kept; the least recently used one is evicted first, with its descendants.
 struct PrefixCache {
   /// The cached beginning of a prompt.

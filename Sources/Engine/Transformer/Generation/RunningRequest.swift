@@ -9,7 +9,7 @@ struct RunningRequest {
   let deadline: ContinuousClock.Instant?
   /// The most positions it can take; the last token of an answer takes none, as it is not fed back.
   let rowsMax: Int
-  var prompt: Prompt
+  var prompt: PreparedPrompt
   var sampler: Sampler
   /// Whether it is running, with its pages reserved.
   var hasBegun = false
@@ -27,7 +27,7 @@ struct RunningRequest {
   var cost = WorkCost()
 
   init(
-    id: Int, _ request: GenerationInput, _ prompt: Prompt, contextMax: Int,
+    id: Int, _ request: GenerationInput, _ prompt: PreparedPrompt, contextMax: Int,
     deadline: ContinuousClock.Instant?
   ) {
     self.id = id

@@ -1,0 +1,241 @@
+public import CoordinatorCore
+import Domain
+import Executors
+import Foundation
+import Logging
+import Store
+import Transport
+
+/// An operator's commands to a running coordinator.
+public enum AdminCommand: Hashable, Codable, Sendable {
+  case pause
+  case resume
+  case drain(worker: String)
+  case revoke(worker: String)
+  /// Lets a worker in again that was revoked because it computed wrongly.
+  case admit(worker: String)
+  /// Stops the coordinator as SIGTERM does; the run can be resumed later.
+  case stop
+}
+
+/// The requests of `comd status` and similar commands, authenticated with the operator's key.
+enum AdminRequest: Codable, Sendable {
+  case status
+  case explain(String?)
+  case perform(AdminCommand)
+}
+
+enum AdminReply: Codable, Sendable {
+  case status(StatusReport)
+  case explanation([String])
+  case done
+  case failed(String)
+}
+
+/// The state of a run whose coordinator does not run.
+public enum OfflineState: Hashable, Sendable {
+  case finished, stopped
+  /// It could not go on, for the reason given.
+  case failed(String)
+  /// Its process has ended without a word: it was killed, or the machine went down.
+  case crashed
+  case missing
+
+  init(_ folder: RunFolder) {
+    let files = FileManager.default
+    if let presence = Presence(folder) {
+      self = presence.failure.map { .failed($0) } ?? .crashed
+    } else if OfflineState.isFinished(folder) {
+      self = .finished
+    } else {
+      self = files.fileExists(atPath: folder.path + "/run.sqlite") ? .stopped : .missing
+    }
+  }
+}
+
+extension OfflineState {
+  private struct Outcome: Decodable { var finished: Bool }
+
+  private static func isFinished(_ folder: RunFolder) -> Bool {
+    FileManager.default.contents(atPath: folder.report).flatMap {
+      try? JSONDecoder().decode(Outcome.self, from: $0)
+    }?.finished == true
+  }
+}
+
+/// Why an operator got no answer.
+public enum AdminError: Error, CustomStringConvertible {
+  case notRunning(folder: String, OfflineState)
+  case noAnswer(endpoint: String)
+  case failed(String)
+
+  public var description: String {
+    switch self {
+    case .notRunning(let folder, .finished):
+      "the run in \(folder) is finished: `comd report --dir \(folder)`"
+    case .notRunning(let folder, .stopped):
+      "the run in \(folder) was stopped; the command that started it resumes it"
+    case .notRunning(let folder, .failed(let reason)):
+      "the run in \(folder) could not go on: \(reason)\nAfter that is mended, the command that "
+        + "started it resumes it."
+    case .notRunning(let folder, .crashed):
+      "the coordinator of \(folder) ended unexpectedly; the command that started it resumes the run"
+    case .notRunning(let folder, .missing): "there is no run in \(folder)"
+    case .noAnswer(let endpoint):
+      "the coordinator at \(endpoint) does not answer; is its process still there?"
+    case .failed(let reason): reason
+    }
+  }
+}
+
+/// Connects to a run's coordinator with the operator's key.
+public final class AdminClient: Sendable {
+  private let access: AccessFile
+  private let endpoint: String
+  private let folder: RunFolder
+
+  /// - Parameter runFolder: a run's folder on this machine, whose coordinator is running.
+  public init(runFolder: String) throws {
+    let folder = RunFolder(path: runFolder)
+    guard let presence = Presence(folder), presence.failure == nil, kill(presence.pid, 0) == 0
+    else { throw AdminError.notRunning(folder: runFolder, OfflineState(folder)) }
+    let ring = try KeyRing(reading: presence.keys)
+    access = try AccessFile(reading: ring.adminAccessPath)
+    endpoint = presence.control
+    self.folder = folder
+  }
+
+  public func status() async throws -> StatusReport {
+    guard case .status(let report) = try await ask(.status) else {
+      throw AdminError.noAnswer(endpoint: endpoint)
+    }
+    return report
+  }
+
+  /// Explains why something waits. `subject`: a job's number, a worker's name, or nil for the run.
+  public func explain(_ subject: String?) async throws -> [String] {
+    guard case .explanation(let lines) = try await ask(.explain(subject)) else {
+      throw AdminError.noAnswer(endpoint: endpoint)
+    }
+    return lines
+  }
+
+  public func perform(_ command: AdminCommand) async throws {
+    _ = try await ask(.perform(command))
+  }
+
+  private func ask(_ request: AdminRequest) async throws -> AdminReply {
+    let frame = Frame([UInt8](try JSONEncoder().encode(request)))
+    // A new connection for every request is good enough: operators rarely ask.
+    let client = try MessageClient(
+      endpoint: endpoint,
+      security: .curve(access.keys, serverKey: access.coordinatorPublicKey))
+    let reply: AdminReply
+    do {
+      reply = try await answer(to: frame, over: client)
+    } catch {
+      await client.close()
+      // Says what has become of the run, if its coordinator has ended meanwhile.
+      if case AdminError.noAnswer = error { _ = try AdminClient(runFolder: folder.path) }
+      throw error
+    }
+    await client.close()
+    if case .failed(let reason) = reply { throw AdminError.failed(reason) }
+    return reply
+  }
+
+  private func answer(to frame: Frame, over client: MessageClient) async throws -> AdminReply {
+    let endpoint = endpoint
+    return try await race(
+      {
+        var asked = false
+        while let event = await client.events.next() {
+          switch event {
+          case .connected:
+            if !asked { try await client.sendWaiting([frame]) }
+            asked = true
+          case .disconnected, .refused: continue
+          case .unreachable: throw AdminError.noAnswer(endpoint: endpoint)
+          case .message(let frames):
+            guard let bytes = frames.first?.bytes else { continue }
+            return try JSONDecoder().decode(AdminReply.self, from: Data(bytes))
+          }
+        }
+        throw AdminError.noAnswer(endpoint: endpoint)
+      },
+      {
+        try await Task.sleep(for: .seconds(10))
+        throw AdminError.noAnswer(endpoint: endpoint)
+      })
+  }
+}
+
+extension ExplanationSubject {
+  /// Parses an operator's words: `17` and `job 17` mean a job, `question 17` a question, `w2` and
+  /// `worker w2` a worker; `phase`, `run` and no words mean the run.
+  init(words: String?) {
+    let words = words?.trimmingCharacters(in: .whitespaces) ?? ""
+    let isJob = words.allSatisfy(\.isNumber) || words.lowercased().hasPrefix("job")
+    if ["", "phase", "run"].contains(words) {
+      self = .phase
+    } else if words.hasPrefix("question "), let number = Int64(words.dropFirst("question ".count)) {
+      self = .question(InstructionID(number))
+    } else if isJob, let number = Int64(words.drop { !$0.isNumber }) {
+      self = .job(JobID(number))
+    } else {
+      let name = words.hasPrefix("worker ") ? words.dropFirst("worker ".count) : words[...]
+      self = .worker(name.trimmingCharacters(in: .whitespaces))
+    }
+  }
+}
+
+/// Handles operators' requests in the coordinator.
+struct AdminHandler: Sendable {
+  let loop: ClusterLoop
+  let control: MessageServer
+  let keys: KeyUpdates
+  let store: RunStore
+  let ledger: TokenLedger
+  let stop: Signal
+  let log: Logger
+
+  func answer(_ incoming: Incoming) async {
+    var reply: AdminReply
+    do {
+      let bytes = incoming.frames.first?.bytes ?? []
+      reply = try await answer(JSONDecoder().decode(AdminRequest.self, from: Data(bytes)))
+    } catch {
+      reply = .failed("\(error)")
+    }
+    if let bytes = try? JSONEncoder().encode(reply) {
+      // Ignore errors: the operator may have disconnected.
+      try? control.send([Frame([UInt8](bytes))], to: incoming.connection)
+    }
+  }
+
+  private func answer(_ request: AdminRequest) async throws -> AdminReply {
+    switch request {
+    case .status:
+      var status = await loop.status()
+      status.servers = ledger.servers
+      return .status(status)
+    case .explain(let words):
+      return .explanation(await loop.explain(ExplanationSubject(words: words)))
+    case .perform(.pause):
+      try store.setFact(Fact.paused, "true")
+      try await loop.handle(.command(.pause))
+      log.info("paused")
+    case .perform(.resume):
+      try store.setFact(Fact.paused, "false")
+      try await loop.handle(.command(.resume))
+      log.info("resumed")
+    case .perform(.drain(let worker)):
+      try await keys.require(worker)
+      try await loop.handle(.command(.drain(worker: worker)))
+    case .perform(.revoke(let worker)): try await keys.revoke(worker)
+    case .perform(.admit(let worker)): try await keys.admit(worker)
+    case .perform(.stop): stop.raise()
+    }
+    return .done
+  }
+}

@@ -1,0 +1,157 @@
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Executors
+import Foundation
+import BlobStore
+import Logging
+import PromptEncoding
+import Settings
+package import Store
+
+/// Prepares the run, then performs the state machine's requests one by one until the run is over.
+/// Has its own thread, because hashing data sets and writing reports blocks on the disk.
+actor BackgroundTasks {
+  private let executor = ThreadExecutor(label: "background")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  private let options: CoordinatorOptions
+  private let folder: RunFolder
+  private let settings: RunSettings
+  private let store: RunStore
+  private let fileDigests: FileDigestCache
+  private let services: ModelServices
+  private let loop: ClusterLoop
+  private let progress: PreparationProgress
+  private let log: Logger
+  private var report: ReportWriter?
+
+  init(
+    options: CoordinatorOptions, folder: RunFolder, settings: RunSettings, store: RunStore,
+    fileDigests: FileDigestCache, services: ModelServices, loop: ClusterLoop,
+    progress: PreparationProgress, log: Logger
+  ) {
+    self.options = options
+    self.folder = folder
+    self.settings = settings
+    self.store = store
+    self.fileDigests = fileDigests
+    self.services = services
+    self.loop = loop
+    self.progress = progress
+    self.log = log
+  }
+
+  func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
+    let cluster = options.settings
+    try await services.check(cluster, log)
+    let pictures = ImageFolder(cluster.data.images, roots: cluster.reading.pictureRoots)
+    let reader = RecordReader(fileDigests: fileDigests, folder: pictures, progress: progress)
+    let prepared = try Preparation(
+      settings: cluster, run: settings, store: store, reader: reader, folder: folder,
+      progress: progress, log: log
+    ).read(begun: try store.phase() != .preparing && fileDigests.isWhole)
+    if let picture = prepared.pool.lazy.flatMap(\.images).first {
+      try await services.check(showing: picture)
+    }
+    let report = ReportWriter(
+      folder: folder, settings: cluster, configText: options.configText, input: prepared.input,
+      store: store)
+    self.report = report
+    let samples = SampleBuilder(
+      settings: cluster, run: settings, store: store, student: prepared.student, reader: reader,
+      folder: folder, log: log)
+    let inputs = RequestHandler(
+      samples: samples, store: store, evaluationSets: prepared.evaluationSets,
+      input: prepared.input, log: log)
+    if let student = prepared.student, cluster.engine?.train == nil {
+      let template = student.ownTemplate.afterTuning(
+        in: cluster.models.student.conversation, system: settings.prompts.system)
+      try store.setFact(Fact.chatTemplate, template)
+    }
+    try await loop.handle(.prepared(prepared.input, pool: prepared.pool))
+    try report.write()
+    for await request in requests {
+      switch request {
+      case .lookUp, .recall, .startAgain: preconditionFailure("the loop answers these itself")
+      case .buildDataset(let training):
+        try report.write()
+        try await loop.handle(inputs.dataset(training))
+      case .writeManifest(let training, let step, let shards):
+        try await loop.handle(inputs.manifest(training, step: step, shards))
+      case .scoreEvaluation(let subject, let set, let iteration):
+        try await loop.handle(inputs.score(subject, set: set, iteration: iteration))
+        try report.write()
+      case .finish(let completion):
+        log.info("the run is over: \(completion)")
+        tellOfChangedFiles(.warning)
+        try saveStudents(best: store.savedStudent(heldOut: prepared.input.heldOut))
+        return .finished(report: folder.report)
+      case .fail(let failure):
+        try report.write()
+        // The failure identifies models only by their digests.
+        log.error(
+          """
+          the models of this run: \
+          teacher \(cluster.name(of: .teacher)) \(prepared.input.teacher), \
+          student \(cluster.name(of: .student)) \(prepared.input.student)
+          """)
+        tellOfChangedFiles(.error)
+        throw NamedFailure(description: fileDigests.withNames("\(failure)"))
+      }
+    }
+    throw CancellationError()
+  }
+
+  /// Logs the files that changed during the run. Workers without a copy could not fetch them, so
+  /// the jobs that needed them failed.
+  private func tellOfChangedFiles(_ level: Logger.Level) {
+    let changed = fileDigests.changedFiles()
+    if changed.isEmpty { return }
+    log.log(
+      level: level,
+      """
+      these files are not what they were when the run began: \
+      \(changed.prefix(10).joined(separator: ", "))
+      """)
+  }
+
+  /// Writes the final report. Call it when nothing changes the store any more: workers may still
+  /// join or leave while the run is ending.
+  func writeLastReport() throws { try report?.write() }
+
+  /// Writes every iteration's student to its own folder, and the best one, or the last, also to
+  /// `student`.
+  ///
+  /// - Throws: `BlobError.taken` where the user has put other files.
+  private func saveStudents(best: TrainingExport?) throws {
+    let template = try store.chatTemplate().map { text in
+      ModelManifest.File(
+        path: "chat_template.jinja", size: Int64(text.utf8.count),
+        sha256: try store.blobs.put(Array(text.utf8)))
+    }
+    for training in try store.trainings() {
+      guard let export = training.export else { continue }
+      var manifest = try ModelManifest(parsing: store.blobs.read(export.model))
+      if let template {
+        manifest = try ModelManifest(
+          files: manifest.files.filter { $0.path != template.path } + [template])
+      }
+      try store.blobs.materialize(
+        manifest, at: folder.student(iteration: training.plan.training.iteration))
+      if export == best { try store.blobs.materialize(manifest, at: folder.student) }
+    }
+  }
+}
+
+extension RunStore {
+  /// The chat template that asks the student as it was asked in its tuning; nil if a command of the
+  /// user tunes it.
+  package func chatTemplate() throws -> String? { try fact(Fact.chatTemplate) }
+}
+
+/// Why the run cannot go on, with the names of files.
+private struct NamedFailure: Error, CustomStringConvertible { var description: String }

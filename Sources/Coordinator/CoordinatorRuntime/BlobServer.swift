@@ -1,0 +1,270 @@
+import CoordinatorCore
+import Domain
+import Executors
+import Foundation
+import BlobStore
+import Logging
+import WireFormat
+import Transport
+
+/// Serves blobs to workers over the bulk socket, names other workers that have them, and receives
+/// the blobs that workers produce. Runs on its own thread, because it blocks on the disk.
+actor BlobServer {
+  private let executor = ThreadExecutor(label: "blob server")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  private let server: MessageServer
+  private let blobs: BlobFolder
+  private let fileDigests: FileDigestCache
+  private let pieceLists: PieceLists
+  private let log: Logger
+  /// Called with a complaint about a worker, and that worker's name.
+  private let onComplaint: @Sendable (String, String) async -> Void
+  /// Workers that others can fetch from, by name.
+  private var peers: [String: Peer] = [:]
+  private var tracker = BlobTracker()
+  private let queues = ConnectionQueues<Item>(itemsMax: 1024)
+  private var uploads: IncomingUploads
+  /// Workers whose refused uploads have been logged.
+  private var refused: Set<String> = []
+
+  private struct Peer {
+    var connection: ConnectionID
+    var source: BlobSource
+  }
+
+  /// A worker's request for a blob.
+  private struct BlobRequest: Sendable {
+    enum What { case range(Int64, Int), sources }
+    var request: UInt64
+    var blob: Digest
+    var what: What
+    var name: String
+
+    init(_ request: UInt64, _ blob: Digest, _ what: What, of incoming: Incoming) {
+      self.request = request
+      self.blob = blob
+      self.what = what
+      name = incoming.peer
+    }
+
+    func refused(_ reason: BulkRefusal) -> Answer {
+      (.refused(request: request, blob: blob, reason), nil)
+    }
+  }
+
+  /// A reply with its raw payload frame, if it has one.
+  private typealias Answer = (BulkReply, payload: [UInt8]?)
+
+  /// Work queued for a connection. Blob data is read only when its turn comes.
+  private enum Item: Sendable {
+    case reply(BulkReply)
+    case query(BlobRequest)
+    case offer(IncomingUploads.Offer)
+  }
+
+  /// - Parameter uploadBytesMax: limit for what a worker has uploaded and nothing refers to yet.
+  init(
+    server: MessageServer, blobs: BlobFolder, uploads: Uploads,
+    uploadBytesMax: @escaping @Sendable () -> Int64, fileDigests: FileDigestCache,
+    pieceLists: PieceLists, log: Logger,
+    onComplaint: @escaping @Sendable (String, String) async -> Void = { _, _ in }
+  ) {
+    self.server = server
+    self.blobs = blobs
+    self.uploads = IncomingUploads(into: uploads, bytesMax: uploadBytesMax)
+    self.fileDigests = fileDigests
+    self.pieceLists = pieceLists
+    self.log = log
+    self.onComplaint = onComplaint
+  }
+
+  /// Answers requests until the socket is closed.
+  func run() async {
+    await queues.serve(
+      server, take: { await self.take($0) }, left: { await self.left($0) },
+      work: { await self.answer($0, on: $1) })
+  }
+
+  /// Tells all peers to refuse a worker whose key was revoked, and stops naming it as a source.
+  func revokePeer(_ name: String) {
+    for member in peers.values where member.source.name != name {
+      put(.revokePeer(name: name), on: member.connection)
+    }
+    forget(name)
+  }
+
+  private func left(_ connection: ConnectionID) {
+    for (name, member) in peers where member.connection == connection { forget(name) }
+  }
+
+  private func forget(_ name: String) {
+    peers[name] = nil
+    tracker.left(name)
+  }
+
+  /// Handles a worker's message. Requests for blobs are queued and answered in order.
+  private func take(_ incoming: Incoming) async {
+    let connection = incoming.connection
+    guard let head = incoming.frames.first,
+      let request = try? decodeBulkRequest(
+        head.bytes, payloadBytes: incoming.frames.count > 1 ? incoming.frames[1].count : 0)
+    else {
+      await onComplaint("a bulk request of \(incoming.peer) that cannot be read", incoming.peer)
+      return
+    }
+    switch request {
+    case .fetch(let number, let blob, let offset, let length):
+      enqueue(
+        .query(BlobRequest(number, blob, .range(offset, length), of: incoming)), on: connection)
+    case .find(let number, let blob):
+      enqueue(.query(BlobRequest(number, blob, .sources, of: incoming)), on: connection)
+    case .offer(let number, let blob, let size):
+      let offer = IncomingUploads.Offer(
+        blob: blob, size: size, worker: incoming.peer, connection: connection, request: number)
+      enqueue(.offer(offer), on: connection)
+    case .chunk(let number, let blob, let offset, _):
+      do {
+        let reply = try uploads.arrived(
+          incoming.frames.count > 1 ? incoming.frames[1].bytes : [], at: offset, request: number,
+          from: incoming.peer, on: connection)
+        // Queued, so that the pieces are asked for in order.
+        if let reply { enqueue(.reply(reply), on: connection) }
+      } catch {
+        enqueue(.reply(refusal(error, of: blob, number, from: incoming.peer)), on: connection)
+      }
+    case .announce(let endpoint, let publicKey, let blobs):
+      peers[incoming.peer] = Peer(
+        connection: connection,
+        source: BlobSource(
+          name: incoming.peer, endpoint: passedOn(endpoint, from: incoming.address),
+          publicKey: publicKey))
+      tracker.announced(blobs, by: incoming.peer)
+    case .reportCorruptPiece(let blob, let piece, let source):
+      guard peers[source] != nil else { return }
+      tracker.disproved(blob, of: source)
+      // `onComplaint` limits the log lines per name, so endless complaints cannot fill the log.
+      await onComplaint(
+        "\(incoming.peer) says that \(source) sent it piece \(piece) of blob \(blob) broken", source
+      )
+    case .survey: break
+    }
+  }
+
+  /// Sends a small reply at once, ahead of queued work; queues it if the socket is full.
+  private func put(_ reply: BulkReply, on connection: ConnectionID) {
+    do {
+      try server.send([Frame(encode(reply))], to: connection)
+    } catch {
+      enqueue(.reply(reply), on: connection)
+    }
+  }
+
+  private func enqueue(_ item: Item, on connection: ConnectionID) {
+    if !queues.put(item, on: connection) {
+      log.warning(
+        "too many bulk requests at once; one is dropped", metadata: ["from": "\(connection)"])
+    }
+  }
+
+  /// What was received before a restart is read again piece by piece, between other work.
+  private func begin(_ offer: IncomingUploads.Offer) async -> [BulkReply] {
+    do {
+      guard let writer = try uploads.begin(offer) else {
+        return [.stored(request: offer.request, blob: offer.blob)]
+      }
+      while try writer.resume() { await Task.yield() }
+      return try uploads.firstReplies(to: offer)
+    } catch {
+      return [refusal(error, of: offer.blob, offer.request, from: offer.worker)]
+    }
+  }
+
+  private func refusal(
+    _ error: BlobError, of blob: Digest, _ request: UInt64, from worker: String
+  ) -> BulkReply {
+    if refused.insert(worker).inserted {
+      log.warning("an upload of \(worker) is refused: \(error)")
+    }
+    return .refused(request: request, blob: blob, BulkRefusal(error))
+  }
+
+  private func answer(_ item: Item, on connection: ConnectionID) async {
+    let answers: [Answer]
+    switch item {
+    case .reply(let reply): answers = [(reply, nil)]
+    case .offer(let offer): answers = await begin(offer).map { ($0, nil) }
+    case .query(let query):
+      switch query.what {
+      case .range(let offset, let length):
+        answers = [chunk(query, offset: offset, length: length)]
+      case .sources: answers = [await found(query)]
+      }
+    }
+    do {
+      for (reply, payload) in answers {
+        try await server.sendWaiting(
+          [Frame(encode(reply))] + (payload.map { [Frame($0)] } ?? []), to: connection)
+      }
+    } catch {
+      log.debug("a bulk reply could not be sent: \(error)", metadata: ["to": "\(connection)"])
+    }
+  }
+
+  // MARK: - Where a blob is
+
+  private func place(of blob: Digest) -> (path: String, size: Int64)? {
+    if let size = blobs.size(blob) { return (blobs.path(blob), size) }
+    return fileDigests.file(of: blob)
+  }
+
+  /// Names the peers that have a blob. A small blob that few have asked for is sent itself.
+  private func found(_ query: BlobRequest) async -> Answer {
+    let blob = query.blob
+    guard let (path, size) = place(of: blob) else { return query.refused(.unknownBlob) }
+    if PieceList.count(ofSize: size) == 1 {
+      switch tracker.want(blob, isSmall: true, by: query.name) {
+      case .coordinator: return chunk(query, offset: 0, length: pieceBytes)
+      case .workers(let names): return (sources(names, for: query, size: size), [])
+      }
+    }
+    let listed = Int64(WireLimits.pieceListBytesMax / 32) * Int64(pieceBytes)
+    if size > listed { return query.refused(.tooLarge(limit: listed)) }
+    do {
+      let list = try await pieceLists.list(of: blob, size: size, at: path)
+      guard case .workers(let names) = tracker.want(blob, isSmall: false, by: query.name) else {
+        preconditionFailure("peers, if any, are named for a large blob")
+      }
+      return (sources(names, for: query, size: list.size), list.bytes)
+    } catch {
+      return query.refused(BulkRefusal(error))
+    }
+  }
+
+  /// Names peers as sources. First tells these peers to admit the new peer, which may also have
+  /// pieces that they lack.
+  private func sources(_ names: [String], for query: BlobRequest, size: Int64) -> BulkReply {
+    let guest = peers[query.name]?.source
+    let named = guest == nil ? [] : names.compactMap { peers[$0] }
+    if let guest {
+      for member in named { put(.allowPeer(guest, blob: query.blob), on: member.connection) }
+    }
+    return .found(
+      request: query.request, blob: query.blob, size: size, sources: named.map(\.source))
+  }
+
+  private func chunk(_ query: BlobRequest, offset: Int64, length: Int) -> Answer {
+    guard let (path, size) = place(of: query.blob) else { return query.refused(.unknownBlob) }
+    guard offset >= 0, offset <= size else { return query.refused(.range) }
+    do {
+      let bytes = try readFile(path, offset: offset, length: length)
+      let reply = BulkReply.chunk(
+        request: query.request, blob: query.blob, size: size, offset: offset, length: bytes.count)
+      return (reply, bytes)
+    } catch {
+      return query.refused(.storage("\(error)"))
+    }
+  }
+}

@@ -1,0 +1,303 @@
+public import CoordinatorCore
+import Domain
+import Executors
+import Foundation
+import BlobStore
+public import Logging
+public import Settings
+import Store
+import Transport
+
+/// What a coordinator needs to start.
+public struct CoordinatorOptions: Sendable {
+  public var settings: ClusterSettings
+  /// The text of `cluster.yaml`, for the run's manifest.
+  public var configText: String
+  public var runFolder: String
+  /// Where `KeyRing.make` put the keys.
+  public var keysFolder: String
+  /// The folder of another run, whose results are reused for identical requests.
+  public var resultsFrom: String?
+
+  public init(
+    settings: ClusterSettings, configText: String, runFolder: String, keysFolder: String,
+    resultsFrom: String? = nil
+  ) {
+    self.settings = settings
+    self.configText = configText
+    self.runFolder = runFolder
+    self.keysFolder = keysFolder
+    self.resultsFrom = resultsFrom
+  }
+}
+
+/// How a coordinator ended without an error.
+public enum RunEnd: Hashable, Sendable {
+  /// The run is done; its report is at this path.
+  case finished(report: String)
+  /// Stopped before the end; the next start resumes the run.
+  case stopped
+}
+
+/// A coordinator process, which starts a new run or resumes an existing one.
+public struct CoordinatorService: Sendable {
+  private let options: CoordinatorOptions
+  private let log: Logger
+
+  public init(_ options: CoordinatorOptions, log: Logger) {
+    self.options = options
+    self.log = log
+  }
+
+  /// Runs to the end, or until cancelled or told to stop.
+  ///
+  /// - Parameters:
+  ///   - onListening: called with the control and bulk endpoints for workers on this machine; not
+  ///     called if the run is already finished.
+  ///   - onProgress: called about once a second with the run's status.
+  public func run(
+    onListening: @Sendable (_ control: String, _ bulk: String) -> Void = { _, _ in },
+    onProgress: @escaping @Sendable (StatusReport) -> Void = { _ in }
+  ) async throws -> RunEnd {
+    let folder = RunFolder(path: options.runFolder)
+    let settings = options.settings
+    let store = try RunStore(folder: folder.path)
+    let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
+    try store.pin(settings, in: folder, fileDigests)
+    try store.setFact(Fact.config, Digest(hashing: options.configText.utf8).hex)
+    if let other = options.resultsFrom {
+      let count = try store.importResults(from: other)
+      log.info("\(count) results taken over from \(other)")
+    }
+    let keys = try KeyRing(reading: options.keysFolder)
+    let revoked = RevokedWorkers(store: store)
+    let allowList = AllowList(keys.allowList(without: try revoked.names()))
+    let control = try MessageServer(
+      endpoint: settings.coordinator.control.zeroMQ, security: .curve(keys.keys, allowList))
+    let bulk = try MessageServer(
+      endpoint: settings.coordinator.bulk.zeroMQ, security: .curve(keys.keys, allowList),
+      limits: .bulk)
+    log.info("run \(settings.run): control \(control.endpoint), bulk \(bulk.endpoint)")
+    var presence = Presence(
+      pid: ProcessInfo.processInfo.processIdentifier, control: local(control.endpoint),
+      keys: URL(filePath: options.keysFolder).standardizedFileURL.path)
+    try presence.write(to: folder)
+    if try store.phase() != .finished {
+      onListening(local(control.endpoint), local(bulk.endpoint))
+    }
+    defer {
+      if presence.failure == nil || (try? presence.write(to: folder)) == nil {
+        try? FileManager.default.removeItem(atPath: folder.presence)
+      }
+    }
+
+    let runSettings = try store.runSettings(settings)
+    if settings.verify > 0, let unverifiable = settings.unverifiable { log.info("\(unverifiable)") }
+    // In the store, the revoked workers are part of what a replay needs.
+    for worker in keys.revoked.subtracting(try revoked.names()).sorted() { try revoked.add(worker) }
+    let restore = { @Sendable () throws -> (RunMachine, EventRecorder) in
+      let runSettings = try store.runSettings(settings)
+      let revoked = try revoked.names()
+      let restored = try store.restore()
+      guard restored.isPoolWhole else {
+        throw StoreError.corrupt(
+          path: store.folder + "/run.sqlite", reason: "questions are missing")
+      }
+      let machine = RunMachine(
+        settings: runSettings, restored: restored, revoked: revoked,
+        address: { Digest(of: $0) }, at: .zero)
+      let recorder = try EventRecorder(
+        store: store, settings: runSettings, revoked: revoked,
+        bytesMax: settings.coordinator.journalBytesMax)
+      return (machine, recorder)
+    }
+    let (machine, recorder) = try restore()
+    fileDigests.relocate(to: settings.data.images)
+    let (requests, inbox) = AsyncStream<Request>.makeStream()
+    let progress = PreparationProgress()
+    let loop = ClusterLoop(
+      machine: machine, store: store, control: control, requests: inbox, recorder: recorder,
+      progress: progress, log: log, restore: restore, nameFiles: { fileDigests.withNames($0) })
+    let blobServer = BlobServer(
+      server: bulk, blobs: store.blobs,
+      uploads: store.uploads, uploadBytesMax: { store.uploadBytesMax },
+      fileDigests: fileDigests, pieceLists: PieceLists(folder: folder.pieces), log: log,
+      onComplaint: { await loop.drop($0, of: $1) })
+    let updates = KeyUpdates(
+      keys, allowList: allowList, revoked: revoked, control: control, loop: loop,
+      blobs: blobServer, log: log)
+    let ledger = try TokenLedger(settings, store: store)
+    let admin = AdminHandler(
+      loop: loop, control: control, keys: updates, store: store, ledger: ledger, stop: Signal(),
+      log: log)
+    if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
+    let services = try ModelServices(settings) { try fileDigests.content(of: $0) }
+    let background = BackgroundTasks(
+      options: options, folder: folder, settings: runSettings, store: store,
+      fileDigests: fileDigests, services: services,
+      loop: loop, progress: progress, log: log)
+
+    let result: Result<RunEnd, any Error>
+    do {
+      result = .success(
+        try await withThrowingTaskGroup(of: RunEnd?.self) { group in
+          group.addTask {
+            await blobServer.run()
+            return nil
+          }
+          group.addTask {
+            try await serve(control, loop, admin)
+            return nil
+          }
+          group.addTask {
+            while true {
+              try await Task.sleep(for: runSettings.timing.tickEvery)
+              try await loop.tick()
+            }
+          }
+          group.addTask {
+            try await updates.watch()
+            return nil
+          }
+          group.addTask { try await background.run(requests) }
+          for service in services.services {
+            group.addTask {
+              try await EndpointWorker(
+                name: service.role.rawValue, model: service.model, client: service.client,
+                loop: loop, ledger: ledger, heartbeatEvery: runSettings.timing.heartbeatEvery,
+                log: log
+              ).run()
+              return nil
+            }
+          }
+          group.addTask {
+            await watch(loop, onProgress)
+            return nil
+          }
+          group.addTask {
+            await admin.stop.wait()
+            return .stopped
+          }
+          defer { group.cancelAll() }
+          while let end = try await group.next() {
+            if let end { return end }
+          }
+          return .stopped
+        })
+    } catch is CancellationError {
+      result = .success(.stopped)
+    } catch {
+      result = .failure(error)
+      presence.failure = "\(error)"
+    }
+    await control.close()
+    await bulk.close()
+    if case .success(.finished) = result {
+      store.uploads.removeAll()
+      try await background.writeLastReport()
+    } else if case .success(.stopped) = result {
+      // The run resumes without it, so a full disk is no reason to fail.
+      do { try await background.writeLastReport() } catch {
+        log.warning("report.json is not up to date: \(error)")
+      }
+    }
+    await loop.finishSweeping()
+    await loop.finishRecording()
+    store.close()
+    return try result.get()
+  }
+
+  private func serve(
+    _ control: MessageServer, _ loop: ClusterLoop, _ admin: AdminHandler
+  ) async throws {
+    while true {
+      let events = await control.events.nextBatch(max: 256)
+      if events.isEmpty { return }
+      var others: [ServerEvent] = []
+      for event in events {
+        if case .message(let incoming) = event, incoming.peer == KeyRing.admin {
+          await admin.answer(incoming)
+        } else {
+          others.append(event)
+        }
+      }
+      try await loop.receive(others)
+    }
+  }
+
+  private func watch(
+    _ loop: ClusterLoop, _ onProgress: @Sendable (StatusReport) -> Void
+  ) async {
+    while !Task.isCancelled {
+      onProgress(await loop.status())
+      try? await Task.sleep(for: .seconds(1))
+    }
+  }
+}
+
+/// The address at which processes on this machine reach a bound endpoint.
+private func local(_ endpoint: String) -> String {
+  "tcp://127.0.0.1:" + (endpoint.split(separator: ":").last.map(String.init) ?? "")
+}
+
+extension RunStore {
+  func runSettings(_ settings: ClusterSettings) throws -> RunSettings {
+    var run = try RunSettings(settings, kernelSet: try kernelSet())
+    if settings.verify > 0 {
+      run.verification = Verification(share: settings.verify, seed: try verificationSeed())
+    }
+    return run
+  }
+
+  /// The seed that draws the results to be confirmed. No worker is told, or it could compute
+  /// wrongly where nobody looks.
+  private func verificationSeed() throws -> UInt64 {
+    if let seed = try fact(Fact.verificationSeed).flatMap({ UInt64($0) }) { return seed }
+    let seed = UInt64.random(in: 0 ... .max)
+    try setFact(Fact.verificationSeed, "\(seed)")
+    return seed
+  }
+
+  /// Limit for the blobs that a worker has uploaded and nothing refers to yet: 16 times the
+  /// student's files. A whole training state takes 8 times as much as a student in bf16, an export
+  /// twice. 0 before the student is known, when no worker has anything to upload.
+  var uploadBytesMax: Int64 {
+    guard let digest = (try? fact(Fact.model("student")))?.flatMap({ Digest(hex: $0) }),
+      let manifest = try? ModelManifest(parsing: blobs.read(digest))
+    else { return 0 }
+    return 16 * manifest.totalBytes
+  }
+}
+
+/// Names of the facts in a run's store.
+enum Fact {
+  static let method = "method_sha256"
+  /// The questions of an evaluation set that are asked, by its title.
+  static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
+  /// Digest of the blob with the student's `EvaluationCredits`.
+  static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
+  /// Digest of the blob with the questions that no student learns.
+  static let heldOut = "held_out"
+  /// Digest of the blob with the digests of the pictures for new questions.
+  static let freshPictures = "fresh_pictures"
+  /// The digest of the model in this role.
+  static func model(_ role: String) -> String { "model_\(role)" }
+  static let chatTemplate = "chat_template"
+  /// Why the journal lacks the events after its last one.
+  static let journalEnd = "journal_end"
+  /// "true" while the operator has paused the run.
+  static let paused = "paused"
+  static let config = "config_sha256"
+  static let verificationSeed = "verification_seed"
+  /// What the servers of models have counted, by role.
+  static let tokens = "tokens"
+  /// Number of samples that stage 1 trains on.
+  static let pairs = "pretraining_pairs"
+  /// Number of the teacher's answers that were cut off, of those that the student learns from.
+  static func answersCutOff(iteration: Int) -> String { "answers_cut_off_\(iteration)" }
+  /// Digest of the blob with the instruction file's short answers.
+  static let knownAnswers = "known_answers"
+  static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }
+  /// Set once the weights of the model with this manifest digest have been checked.
+  static func checkedModel(_ digest: Digest) -> String { "checked_\(digest.hex)" }
+}

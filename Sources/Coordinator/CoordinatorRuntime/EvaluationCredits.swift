@@ -1,0 +1,35 @@
+import Datasets
+package import Domain
+import Evaluation
+import Foundation
+import BlobStore
+import Store
+
+/// How each of the student's answers to an evaluation set was graded, so that runs can be compared
+/// question by question.
+package struct EvaluationCredits: Codable, Equatable, Sendable {
+  /// The digest of the questions in their order. Only grades of the same ones can be compared.
+  package var questions: Digest
+  /// From 0 to 1; nil where only a judge can grade.
+  package var credits: [Double?]
+
+  init(_ answers: [String?], to items: [EvaluationItem]) {
+    questions = Digest(
+      hashing: items.map { "\($0.image ?? "")\n\($0.question)" }.joined(separator: "\0").utf8)
+    credits = Tally(answers, to: items).credits
+  }
+
+  /// Reads them from a run's folder.
+  ///
+  /// - Parameter set: the name of the evaluation set.
+  /// - Returns: nil if the student was not evaluated.
+  package init?(runFolder: String, set: String, iteration: Int) throws {
+    let key = Fact.credits(set: set, iteration: iteration)
+    guard let kept: Self = try RunStore(reading: runFolder).largeValue(key) else { return nil }
+    self = kept
+  }
+
+  func keep(set: String, iteration: Int, in store: RunStore) throws {
+    try store.setLargeValue(Fact.credits(set: set, iteration: iteration), self)
+  }
+}

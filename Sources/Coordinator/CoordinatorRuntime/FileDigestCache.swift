@@ -1,0 +1,345 @@
+import Datasets
+import Domain
+import Executors
+import Formats
+import Foundation
+import BlobStore
+import Locks
+
+/// The user's models and pictures, which are served as blobs without being copied.
+///
+/// Each file is read once. `RUN/inventory.tsv` keeps its digest, size and modification time, and
+/// for a picture its dimensions or why it cannot be decoded, so that a restart reads only changed
+/// files. The last line is `end` and the number of entries; without it a restart checks all files.
+final class FileDigestCache: Sendable {
+  /// The result of decoding a file as a picture.
+  enum PictureState: Hashable, Sendable {
+    case size(width: Int, height: Int)
+    case unreadable(reason: String)
+  }
+
+  struct Entry: Hashable, Sendable {
+    var digest: Digest
+    var size: Int64
+    /// Modification time, in seconds since 1970.
+    var changed: Double
+    /// Nil for a file that was not read as a picture.
+    var picture: PictureState?
+  }
+
+  private struct State {
+    var byPath: [FileName: Entry] = [:]
+    var paths: [Digest: String] = [:]
+    /// Blobs whose file was not what it had been, and until when it is not looked at again.
+    var lost: [Digest: ContinuousClock.Instant] = [:]
+    var unsaved = false
+    var savedAt = ContinuousClock.now
+  }
+
+  /// Larger files are not accepted as pictures.
+  private static let pictureBytesMax: Int64 = 512 << 20
+  /// A picture's longer edge may be this many times the shorter one. Models resize the shorter edge
+  /// to a given length, which would make a narrower picture endless.
+  private static let aspectMax = 200
+
+  private let path: String
+  private let blobs: BlobFolder
+  private let state: Mutex<State>
+  /// Whether the saved entries were complete, so that every file from before can be served.
+  let isWhole: Bool
+
+  /// - Parameter blobs: stores pictures that are embedded in their records.
+  init(path: String, blobs: BlobFolder) {
+    self.path = path
+    self.blobs = blobs
+    var initial = State()
+    let text = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
+    for line in text.split(separator: "\n") {
+      // If a line cannot be parsed, its file is just hashed again.
+      guard let (file, entry) = parsed(line) else { continue }
+      initial.byPath[FileName(file)] = entry
+      initial.paths[entry.digest] = file
+    }
+    isWhole = text.split(separator: "\n").last.map { $0 + "\n" } == Self.end(initial.byPath.count)
+    state = Mutex(initial)
+  }
+
+  private static func end(_ count: Int) -> String { "end\t\(count)\n" }
+
+  /// The digest of a file, hashed unless it is known and unchanged. Links are followed.
+  func digest(
+    ofFile file: String, hash: (String) throws -> Digest = Digest.init(ofFile:)
+  ) throws -> Digest {
+    let status = try FileStatus(file)
+    if let known = known(file, status) { return known.digest }
+    let digest = try hash(file)
+    remember(file, Entry(digest: digest, size: status.size, changed: status.changed))
+    return digest
+  }
+
+  /// The digest of a picture, after checking that it can be decoded.
+  ///
+  /// - Throws: what is wrong with the name, the file or the picture.
+  func digest(ofPicture name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Digest {
+    let entry = try picture(name, in: folder)
+    guard case .unreadable(let reason) = entry.picture else { return entry.digest }
+    throw .imageUnreadable(name, reason)
+  }
+
+  /// The digests of pictures, or why they cannot be used. Reads and decodes them on all cores.
+  func digests(
+    ofPictures names: [String], in folder: ImageFolder
+  ) -> [FileName: Result<Digest, DataProblem.Kind>] {
+    let names = Array(Set(names.map(FileName.init)))
+    let results = concurrentMap(names, chunk: 1) { name -> Result<Digest, DataProblem.Kind> in
+      do throws(DataProblem.Kind) {
+        return .success(try digest(ofPicture: name.text, in: folder))
+      } catch {
+        return .failure(error)
+      }
+    }
+    return Dictionary(uniqueKeysWithValues: zip(names, results))
+  }
+
+  /// A picture's entry. Reads and decodes the picture unless its file is known and unchanged.
+  private func picture(_ name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Entry {
+    if let bytes = try inlinePicture(name) { return try store(bytes, name) }
+    let file = try folder.file(name)
+    guard let status = try? FileStatus(file) else { throw .imageMissing(name) }
+    if let known = known(file, status), known.picture != nil { return known }
+    guard status.size <= Self.pictureBytesMax else {
+      throw .imageUnreadable(name, "its file has \(status.size) bytes, too many for a picture")
+    }
+    guard let data = FileManager.default.contents(atPath: file) else { throw .imageMissing(name) }
+    let entry = decode([UInt8](data), name, changed: status.changed)
+    remember(file, entry)
+    return entry
+  }
+
+  private func decode(_ bytes: [UInt8], _ name: String, changed: Double) -> Entry {
+    var entry = Entry(digest: Digest(hashing: bytes), size: Int64(bytes.count), changed: changed)
+    do throws(FormatError) {
+      let picture = try Picture.decode(bytes, name: name)
+      let (short, long) = (
+        min(picture.width, picture.height), max(picture.width, picture.height)
+      )
+      entry.picture =
+        long > Self.aspectMax * short
+        ? .unreadable(
+          reason: "it is \(picture.width)×\(picture.height) pixels, too narrow: crop it")
+        : .size(width: picture.width, height: picture.height)
+    } catch {
+      entry.picture = .unreadable(reason: "\(error.problem); \(error.remedy)")
+    }
+    return entry
+  }
+
+  /// Stores a picture that was embedded in its record.
+  private func store(_ bytes: [UInt8], _ name: String) throws(DataProblem.Kind) -> Entry {
+    let entry = decode(bytes, name, changed: 0)
+    guard case .size = entry.picture else { return entry }
+    do {
+      try blobs.put(bytes)
+    } catch {
+      throw .imageUnreadable(name, "\(error)")
+    }
+    return entry
+  }
+
+  private func known(_ file: String, _ status: FileStatus) -> Entry? {
+    state.withLock { state in
+      guard let entry = state.byPath[FileName(file)], entry.size == status.size,
+        entry.changed == status.changed
+      else { return nil }
+      state.paths[entry.digest] = file
+      return entry
+    }
+  }
+
+  private func remember(_ file: String, _ entry: Entry) {
+    state.withLock { state in
+      state.byPath[FileName(file)] = entry
+      state.paths[entry.digest] = file
+      state.lost[entry.digest] = nil
+      state.unsaved = true
+    }
+  }
+
+  /// Path and size of a blob that is a user's file; nil if the file has been changed or removed.
+  func file(of digest: Digest) -> (path: String, size: Int64)? {
+    let known = state.withLock { state in
+      state.lost[digest].map { .now < $0 } == true
+        ? nil
+        : state.paths[digest].flatMap { file in state.byPath[FileName(file)].map { (file, $0) } }
+    }
+    guard let (file, entry) = known else { return nil }
+    if entry.digest == digest, isUnchanged(file, entry) { return (file, entry.size) }
+    // It is not read again for every request. Its folder may be away for a moment only.
+    state.withLock { $0.lost[digest] = .now + .seconds(10) }
+    return nil
+  }
+
+  /// Where a file with this content was read, whatever has become of it.
+  func path(of digest: Digest) -> String? { state.withLock { $0.paths[digest] } }
+
+  /// The text with the paths of files in the place of their digests: workers know only these.
+  func withNames(_ text: String) -> String {
+    let digests = text.matches(of: /\b[0-9a-f]{12}\b/).compactMap { match in
+      UInt64(match.output, radix: 16).map { (match.range, $0) }
+    }
+    if digests.isEmpty { return text }
+    let paths = state.withLock { $0.paths }
+    var named = text
+    for (range, beginning) in digests.reversed() {
+      // A digest is shown by the first 48 of its bits.
+      guard let path = paths.first(where: { $0.key.words.0 >> 16 == beginning })?.value else {
+        continue
+      }
+      named.replaceSubrange(range, with: path)
+    }
+    return named
+  }
+
+  /// Whether workers can still fetch this content.
+  func isAvailable(_ digest: Digest) -> Bool { file(of: digest) != nil || blobs.has(digest) }
+
+  /// The content of a user's file, or of a blob that the run has stored.
+  func content(of digest: Digest) throws -> [UInt8] {
+    guard let file = file(of: digest) else { return try blobs.read(digest) }
+    return [UInt8](try Data(contentsOf: URL(filePath: file.path)))
+  }
+
+  /// Files whose digests are known.
+  var count: Int { state.withLock { $0.byPath.count } }
+
+  /// The longer edge of every picture, in pixels.
+  var pictureEdges: [Int] {
+    state.withLock {
+      $0.byPath.values.compactMap { entry in
+        if case .size(let width, let height) = entry.picture { max(width, height) } else { nil }
+      }
+    }
+  }
+
+  /// Finds the pictures again after their folder has moved: those that are no longer where they
+  /// were. Their contents are not read: a worker checks what it receives.
+  ///
+  /// - Parameter folder: where the settings say that the pictures are now.
+  func relocate(to folder: String) {
+    state.withLock { state in
+      let pictures = state.byPath.filter { file, entry in
+        entry.picture != nil && (try? FileStatus(file.text)) == nil
+      }
+      // Some may have been deleted: any one that is found shows what has changed in the path.
+      let folders = pictures.keys.sorted().prefix(100).lazy.compactMap { name -> Substring? in
+        let file = name.text
+        let parts = file.split(separator: "/")
+        return (1...parts.count).map { parts.suffix($0).joined(separator: "/") }
+          .first { (try? FileStatus(folder + "/" + $0)) != nil }
+          .map { file.dropLast($0.count) }
+      }
+      guard let before = folders.first else { return }
+      for (file, entry) in pictures where file.text.hasPrefix(before) {
+        let moved = folder + "/" + file.text.dropFirst(before.count)
+        guard let status = try? FileStatus(moved), status.size == entry.size else { continue }
+        var entry = entry
+        entry.changed = status.changed
+        state.byPath[file] = nil
+        state.byPath[FileName(moved)] = entry
+        state.paths[entry.digest] = moved
+        state.unsaved = true
+      }
+    }
+  }
+
+  /// Files that have been changed or removed since they were read. Pictures that could not be read
+  /// are not used, whatever becomes of them. A moved file is not among them once it has been read
+  /// at its new place.
+  func changedFiles() -> [String] {
+    let (entries, paths) = state.withLock { ($0.byPath, $0.paths) }
+    return entries.filter { file, entry in
+      if case .unreadable = entry.picture { return false }
+      if isUnchanged(file.text, entry) { return false }
+      guard let other = paths[entry.digest], FileName(other) != file,
+        let moved = entries[FileName(other)], moved.digest == entry.digest
+      else { return true }
+      return !isUnchanged(other, moved)
+    }.keys.sorted().map(\.text)
+  }
+
+  /// Whether the file has the content that it had; it is read again if only its date has changed.
+  private func isUnchanged(_ file: String, _ entry: Entry) -> Bool {
+    guard let status = try? FileStatus(file), status.size == entry.size else { return false }
+    if status.changed == entry.changed { return true }
+    guard (try? Digest(ofFile: file)) == entry.digest else { return false }
+    var entry = entry
+    entry.changed = status.changed
+    remember(file, entry)
+    return true
+  }
+
+  /// Writes the entries if there are new ones, replacing the file atomically.
+  func save() throws {
+    let text = state.withLock { state -> String? in
+      guard state.unsaved else { return nil }
+      state.unsaved = false
+      state.savedAt = .now
+      return state.byPath.sorted { $0.key < $1.key }.map { line($1, $0.text) }.joined()
+        + Self.end(state.byPath.count)
+    }
+    guard let text else { return }
+    try Data(text.utf8).write(to: URL(filePath: path), options: .atomic)
+  }
+
+  /// Saves at most once a minute, so that a restart repeats little work.
+  func saveNowAndThen() throws {
+    if ContinuousClock.now - state.withLock({ $0.savedAt }) > .seconds(60) { try save() }
+  }
+}
+
+/// `digest, size, changed, picture, path`, separated by tabs; `picture` is `WIDTHxHEIGHT`, `!` and
+/// why it cannot be decoded, or empty for other files.
+private func line(_ entry: FileDigestCache.Entry, _ file: String) -> String {
+  let picture =
+    switch entry.picture {
+    case .size(let width, let height): "\(width)x\(height)"
+    case .unreadable(let reason):
+      "!" + reason.map { $0 == "\t" || $0.isNewline ? " " : $0 }
+    case nil: ""
+    }
+  return "\(entry.digest.hex)\t\(entry.size)\t\(entry.changed)\t\(picture)\t\(file)\n"
+}
+
+private func parsed(_ line: Substring) -> (file: String, entry: FileDigestCache.Entry)? {
+  let fields = line.split(separator: "\t", maxSplits: 4, omittingEmptySubsequences: false)
+  guard fields.count == 5, let digest = Digest(hex: fields[0]), let size = Int64(fields[1]),
+    let changed = Double(fields[2]), changed.isFinite
+  else { return nil }
+  var entry = FileDigestCache.Entry(digest: digest, size: size, changed: changed)
+  if fields[3].hasPrefix("!") {
+    entry.picture = .unreadable(reason: String(fields[3].dropFirst()))
+  } else if !fields[3].isEmpty {
+    let edges = fields[3].split(separator: "x").compactMap { Int($0) }
+    guard edges.count == 2, edges.allSatisfy((1...1 << 20).contains) else { return nil }
+    entry.picture = .size(width: edges[0], height: edges[1])
+  }
+  return (String(fields[4]), entry)
+}
+
+/// Size and modification time of a regular file; links are followed.
+private struct FileStatus {
+  var size: Int64
+  var changed: Double
+
+  init(_ file: String) throws {
+    var status = stat()
+    guard stat(file, &status) == 0 else {
+      throw CocoaError(.fileReadNoSuchFile, userInfo: [NSFilePathErrorKey: file])
+    }
+    guard status.st_mode & S_IFMT == S_IFREG else {
+      throw CocoaError(.fileReadUnknown, userInfo: [NSFilePathErrorKey: file])
+    }
+    size = Int64(status.st_size)
+    changed = Double(status.st_mtim.tv_sec) + Double(status.st_mtim.tv_nsec) / 1e9
+  }
+}

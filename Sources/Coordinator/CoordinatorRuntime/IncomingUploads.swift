@@ -1,0 +1,106 @@
+import Domain
+import BlobStore
+import WireFormat
+import Transport
+
+/// Fetches the blobs that workers offer, over their own connections.
+///
+/// A worker uploads one blob at a time: another offer replaces the last one. What has arrived is
+/// kept for the same offer on a new connection.
+struct IncomingUploads {
+  struct Offer: Sendable {
+    var blob: Digest
+    var size: Int64
+    var worker: String
+    var connection: ConnectionID
+    /// Repeated in all messages about this upload.
+    var request: UInt64
+  }
+
+  /// Pieces that a worker is asked for before the first of them arrives.
+  static let piecesAhead = 8
+
+  private let uploads: Uploads
+  /// Limit for what a worker has uploaded and nothing refers to yet.
+  private let bytesMax: @Sendable () -> Int64
+  /// By worker.
+  private var present: [String: (offer: Offer, writer: BlobWriter)] = [:]
+
+  init(into uploads: Uploads, bytesMax: @escaping @Sendable () -> Int64) {
+    self.uploads = uploads
+    self.bytesMax = bytesMax
+  }
+
+  /// - Returns: where the blob's bytes go; nil if it is here already.
+  mutating func begin(_ offer: Offer) throws(BlobError) -> BlobWriter? {
+    if uploads.has(offer.blob, of: offer.worker) { return nil }
+    if let writer = present[offer.worker]?.writer, writer.digest == offer.blob,
+      writer.size == offer.size
+    {
+      present[offer.worker] = (offer, writer)
+      return writer
+    }
+    present.removeValue(forKey: offer.worker)?.writer.abandon()
+    let bytesMax = bytesMax()
+    guard offer.size <= bytesMax else {
+      throw .tooLarge(offer.blob, bytes: offer.size, limit: bytesMax)
+    }
+    let writer = try uploads.receive(
+      offer.blob, size: offer.size, of: offer.worker, within: bytesMax)
+    present[offer.worker] = (offer, writer)
+    return writer
+  }
+
+  /// - Returns: the first pieces to ask for, or the outcome if all bytes are here already.
+  mutating func firstReplies(to offer: Offer) throws(BlobError) -> [BulkReply] {
+    guard let (latest, writer) = present[offer.worker], latest.request == offer.request,
+      latest.connection == offer.connection
+    else { return [] }
+    if writer.received == writer.size { return [try finish(offer, writer)] }
+    return (0..<Self.piecesAhead).compactMap { wanted(offer, writer, ahead: $0) }
+  }
+
+  private mutating func finish(
+    _ offer: Offer, _ writer: BlobWriter
+  ) throws(BlobError) -> BulkReply {
+    present[offer.worker] = nil
+    try writer.finish()
+    return .stored(request: offer.request, blob: offer.blob)
+  }
+
+  private func wanted(_ offer: Offer, _ writer: BlobWriter, ahead: Int) -> BulkReply? {
+    let offset = writer.received + Int64(ahead * pieceBytes)
+    if offset >= writer.size { return nil }
+    return .wanted(request: offer.request, blob: offer.blob, from: offset)
+  }
+
+  /// - Returns: the next piece to ask for, or the outcome; nil for a piece that is not awaited.
+  mutating func arrived(
+    _ bytes: [UInt8], at offset: Int64, request: UInt64, from worker: String,
+    on connection: ConnectionID
+  ) throws(BlobError) -> BulkReply? {
+    guard let (offer, writer) = present[worker], offer.request == request,
+      offer.connection == connection, offset == writer.received
+    else { return nil }
+    do {
+      try writer.append(bytes)
+    } catch {
+      present[worker] = nil
+      writer.abandon()
+      throw error
+    }
+    if writer.received == writer.size { return try finish(offer, writer) }
+    return wanted(offer, writer, ahead: Self.piecesAhead - 1)
+  }
+}
+
+extension BulkRefusal {
+  init(_ error: BlobError) {
+    self =
+      switch error {
+      case .mismatch, .chunk, .piece: .mismatch
+      case .tooLarge(_, _, let limit): .tooLarge(limit: limit)
+      case .missing, .corrupt, .taken, .diskFull, .io: .storage("\(error)")
+      }
+  }
+}

@@ -1,0 +1,273 @@
+public import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+public import Logging
+import PromptEncoding
+public import Settings
+import Store
+
+/// Reads a run's inputs as its coordinator will, and reports how the run would use them.
+///
+/// The digests of files are kept in the run's folder, so a run that starts there does not read the
+/// files again.
+public final class InputCheck: Sendable {
+  /// About how many questions and samples are tokenised to measure their length.
+  private static let countedMax = 10_000
+
+  private let settings: ClusterSettings
+  private let run: RunSettings
+  private let folder: RunFolder
+  private let store: RunStore
+  private let reader: RecordReader
+  private let progress = PreparationProgress()
+  private let log: Logger
+
+  /// - Parameter runFolder: created if it does not exist.
+  /// - Throws: also when another process uses the folder, or a run with other settings began there.
+  public init(_ settings: ClusterSettings, runFolder: String, log: Logger) throws {
+    self.settings = settings
+    self.log = log
+    folder = RunFolder(path: runFolder)
+    store = try RunStore(folder: runFolder)
+    let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
+    try store.pin(settings, in: folder, fileDigests)
+    run = try RunSettings(settings, kernelSet: nil)
+    reader = RecordReader(
+      fileDigests: fileDigests,
+      folder: ImageFolder(settings.data.images, roots: settings.reading.pictureRoots),
+      progress: progress)
+  }
+
+  /// What is being read now.
+  public var step: PreparationStep? { progress.current }
+
+  public func close() throws { store.close() }
+
+  /// Reads everything once.
+  ///
+  /// - Returns: the report, and a small part of the inputs for a trial, or nil when a run cannot
+  ///   begin with them.
+  public func read() throws -> (report: InputReport, trial: TrialInputs?) {
+    var report = InputReport()
+    let preparation = Preparation(
+      settings: settings, run: run, store: store, reader: reader, folder: folder,
+      progress: progress, log: log)
+    func attempt<Value>(_ body: () throws -> Value) -> Value? {
+      do {
+        return try body()
+      } catch {
+        report.add(error)
+        return nil
+      }
+    }
+
+    var models: [(CheckedModel, ConversationTemplate)] = []
+    var student: CheckedModel?
+    for role in ModelRole.allCases where settings.endpoints[role] == nil {
+      guard let named = settings.model(of: role),
+        let checked = attempt({ try preparation.model(named, role).0 }) ?? nil
+      else { continue }
+      models.append((checked, named.conversation))
+      if role == .student { student = checked }
+    }
+    let pool = readPool(preparation, models, &report)
+    var evaluationSets: [LoadedEvaluationSet] = []
+    for (evaluation, name) in zip(settings.evaluate, settings.evaluationTitles) {
+      do {
+        let read = try preparation.readEvaluationSet(evaluation, titled: name, for: models)
+        evaluationSets.append(read)
+        report.sources.append(
+          InputReport.Source(name, evaluation.path, records: read.total, read.skipped))
+      } catch {
+        report.add(error, name, evaluation.path)
+      }
+    }
+    var dialogues: [Conversation] = []
+    if let student {
+      report.contextLength = student.contextLength
+      report.questionTokens = InputReport.Spread(
+        evenSubset(pool).map { question in
+          student.length(
+            of: settings.models.student.conversation.prompt(
+              system: run.prompts.system, images: question.images, question: question.text))
+        })
+      if settings.data.hasStage1 { dialogues = readStage1(student, &report) }
+    }
+    _ = attempt { try preparation.checkVision(models.map(\.0), asked: pool, evaluationSets) }
+    let edges = reader.fileDigests.pictureEdges
+    (report.pictures, report.pictureEdges) = (edges.count, InputReport.Spread(edges))
+    try reader.fileDigests.save()
+    let isReady = report.problems.isEmpty && !pool.isEmpty
+    return (report, isReady ? TrialInputs(pool, dialogues) : nil)
+  }
+
+  private func readPool(
+    _ preparation: Preparation, _ models: [(CheckedModel, ConversationTemplate)],
+    _ report: inout InputReport
+  ) -> [Instruction] {
+    let file = settings.data.instructions
+    do {
+      let pool = try preparation.readPool(for: models)
+      let questions = pool.instructions
+      report.sources.append(
+        InputReport.Source("instructions", file, records: pool.total, pool.skipped))
+      report.questions = questions.count
+      report.heldOut = pool.heldOut.count
+      report.questionsWithPicture = questions.count { !$0.images.isEmpty }
+      report.repeatedQuestions = questions.count - Set(questions.map(QuestionKey.init)).count
+      let conversations = groupIntoConversations(
+        questions.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
+        iteration: 1, seeds: Seeds(run: settings.method.seed))
+      if settings.method.iterations > 0 {
+        report.trainings.append(
+          InputReport.Training(
+            name: "iteration 1", samples: conversations.count,
+            steps: settings.tune.steps(samples: conversations.count)))
+      }
+      return questions
+    } catch {
+      report.add(error, "instructions", file)
+      return []
+    }
+  }
+
+  private func readStage1(_ student: CheckedModel, _ report: inout InputReport) -> [Conversation] {
+    let builder = SampleBuilder(
+      settings: settings, run: run, store: store, student: student, reader: reader,
+      folder: folder, log: log)
+    let file = settings.data.conversations ?? settings.data.captions ?? ""
+    do {
+      var material = try builder.material(for: .pretraining)
+      let samples = try builder.samples(from: &material)
+      report.sources.append(
+        InputReport.Source("stage 1", file, records: material.total, material.skipped))
+      report.trainings.insert(
+        InputReport.Training(
+          name: "stage 1", samples: samples.count,
+          steps: settings.pretrain.steps(samples: samples.count)), at: 0)
+      report.sampleTokens = InputReport.Spread(evenSubset(samples).map { student.length(of: $0) })
+      return material.candidates.map(\.conversation)
+    } catch {
+      report.add(error, "stage 1", file)
+      return []
+    }
+  }
+
+  /// An evenly spaced subset, small enough to be tokenised quickly.
+  private func evenSubset<Element>(_ elements: [Element]) -> [Element] {
+    let step = max(1, elements.count / Self.countedMax)
+    return stride(from: 0, to: elements.count, by: step).map { elements[$0] }
+  }
+
+  // MARK: - A trial
+
+  /// Writes a small part of the inputs as the inputs of a separate run.
+  ///
+  /// - Returns: the settings of that run: one iteration without evaluation sets.
+  public func writeTrial(
+    _ inputs: TrialInputs, questions: Int, dialogues: Int, to folder: String
+  ) throws -> ClusterSettings {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    func paths(_ pictures: [Digest]) -> [String] {
+      pictures.map { reader.fileDigests.file(of: $0)?.path ?? store.blobs.path($0) }
+    }
+    func write(_ records: [TrialRecord], _ name: String) throws -> String {
+      let path = folder + "/" + name
+      try JSONEncoder().encode(records).write(to: URL(filePath: path))
+      return path
+    }
+    var trial = settings
+    trial.data = DataSettings(
+      instructions: try write(
+        inputs.questions.prefix(questions).map {
+          TrialRecord(paths($0.images), $0.text, type: "\($0.task)")
+        }, "instructions.json"),
+      images: "/")
+    if dialogues > 0, !inputs.dialogues.isEmpty {
+      trial.data.conversations = try write(
+        inputs.dialogues.prefix(dialogues).map {
+          TrialRecord(paths($0.images), turns: $0.turns)
+        }, "conversations.json")
+    }
+    trial.reading.encoding = .utf8
+    (trial.evaluate, trial.data.heldOut) = ([], 0)
+    trial.method.iterations = 1
+    return trial
+  }
+}
+
+/// A random part of a run's inputs. Questions about one picture stay together: they take far less
+/// time than as many about different ones.
+public struct TrialInputs: Sendable {
+  public static let most = 2_000
+
+  let questions: [Instruction]
+  let dialogues: [Conversation]
+
+  init(_ questions: [Instruction], _ dialogues: [Conversation]) {
+    var random = SeededRandom(seed: 1, "trial")
+    let keys = questions.map { $0.images.first?.words.0 ?? random.next() }
+    let order = questions.indices.sorted { (keys[$0], $0) < (keys[$1], $1) }
+    self.questions = order.prefix(Self.most).map { questions[$0] }
+    self.dialogues = Array(random.shuffled(dialogues).prefix(Self.most))
+  }
+}
+
+/// A record in LLaVA's format.
+private struct TrialRecord: Encodable {
+  struct Message: Encodable {
+    var from: String
+    var value: String
+  }
+  var image: [String]
+  var type: String?
+  var conversations: [Message]
+
+  init(_ image: [String], _ question: String, type: String) {
+    (self.image, self.type) = (image, type)
+    conversations = [Message(from: "human", value: question)]
+  }
+
+  init(_ image: [String], turns: [Turn]) {
+    self.image = image
+    conversations = turns.flatMap {
+      [Message(from: "human", value: $0.question), Message(from: "gpt", value: $0.answer)]
+    }
+  }
+}
+
+/// The content of a question, to find repeated ones.
+private struct QuestionKey: Hashable {
+  var images: [Digest]
+  var text: String
+  init(_ instruction: Instruction) {
+    (images, text) = (instruction.images, instruction.text)
+  }
+}
+
+extension InputReport {
+  /// Adds a problem that several inputs share only once.
+  fileprivate mutating func add(_ error: any Error) {
+    let problem = "\(error)"
+    if !problems.contains(problem) { problems.append(problem) }
+  }
+
+  /// Adds a file that cannot be used, with what is known about its records.
+  fileprivate mutating func add(_ error: any Error, _ name: String, _ file: String) {
+    add(error)
+    if case .tooManySkipped(let skipped, let total, _, _)? = error as? PreparationError {
+      sources.append(Source(name, file, records: total, skipped))
+    }
+  }
+}
+
+extension InputReport.Source {
+  fileprivate init(_ name: String, _ file: String, records: Int, _ skipped: SkippedRecords) {
+    self.init(
+      name: name, file: file, records: records, skipped: skipped.count, reasons: skipped.reasons,
+      examples: skipped.records.prefix(20).map(\.description))
+  }
+}

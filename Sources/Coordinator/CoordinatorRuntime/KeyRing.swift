@@ -1,0 +1,161 @@
+import Foundation
+import BlobStore
+package import Transport
+
+/// Why the cluster's keys could not be read or made.
+public struct KeyRingError: Error, CustomStringConvertible {
+  public var path: String
+  public var what: String
+  public var description: String { "\(path): \(what)" }
+}
+
+/// The keys of a cluster, in a folder that only its owner can read.
+///
+/// `coordinator.json` holds the coordinator's pair, `allowed.json` the public key of everyone who
+/// may connect, `revoked.json` the names whose keys are revoked in every run,
+/// `workers/<name>.access` what one worker needs, `admin.access` what `comd status` needs.
+public struct KeyRing: Sendable {
+  /// The name of the operator's key on the allow-list; no worker may have it.
+  static let admin = "@admin"
+
+  public let folder: String
+  package let keys: CurveKeyPair
+  /// Name → public key, the operator's among them.
+  private(set) var allowed: [String: String]
+  public private(set) var revoked: Set<String>
+
+  private static func coordinatorPath(_ folder: String) -> String { folder + "/coordinator.json" }
+  private static func allowedPath(_ folder: String) -> String { folder + "/allowed.json" }
+  private static func revokedPath(_ folder: String) -> String { folder + "/revoked.json" }
+  /// The files that change while a coordinator runs.
+  var changing: [String] { [Self.allowedPath(folder), Self.revokedPath(folder)] }
+
+  public func accessPath(worker: String) -> String { "\(folder)/workers/\(worker).access" }
+  public var adminAccessPath: String { folder + "/admin.access" }
+
+  /// Creates the folder and all missing keys; existing keys stay as they are.
+  ///
+  /// - Parameters:
+  ///   - control: endpoint of the control socket as workers reach it, like `tcp://node0:7700`.
+  ///   - bulk: the same for the bulk socket.
+  /// - Throws: `KeyRingError`; `BlobError.taken` when the folder has other keys.
+  public static func make(
+    folder: String, workers: [String], control: String, bulk: String
+  ) throws -> KeyRing {
+    let files = FileManager.default
+    if !files.fileExists(atPath: coordinatorPath(folder)) {
+      try requireFree(folder, ["allowed.json", "revoked.json", "admin.access", "workers"])
+    }
+    do {
+      try makeFolder(folder + "/workers")
+      var ring: KeyRing
+      if files.fileExists(atPath: coordinatorPath(folder)) {
+        ring = try KeyRing(reading: folder)
+      } else {
+        ring = KeyRing(
+          folder: folder, keys: try CurveKeyPair.generate(), allowed: [:], revoked: [])
+        try write(StoredPair(ring.keys), to: coordinatorPath(folder))
+      }
+      for name in workers + [admin] where !ring.revoked.contains(name) {
+        try ring.admit(name, control: control, bulk: bulk)
+      }
+      try write(ring.allowed, to: allowedPath(folder))
+      return ring
+    } catch let error as KeyRingError {
+      throw error
+    } catch {
+      throw KeyRingError(path: folder, what: "the keys cannot be made: \(error)")
+    }
+  }
+
+  /// The endpoint of the control socket in the existing access files; nil if there are none.
+  public static func knownControl(folder: String) -> String? {
+    try? AccessFile(reading: folder + "/admin.access").control
+  }
+
+  /// Reads the keys that `make` wrote.
+  public init(reading folder: String) throws(KeyRingError) {
+    do {
+      let pair: StoredPair = try Self.read(Self.coordinatorPath(folder))
+      let keys = try CurveKeyPair(publicKey: pair.publicKey, secretKey: pair.secretKey)
+      let files = FileManager.default
+      let (allowed, revoked) = (Self.allowedPath(folder), Self.revokedPath(folder))
+      self.init(
+        folder: folder, keys: keys,
+        allowed: files.fileExists(atPath: allowed) ? try Self.read(allowed) : [:],
+        revoked: files.fileExists(atPath: revoked) ? try Self.read(revoked) : [])
+    } catch CocoaError.fileReadNoPermission {
+      throw KeyRingError(
+        path: folder, what: "the keys belong to another user; run comd as that user")
+    } catch {
+      throw KeyRingError(
+        path: folder, what: "no keys of a cluster: \(error); `comd init` makes them")
+    }
+  }
+
+  private init(
+    folder: String, keys: CurveKeyPair, allowed: [String: String], revoked: Set<String>
+  ) {
+    self.folder = folder
+    self.keys = keys
+    self.allowed = allowed
+    self.revoked = revoked
+  }
+
+  /// Revokes a worker's key in all runs of the cluster. A running coordinator notices it.
+  public mutating func revoke(_ worker: String) throws(KeyRingError) {
+    guard allowed[worker] != nil, worker != Self.admin else {
+      let names = allowed.keys.filter { $0 != Self.admin }.sorted()
+      throw KeyRingError(
+        path: folder,
+        what: "no worker \(worker) has a key here; there are \(names.joined(separator: ", "))")
+    }
+    revoked.insert(worker)
+    do {
+      try Self.write(revoked.sorted(), to: Self.revokedPath(folder))
+    } catch {
+      throw KeyRingError(path: folder, what: "\(worker) cannot be revoked: \(error)")
+    }
+  }
+
+  /// Adds a key and an access file for `name`. An existing file only gets the current endpoints; if
+  /// it cannot be read, that is an error, because the worker's own copy would become useless.
+  private mutating func admit(_ name: String, control: String, bulk: String) throws {
+    let path = name == Self.admin ? adminAccessPath : accessPath(worker: name)
+    let old = FileManager.default.fileExists(atPath: path) ? try AccessFile(reading: path) : nil
+    let access = AccessFile(
+      worker: name, keys: try old?.keys ?? CurveKeyPair.generate(),
+      coordinatorPublicKey: keys.publicKey, control: control, bulk: bulk)
+    if old != access { try access.write(to: path) }
+    allowed[name] = access.keys.publicKey
+  }
+
+  /// Public key → name, as the sockets need it, without revoked workers.
+  ///
+  /// - Parameter others: revoked in this run only.
+  package func allowList(without others: Set<String>) -> [String: String] {
+    var names: [String: String] = [:]
+    for (name, key) in allowed where !revoked.contains(name) && !others.contains(name) {
+      names[key] = name
+    }
+    return names
+  }
+
+  private struct StoredPair: Codable {
+    var publicKey: String
+    var secretKey: String
+    init(_ keys: CurveKeyPair) { (publicKey, secretKey) = (keys.publicKey, keys.secretKey) }
+  }
+
+  private static func write(_ value: some Encodable, to path: String) throws {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+    let written = FileManager.default.createFile(
+      atPath: path, contents: try encoder.encode(value), attributes: [.posixPermissions: 0o600])
+    if !written { throw KeyRingError(path: path, what: "cannot be written") }
+  }
+
+  private static func read<Value: Decodable>(_ path: String) throws -> Value {
+    try JSONDecoder().decode(Value.self, from: Data(contentsOf: URL(filePath: path)))
+  }
+}

@@ -1,0 +1,117 @@
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+import Logging
+import PromptEncoding
+import Settings
+import Store
+
+/// An evaluation set, for scoring and as questions for the models.
+struct LoadedEvaluationSet {
+  var scored: Datasets.EvaluationSet
+  var asked: EvaluationQuestions
+  /// The same questions, answered by the likeliest letter; nil unless all have lettered choices.
+  /// This way a model that knows the answer is right even if it would word it unusually.
+  var likelihood: EvaluationQuestions? {
+    var set = asked
+    set.name += "-likelihood"
+    for (index, item) in scored.items.enumerated() {
+      guard case .choice(_, let choices) = item.expected, choices.count > 1 else { return nil }
+      set.items[index].choices = Array(letters.prefix(choices.count))
+    }
+    return set
+  }
+  /// Questions that were read.
+  var total: Int
+  var skipped: SkippedRecords
+}
+
+/// The questions of an evaluation set that a run asks, as it found them when it began.
+///
+/// Answers are stored by the question's index. If a picture is mended or damaged later, no question
+/// may come or go.
+private struct KeptQuestions: Codable {
+  /// The place of each in its file, from 0.
+  var places: [Int]
+  var asked: EvaluationQuestions
+}
+
+extension Preparation {
+  /// A question whose picture cannot be read, or that is too long for one of the models, is left
+  /// out for all.
+  func readEvaluationSet(
+    _ evaluation: EvaluationSettings, titled title: String,
+    for models: [(CheckedModel, ConversationTemplate)]
+  ) throws -> LoadedEvaluationSet {
+    var set = try readEvaluation(evaluation.name, at: evaluation.path)
+    let all = evaluation.limit.map { Array(set.items.prefix($0)) } ?? set.items
+    let images = ImageFolder(set.imageFolder, roots: settings.reading.pictureRoots)
+    let pictures = fileDigests.digests(ofPictures: all.compactMap(\.image), in: images)
+    var skipped = SkippedRecords(phase: title)
+    if let kept = try keptQuestions(title), kept.places.allSatisfy(all.indices.contains) {
+      set.items = kept.places.map { all[$0] }
+      return LoadedEvaluationSet(scored: set, asked: kept.asked, total: all.count, skipped: skipped)
+    }
+    var places: [Int] = []
+    var items: [EvaluationQuestion] = []
+    for (place, item) in all.enumerated() {
+      do throws(DataProblem.Kind) {
+        let picture = try item.image.flatMap { pictures[FileName($0)] }?.get()
+        if let problem = tooLong(item.question, [picture].compactMap(\.self), for: models) {
+          throw problem
+        }
+        places.append(place)
+        items.append(EvaluationQuestion(image: picture, text: item.question))
+      } catch {
+        skipped.add(DataProblem(file: evaluation.path, record: place + 1, error))
+      }
+    }
+    try skipped.finish(of: all.count, atMost: settings.reading.badRecords, in: folder, log)
+    if items.isEmpty {
+      throw PreparationError.data(DataProblem(file: evaluation.path, .noRecords))
+    }
+    let asked = EvaluationQuestions(
+      name: title, items: items,
+      sampling: RoleSampling(
+        temperature: evaluation.temperature, maxTokens: settings.maxTokens.answer))
+    try store.setLargeValue(Fact.evaluation(title), KeptQuestions(places: places, asked: asked))
+    set.items = places.map { all[$0] }
+    return LoadedEvaluationSet(scored: set, asked: asked, total: all.count, skipped: skipped)
+  }
+
+  static let heldOutTitle = "held-out"
+
+  /// The user's questions that measure the rounds, as the run found them when it began; nil if none
+  /// is held out.
+  func heldOutSet(
+    _ questions: [InstructionDraft]
+  ) throws -> (asked: EvaluationQuestions, scored: Datasets.EvaluationSet)? {
+    let asked: EvaluationQuestions
+    if try store.phase() != .preparing {
+      guard let kept: EvaluationQuestions = try store.largeValue(Fact.heldOut) else { return nil }
+      asked = kept
+    } else {
+      if questions.isEmpty { return nil }
+      asked = EvaluationQuestions(
+        name: Self.heldOutTitle,
+        items: questions.map { EvaluationQuestion(image: $0.images.first, text: $0.text) },
+        sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
+      try store.setLargeValue(Fact.heldOut, asked)
+      log.info("\(questions.count) more questions are held out, to measure each round by them")
+    }
+    // What is expected is not known before the teacher has answered.
+    let items = asked.items.map {
+      EvaluationItem(
+        name: "", image: $0.image?.hex, question: $0.text, expected: .reference(""), categories: [])
+    }
+    return (asked, Datasets.EvaluationSet(imageFolder: "", items: items))
+  }
+
+  /// Nil until the run has begun.
+  private func keptQuestions(_ title: String) throws -> KeptQuestions? {
+    try store.phase() == .preparing ? nil : store.largeValue(Fact.evaluation(title))
+  }
+}

@@ -1,0 +1,306 @@
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Executors
+import Formats
+import Foundation
+import BlobStore
+import Logging
+import PromptEncoding
+import Settings
+import Store
+
+/// A run's inputs, read from the user's files.
+struct PreparedRun: Sendable {
+  var input: RunInput
+  var pool: [Instruction]
+  /// With the expected answers, in the order of `input.evaluationSets`.
+  var evaluationSets: [Datasets.EvaluationSet]
+  /// Nil if only commands of the workers' machines compute with it.
+  var student: CheckedModel?
+}
+
+/// Reads models, pool and evaluation sets completely, reports problems before anything is computed,
+/// and hashes the files that workers will fetch.
+struct Preparation {
+  let settings: ClusterSettings
+  let run: RunSettings
+  let store: RunStore
+  let reader: RecordReader
+  let folder: RunFolder
+  let progress: PreparationProgress
+  let log: Logger
+
+  var fileDigests: FileDigestCache { reader.fileDigests }
+
+  /// - Parameter begun: the run already has its pool, and the digests of its pictures are known:
+  ///   neither is read again.
+  func read(begun: Bool) throws -> PreparedRun {
+    var models: [(CheckedModel, ConversationTemplate)] = []
+    var student: CheckedModel?
+    var digests: [ModelRole: Digest] = [:]
+    for role in ModelRole.allCases {
+      if let endpoint = settings.endpoints[role] {
+        digests[role] = endpoint.digest
+      } else if let named = settings.model(of: role) {
+        let (checked, digest) = try model(named, role)
+        if let checked { models.append((checked, named.conversation)) }
+        if role == .student { student = checked }
+        digests[role] = digest
+      }
+    }
+    guard let teacher = digests[.teacher], let studentDigest = digests[.student] else {
+      preconditionFailure("every run has a teacher and a student")
+    }
+    log.info("teacher \(teacher), student \(studentDigest)")
+    let imported = begun ? nil : try readPool(for: models)
+    let pool = imported?.instructions ?? []
+    let heldOut = try heldOutSet(imported?.heldOut ?? [])
+    try KnownAnswers(store: store).keep(imported?.answers ?? [:])
+    if begun { try checkPictures() } else { tell(of: pool) }
+    let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
+      try readEvaluationSet($0, titled: $1, for: models)
+    }
+    try checkVision(models.map(\.0), asked: pool, evaluationSets)
+    let weighed = evaluationSets.filter { $0.likelihood != nil }
+    try fileDigests.save()
+    var input = RunInput(
+      teacher: teacher, student: studentDigest, hasCaptions: settings.data.hasStage1,
+      evaluationSets: evaluationSets.map(\.asked) + weighed.compactMap(\.likelihood))
+    var scored = (evaluationSets + weighed).map(\.scored)
+    if let heldOut {
+      input.heldOut = scored.count
+      input.evaluationSets.append(heldOut.asked)
+      scored.append(heldOut.scored)
+    }
+    input.freshPictures = try freshPictures(without: input.evaluationSets)
+    (input.judge, input.augmentor) = (digests[.judge], digests[.augmentor])
+    let served = Set(settings.endpoints.values.map(\.digest)).sorted()
+    input.served = served.isEmpty ? nil : served
+    return PreparedRun(
+      input: input, pool: pool, evaluationSets: scored,
+      student: student)
+  }
+
+  private func tell(of pool: [Instruction]) {
+    let shown = pool.count { !$0.images.isEmpty }
+    if shown == 0 {
+      log.warning("none of the \(pool.count) instructions shows a picture")
+    } else {
+      log.info("\(pool.count) instructions, \(shown) of them with a picture")
+    }
+  }
+
+  /// If any question has a picture, all models need a vision tower.
+  func checkVision(
+    _ models: [CheckedModel], asked pool: [Instruction], _ evaluationSets: [LoadedEvaluationSet]
+  ) throws {
+    let hasPictures =
+      pool.contains { !$0.images.isEmpty }
+      || evaluationSets.contains { $0.asked.items.contains { $0.image != nil } }
+    if hasPictures { for model in models { try model.requireVision() } }
+  }
+
+  /// Opens a model, checks its weights once, and stores the manifest of the files that workers need
+  /// as a blob.
+  ///
+  /// - Returns: the model, and the digest of the manifest. A model that only commands of the
+  ///   workers' machines compute with may be of any kind, and is not opened.
+  func model(
+    _ model: ModelSettings, _ role: ModelRole
+  ) throws -> (CheckedModel?, Digest) {
+    let isOutside = settings.isOutside(role)
+    let role = role.rawValue
+    let checked: CheckedModel?
+    let paths: [String]
+    do {
+      checked = isOutside ? nil : try CheckedModel(model.path, model.conversation)
+      paths = try checked?.paths ?? outsideFiles(model.path)
+    } catch {
+      throw PreparationError.model(path: "models.\(role)", what: "\(error)")
+    }
+    progress.begin("hashing the \(role)", unit: "files", total: paths.count)
+    defer { progress.end() }
+    let files = try concurrentMap(paths, chunk: 1) { path in
+      Result {
+        let digest = try fileDigests.digest(ofFile: path) {
+          try PieceLists.digest(ofFile: $0, keepingListIn: folder.pieces)
+        }
+        progress.add(1)
+        return ModelManifest.File(
+          path: lastPart(of: path), size: fileDigests.file(of: digest)?.size ?? 0, sha256: digest)
+      }
+    }.map { try $0.get() }
+    do {
+      let digest = try store.blobs.put(try ModelManifest(files: files).canonicalBytes)
+      try store.pin(digest, as: role, at: model.path, in: folder)
+      if let checked { try checkWeights(checked, role, digest) }
+      try fileDigests.save()
+      return (checked, digest)
+    } catch let error as FormatError {
+      throw PreparationError.model(path: "models.\(role)", what: "\(error)")
+    }
+  }
+
+  /// Checks a model's weights, unless a model with this digest has passed before.
+  private func checkWeights(_ model: CheckedModel, _ role: String, _ digest: Digest) throws {
+    let fact = Fact.checkedModel(digest)
+    if try store.fact(fact) != nil { return }
+    progress.begin("checking the \(role)'s weights", unit: "parameters")
+    try model.checkWeights { done, all in progress.update(done, of: all) }
+    progress.end()
+    try store.setFact(fact, "good")
+  }
+
+  /// Questions about pictures that were changed or removed since the run began cannot be asked any
+  /// more. A few are left out, as damaged ones are when a run begins.
+  private func checkPictures() throws {
+    let changed = fileDigests.changedFiles()
+    guard let first = changed.first else { return }
+    let total = fileDigests.count
+    let what = "\(changed.count) of \(total) files, which were changed or removed since: \(first)"
+    if changed.count > max(10, Int(settings.reading.badRecords * Double(total))) {
+      throw PreparationError.otherInputs(folder: folder.path, changed: [what])
+    }
+    for file in changed {
+      log.warning(
+        "\(file) was changed or removed since the run began: questions about it are left out")
+    }
+  }
+
+  /// The instructions of a file, and the records that cannot be used.
+  struct ImportedPool {
+    var instructions: [Instruction]
+    /// Those that no student learns.
+    var heldOut: [InstructionDraft]
+    /// Short answers from the file.
+    var answers: [Instruction: String]
+    /// Records in the file.
+    var total: Int
+    var skipped: SkippedRecords
+  }
+
+  /// The imported pool (eq. 4) without the file's answers, with IDs in the order of the file.
+  ///
+  /// - Parameter models: the models to be asked, each with its conversation template.
+  func readPool(for models: [(CheckedModel, ConversationTemplate)]) throws -> ImportedPool {
+    let file = settings.data.instructions
+    var drafts: [InstructionDraft] = []
+    var answers: [String?] = []
+    var skipped = SkippedRecords(phase: "instructions")
+    let total = try reader.forEach(
+      of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
+    ) { record in
+      RecordPlace(number: record.number, line: record.line, images: record.images)
+    } _: { record, pictures, skipped in
+      for (turn, question) in record.questions.enumerated() {
+        if let problem = tooLong(question, pictures, for: models) {
+          skipped.add(
+            DataProblem(file: file, record: record.number, line: record.line, problem))
+          continue
+        }
+        drafts.append(
+          InstructionDraft(
+            images: pictures, text: question, task: record.task,
+            lineage: .imported(record: record.name, turn: turn)))
+        // Long answers cannot be compared, and there may be millions of them.
+        answers.append(record.answers[turn].flatMap { $0.count <= 80 ? $0 : nil })
+      }
+    }
+    try fileDigests.save()
+    try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
+    if let limit = settings.data.instructionsLimit, limit < drafts.count {
+      var random = SeededRandom(seed: settings.method.seed, "instructions limit")
+      let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
+      drafts = kept.map { drafts[$0] }
+      answers = kept.map { answers[$0] }
+    }
+    let count = settings.data.heldOut(of: drafts.count)
+    if count > drafts.count / 2, !drafts.isEmpty {
+      throw PreparationError.tooManyHeldOut(count, of: drafts.count)
+    }
+    let held = Distillation.heldOut(count, of: drafts, seed: settings.method.seed)
+    let learnt = drafts.indices.filter { !held.contains($0) }
+    answers = learnt.map { answers[$0] }
+    let pool = Pools(imported: learnt.map { drafts[$0] }).cache
+    if pool.isEmpty {
+      throw PreparationError.noInstructions(file: file, first: skipped.records.first)
+    }
+    let known = zip(pool, answers).compactMap { instruction, answer in
+      answer.map { (instruction, $0) }
+    }
+    return ImportedPool(
+      instructions: pool, heldOut: held.sorted().map { drafts[$0] },
+      answers: Dictionary(uniqueKeysWithValues: known), total: total,
+      skipped: skipped)
+  }
+
+  /// The problem if a question leaves no space for an answer in a model's context; otherwise nil.
+  func tooLong(
+    _ question: String, _ pictures: [Digest], for models: [(CheckedModel, ConversationTemplate)]
+  ) -> DataProblem.Kind? {
+    for (model, template) in models {
+      let prompt = template.prompt(
+        system: run.prompts.system, images: pictures, question: question)
+      if model.fits(prompt) { continue }
+      return .tooLong(tokens: model.length(of: prompt), limit: model.contextLength - 1)
+    }
+    return nil
+  }
+}
+
+extension ClusterSettings {
+  /// Names of the evaluation sets in reports: a table has its file's name; repeats are numbered,
+  /// also that of the questions that are held out.
+  var evaluationTitles: [String] {
+    var uses = [Preparation.heldOutTitle: 1]
+    return evaluate.map { evaluation in
+      let file = URL(filePath: evaluation.path).deletingPathExtension().lastPathComponent
+      let title = evaluation.name == .table ? file : evaluation.name.rawValue
+      let number = (uses[title] ?? 0) + 1
+      uses[title] = number
+      return number == 1 ? title : "\(title)-\(number)"
+    }
+  }
+}
+
+extension CheckedModel {
+  /// - Throws: `PreparationError.model` if the model has no vision tower.
+  func requireVision() throws {
+    if seesPictures { return }
+    throw PreparationError.model(
+      path: path,
+      what: lacksImageProcessor
+        ? "preprocessor_config.json is missing, without which the model cannot see: fetch it"
+        : "the run has pictures, and this model cannot see; `comd model assemble` puts a vision "
+          + "tower and a language model together")
+  }
+}
+
+/// The name of a file without its folder.
+func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent }
+
+/// The files of a model that this project does not open: without hidden ones, and without weights
+/// in other formats than safetensors if there are such.
+private func outsideFiles(_ path: String) throws(FormatError) -> [String] {
+  let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+  if names.isEmpty {
+    let parts = GGUFFile.parts(of: path)
+    let lost =
+      path.hasSuffix("/")
+      ? path : parts.first { !FileManager.default.isReadableFile(atPath: $0) }
+    guard let lost else { return parts }
+    throw FormatError(
+      file: lost, subject: "model", problem: .missing, expected: "a folder with files, or a file",
+      remedy: "check the path")
+  }
+  let hasSafetensors = names.contains { $0.hasSuffix(".safetensors") }
+  let others = [".bin", ".pt", ".pth", ".gguf", ".h5", ".msgpack", ".onnx"]
+  return names.sorted().filter { name in
+    var isFolder: ObjCBool = false
+    return !name.hasPrefix(".") && !(hasSafetensors && others.contains(where: name.hasSuffix))
+      && FileManager.default.fileExists(atPath: path + "/" + name, isDirectory: &isFolder)
+      && !isFolder.boolValue
+  }.map { path + "/" + $0 }
+}

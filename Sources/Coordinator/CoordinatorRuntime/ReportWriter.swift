@@ -1,0 +1,124 @@
+import CoordinatorCore
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+import Settings
+package import Store
+
+/// The version of this program, as `comd --version`, reports and manifests name it.
+public let comdVersion = "1.0.0"
+
+/// The content of `manifest.json`: what a run was made from.
+package struct RunManifest: Codable, Sendable {
+  package var run: String
+  package var version: String
+  /// `ClusterSettings.redacted`: a run's folder may be given away, too.
+  package var settings: String?
+  /// Digests of the models' folders.
+  package var teacher: String
+  package var student: String
+  /// That of the first worker; nil until there is one.
+  package var kernelSet: String?
+}
+
+extension RunManifest {
+  /// Nil if there is none that can be read.
+  package init?(runFolder: String) {
+    guard let bytes = FileManager.default.contents(atPath: RunFolder(path: runFolder).manifest),
+      let manifest = try? RunReport.decoder().decode(RunManifest.self, from: bytes)
+    else { return nil }
+    self = manifest
+  }
+}
+
+/// Writes `report.json` and `manifest.json` into a run's folder, replacing each atomically.
+struct ReportWriter {
+  let folder: RunFolder
+  let settings: ClusterSettings
+  let configText: String
+  let input: RunInput
+  let store: RunStore
+
+  /// Reports what is in the store now; during a run this is the part done so far.
+  func write() throws {
+    let kernelSet = try store.kernelSet()
+    try writeManifest(kernelSet: kernelSet)
+    var report = try store.report(
+      run: settings.run, sets: input.evaluationSets.map(\.name),
+      student: store.savedStudent(heldOut: input.heldOut).map { (folder.student, $0) })
+    (report.version, report.kernelSet) = (comdVersion, kernelSet)
+    report.configSha256 = Digest(hashing: configText.utf8).hex
+    report.pretraining?.pairs = try store.fact(Fact.pairs).flatMap { Int($0) } ?? 0
+    var learnt = 0
+    report.iterations = try report.iterations.map { counted in
+      var iteration = counted
+      learnt += counted.tuning?.instructions ?? 0
+      if settings.taught == .all { iteration.tuning?.instructions = learnt }
+      iteration.tuning?.answersCutOff =
+        try store.fact(Fact.answersCutOff(iteration: counted.index)).flatMap { Int($0) }
+      // Without a judge there is nothing to check.
+      if settings.scores == .agreement { return iteration }
+      let check = try KnownAnswers(store: store).check(
+        iteration: counted.index, assessed: counted.assessment?.judged ?? 0)
+      iteration.assessment?.judgeTried = check?.pairs
+      iteration.assessment?.judgeRight = check?.pairs == 0 ? nil : check?.agreement
+      return iteration
+    }
+    report.skipped = try (SkippedRecords.all(in: folder) + givenUp()).map { all in
+      var first = all
+      first.records = Array(all.records.prefix(20))
+      return first
+    }
+    report.tokens = try TokenLedger(settings, store: store).servers?.map { counted in
+      var named = counted
+      named.model = ModelRole(rawValue: counted.role).map(settings.name(of:))
+      return named
+    }.sorted { $0.role < $1.role }
+    try write(report, to: folder.report)
+  }
+
+  /// The jobs that workers could not do, by phase.
+  private func givenUp() throws -> [SkippedRecords] {
+    var phases: [SkippedRecords] = []
+    let events = try store.events(after: 0, limit: 100_000).map(\.event)
+    for event in events where event.kind == SkippedRecords.event {
+      let place = phases.firstIndex { $0.phase == event.subject } ?? phases.count
+      if place == phases.count { phases.append(SkippedRecords(phase: event.subject)) }
+      phases[place].addJob(event.words)
+    }
+    return phases
+  }
+
+  private func writeManifest(kernelSet: String?) throws {
+    try write(
+      RunManifest(
+        run: settings.run, version: comdVersion, settings: settings.redacted,
+        teacher: input.teacher.hex,
+        student: input.student.hex, kernelSet: kernelSet), to: folder.manifest)
+  }
+
+  private func write(_ value: some Encodable, to path: String) throws {
+    try Self.json(value).write(to: URL(filePath: path), options: .atomic)
+  }
+
+  static func json(_ value: some Encodable) throws -> Data {
+    try RunReport.encoder().encode(value)
+  }
+}
+
+extension RunStore {
+  /// The student that a run saves: that of the best round, or else the last.
+  ///
+  /// - Parameter heldOut: the evaluation set that tells the best round.
+  func savedStudent(heldOut: Int?) throws -> TrainingExport? {
+    let rounds = try evaluations().filter { $0.iteration > 0 }
+    let best = heldOut.flatMap { rounds.bestRound(on: $0) } ?? .max
+    return try trainings().compactMap(\.export).last { $0.training.iteration <= best }
+  }
+}
+
+extension RunReport {
+  /// The name of the evaluation set that compares the student with its teacher.
+  package static let heldOutSet = Preparation.heldOutTitle
+}

@@ -1,0 +1,57 @@
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Evaluation
+import BlobStore
+import Logging
+import WireFormat
+import Store
+
+/// Performs the state machine's long-running requests: data sets, checkpoint manifests and scores.
+struct RequestHandler: Sendable {
+  let samples: SampleBuilder
+  let store: RunStore
+  let evaluationSets: [Datasets.EvaluationSet]
+  let input: RunInput
+  let log: Logger
+
+  /// Stores the manifest of a checkpoint whose shards are stored.
+  func manifest(_ training: TrainingID, step: Int, _ shards: [SavedShard]) throws -> Event {
+    guard let plan = try store.trainings().first(where: { $0.plan.training == training })?.plan
+    else { preconditionFailure("\(training) was planned before it was begun") }
+    let manifest = CheckpointManifest(plan, step: step, shards)
+    let checkpoint = TrainingCheckpoint(step: step, state: try store.blobs.put(manifest.bytes))
+    log.info("\(training): checkpoint after step \(step)")
+    return .manifestWritten(training, checkpoint)
+  }
+
+  /// Builds the samples of a training and stores them as a blob.
+  func dataset(_ training: TrainingID) throws -> Event {
+    let samples = try self.samples.samples(of: training)
+    log.info("\(training): \(samples.count) samples")
+    if training == .pretraining { try store.setFact(Fact.pairs, "\(samples.count)") }
+    let blob = try store.blobs.put(encode(samples))
+    return .datasetBuilt(training, dataset: blob, samples: samples.count)
+  }
+
+  /// Scores one subject's answers to one evaluation set.
+  func score(_ subject: EvaluationSubject, set: Int, iteration: Int) throws -> Event {
+    var items = evaluationSets[set].items
+    if set == input.heldOut {
+      let teacher = try store.answers(of: .teacher, set: set, iteration: 0)
+      // What the teacher could not answer does not count.
+      for item in items.indices {
+        items[item].expected = teacher[item].map { .like($0) } ?? .reference("")
+      }
+    }
+    let known = try store.answers(of: subject, set: set, iteration: iteration)
+    let answers = items.indices.map { known[$0] }
+    if subject == .student {
+      try EvaluationCredits(answers, to: items)
+        .keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
+    }
+    return .evaluationScored(
+      Evaluation.score(answers, to: items, subject: subject, set: set, iteration: iteration))
+  }
+}

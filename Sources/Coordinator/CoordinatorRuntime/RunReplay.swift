@@ -1,0 +1,218 @@
+public import CoordinatorCore
+import Domain
+public import Foundation
+import BlobStore
+import Journal
+import Store
+
+/// Replays a run: passes the events of its journal to new state machines, and checks that they
+/// decide as the coordinator's did.
+///
+/// The run's folder is only read, even while a coordinator is working on it.
+public struct RunReplay: Sendable {
+  /// When the first coordinator started.
+  public let begins: Date
+  /// When the last events were stored.
+  public var ends: Date { max(begins, last.at) }
+  private let store: RunStore
+  private let last: (batch: Int, start: Int, at: Date)
+  /// Why the run went on without its journal, if it did.
+  private let earlyEnd: String?
+  /// Read before the journal, which may grow meanwhile.
+  private let isFinished: Bool
+
+  /// - Throws: `JournalError` or `StoreError` when there is nothing to replay.
+  public init(runFolder: String) throws {
+    store = try RunStore(reading: runFolder)
+    isFinished = try store.phase() == .finished
+    earlyEnd = try store.fact(Fact.journalEnd)
+    var decoder = RecordDecoder()
+    guard let last = try store.journalEnd(), let first = try store.journalBatch(1),
+      case .start(let start) = try decoder.records(
+        Compression(.expand).next(first.records), atMost: 1
+      ).first
+    else { throw JournalError.notThere(folder: runFolder) }
+    self.last = last
+    begins = Date(of: start, .zero)
+  }
+
+  /// Replays the run from its beginning.
+  ///
+  /// - Parameters:
+  ///   - until: the time at which to stop; nil replays everything.
+  ///   - onHappening: called with every note and its time.
+  ///   - onProgress: called with the number of batches replayed and their total.
+  /// - Throws: `JournalError` or `StoreError` where the journal becomes unreadable, and whatever
+  ///   `onProgress` throws.
+  public func run(
+    until: Date? = nil, onHappening: (StatusReport.Happening) -> Void = { _ in },
+    onProgress: (Int, Int) throws -> Void = { _, _ in }
+  ) throws -> ReplayedRun {
+    let stored = StoredParts(
+      result: { [store] job in try store.acceptedResult(of: job, evenDiscarded: true) },
+      pool: { [store] count in try store.instructions(first: count) })
+    var replay = ReplayedRun()
+    defer { replay.forgetStore() }
+    var (compression, decoder) = (Compression(.expand), RecordDecoder(stored))
+    for number in 1...last.batch {
+      guard let batch = try store.journalBatch(number) else {
+        throw JournalError.malformed("batch \(number) is missing")
+      }
+      if batch.isStart { (compression, decoder) = (Compression(.expand), RecordDecoder(stored)) }
+      for record in try decoder.records(compression.next(batch.records)) {
+        if let until, let time = replay.time(of: record), time > until { return replay }
+        try replay.take(record, keepsChanges: number < last.start, onHappening)
+        if replay.difference != nil { return replay }
+      }
+      if number % 256 == 0 || number == last.batch { try onProgress(number, last.batch) }
+    }
+    let isCutOff = isFinished && replay.machine?.phase != .finished
+    let reason = earlyEnd ?? (isCutOff ? "its last batches are missing" : nil)
+    replay.difference = reason.map {
+      "the journal ends at \(written(ends)), before the run: \($0)"
+    }
+    return replay
+  }
+}
+
+/// The state of a run at a past time.
+public struct ReplayedRun {
+  /// The first difference between the replay and the run; nil if there is none.
+  public internal(set) var difference: String?
+  /// Number of events replayed, and of fingerprints compared.
+  public private(set) var events: Int64 = 0
+  public private(set) var comparisons = 0
+
+  private var present: CoordinatorStart?
+  fileprivate private(set) var machine: RunMachine?
+  private var effects = EffectsHash()
+  private var moment = Moment.zero
+  private var recent: [StatusReport.Happening] = []
+  private var replica = Replica()
+
+  private static let recentMax = 12
+
+  /// When the last event came.
+  public var time: Date { present.map { Date(of: $0, moment) } ?? Date(timeIntervalSince1970: 0) }
+
+  /// What `comd status` would have said; nil before the first event.
+  public var status: StatusReport? {
+    var status = machine?.status(at: moment)
+    status?.recent = recent
+    return status
+  }
+
+  /// What `comd explain` would have said.
+  public func explain(_ words: String?) -> String {
+    machine?.explain(ExplanationSubject(words: words), at: moment).description
+      ?? "no coordinator was there yet"
+  }
+
+  /// Nil for records without a time.
+  func time(of record: JournalRecord) -> Date? {
+    switch record {
+    case .start(let start): Date(of: start, .zero)
+    case .event(_, let moment): present.map { Date(of: $0, moment) }
+    case .fingerprint: nil
+    }
+  }
+
+  /// - Parameter keepsChanges: whether a later start needs what the event has changed.
+  mutating func take(
+    _ record: JournalRecord, keepsChanges: Bool, _ onHappening: (StatusReport.Happening) -> Void
+  ) throws {
+    switch record {
+    case .start(let start):
+      try begin(start)
+      tell("a coordinator started", onHappening)
+    case .event(let event, let moment):
+      guard var machine = machine.take() else { return }
+      self.moment = moment
+      events += 1
+      let following = machine.handle(event, at: moment)
+      self.machine = machine
+      effects.combine(following)
+      if keepsChanges { try replica.keep(following) }
+      for case .note(let note) in following { tell(note.description, onHappening) }
+    case .fingerprint(let fingerprint):
+      comparisons += 1
+      guard let mine = machine?.fingerprint(effects: effects),
+        let difference = mine.difference(fromRun: fingerprint)
+      else { return }
+      self.difference =
+        "the replay differs from what happened at \(written(time)), after event \(events): "
+        + difference
+    }
+  }
+
+  /// Builds a state machine as the coordinator did, from what the store had at this start.
+  private mutating func begin(_ start: CoordinatorStart) throws {
+    present = start
+    moment = .zero
+    effects = EffectsHash()
+    machine = RunMachine(
+      settings: start.settings, restored: try replica.restored(), revoked: start.revoked,
+      address: { Digest(of: $0) }, at: .zero)
+  }
+
+  private mutating func tell(
+    _ what: String, _ onHappening: (StatusReport.Happening) -> Void
+  ) {
+    let happening = StatusReport.Happening(at: time.timeIntervalSince1970, what: what)
+    if recent.count == Self.recentMax { recent.removeFirst() }
+    recent.append(happening)
+    onHappening(happening)
+  }
+
+  mutating func forgetStore() { replica.remove() }
+}
+
+/// A temporary store, from which the replay builds a state machine at each start. The run's own
+/// code reads it, so everything has the same order as in the run.
+private struct Replica {
+  private let folder = NSTemporaryDirectory() + "comd-replay-\(UUID().uuidString)"
+  private var store: RunStore?
+  private var waiting: [Change] = []
+
+  /// Changes are collected into large commits, because every commit waits for the disk.
+  private static let waitingMax = 20_000
+
+  mutating func keep(_ effects: [Effect]) throws {
+    for case .persist(let change) in effects { waiting.append(change) }
+    if waiting.count > Self.waitingMax { try commit() }
+  }
+
+  private mutating func commit() throws {
+    let store = try store ?? RunStore(folder: folder)
+    self.store = store
+    try store.commit(waiting)
+    waiting.removeAll(keepingCapacity: true)
+  }
+
+  mutating func restored() throws -> RestoredRun {
+    if !waiting.isEmpty { try commit() }
+    return try store?.restore() ?? RestoredRun()
+  }
+
+  mutating func remove() {
+    waiting = []
+    store?.close()
+    store = nil
+    try? FileManager.default.removeItem(atPath: folder)
+  }
+}
+
+extension Date {
+  fileprivate init(of start: CoordinatorStart, _ moment: Moment) {
+    self.init(
+      timeIntervalSince1970: Double(start.startedAt) / 1000 + moment.sinceStart.inSeconds)
+  }
+}
+
+/// Local time, to the second.
+public func written(_ time: Date) -> String {
+  let formatter = DateFormatter()
+  formatter.locale = Locale(identifier: "en_US_POSIX")
+  formatter.dateFormat = "yyyy-MM-dd HH:mm:ss"
+  return formatter.string(from: time)
+}

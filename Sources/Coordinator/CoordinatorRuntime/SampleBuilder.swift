@@ -1,0 +1,250 @@
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Executors
+import Logging
+import PromptEncoding
+import Settings
+import Store
+
+/// Builds the samples of a training from the user's files or the teacher's answers. Samples that
+/// the student cannot use are left out here, before any worker is involved, so the result does not
+/// depend on the number of workers.
+struct SampleBuilder: Sendable {
+  let settings: ClusterSettings
+  let run: RunSettings
+  let store: RunStore
+  /// Nil if only commands of the workers' machines compute with it: then nothing is too long.
+  let student: CheckedModel?
+  let reader: RecordReader
+  let folder: RunFolder
+  let log: Logger
+
+  /// Candidates for a training's samples, before checking which fit the student's context.
+  struct Material {
+    var training: TrainingID
+    /// Records or answers that were read.
+    var total = 0
+    var candidates: [Candidate] = []
+    var skipped: SkippedRecords
+
+    init(_ training: TrainingID) {
+      self.training = training
+      skipped = SkippedRecords(
+        phase: training == .pretraining ? "pretraining" : "tuning-\(training.iteration)")
+    }
+  }
+
+  /// A conversation that may become a sample, and where it came from.
+  struct Candidate: Sendable {
+    var conversation: Conversation
+    var file: String
+    var place: RecordPlace?
+  }
+
+  /// - Throws: as `samples(from:)`.
+  func samples(of training: TrainingID) throws -> [TrainingSample] {
+    var material = try material(for: training)
+    return try samples(from: &material)
+  }
+
+  /// The samples that fit the student; what does not is added to the material's skipped records.
+  ///
+  /// - Throws: `PreparationError` when too many records cannot be used, none is left, or there are
+  ///   pictures and the student has no vision tower.
+  func samples(from material: inout Material) throws -> [TrainingSample] {
+    leaveOutLostPictures(of: &material)
+    if material.candidates.contains(where: { !$0.conversation.images.isEmpty }) {
+      try student?.requireVision()
+    }
+    let isFirst = material.training == .pretraining
+    let isOutside = !isFirst && settings.engine?.train != nil
+    let samples = fitting(
+      material.candidates, in: isOutside ? .messages : settings.models.student.conversation,
+      keepsBeginning: isFirst, &material.skipped)
+    // Long teacher's answers are no fault of the user's files, so any number may be skipped.
+    try material.skipped.finish(
+      of: material.total, atMost: isFirst ? settings.reading.badRecords : 1, in: folder, log)
+    if samples.isEmpty {
+      throw PreparationError.nothingToLearn(
+        material.training, records: material.total, first: material.skipped.records.first)
+    }
+    return samples
+  }
+
+  /// Workers could not fetch pictures that were changed or removed since the run began, and one
+  /// such picture would end the training.
+  private func leaveOutLostPictures(of material: inout Material) {
+    let files = reader.fileDigests
+    var kept: [Candidate] = []
+    for candidate in material.candidates {
+      guard let lost = candidate.conversation.images.first(where: { !files.isAvailable($0) }) else {
+        kept.append(candidate)
+        continue
+      }
+      material.skipped.add(
+        DataProblem(
+          file: candidate.file, record: candidate.place?.number, line: candidate.place?.line,
+          .imageUnreadable(
+            files.path(of: lost) ?? "\(lost)", "it was changed or removed since the run began")))
+    }
+    material.candidates = kept
+  }
+
+  func material(for training: TrainingID) throws -> Material {
+    var material = Material(training)
+    guard training == .pretraining else {
+      try addAnswers(to: &material)
+      return material
+    }
+    if let file = settings.data.conversations {
+      try addConversations(of: file, to: &material)
+    } else {
+      try addCaptions(to: &material)
+    }
+    return material
+  }
+
+  /// Adds the user's dialogues, unchanged.
+  private func addConversations(of file: String, to material: inout Material) throws {
+    let place = { (record: ConversationRecord) in
+      RecordPlace(number: record.number, line: record.line, images: record.images)
+    }
+    var candidates: [Candidate] = []
+    material.total = try reader.forEach(
+      of: file, ConversationFile(file, encoding: settings.reading.encoding),
+      skipping: &material.skipped, place: place
+    ) { record, images, _ in
+      let conversation = Conversation(
+        images: images, placement: record.placement, turns: record.turns)
+      candidates.append(Candidate(conversation: conversation, file: file, place: place(record)))
+    }
+    material.candidates = candidates
+    try reader.fileDigests.save()
+  }
+
+  /// Adds each selected caption as the answer to a request for a description.
+  private func addCaptions(to material: inout Material) throws {
+    let captions = CaptionReader(settings: settings, reader: reader, log: log)
+    let found = try captions.pairs(skipping: &material.skipped)
+    material.total = found.read
+    let seeds = Seeds(run: settings.method.seed)
+    material.candidates = found.pairs.enumerated().map { number, pair in
+      let seed = seeds.captionInstruction(pair: number)
+      return Candidate(
+        conversation: run.prompts.conversation(captioned: pair.0, seed: seed),
+        file: settings.data.captions ?? "", place: pair.1)
+    }
+  }
+
+  /// Adds the questions of this iteration, or of all so far, with the teacher's answers, grouped by
+  /// picture (eq. 1).
+  private func addAnswers(to material: inout Material) throws {
+    let iteration = material.training.iteration
+    let first = settings.taught == .all ? 1 : iteration
+    let answered = try (first...iteration).flatMap { try store.tuningPool(iteration: $0) }.map {
+      // A worker may have left thoughts in it.
+      AnsweredInstruction(
+        $0.instruction, answer: withoutThoughts($0.answer) ?? "", isCutOff: $0.isCutOff)
+    }
+    let source = "the teacher's answers"
+    // Other trainers learn from whole answers only.
+    let isOutside = settings.engine?.train != nil
+    var taught: [AnsweredInstruction] = []
+    for item in answered {
+      if item.isBlank {
+        material.skipped.add(DataProblem(file: source, .noAnswer(item.instruction.text)))
+      } else if item.isCutOff, isOutside {
+        material.skipped.add(DataProblem(file: source, .answerCutOff(item.instruction.text)))
+      } else {
+        taught.append(item)
+      }
+    }
+    try tell(ofCutOff: taught.count(where: \.isCutOff), of: taught.count, in: iteration)
+    material.total = answered.count
+    material.candidates = groupIntoConversations(
+      taught, turnsMax: settings.method.turnsMax, iteration: iteration,
+      seeds: Seeds(run: settings.method.seed)
+    ).map { Candidate(conversation: $0, file: source) }
+  }
+
+  private func tell(ofCutOff count: Int, of all: Int, in iteration: Int) throws {
+    if count == 0 { return }
+    try store.setFact(Fact.answersCutOff(iteration: iteration), "\(count)")
+    log.warning(
+      """
+      \(count) of the teacher's \(all) answers were cut off after \(settings.maxTokens.answer) \
+      tokens: the student learns their words, but not where such answers end; raise \
+      `tokens_max.answer` for a new run
+      """)
+  }
+
+  // MARK: - Length
+
+  /// The samples that fit into the student's context.
+  ///
+  /// - Parameter keepsBeginning: for dialogues, whose turns depend on earlier ones: a long dialogue
+  ///   loses its last turns. Otherwise the turns are independent, and a long conversation is split
+  ///   in two.
+  private func fitting(
+    _ candidates: [Candidate], in template: ConversationTemplate, keepsBeginning: Bool,
+    _ skipped: inout SkippedRecords
+  ) -> [TrainingSample] {
+    let found = concurrentMap(candidates) { candidate in
+      parts(of: candidate.conversation, in: template, keepsBeginning: keepsBeginning)
+    }
+    let limit = student?.contextLength ?? 0
+    var samples: [TrainingSample] = []
+    var shortened = 0
+    for (candidate, parts) in zip(candidates, found) {
+      samples += parts.samples
+      if parts.isShortened { shortened += 1 }
+      guard let tokens = parts.tooLong else { continue }
+      skipped.add(
+        DataProblem(
+          file: candidate.file, record: candidate.place?.number, line: candidate.place?.line,
+          .tooLong(tokens: tokens, limit: limit)))
+    }
+    if shortened > 0 {
+      log.warning(
+        """
+        \(shortened) dialogues are longer than the \(limit) tokens that the \
+        student reads: their last turns are left out
+        """)
+    }
+    return samples
+  }
+
+  private struct Parts {
+    var samples: [TrainingSample] = []
+    /// Tokens of a turn that alone is too long.
+    var tooLong: Int?
+    var isShortened = false
+  }
+
+  private func parts(
+    of conversation: Conversation, in template: ConversationTemplate, keepsBeginning: Bool
+  ) -> Parts {
+    let sample =
+      keepsBeginning || settings.samples == .dialogues
+      ? template.trainingSample(conversation, system: run.prompts.system)
+      : template.questionsSample(conversation, system: run.prompts.system)
+    guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }
+    let turns = conversation.turns
+    guard turns.count > 1 else { return Parts(tooLong: student.length(of: sample)) }
+    func part(_ turns: ArraySlice<Turn>) -> Parts {
+      var part = conversation
+      part.turns = Array(turns)
+      return parts(of: part, in: template, keepsBeginning: keepsBeginning)
+    }
+    if keepsBeginning {
+      var shorter = part(turns.dropLast())
+      shorter.isShortened = shorter.tooLong == nil
+      return shorter
+    }
+    let (first, second) = (part(turns[..<(turns.count / 2)]), part(turns[(turns.count / 2)...]))
+    return Parts(
+      samples: first.samples + second.samples, tooLong: first.tooLong ?? second.tooLong)
+  }
+}

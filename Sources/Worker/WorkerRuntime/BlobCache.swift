@@ -1,0 +1,203 @@
+import Domain
+import Foundation
+import BlobStore
+import Logging
+import Locks
+
+/// The free space of the disk that has this path; 0 if it is not known.
+func freeBytes(at path: String) -> Int64 {
+  (try? FileManager.default.attributesOfFileSystem(forPath: path)[.systemFreeSize] as? Int64) ?? 0
+}
+
+/// A worker's disk cache of blobs, complete and partly received, with a size limit.
+final class BlobCache: Sendable {
+  let folder: BlobFolder
+  private let log: Logger
+  private struct State {
+    var ledger: CacheLedger
+    var arriving: [Digest: PartialBlob] = [:]
+    var hasWarned = false
+  }
+  private let state: Mutex<State>
+
+  /// Default limit, as a fraction of the free disk space.
+  private static let shareOfDisk = 0.8
+
+  /// - Parameter bytesMax: nil: the present content plus most of the free disk space.
+  init(path: String, bytesMax: Int64? = nil, log: Logger) throws(BlobError) {
+    folder = try BlobFolder(path: path)
+    self.log = log
+    let contents = try folder.contents()
+    let here = contents.reduce(0) { $0 + $1.size }
+    let room = here + Int64(Double(freeBytes(at: path)) * Self.shareOfDisk)
+    var ledger = CacheLedger(bytesMax: bytesMax ?? room)
+    for (blob, size) in contents { ledger.note(blob, bytes: size) }
+    state = Mutex(State(ledger: ledger))
+    // The limit may be lower than it was at the last start.
+    evict(state.withLock { $0.ledger.evictUnused(for: 0) })
+  }
+
+  func has(_ blob: Digest) -> Bool { size(blob) != nil }
+
+  /// Size of a whole blob.
+  func size(_ blob: Digest) -> Int64? { folder.size(blob) }
+
+  /// Marks a blob as recently used, so that it is evicted later.
+  func use(_ blob: Digest) {
+    folder.touch(blob)
+    state.withLock { $0.ledger.use(blob) }
+  }
+
+  /// The whole blob, verified.
+  func read(_ blob: Digest) throws(BlobError) -> [UInt8] {
+    use(blob)
+    return try folder.read(blob)
+  }
+
+  /// Blobs of more than one piece, the most recently used first.
+  func largest(_ most: Int) -> [Digest] { state.withLock { $0.ledger.large(most) } }
+
+  /// The pieces of a blob that other workers can fetch here; nil if there are none.
+  func survey(_ blob: Digest) -> PieceSet? {
+    if let size = folder.size(blob) { return PieceSet(all: PieceList.count(ofSize: size)) }
+    return state.withLock { $0.arriving[blob] }?.here
+  }
+
+  /// A range of a complete blob, or of a piece that has arrived; nil if it is not here.
+  func read(
+    _ blob: Digest, offset: Int64, length: Int
+  ) throws(BlobError) -> (size: Int64, bytes: [UInt8])? {
+    if let size = folder.size(blob) {
+      guard offset >= 0, offset <= size else { return nil }
+      return (size, try folder.read(blob, offset: offset, length: length))
+    }
+    guard let arriving = state.withLock({ $0.arriving[blob] }),
+      let bytes = try arriving.read(offset: offset, length: length)
+    else { return nil }
+    return (arriving.pieces.size, bytes)
+  }
+
+  /// Stores bytes under their digest.
+  /// - Throws: `BlobError.mismatch` if the digest is wrong, `BlobTransferError.tooLarge` if the
+  ///   cache cannot hold them.
+  func put(_ bytes: [UInt8], as blob: Digest) throws {
+    let found = Digest(hashing: bytes)
+    guard found == blob else { throw BlobError.mismatch(expected: blob, found: found) }
+    try evictUnused(for: blob, bytes: Int64(bytes.count))
+    try folder.put(bytes)
+  }
+
+  /// Stores bytes that this worker produced.
+  func put(_ bytes: [UInt8]) throws -> Digest {
+    let blob = Digest(hashing: bytes)
+    try put(bytes, as: blob)
+    return blob
+  }
+
+  /// Stores a copy of a file that this worker produced.
+  func put(file: String) throws -> Digest {
+    let blob = try folder.put(file: file)
+    try evictUnused(for: blob, bytes: folder.size(blob) ?? 0)
+    return blob
+  }
+
+  func remove(_ blob: Digest) throws(BlobError) {
+    state.withLock { $0.ledger.forget(blob) }
+    try folder.remove(blob)
+  }
+
+  /// Starts or resumes receiving a blob of several pieces, which is pinned until `finish` or
+  /// `abandon`.
+  func begin(_ blob: Digest, _ pieces: PieceList) throws -> PartialBlob {
+    state.withLock { $0.ledger.pin(blob) }
+    do {
+      try evictUnused(for: blob, bytes: pieces.size)
+      let partial = try folder.receive(blob, in: pieces)
+      state.withLock { $0.arriving[blob] = partial }
+      return partial
+    } catch {
+      state.withLock { state in
+        state.ledger.forget(blob)
+        state.ledger.unpin(blob)
+      }
+      throw error
+    }
+  }
+
+  func finish(_ partial: PartialBlob) throws(BlobError) {
+    try partial.publish()
+    state.withLock { state in
+      state.arriving[partial.digest] = nil
+      state.ledger.unpin(partial.digest)
+    }
+  }
+
+  /// Stops receiving a blob for now; its pieces stay for a later attempt.
+  func abandon(_ partial: PartialBlob) {
+    state.withLock { state in
+      state.arriving[partial.digest] = nil
+      state.ledger.forget(partial.digest)
+      state.ledger.unpin(partial.digest)
+    }
+  }
+
+  /// Protects blobs from eviction for as long as the returned pin exists.
+  func pin(_ blobs: some Collection<Digest>) -> Pin {
+    state.withLock { state in
+      for blob in blobs { state.ledger.pin(blob) }
+    }
+    return Pin(cache: self, blobs: Array(blobs))
+  }
+
+  /// Protects blobs from eviction until it is deallocated.
+  final class Pin: Sendable {
+    private let cache: BlobCache
+    private let blobs: [Digest]
+
+    fileprivate init(cache: BlobCache, blobs: [Digest]) {
+      self.cache = cache
+      self.blobs = blobs
+    }
+
+    deinit {
+      cache.state.withLock { state in
+        for blob in blobs { state.ledger.unpin(blob) }
+      }
+    }
+  }
+
+  /// Counts a blob as cached and evicts others to make space for it.
+  private func evictUnused(for blob: Digest, bytes: Int64) throws {
+    let bytesMax = state.withLock { $0.ledger.bytesMax }
+    guard bytes <= bytesMax else {
+      throw BlobTransferError.tooLarge(blob, bytes: bytes, limit: bytesMax)
+    }
+    let (gone, used, isNews) = state.withLock { state in
+      let gone = state.ledger.evictUnused(for: bytes)
+      state.ledger.note(blob, bytes: bytes)
+      let isOver = state.ledger.bytes > bytesMax
+      defer { state.hasWarned = isOver }
+      return (gone, state.ledger.bytes, isOver && !state.hasWarned)
+    }
+    evict(gone)
+    if isNews {
+      log.warning(
+        """
+        the cache holds \(used) bytes, more than its \(bytesMax): all of it is in use; \
+        give this worker a larger --cache
+        """)
+    }
+  }
+
+  private func evict(_ blobs: [Digest]) {
+    if blobs.isEmpty { return }
+    for blob in blobs {
+      do {
+        try folder.remove(blob)
+      } catch {
+        log.warning("a blob could not be removed from the cache: \(error)")
+      }
+    }
+    log.info("\(blobs.count) blobs that were used longest ago left the cache")
+  }
+}

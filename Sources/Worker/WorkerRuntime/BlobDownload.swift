@@ -1,0 +1,75 @@
+import Domain
+import BlobStore
+import WireFormat
+import WorkerCore
+
+/// A blob that this worker is downloading.
+struct BlobDownload {
+  /// Callers that wait for the blob.
+  var waiting: [CheckedContinuation<Void, any Error>] = []
+  /// The transfer itself; nil until the coordinator has answered.
+  var course: Course?
+  /// When the coordinator was last asked for sources.
+  var sourcesRequestedAt: Moment
+  var timesSought = 0
+  /// Members that the coordinator has named as sources, in its answer or separately.
+  var sources: [String: BlobSource] = [:]
+
+  /// How soon the coordinator is asked again: for more sources if there are few, and, with
+  /// exponential backoff, if it has not answered at all.
+  private static let seekEvery = Duration.seconds(10)
+  private static let seekAnewAfter = Duration.seconds(30)
+
+  func isToBeSought(at now: Moment) -> Bool {
+    let since = now - sourcesRequestedAt
+    guard let course else { return since >= Self.seekAnewAfter * (1 << min(timesSought, 6)) }
+    return course.schedule.members.count < blobSourcesMax && since >= Self.seekEvery
+  }
+
+  struct Course {
+    let pieces: PieceList
+    /// Where the pieces are stored; nil for a blob of one piece, which is written directly to the
+    /// cache.
+    let partial: PartialBlob?
+    var schedule: PieceSchedule
+    /// Number of pieces received, by source.
+    var sent: [PieceSchedule.Source: Int] = [:]
+    let begunAt: Moment
+    /// Number of pieces that were here at the start.
+    let hereBefore: Int
+    var toldAt: Moment
+    /// Why the coordinator is no longer asked.
+    var trouble: (any Error)?
+  }
+}
+
+extension BlobDownload.Course {
+  init(
+    blob: Digest, pieces: PieceList, partial: PartialBlob?, worker: String, at now: Moment
+  ) {
+    let here = partial?.here ?? PieceSet(none: pieces.count)
+    self.pieces = pieces
+    self.partial = partial
+    let seed = Digest(hashing: blob.bytes + Array(worker.utf8)).words.0
+    schedule = PieceSchedule(here: here, seed: seed, at: now)
+    begunAt = now
+    hereBefore = here.count
+    toldAt = now
+  }
+
+  /// Large enough for its progress to be logged.
+  var isLarge: Bool { pieces.count >= 32 }
+
+  func progress(at now: Moment) -> String {
+    let (here, seconds) = (schedule.here.count, max((now - begunAt).inSeconds, 0.001))
+    let rate = Double(here - hereBefore) * Double(pieceBytes) / 1_048_576 / seconds
+    let left = Double(pieces.count - here) * Double(pieceBytes) / 1_048_576
+    let size = "\(here) of \(pieces.count) MiB, \(Int(rate)) MiB/s"
+    return rate > 0 && left > 0 ? size + ", \(Int(left / rate)) s left" : size
+  }
+
+  /// The number of pieces from each source, for the log.
+  var origins: String {
+    sent.sorted { $0.key < $1.key }.map { "\($0.value) from \($0.key)" }.joined(separator: ", ")
+  }
+}

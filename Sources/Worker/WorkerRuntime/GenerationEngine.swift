@@ -1,0 +1,181 @@
+import Domain
+import Executors
+import Formats
+import Kernels
+import PromptEncoding
+import WireFormat
+import Transformer
+
+/// Generates the answers to assignments that share a model, on its own thread. Assignments join and
+/// leave the batch between tokens; while pictures of a new one are fetched, the others continue.
+actor GenerationEngine: JobEngine {
+  private let executor = ThreadExecutor(label: "generation")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  private struct Current {
+    var served: ServedModel
+    var model: Model
+    var generator: Generator
+    var reader: PromptReader
+  }
+
+  private let library: ModelLibrary
+  private let compute: Compute
+  private let limits: GenerationLimits
+  /// Nil: the memory that is available when a model is loaded.
+  private let memoryBytes: Int?
+  private var current: Current?
+  /// Running assignments, by the generator's id.
+  private var assignments: [Int: Assignment] = [:]
+  private var nextID = 0
+
+  init(
+    library: ModelLibrary, compute: Compute, limits: GenerationLimits = GenerationLimits(),
+    memoryBytes: Int? = nil
+  ) {
+    self.library = library
+    self.compute = compute
+    self.limits = limits
+    self.memoryBytes = memoryBytes
+  }
+
+  /// Loads a model if necessary. Assignments of another model are dropped.
+  /// - Returns: why the model cannot be used; nil if it can.
+  func use(_ served: ServedModel) async -> JobFailure? {
+    if current?.served == served { return nil }
+    current = nil
+    assignments.removeAll()
+    do {
+      let precision = served.precision
+      let outline = try ModelOutline(try await library.path(of: served.digest), precision)
+      let fitting = try outline.fitting(
+        limits, into: memoryBytes ?? availableMemoryBytes(), on: compute)
+      let loaded = try await library.model(
+        served.digest, for: .generation(precision, on: compute))
+      current = Current(
+        served: served, model: loaded,
+        generator: Generator(model: loaded, compute: compute, limits: fitting),
+        reader: try PromptReader(loaded))
+      return nil
+    } catch {
+      return JobFailure(error, model: served.digest)
+    }
+  }
+
+  /// Adds assignments to the batch; `step` reports them when they end. Assignments that are passed
+  /// together start together, so that passes are few and large.
+  /// - Returns: reports of those that cannot be computed.
+  func take(_ taken: [Assignment]) async -> [JobReport] {
+    var read: [(assignment: Assignment, input: GenerationInput)] = []
+    var failed: [JobReport] = []
+    func fail(_ assignment: Assignment, _ error: any Error) {
+      failed.append(
+        JobReport(assignment, .failure(JobFailure(error, model: assignment.request.model))))
+    }
+    await library.fetchPictures(taken.flatMap(\.request.prompt.pictures))
+    for assignment in taken {
+      do {
+        read.append((assignment, try await input(assignment.request)))
+      } catch {
+        fail(assignment, error)
+      }
+    }
+    // No `await` from here on, so no step runs in between.
+    for (assignment, input) in read {
+      guard let current, current.served == assignment.request.served else {
+        preconditionFailure("an assignment of a model that is not in use")
+      }
+      do {
+        try current.generator.admit(input, id: nextID)
+        assignments[nextID] = assignment
+        nextID += 1
+      } catch {
+        fail(assignment, error)
+      }
+    }
+    return failed
+  }
+
+  /// Generates the next token of each assignment.
+  /// - Returns: the reports of assignments that ended, and whether others are still running.
+  func step() -> (reports: [JobReport], goesOn: Bool) {
+    guard let current else { return ([], false) }
+    let reports = current.generator.step().compactMap { id, result, cost -> JobReport? in
+      guard let assignment = assignments.removeValue(forKey: id) else { return nil }
+      switch result {
+      case .success(let answer):
+        return JobReport(
+          assignment,
+          .success(
+            GenerationResult(
+              text: assignment.request.form == .text
+                ? current.reader.answer(of: answer.tokens)
+                : assignment.request.form.reply(answer.probabilities),
+              tokens: answer.tokens, stop: answer.stop,
+              promptTokens: answer.promptTokens)),
+          cost: cost.withPeak(current.served.precision, threads: compute.threads))
+      case .failure(let error):
+        return JobReport(
+          assignment, .failure(JobFailure(error, model: assignment.request.model)))
+      }
+    }
+    return (reports, current.generator.activeCount > 0)
+  }
+
+  /// Cancels jobs that are no longer wanted. Unknown jobs are ignored.
+  func drop(_ jobs: [JobID]) {
+    let unwanted = Set(jobs)
+    for (id, assignment) in assignments where unwanted.contains(assignment.job) {
+      current?.generator.cancel(id)
+      assignments[id] = nil
+    }
+  }
+
+  private func input(_ request: GenerationRequest) async throws -> GenerationInput {
+    guard let (reader, model) = current.map({ ($0.reader, $0.model) }) else {
+      preconditionFailure("a model is in use while its assignments are read")
+    }
+    let (pieces, images) = try reader.read(request.prompt)
+    let sampling = request.sampling
+    let stops = try sampling.stops.map { name in
+      guard let token = reader.tokenizer.controlToken(name) else {
+        throw PromptReader.Mismatch.unknownControl(name)
+      }
+      return token
+    }
+    var shown: [ModelImage] = []
+    for image in images { shown.append(try await self.image(image, of: model)) }
+    let input = ModelInput(pieces: pieces, images: shown)
+    if let allowed = try reader.read(request.form) {
+      return GenerationInput(input, allowed: allowed, temperature: sampling.temperature)
+    }
+    return GenerationInput(
+      input,
+      sampling: SamplingParameters(
+        temperature: sampling.temperature, topP: sampling.topP, seed: sampling.seed),
+      maxTokens: sampling.maxTokens, stops: stops)
+  }
+
+  /// A picture that is decoded only if its features are not known yet.
+  private func image(_ digest: Digest, of model: Model) async throws -> ModelImage {
+    guard let processor = model.imageProcessor else { throw PromptReader.Mismatch.noVision }
+    let bytes: [UInt8]
+    do {
+      bytes = try await library.picture(digest)
+    } catch BlobTransferError.refused(_, .unknownBlob) {
+      // No worker can get it: its file was changed or removed.
+      throw PictureError.unreadable(digest, "its file is no longer what it was")
+    } catch {
+      throw PictureError.unavailable(digest, "\(error)")
+    }
+    return ModelImage(key: digest.hex) {
+      do {
+        return try processor.pixelValues(bytes, name: digest.hex)
+      } catch {
+        throw PictureError.unreadable(digest, "\(error)")
+      }
+    }
+  }
+}

@@ -1,0 +1,41 @@
+import Domain
+import Formats
+import BlobStore
+import PromptEncoding
+import Transformer
+
+/// Why a picture could not be shown to a model.
+enum PictureError: Error {
+  case unavailable(Digest, String)
+  case unreadable(Digest, String)
+}
+
+extension JobFailure {
+  /// Classifies an error in a job or a training for the coordinator, above all by whether other
+  /// workers would fail in the same way.
+  ///
+  /// - Parameter model: the model that the job or the training uses.
+  init(_ error: any Error, model: Digest) {
+    switch error {
+    case PictureError.unavailable(let digest, let reason): self = .blobUnavailable(digest, reason)
+    case PictureError.unreadable(let digest, let reason): self = .imageUnreadable(digest, reason)
+    case InputError.tooLong(let positions, let limit):
+      self = .promptTooLong(tokens: positions, limit: limit)
+    case InputError.overMemory, is MemoryShortage: self = .outOfMemory("\(error)")
+    case BlobTransferError.refused(let digest, let reason):
+      self = .blobUnavailable(digest, "\(reason)")
+    case BlobTransferError.manifest: self = .modelUnusable(model, "\(error)")
+    case let error as FormatError:
+      // A file that one machine cannot read may be intact on another.
+      if case .unreadable = error.problem {
+        self = .machineFault("\(error)")
+      } else {
+        self = .modelUnusable(model, "\(error)")
+      }
+    case is InputError, is PromptReader.Mismatch, is NotFinite, is TrainingStateError,
+      is ManifestError:
+      self = .modelUnusable(model, "\(error)")
+    default: self = .machineFault("\(error)")
+    }
+  }
+}

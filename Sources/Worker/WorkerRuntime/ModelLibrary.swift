@@ -1,0 +1,134 @@
+import Domain
+import Executors
+import Formats
+import Foundation
+import BlobStore
+import Kernels
+import Transformer
+
+/// The models of a worker: downloaded, laid out as folders, loaded when first used.
+///
+/// A model's digest is that of its manifest, so the files under a digest never change. The library
+/// has its own thread, as it reads and hashes gigabytes.
+actor ModelLibrary {
+  private let executor = ThreadExecutor(label: "models")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  private let blobs: BlobClient
+  private let cache: BlobCache
+  private let folder: String
+  private let features: FeatureFiles?
+  /// Most recently used last.
+  private var loaded: [(digest: Digest, precision: Precision?, model: Model)] = []
+  private let loadedMax: Int
+  /// Keep the files of the most recently requested models on disk.
+  private var pins: [(digest: Digest, pin: BlobCache.Pin)] = []
+
+  init(
+    blobs: BlobClient, cache: BlobCache, folder: String, features: FeatureFiles? = nil,
+    loadedMax: Int = 2
+  ) {
+    self.blobs = blobs
+    self.cache = cache
+    self.folder = folder
+    self.features = features
+    self.loadedMax = loadedMax
+  }
+
+  /// Models whose files are all here, in digest order.
+  var onDisk: [Digest] {
+    let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    return names.compactMap { Digest(hex: $0) }.sorted().filter { model in
+      guard let manifest = try? ModelManifest(parsing: cache.folder.read(model)) else {
+        return false
+      }
+      return manifest.files.allSatisfy { cache.size($0.sha256) == $0.size }
+    }
+  }
+
+  /// The model, from memory, disk or network. All callers share it, so it must not be changed.
+  func model(_ digest: Digest, for purpose: ModelPurpose) async throws -> Model {
+    let precision: Precision? =
+      switch purpose {
+      case .anything: nil
+      case .generation(let precision, _): precision
+      }
+    func place() -> Int? {
+      loaded.firstIndex { $0.digest == digest && $0.precision == precision }
+    }
+    if let place = place() {
+      let entry = loaded.remove(at: place)
+      loaded.append(entry)
+      return entry.model
+    }
+    let path = try await path(of: digest)
+    let model = try Model.load(path, for: purpose, towerCache: features)
+    if place() != nil { return model }
+    loaded.append((digest, precision, model))
+    if loaded.count > loadedMax { loaded.removeFirst() }
+    return model
+  }
+
+  /// A separate copy of the model, for a training that changes its parameters. The one that has
+  /// generated makes room for it.
+  func student(_ digest: Digest, _ recipe: TrainingRecipe) async throws -> Model {
+    loaded.removeAll { $0.digest == digest }
+    return try Model.load(
+      try await path(of: digest), adapters: recipe.adapters, seed: recipe.seed, towerCache: features
+    )
+  }
+
+  /// The path of a model: its folder, or the first file of one in GGUF.
+  func path(of digest: Digest) async throws -> String {
+    let place = folder + "/" + digest.hex
+    let manifest = try await manifest(digest)
+    pins.removeAll { $0.digest == digest }
+    pins.append((digest, cache.pin([digest] + manifest.files.map(\.sha256))))
+    if pins.count > loadedMax { pins.removeFirst() }
+    for file in manifest.files { try await blobs.fetch(file.sha256) }
+    try cache.folder.materialize(manifest, at: place, as: .references)
+    if let first = manifest.files.first, manifest.files.allSatisfy({ $0.path.hasSuffix(".gguf") }) {
+      return place + "/" + first.path
+    }
+    return place
+  }
+
+  private func manifest(_ digest: Digest) async throws -> ModelManifest {
+    let bytes = try await blobs.bytes(of: digest)
+    do {
+      return try ModelManifest(parsing: bytes)
+    } catch {
+      throw BlobTransferError.manifest(digest, "\(error)")
+    }
+  }
+
+  /// The bytes of a picture's file, fetched if it is not here.
+  func picture(_ digest: Digest) async throws -> [UInt8] { try await blobs.bytes(of: digest) }
+
+  /// Fetches all missing pictures at once. Errors are ignored here: `picture` reports them.
+  func fetchPictures(_ pictures: [Digest]) async {
+    await withTaskGroup { group in
+      for picture in Set(pictures).sorted() where !cache.has(picture) {
+        group.addTask { try? await self.blobs.fetch(picture) }
+      }
+    }
+  }
+
+  /// Puts a saved model folder into the cache, uploads it and returns its digest.
+  func publish(folder saved: String) async throws -> Digest {
+    var pins: [BlobCache.Pin] = []
+    defer { withExtendedLifetime(pins) {} }
+    let manifest = try ModelManifest(scanning: saved) { file in
+      let blob = try cache.put(file: file)
+      pins.append(cache.pin([blob]))
+      return blob
+    }
+    pins.append(cache.pin([manifest.digest]))
+    for file in manifest.files { try await blobs.upload(file.sha256) }
+    let digest = try cache.put(manifest.canonicalBytes)
+    try await blobs.upload(digest)
+    return digest
+  }
+}

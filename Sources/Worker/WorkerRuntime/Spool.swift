@@ -1,0 +1,165 @@
+import Domain
+import Foundation
+import BlobStore
+
+/// Why the spool could not keep a result. A worker that cannot spool must not work.
+struct SpoolError: Error, CustomStringConvertible {
+  var path: String
+  var what: String
+  var description: String {
+    "\(path): \(what); free space or choose another --dir, then start the worker again"
+  }
+}
+
+/// Results that the coordinator has not acknowledged yet, safe from SIGKILL and power loss.
+///
+/// An append-only file of records, each `length, checksum, kind, job, attempt, payload`. If a crash
+/// leaves a torn last record, it is cut off when the file is opened. Acknowledged results are
+/// marked by a record of their own and removed when the file is compacted.
+struct Spool {
+  private enum Kind: UInt8 {
+    case kept = 1
+    case forgotten = 2
+  }
+  private static let headBytes = 8
+  /// The file is rewritten when it is larger than this and less than half of it is still wanted.
+  static let compactionBytes = 4 << 20
+
+  let path: String
+  private var file: FileHandle
+  private var fileBytes = 0
+  private var pendingBytes = 0
+  private var payloads: [JobAttempt: [UInt8]] = [:]
+
+  /// Opens the spool at `path`, or creates it.
+  ///
+  /// - Throws: also when the file is none.
+  init(path: String) throws {
+    self.path = path
+    if !FileManager.default.fileExists(atPath: path) {
+      guard FileManager.default.createFile(atPath: path, contents: nil) else {
+        throw SpoolError(path: path, what: "cannot be created")
+      }
+    }
+    do {
+      file = try FileHandle(forUpdating: URL(filePath: path))
+      let bytes = [UInt8](try file.readToEnd() ?? Data())
+      // The length of the first record; a text of the user has a letter there.
+      guard bytes.first ?? 0 < 0x20 else { throw BlobError.taken(path: path) }
+      fileBytes = replay(bytes)
+      try file.truncate(atOffset: UInt64(fileBytes))
+      try file.seekToEnd()
+    } catch let error as BlobError {
+      throw error
+    } catch {
+      throw SpoolError(path: path, what: "\(error)")
+    }
+  }
+
+  /// Unacknowledged results, in the order of jobs and attempts.
+  var pending: [(of: JobAttempt, payload: [UInt8])] {
+    payloads.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+  }
+
+  /// Adds results; they are durable when this returns.
+  mutating func keep(_ results: [(of: JobAttempt, payload: [UInt8])]) throws {
+    var records: [UInt8] = []
+    for (attempt, payload) in results {
+      records += Self.record(.kept, attempt, payload)
+      insert(attempt, payload)
+    }
+    if records.isEmpty { return }
+    try append(records)
+    try synchronize()
+  }
+
+  /// Removes acknowledged results; unknown ones are ignored. This does not wait for the disk: a
+  /// result that reappears after a power cut is sent once more.
+  mutating func forget(_ attempts: [JobAttempt]) throws {
+    var records: [UInt8] = []
+    for attempt in attempts where payloads[attempt] != nil {
+      records += Self.record(.forgotten, attempt, [])
+      remove(attempt)
+    }
+    if records.isEmpty { return }
+    try append(records)
+    if fileBytes > Self.compactionBytes, pendingBytes * 2 < fileBytes { try compact() }
+  }
+
+  private mutating func insert(_ attempt: JobAttempt, _ payload: [UInt8]) {
+    remove(attempt)
+    payloads[attempt] = payload
+    pendingBytes += payload.count
+  }
+
+  private mutating func remove(_ attempt: JobAttempt) {
+    if let old = payloads.removeValue(forKey: attempt) { pendingBytes -= old.count }
+  }
+
+  private mutating func append(_ records: [UInt8]) throws {
+    do {
+      try file.write(contentsOf: records)
+    } catch {
+      throw SpoolError(path: path, what: "a result cannot be written: \(error)")
+    }
+    fileBytes += records.count
+  }
+
+  private func synchronize() throws {
+    do {
+      try file.synchronize()
+    } catch {
+      throw SpoolError(path: path, what: "a result cannot be made durable: \(error)")
+    }
+  }
+
+  /// Writes the pending results to a new file, which then replaces the old one.
+  private mutating func compact() throws {
+    let aside = path + ".new"
+    var records: [UInt8] = []
+    for (attempt, payload) in pending { records += Self.record(.kept, attempt, payload) }
+    do {
+      try Data(records).write(to: URL(filePath: aside))
+      let fresh = try FileHandle(forUpdating: URL(filePath: aside))
+      try fresh.synchronize()
+      try fresh.seekToEnd()
+      guard rename(aside, path) == 0 else { throw CocoaError(.fileWriteUnknown) }
+      try file.close()
+      file = fresh
+    } catch {
+      throw SpoolError(path: path, what: "it cannot be compacted: \(error)")
+    }
+    fileBytes = records.count
+  }
+
+  /// Applies the whole records at the front of `bytes`; returns how many bytes they take.
+  private mutating func replay(_ bytes: [UInt8]) -> Int {
+    var (file, offset) = (ByteReader(bytes), 0)
+    while let length = try? Int(file.bigEndian(4)), let sum = try? file.bigEndian(4),
+      let body = try? file.raw(length), Self.checksum(body) == sum
+    {
+      var fields = ByteReader(body)
+      guard let kind = try? Kind(rawValue: fields.byte()),
+        let attempt = try? JobAttempt(fields.job(), attempt: fields.count(in: .counts)),
+        let payload = try? fields.block()
+      else { break }
+      if kind == .kept { insert(attempt, payload) } else { remove(attempt) }
+      offset += Self.headBytes + length
+    }
+    return offset
+  }
+
+  private static func record(_ kind: Kind, _ attempt: JobAttempt, _ payload: [UInt8]) -> [UInt8] {
+    var (head, body) = (ByteWriter(), ByteWriter())
+    body.byte(kind.rawValue)
+    body.job(attempt.job)
+    body.count(attempt.attempt)
+    body.block(payload)
+    head.bigEndian(UInt64(body.bytes.count), 4)
+    head.bigEndian(checksum(body.bytes), 4)
+    return head.bytes + body.bytes
+  }
+
+  /// The first four bytes of the SHA-256: enough to detect a torn record.
+  private static func checksum(_ body: [UInt8]) -> UInt64 { Digest(hashing: body).words.0 >> 32 }
+}

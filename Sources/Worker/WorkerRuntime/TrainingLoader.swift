@@ -1,0 +1,104 @@
+import Domain
+import ExchangePlan
+import Formats
+import BlobStore
+import Kernels
+import PromptEncoding
+import WireFormat
+import Transformer
+
+/// Fetches everything that a training needs: the student, the samples, their pictures, the latest
+/// checkpoint.
+struct TrainingLoader: Sendable {
+  let library: ModelLibrary
+  let blobs: BlobClient
+  let cache: BlobCache
+
+  /// Runs on the caller's thread, which is that of the training.
+  nonisolated(nonsending) func load(
+    _ plan: TrainingPlan, compute: Compute
+  ) async throws -> TrainingState {
+    let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
+    let student = try await library.student(plan.model, plan.recipe)
+    let model = student.endingGeneration(asIn: samples)
+    let reader = try PromptReader(model)
+    var inputs: [TrainingInput] = []
+    inputs.reserveCapacity(samples.count)
+    let shown = Set(samples.flatMap(\.images))
+    // Pictures are read when their sample is used, so they must stay until the training is over.
+    let pin = cache.pin(shown)
+    for sample in samples {
+      let (prefix, branches, images) = try reader.read(sample)
+      inputs.append(
+        TrainingInput(
+          images: images.map { modelImage($0, model, pin) }, prefix: prefix,
+          branches: branches))
+    }
+    try await blobs.fetch(shown)
+    let state = TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
+    if let checkpoint = plan.checkpoint {
+      try await SavedState(checkpoint, blobs).restore(state.weights, blobs, cache)
+    }
+    return state
+  }
+
+  /// The moments and master weights of a shard at the start of a training or at a checkpoint.
+  /// - Parameter weights: (N), the weights at that point.
+  nonisolated(nonsending) func replicaState(
+    of shard: Int, shards: Int, weights: FloatBuffer, _ base: TrainingBase,
+    _ recipe: TrainingRecipe
+  ) async throws -> ReplicaState {
+    let range = shardRange(shard, of: weights.count, shards: shards)
+    switch base {
+    case .beginning:
+      return ReplicaState(
+        from: weights[range], moments: recipe.optimizer.momentCount, recipe.gradientFormat)
+    case .checkpoint(let checkpoint):
+      return try await SavedState(checkpoint, blobs)
+        .replicaState(of: shard, shards: shards, count: weights.count, recipe, blobs)
+    }
+  }
+
+  private func modelImage(
+    _ digest: Digest, _ model: Model, _ pin: BlobCache.Pin
+  ) -> ModelImage {
+    let cache = cache
+    let processor = model.imageProcessor
+    return ModelImage(key: digest.hex) {
+      guard let processor else { throw PromptReader.Mismatch.noVision }
+      defer { withExtendedLifetime(pin) {} }
+      let bytes: [UInt8]
+      do {
+        bytes = try cache.read(digest)
+      } catch {
+        throw PictureError.unavailable(digest, "\(error)")
+      }
+      do {
+        return try processor.pixelValues(bytes, name: digest.hex)
+      } catch {
+        throw PictureError.unreadable(digest, "\(error)")
+      }
+    }
+  }
+}
+
+extension TrainingSample {
+  /// The pictures in the sample.
+  var images: [Digest] {
+    allParts.compactMap { if case .image(let digest) = $0.part { digest } else { nil } }
+  }
+}
+
+extension Model {
+  /// The model with the control tokens at which it learns to end its answers. Other programs have
+  /// to know them too.
+  func endingGeneration(asIn samples: [TrainingSample]) -> Model {
+    var ends: Set<String> = []
+    for sample in samples {
+      for part in sample.allParts where part.trained {
+        if case .control(let name) = part.part { ends.insert(name) }
+      }
+    }
+    return endingGeneration(at: ends.sorted().compactMap { tokenizer?.controlToken($0) })
+  }
+}

@@ -1,0 +1,119 @@
+import Domain
+import Formats
+import Foundation
+import BlobStore
+import Kernels
+import Transformer
+
+/// What a worker needs to compute the steps of a training: model, samples and recipe.
+/// `GradientExchange` keeps the moments and knows which member owns what.
+struct TrainingState {
+  let plan: TrainingPlan
+  let model: Model
+  /// (N): the trained parameters, in the model's own memory.
+  let weights: FloatBuffer
+  private let trainer: Trainer
+  private let inputs: [TrainingInput]
+  private var order: SampleOrder
+  private let schedule: LearningRateSchedule
+  private let optimizer: Optimizer
+  /// Since when no vote has reported the time; nil before the first gradient.
+  private var unreportedSince: ContinuousClock.Instant?
+
+  /// - Parameter model: with the recipe's adapters. The training changes its memory, so nothing
+  ///   else may use it.
+  init(plan: TrainingPlan, model: Model, inputs: [TrainingInput], compute: Compute) {
+    let recipe = plan.recipe
+    let model = model.with(matmul: recipe.precision == .bf16 ? .bf16 : .f32)
+    self.plan = plan
+    self.model = model
+    self.inputs = inputs
+    trainer = Trainer(
+      model: model, trained: TrainedParts(recipe), compute: compute,
+      gradientCheckpointing: recipe.gradientCheckpointing)
+    weights = model.parameters[trainer.trainedRange]
+    order = SampleOrder(samples: inputs.count, recipe: recipe)
+    schedule = LearningRateSchedule(
+      base: recipe.learningRate, warmupRatio: recipe.warmupRatio, stepsTotal: plan.stepsTotal)
+    optimizer = Optimizer(
+      recipe.optimizer, betas: (recipe.beta1, recipe.beta2), epsilon: recipe.epsilon,
+      weightDecay: recipe.weightDecay, clipNorm: recipe.clipNorm)
+  }
+
+  /// SHA-256 of the trained weights: equal on every worker after the same step.
+  var weightsDigest: Digest { digest(of: weights) }
+
+  /// A checksum of the trained weights: it shows faults of machines, not attacks.
+  var weightsCheck: UInt64 {
+    var checksum = Checksum()
+    checksum.take(weights)
+    return checksum.value
+  }
+
+  /// The gradient of the summed token losses of one virtual rank's samples; zeros if the rank has
+  /// none in this step. See `Trainer.gradient`.
+  mutating func gradient(
+    step: Int, rank: Int, into gradient: FloatBuffer?,
+    finished: ((Range<Int>, FloatBuffer, LossSum) -> Void)? = nil
+  ) throws -> LossSum {
+    unreportedSince = unreportedSince ?? .now
+    let samples = order.samples(step: step, rank: rank).map { inputs[$0] }
+    return try trainer.gradient(of: samples, into: gradient, finished: finished)
+  }
+
+  /// What the training has cost since the last call. All time outside of gradients is exchange.
+  mutating func takeCost(threads: Int) -> WorkCost {
+    var cost = trainer.cost
+    let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
+    cost.exchangeSeconds = max(0, elapsed - cost.seconds)
+    (trainer.cost, unreportedSince) = (WorkCost(), .now)
+    return cost.withPeak(plan.recipe.precision == .bf16 ? .bf16 : .f32, threads: threads)
+  }
+
+  /// Applies one cell of a step's summed gradient.
+  /// - Returns: the update to the weights if they follow master weights (see `follow`), otherwise
+  ///   nil.
+  func apply(
+    _ update: CellUpdate, step: Int, _ totals: StepTotals, on compute: Compute
+  ) -> FloatBuffer? {
+    let (scale, _) = optimizer.gradientScale(
+      sumOfSquares: totals.sumOfSquares, tokens: Int(totals.tokens))
+    let weights = weights[update.range]
+    optimizer.apply(
+      update.gradient, to: update.state.master ?? weights, moments: update.state.moments,
+      step: step, learningRate: schedule.rate(step: step), scale: scale, on: compute)
+    return update.state.master.map { follow(weights, master: $0, on: compute) }
+  }
+}
+
+enum TrainingStateError: Error, CustomStringConvertible {
+  case foreign(bytes: Int, expected: Int)
+
+  var description: String {
+    switch self {
+    case .foreign(let bytes, let expected):
+      "a checkpoint's blob of \(bytes) bytes does not fit this model, which needs \(expected)"
+    }
+  }
+}
+
+/// SHA-256 of f32 values in little-endian order.
+func digest(of values: FloatBuffer) -> Digest {
+  values.withUnsafeMutableBufferPointer { buffer in
+    var hash = IncrementalHash()
+    hash.update(UnsafeRawBufferPointer(buffer))
+    return hash.finish()
+  }
+}
+
+extension TrainedParts {
+  init(_ recipe: TrainingRecipe) {
+    self =
+      switch recipe.trained {
+      case _ where recipe.adapters != nil: .projectorAndAdapters
+      case .projector: .projector
+      case .projectorAndLanguage: .projectorAndLanguage
+      case .all: .all
+      }
+  }
+}

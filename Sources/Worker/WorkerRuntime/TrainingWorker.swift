@@ -1,0 +1,400 @@
+import Domain
+import ExchangePlan
+import Executors
+import Formats
+import Foundation
+import BlobStore
+import Kernels
+import Logging
+import WireFormat
+import Transformer
+import Transport
+
+/// This worker's part in a training: computes its virtual ranks, hands their sums to the exchange,
+/// and applies a step once the coordinator has made it durable.
+actor TrainingWorker {
+  private let executor = ThreadExecutor(label: "training")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  private enum Item: Sendable {
+    case command(CoordinatorMessage)
+    case exchange(ExchangeEvent)
+    case repeatLastWord
+    case uploadFailed(UploadQueue.Failure)
+  }
+
+  nonisolated let me: WorkerID
+  nonisolated let latestEpoch: EpochFence
+  nonisolated let trainingStatus = TrainingStatusBox()
+  private let loader: TrainingLoader
+  private let mesh: Mesh
+  private nonisolated let members: AllowList
+  private let exchange: GradientExchange
+  private let control: MessageClient
+  private let compute: Compute
+  private let outbox: UploadQueue
+  private let log: Logger
+  private let items: AsyncStream<Item>
+  private nonisolated let inbox: AsyncStream<Item>.Continuation
+
+  private var state: TrainingState?
+  /// Number of committed steps that are applied here.
+  private var step = 0
+  /// Epoch of the open step.
+  private var epoch: UInt64 = 0
+  private var isComputedAnew = false
+  private var lastVote: StepVote?
+  private var sums = RankSums(count: 0, .f32)
+  private var times = RankTimes()
+  /// The last step at which all weights were here.
+  private var lastWholeStep = 0
+  /// Failures since the process started. They let the coordinator tell a new one from a repeated
+  /// report.
+  private var tries = 0
+
+  init(
+    me: WorkerID, loader: TrainingLoader, mesh: Mesh, members: AllowList,
+    fence: EpochFence, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
+  ) throws {
+    (self.me, self.loader) = (me, loader)
+    self.mesh = mesh
+    self.members = members
+    let (items, inbox) = AsyncStream<Item>.makeStream()
+    (self.items, self.inbox) = (items, inbox)
+    exchange = try GradientExchange(
+      me: me, mesh: mesh, coordinator: { control.endpoint }, fence: fence, log: log
+    ) {
+      inbox.yield(.exchange($0))
+    }
+    latestEpoch = fence
+    self.control = control
+    self.compute = compute
+    self.outbox = outbox
+    self.log = log
+  }
+
+  /// Queues a command from the coordinator; see `CoordinatorMessage`.
+  nonisolated func put(_ command: CoordinatorMessage) {
+    if case .openStep(let plan) = command {
+      latestEpoch.advance(to: plan.training, epoch: plan.epoch)
+      // Peers may connect while this worker is still busy.
+      members.replace(
+        with: Dictionary(
+          plan.members.map { ($0.publicKey, $0.worker.name) },
+          uniquingKeysWith: { first, _ in first }))
+    }
+    inbox.yield(.command(command))
+  }
+
+  /// Repeats what the coordinator may have missed while it was away.
+  nonisolated func repeatLastWord() { inbox.yield(.repeatLastWord) }
+
+  /// Takes part until cancelled.
+  /// - Parameter worked: called with the duration of each piece of work.
+  func run(worked: @Sendable (Duration) -> Void) async {
+    exchange.start()
+    let watch = Task { await exchange.watch() }
+    let uploads = Task { [outbox, inbox] in
+      for await failure in outbox.failures { inbox.yield(.uploadFailed(failure)) }
+    }
+    let clock = ContinuousClock()
+    for await item in items { worked(await clock.measure { await handle(item) }) }
+    watch.cancel()
+    uploads.cancel()
+    await mesh.close()
+  }
+
+  private func handle(_ item: Item) async {
+    switch item {
+    case .command(let command): await handle(command)
+    case .exchange(let event): await handle(event)
+    case .repeatLastWord:
+      if let lastVote { send(.vote(lastVote)) }
+      sendStatus()
+    case .uploadFailed(let failure):
+      if failure.training == state?.plan.training { fail(failure.error) }
+    }
+  }
+
+  private func handle(_ command: CoordinatorMessage) async {
+    switch command {
+    case .prepareTraining(let plan): await prepare(plan)
+    case .openStep(let plan): await open(plan)
+    case .commitStep(let training, let step, let totals, let isSaved):
+      guard let state, state.plan.training == training, state.plan.isCurrent(epoch: totals.epoch),
+        step == self.step
+      else { return }
+      let plan = await exchange.plan
+      await apply(totals)
+      if isSaved, let plan, plan.step == step { await save(plan) }
+    case .export(let training):
+      // Asked for every few seconds. No copy is needed: a rollback loads another model.
+      guard !outbox.hasExport, let state, state.plan.training == training,
+        step == state.plan.stepsTotal,
+        await exchange.progress?.isWhole == true
+      else { return }
+      outbox.put(.export(training, state.model, weights: state.weightsDigest))
+    case .endTraining(let training):
+      if state?.plan.training == training { await forget() }
+    case .welcome, .refused, .helloWanted, .assign, .acknowledge, .cancel, .drain, .testLinks:
+      break
+    }
+  }
+
+  private func handle(_ event: ExchangeEvent) async {
+    switch event {
+    case .compute(let plan, let place):
+      guard plan.epoch == epoch, plan.training == state?.plan.training else { return }
+      do {
+        try await compute(plan, place: place)
+      } catch {
+        sums.abandon()
+        fail(error)
+      }
+    case .load(let shard, let plan): await load(shard, plan)
+    case .vote(var vote):
+      guard vote.epoch == epoch, vote.training == state?.plan.training else { return }
+      (vote.computing, vote.cost) = (times.ofAll, state?.takeCost(threads: compute.threads))
+      vote.ranks = sums.checks.sorted { $0.key < $1.key }
+        .map { RankCheck(rank: $0.key, check: $0.value) }
+      if isComputedAnew, let state { vote.weightsCheck = state.weightsCheck }
+      log.debug("\(vote.training) step \(vote.step), epoch \(vote.epoch): loss \(vote.loss)")
+      lastVote = vote
+      send(.vote(vote))
+    case .progressed(let training, let progress):
+      guard let state, training == state.plan.training else { return }
+      if progress.isWhole {
+        if progress.step > lastWholeStep + 1 {
+          log.info("\(training): ready at step \(progress.step) of \(state.plan.stepsTotal)")
+        }
+        lastWholeStep = progress.step
+      }
+      setStatus(training, .following(progress))
+    case .failed(let training, let reason):
+      if training == state?.plan.training { fail(training, .machineFault(reason)) }
+    }
+  }
+
+  private func prepare(_ plan: TrainingPlan) async {
+    if let state, state.plan.training == plan.training,
+      state.plan.rollbackGeneration >= plan.rollbackGeneration,
+      case .following = trainingStatus.current?.trainingStatus
+    {
+      return sendStatus()
+    }
+    await forget()
+    setStatus(plan.training, .preparing)
+    do {
+      let loaded = try await loader.load(plan, compute: compute)
+      state = loaded
+      sums = RankSums(count: loaded.weights.count, plan.recipe.gradientFormat)
+      step = plan.baseStep
+      lastWholeStep = step
+      log.info("\(plan.training): ready at step \(step) of \(plan.stepsTotal)")
+      await exchange.begin(
+        plan.training, loaded.weights, rollbackGeneration: plan.rollbackGeneration,
+        gradientFormat: plan.recipe.gradientFormat,
+        momentCount: plan.recipe.optimizer.momentCount, step: plan.baseStep)
+    } catch {
+      fail(plan.training, JobFailure(error, model: plan.model))
+    }
+  }
+
+  private func open(_ plan: StepPlan) async {
+    guard !latestEpoch.isVoid(plan.training, epoch: plan.epoch), let state,
+      state.plan.training == plan.training, state.plan.isCurrent(epoch: plan.epoch)
+    else { return }
+    if epoch == plan.epoch {
+      if let lastVote { send(.vote(lastVote)) }
+      return
+    }
+    if let before = plan.before, step == plan.step - 1 { await apply(before) }
+    if step != plan.step || plan.isComputedAnew { sums.recycle() }
+    epoch = plan.epoch
+    step = plan.step
+    isComputedAnew = plan.isComputedAnew
+    lastVote = nil
+    times = RankTimes()
+    log.debug("\(plan.training) step \(plan.step), epoch \(plan.epoch): begun")
+    do {
+      try await exchange.open(plan)
+    } catch {
+      return fail(error)
+    }
+    let isIdle = !plan.rankOwners.contains { plan.members[$0].worker == me }
+    let ranks = state.plan.recipe.virtualRanks
+    // A joining member receives weights in this step and computes from the next one on: allocate
+    // its vectors now.
+    if isIdle, plan.members.count <= ranks {
+      sums.reserve(ReductionPlan(virtualRanks: ranks, evenlyOver: plan.members.count).vectorsMax)
+    }
+  }
+
+  /// Computes this member's ranks, except those known from an earlier attempt, and passes each sum
+  /// to the exchange layer by layer while the gradients of earlier layers are still being computed.
+  /// If the attempt is aborted, the current rank is still finished, as the next attempt may need
+  /// it.
+  private func compute(_ plan: StepPlan, place: Int) async throws {
+    guard let grid = await exchange.grid else { return }
+    guard let ranks = ReductionPlan(ranksOf: plan) else { return }
+    let program = ranks.localProgram(member: place, known: sums.nodes)
+    sums.keepBegun(for: program)
+    times.ranks = plan.rankOwners.count { $0 == place }
+    var rest = program[...]
+    while let instruction = rest.popFirst() {
+      if latestEpoch.isVoid(plan.training, epoch: plan.epoch) {
+        return sums.setAside(virtualRanks: plan.rankOwners.count)
+      }
+      switch instruction {
+      case .push(let rank):
+        let additions = rest.prefix { $0 == .add }.count
+        rest = rest.dropFirst(additions)
+        var finished: TreeNode?
+        if case .emit(let node)? = rest.first {
+          finished = node
+          rest = rest.dropFirst()
+        }
+        try compute(rank, additions: additions, finishing: finished, plan, grid)
+      case .recall(let node): sums.recall(node)
+      case .add: sums.add(on: compute)
+      case .emit(let node):
+        let sum = sums.finish(node)
+        await exchange.computed(node, sum.values, ranks: sum.ranks, epoch: plan.epoch)
+      }
+    }
+  }
+
+  /// Adds a rank's gradient to the sums before it, each part as soon as it is finished.
+  /// - Parameter node: the node whose sum this completes, if any. Its sum goes to the exchange cell
+  ///   by cell.
+  private func compute(
+    _ rank: Int, additions: Int, finishing node: TreeNode?, _ plan: StepPlan, _ grid: VectorGrid
+  ) throws {
+    let sum = sums.begin(additions: additions)
+    var cells = FinishedCells(grid)
+    let (exchange, compute) = (exchange, compute)
+    var check: UInt64 = 0
+    let found = try gradient(of: rank, plan, into: sum.gradient) { range, part, found in
+      check &+= sum.finish(range, part, on: compute)
+      guard let node else { return }
+      let finished = cells.take(range)
+      if finished.isEmpty { return }
+      let ranks = sum.ranksBefore + [RankStatistics(rank: rank, found)]
+      // Do not wait: the cells of a step may arrive in any order.
+      Task {
+        await exchange.computed(
+          node, sum.result, ranks: ranks, cells: finished, epoch: plan.epoch)
+      }
+    }
+    sums.push(sum, found, check: check)
+    if let node { _ = sums.finish(node) }
+  }
+
+  private func gradient(
+    of rank: Int, _ plan: StepPlan, into gradient: FloatBuffer?,
+    finished: @escaping (Range<Int>, FloatBuffer, LossSum) -> Void
+  ) throws -> RankStatistics {
+    let clock = ContinuousClock()
+    let begun = clock.now
+    let loss = try state?.gradient(
+      step: plan.step, rank: rank, into: gradient, finished: finished)
+    let taken = clock.now - begun
+    times.took(taken)
+    log.debug("\(plan.training) step \(plan.step), epoch \(plan.epoch): rank \(rank) in \(taken)")
+    return RankStatistics(rank: rank, loss ?? LossSum(loss: 0, tokens: 0))
+  }
+
+  /// Applies the committed step, some cells at a time, so that other members receive these weights
+  /// while the rest is computed.
+  private func apply(_ totals: StepTotals) async {
+    guard let state else { return }
+    let updates = await exchange.commit(step: step, epoch: totals.epoch)
+    for start in stride(from: 0, to: updates.count, by: Self.cellsAtOnce) {
+      let some = updates[start..<min(start + Self.cellsAtOnce, updates.count)]
+      var changes: [Int: FloatBuffer] = [:]
+      for update in some {
+        changes[update.cell] = state.apply(update, step: step, totals, on: compute)
+      }
+      await exchange.updated(some.map(\.cell), changes: changes)
+    }
+    await exchange.settled()
+    step += 1
+    lastVote = nil
+    sums.recycle()
+  }
+  private static let cellsAtOnce = 16
+
+  /// Queues the upload of the shards that this worker owns, as they are after the step just
+  /// applied.
+  private func save(_ plan: StepPlan) async {
+    guard let place = plan.members.firstIndex(where: { $0.worker == me }) else { return }
+    let own = plan.shards.indices.filter { plan.shards[$0].owner == place }
+    await exchange.keep(own)
+    for shard in own {
+      outbox.put(
+        .shard(plan.training, step: step, shard: shard) { [exchange, step] in
+          await exchange.copy(shard: shard, of: plan.training, step: step)
+        })
+    }
+  }
+
+  private func load(_ shard: Int, _ plan: StepPlan) async {
+    guard plan.epoch == epoch, let state, let base = plan.base else { return }
+    do {
+      let loaded = try await loader.replicaState(
+        of: shard, shards: plan.shards.count, weights: state.weights, base, state.plan.recipe)
+      await exchange.loaded(shard: shard, loaded, epoch: plan.epoch)
+    } catch {
+      fail(error)
+    }
+  }
+
+  private func forget() async {
+    await exchange.end()
+    state = nil
+    // Epochs of the next training start from 1 again.
+    epoch = 0
+    lastVote = nil
+    sums = RankSums(count: 0, .f32)
+    trainingStatus.set(nil)
+  }
+
+  private func fail(_ error: any Error) {
+    guard let plan = state?.plan else { return }
+    fail(plan.training, JobFailure(error, model: plan.model))
+  }
+
+  /// Reports a failure. Errors that follow before the next attempt are its consequences and are
+  /// ignored.
+  private func fail(_ training: TrainingID, _ failure: JobFailure) {
+    if let current = trainingStatus.current, current.training == training,
+      case .failed = current.trainingStatus
+    {
+      return
+    }
+    log.error("\(training): \(failure)")
+    tries += 1
+    setStatus(training, .failed(failure, tries: tries))
+  }
+
+  private func setStatus(_ training: TrainingID, _ new: TrainingStatus) {
+    trainingStatus.set(TrainingStatusBox.Entry(training: training, trainingStatus: new))
+    sendStatus()
+  }
+
+  private func sendStatus() {
+    guard let current = trainingStatus.current else { return }
+    send(.trainingStatus(current.training, current.trainingStatus))
+  }
+
+  /// A message is lost if the coordinator is away; `repeatLastWord` sends it again.
+  private func send(_ message: WorkerMessage) {
+    do {
+      try control.send([Frame(encode(message))])
+    } catch {
+      log.debug("not sent: \(error)")
+    }
+  }
+}

@@ -1,0 +1,150 @@
+import Domain
+import Executors
+import Foundation
+import BlobStore
+import Logging
+import WireFormat
+import Locks
+import Transformer
+import Transport
+
+/// The uploads that are waiting. Of each training's shards it keeps only those of the newest
+/// checkpoint: if the disk or the connection is too slow, older checkpoints are skipped instead of
+/// filling up the memory.
+struct UploadBacklog: Sendable {
+  private var items: [UploadQueue.Item] = []
+  private var underWay: UploadQueue.Item?
+
+  mutating func put(_ item: UploadQueue.Item) {
+    if case .shard(let training, let step, _, _) = item {
+      items.removeAll { older in
+        guard case .shard(training, let earlier, _, _) = older else { return false }
+        return earlier < step
+      }
+    }
+    items.append(item)
+  }
+
+  /// The next upload; the one before it is over.
+  mutating func take() -> UploadQueue.Item? {
+    underWay = items.isEmpty ? nil : items.removeFirst()
+    return underWay
+  }
+
+  /// Whether a student waits, or is being uploaded.
+  var hasExport: Bool {
+    (items + [underWay]).contains { if case .export = $0 { true } else { false } }
+  }
+}
+
+/// Uploads checkpoints and trained students on its own thread, so that no training step has to wait
+/// for the disk or the network.
+actor UploadQueue {
+  private let executor = ThreadExecutor(label: "uploads")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  enum Item: Sendable {
+    /// - Parameter copy: returns the shard as it was after that step; nil if it is no longer
+    ///   wanted.
+    case shard(
+      TrainingID, step: Int, shard: Int, copy: @Sendable () async -> ShardCopy?)
+    case export(TrainingID, Model, weights: Digest)
+
+    var training: TrainingID {
+      switch self {
+      case .shard(let training, _, _, _), .export(let training, _, _): training
+      }
+    }
+  }
+
+  /// Uploads of a training keep failing, so that it cannot continue.
+  struct Failure: Sendable {
+    var training: TrainingID
+    var error: any Error
+  }
+
+  /// Failures in a row before they are reported. Fewer do no harm, as the coordinator requests
+  /// missing uploads again.
+  private static let failuresMax = 3
+
+  nonisolated let failures: AsyncStream<Failure>
+  private let failed: AsyncStream<Failure>.Continuation
+
+  private let backlog = Mutex(UploadBacklog())
+  private let arrivals: AsyncStream<Void>
+  private let bell: AsyncStream<Void>.Continuation
+  private let library: ModelLibrary
+  private let blobs: BlobClient
+  private let folder: String
+  private let control: MessageClient
+  private let log: Logger
+
+  init(
+    library: ModelLibrary, blobs: BlobClient, folder: String, control: MessageClient, log: Logger
+  ) {
+    (arrivals, bell) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    (failures, failed) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    self.library = library
+    self.blobs = blobs
+    self.folder = folder
+    self.control = control
+    self.log = log
+  }
+
+  nonisolated func put(_ item: Item) {
+    backlog.withLock { $0.put(item) }
+    bell.yield()
+  }
+
+  nonisolated var hasExport: Bool { backlog.withLock { $0.hasExport } }
+
+  /// Uploads one item after the other until cancelled.
+  func run() async {
+    var failuresInRow = 0
+    for await _ in arrivals {
+      while !Task.isCancelled, let item = backlog.withLock({ $0.take() }) {
+        do {
+          guard let message = try await upload(item) else { continue }
+          try control.send([Frame(encode(message))])
+          failuresInRow = 0
+        } catch {
+          log.error("an upload failed: \(error)")
+          failuresInRow += 1
+          if failuresInRow < Self.failuresMax { continue }
+          failed.yield(Failure(training: item.training, error: error))
+          failuresInRow = 0
+        }
+      }
+    }
+  }
+
+  /// Uploads bytes as a blob. Nothing is sent if the coordinator already has it.
+  private func store(_ bytes: [UInt8]) async throws -> Digest {
+    let blob = Digest(hashing: bytes)
+    try await blobs.upload(blob, .bytes(bytes))
+    return blob
+  }
+
+  private func upload(_ item: Item) async throws -> WorkerMessage? {
+    switch item {
+    case .shard(let training, let step, let shard, let copy):
+      guard let copy = await copy() else { return nil }
+      return .shardSaved(
+        training, step: step,
+        SavedShard(
+          shard: shard, weights: try await store(copy.weights),
+          moments: try await store(copy.moments)))
+    case .export(let training, let model, let weights):
+      let place = "\(folder)/exports/\(training.iteration)"
+      try? FileManager.default.removeItem(atPath: place)
+      try FileManager.default.createDirectory(
+        atPath: place, withIntermediateDirectories: true)
+      try model.save(folder: place)
+      let digest = try await library.publish(folder: place)
+      try? FileManager.default.removeItem(atPath: place)
+      return .exported(TrainingExport(training: training, model: digest, weights: weights))
+    }
+  }
+}

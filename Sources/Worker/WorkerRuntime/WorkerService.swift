@@ -1,0 +1,300 @@
+public import Domain
+public import Executors
+import Foundation
+import BlobStore
+import Kernels
+public import Logging
+public import Settings
+public import Transport
+
+/// What a worker needs to start.
+public struct WorkerOptions: Sendable {
+  /// The worker's keys and the coordinator's address.
+  public var access: AccessFile
+  /// Folder of the cache and the spool.
+  public var folder: String
+  public var threads: Int
+  /// Whether each thread is pinned to a core of its own; see `Compute`.
+  public var pinsThreads: Bool
+  /// Nil: all of the machine's memory.
+  public var memoryBytes: Int64?
+  /// Limit of the disk cache. Nil: most of the free disk space.
+  public var cacheBytes: Int64?
+  /// Limit of the features of pictures on disk. Nil: a tenth of the free disk space.
+  public var featureBytes: Int64?
+  /// The first two free ones are for connections of other workers.
+  public var ports: ClosedRange<Int>
+  /// The host at which other workers reach this one. Nil: the address from which it connects to
+  /// the coordinator.
+  public var advertised: String?
+  /// How long it waits for a coordinator; nil: for ever.
+  public var awayMax: Duration?
+  /// Commands of this machine that answer and train.
+  public var engine: EngineSettings?
+
+  public static let defaultPorts = 7702...7799
+
+  public init(
+    access: AccessFile, folder: String, threads: Int, pinsThreads: Bool = false,
+    memoryBytes: Int64? = nil, cacheBytes: Int64? = nil, featureBytes: Int64? = nil,
+    ports: ClosedRange<Int> = defaultPorts, advertised: String? = nil,
+    awayMax: Duration? = nil, engine: EngineSettings? = nil
+  ) {
+    self.access = access
+    self.folder = folder
+    self.threads = threads
+    self.pinsThreads = pinsThreads
+    self.memoryBytes = memoryBytes
+    self.cacheBytes = cacheBytes
+    self.featureBytes = featureBytes
+    self.ports = ports
+    self.advertised = advertised
+    self.awayMax = awayMax
+    self.engine = engine
+  }
+}
+
+/// Why a worker ended without an error.
+public enum WorkerEnd: Hashable, Sendable { case runOver, drained, stopped }
+
+/// Why a worker cannot go on.
+public enum WorkerError: Error, CustomStringConvertible {
+  case folderInUse(String, holder: Int32?)
+  case folder(path: String, reason: String)
+  case refused(Refusal)
+  /// The coordinator has not accepted the key for a while.
+  case unknownKey(coordinator: String)
+  /// There has been no coordinator for so long that the run is probably over.
+  case noCoordinator(at: String, for: Duration)
+  case noPort(ClosedRange<Int>, TransportError)
+
+  /// Whether starting the worker again changes nothing.
+  public var isRefusal: Bool {
+    switch self {
+    case .refused, .unknownKey: true
+    case .folderInUse, .folder, .noPort, .noCoordinator: false
+    }
+  }
+
+  public var description: String {
+    switch self {
+    case .folderInUse(let folder, let holder):
+      "\(folder) is used by another worker that is running"
+        + (holder.map { ", process \($0)" } ?? "") + "; give each its own --dir"
+    case .noPort(let ports, let error):
+      "a worker needs two free ports of \(ports.lowerBound)-\(ports.upperBound) for other workers; "
+        + "choose others with --ports. The last attempt: \(error)"
+    case .folder(let path, let reason): "\(path): \(reason); choose a --dir that can be written"
+    case .refused(.protocolVersion(let ours, let yours)):
+      "the coordinator speaks version \(ours) of the protocol, this worker version \(yours): "
+        + "install the same version of comd on both"
+    case .refused(.kernelSet(let ours, let yours))
+    where ours.hasPrefix(outsideAnswers) != yours.hasPrefix(outsideAnswers):
+      yours.hasPrefix(outsideAnswers)
+        ? "the run's settings have no `engine.serve`: start the worker without --engine"
+        : "the run's settings have `engine.serve`: start the worker with --engine, and a file with "
+          + "the commands of this machine"
+    case .refused(.kernelSet(let ours, let yours)):
+      "the run is pinned to the kernel set \(ours), this machine has \(yours): "
+        + "its sums would differ in their last bits"
+    case .refused(.revoked): "this worker's key has been revoked"
+    case .refused(.nameInUse(let address)):
+      "another process runs under this worker's name"
+        + (address.isEmpty ? "" : ", on the machine with the address \(address)")
+        + "; give each its own access file: `comd init --workers N` makes more"
+    case .noCoordinator(let endpoint, let time):
+      "no coordinator has answered at \(endpoint) for \(time.milliseconds / 60_000) minutes: the "
+        + "run is probably over. With --stay, a worker waits for the next one"
+    case .unknownKey(let coordinator):
+      "the coordinator at \(coordinator) does not accept this worker's key: it was revoked, or the "
+        + "access file is of another cluster"
+    }
+  }
+}
+
+/// A worker process: generates, judges and trains for one coordinator until told to leave.
+public struct WorkerService: Sendable {
+  private let options: WorkerOptions
+  private let log: Logger
+
+  public init(_ options: WorkerOptions, log: Logger) {
+    self.options = options
+    self.log = log
+  }
+
+  /// Works until the run is over or the worker is drained (returns), refused (throws) or cancelled
+  /// (returns). Waits while the coordinator is away, but not longer than `awayMax`.
+  ///
+  /// - Parameters:
+  ///   - leave: when raised, the worker finishes its jobs, hands over its part of a training and
+  ///     returns.
+  ///   - onListening: called when other workers can connect.
+  public func run(
+    leave: Signal = Signal(), moves: AsyncStream<AccessFile> = AsyncStream { $0.finish() },
+    onListening: @Sendable () -> Void = {}
+  ) async throws -> WorkerEnd {
+    let folder = options.folder
+    try claim(
+      folder, marker: "spool",
+      names: ["spool.new", "blobs", "models", "exports", "engine"])
+    let lock = try held(folder)
+    defer { withExtendedLifetime(lock) {} }
+    let spool = try Spool(path: folder + "/spool")
+
+    try makeFolder(folder + "/models")
+    let access = options.access
+    let security = ClientSecurity.curve(access.keys, serverKey: access.coordinatorPublicKey)
+    let control = try MessageClient(
+      endpoint: access.control, security: security, limits: .control)
+    let bulk = try MessageClient(endpoint: access.bulk, security: security, limits: .bulk)
+    let peerKeys = try CurveKeyPair.generate()
+    let members = AllowList()
+    let guests = AllowList()
+    let mesh = try listen { endpoint throws(TransportError) in
+      try Mesh(endpoint: endpoint, security: .sealed(peerKeys, members))
+    }
+    let sharing = try listen { endpoint throws(TransportError) in
+      try MessageServer(
+        endpoint: endpoint, security: .curve(peerKeys, guests), limits: .sharing)
+    }
+
+    let cache = try BlobCache(path: folder + "/blobs", bytesMax: options.cacheBytes, log: log)
+    let blobs = BlobClient(
+      client: bulk, cache: cache,
+      peering: BlobPeering(
+        name: access.worker, endpoint: announced(sharing.endpoint, host: options.advertised),
+        coordinator: { bulk.endpoint }, keys: peerKeys, guests: guests),
+      log: log)
+    let share = BlobShare(server: sharing, cache: cache, log: log)
+    let library = ModelLibrary(
+      blobs: blobs, cache: cache,
+      folder: URL(filePath: folder + "/models").standardizedFileURL.path,
+      features: FeatureFiles(folder: folder, bytesMax: options.featureBytes))
+    let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
+    let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
+    let fence = EpochFence()
+    let uploads = UploadQueue(
+      library: library, blobs: blobs, folder: folder, control: control, log: log)
+    let rank = try TrainingWorker(
+      me: me, loader: TrainingLoader(library: library, blobs: blobs, cache: cache), mesh: mesh,
+      members: members, fence: fence, control: control,
+      compute: compute, outbox: uploads, log: log)
+    let links = LinkTester(control: control)
+    let own = GenerationEngine(
+      library: library, compute: compute, memoryBytes: options.memoryBytes.map { Int($0) })
+    let activity = Activity()
+    let outside = try options.engine.map {
+      try OutsideEngine(
+        $0, own: own, library: library, blobs: blobs, cache: cache, folder: folder + "/engine",
+        activity: activity, log: log)
+    }
+    let session = WorkerSession(
+      identity: WorkerSession.Identity(
+        worker: me, threads: options.threads,
+        memoryBytes: options.memoryBytes ?? Int64(ProcessInfo.processInfo.physicalMemory),
+        kernelSet: (options.engine?.serve == nil ? "" : outsideAnswers) + compute.kernelSet,
+        peerEndpoint: announced(mesh.endpoint, host: options.advertised),
+        peerPublicKey: peerKeys.publicKey, canTune: options.engine?.train != nil),
+      control: control, spool: spool, library: library,
+      generation: outside ?? own, rank: rank, links: links, activity: activity,
+      awayMax: options.awayMax, log: log)
+    log.info("waiting for the coordinator at \(access.control)")
+    onListening()
+
+    return try await withThrowingTaskGroup(of: WorkerEnd?.self) { group in
+      group.addTask {
+        await blobs.run()
+        return nil
+      }
+      group.addTask {
+        await share.run()
+        return nil
+      }
+      group.addTask {
+        await uploads.run()
+        return nil
+      }
+      group.addTask {
+        for await access in moves {
+          log.info("the coordinator is at \(access.control) now")
+          control.move(to: access.control)
+          bulk.move(to: access.bulk)
+        }
+        return nil
+      }
+      group.addTask {
+        await leave.wait()
+        return await session.leave() ? nil : .stopped
+      }
+      group.addTask {
+        await links.run()
+        return nil
+      }
+      group.addTask {
+        try await session.offerAgain()
+        return nil
+      }
+      group.addTask {
+        try await session.begin()
+        return nil
+      }
+      group.addTask {
+        try await session.compute()
+        return nil
+      }
+      group.addTask {
+        try await session.keep()
+        return nil
+      }
+      group.addTask {
+        await session.train()
+        return nil
+      }
+      group.addTask { try await session.run() }
+      var end: WorkerEnd?
+      do {
+        while end == nil, let result = try await group.next() { end = result }
+      } catch is CancellationError {
+        end = .stopped
+      } catch {
+        group.cancelAll()
+        await outside?.close()
+        await close(control, bulk, [sharing])
+        throw error
+      }
+      group.cancelAll()
+      await outside?.close()
+      await close(control, bulk, [sharing])
+      return end ?? .stopped
+    }
+  }
+
+  private func listen<Socket>(
+    _ bind: (String) throws(TransportError) -> Socket
+  ) throws(WorkerError) -> Socket {
+    do throws(TransportError) {
+      return try bindFirstFree(options.ports, bind)
+    } catch {
+      throw .noPort(options.ports, error)
+    }
+  }
+
+  private func held(_ folder: String) throws(WorkerError) -> FolderLock {
+    do {
+      return try FolderLock(folder: folder)
+    } catch {
+      switch error {
+      case .held(let holder): throw .folderInUse(folder, holder: holder)
+      case .io(let path, let reason): throw .folder(path: path, reason: reason)
+      }
+    }
+  }
+
+  private func close(
+    _ control: MessageClient, _ bulk: MessageClient, _ servers: [MessageServer]
+  ) async {
+    await control.close()
+    await bulk.close()
+    for server in servers { await server.close() }
+  }
+}

@@ -1,0 +1,311 @@
+import Domain
+import Executors
+import Foundation
+import Logging
+import WireFormat
+import Transport
+import WorkerCore
+
+/// The worker's side of the control socket: reports the worker's identity, its jobs and their
+/// results.
+///
+/// Handles one message at a time and computes nothing itself. Results are in the spool before they
+/// are sent, and stay there until the coordinator has acknowledged them.
+actor WorkerSession {
+  struct Identity: Sendable {
+    var worker: WorkerID
+    var threads: Int
+    var memoryBytes: Int64
+    var kernelSet: String
+    var peerEndpoint: String
+    var peerPublicKey: String
+    /// By a command of this machine.
+    var canTune: Bool
+  }
+
+  /// Maximum jobs computed at once by this project's own engine.
+  private static let runningMax = 32
+  /// How long a result waits for others, to be written and sent together with them.
+  static let gathering = Duration.milliseconds(5)
+  /// Unacknowledged results are sent again after this many heartbeats.
+  static let beatsBetweenOffers = 8
+
+  private let identity: Identity
+  private let control: MessageClient
+  private var queue: WorkerJobQueue { didSet { updateHeartbeat() } }
+  private let spool: SpoolWriter
+  /// Ended jobs and acknowledged results that the spool does not know of yet.
+  private var ended: [JobReport] = []
+  private var forgotten: [JobAttempt] = []
+  /// Raised when either gets a new entry.
+  private let endings = Signal()
+  /// Results that are being written to the spool. They are reported only after that.
+  private var unspooled: Set<JobAttempt> = []
+  private let library: ModelLibrary
+  private let generation: any JobEngine
+  private let rank: TrainingWorker
+  private let links: LinkTester
+  private let log: Logger
+
+  private var welcome: Welcome?
+  /// Since when there has been no connection to a coordinator.
+  private var awaySince: ContinuousClock.Instant? = .now
+  private let awayMax: Duration?
+  /// This worker was told to stop, and has asked to be drained.
+  private var isLeaving = false
+  /// Since when the coordinator has not accepted this worker's key.
+  private var refusedSince: ContinuousClock.Instant?
+  /// Times that another process was at work under this worker's name.
+  private var namesakes = 0
+  /// How long an unknown key is offered again: the coordinator learns of new keys in a moment.
+  private static let refusedMax = Duration.seconds(4)
+  /// A process that was killed may still count as working for a moment.
+  private static let namesakesMax = 5
+  private var isRunOver = false
+  private var draining = false { didSet { updateHeartbeat() } }
+  private let heartbeats: HeartbeatSender
+  private let activity: Activity
+  /// Cancelled jobs that the engine may still be computing.
+  private var unwanted: [JobID] = []
+  /// Raised when jobs may begin.
+  private let work = Signal()
+  /// Raised when the engine has something to compute.
+  private let steps = Signal()
+
+  init(
+    identity: Identity, control: MessageClient, spool: consuming Spool, library: ModelLibrary,
+    generation: any JobEngine, rank: TrainingWorker, links: LinkTester, activity: Activity,
+    awayMax: Duration?, log: Logger
+  ) {
+    self.identity = identity
+    self.control = control
+    queue = WorkerJobQueue(
+      unacknowledged: spool.pending.compactMap { try? decodeJobReport($0.payload) })
+    self.spool = SpoolWriter(spool)
+    self.library = library
+    self.generation = generation
+    self.rank = rank
+    self.links = links
+    self.awayMax = awayMax
+    self.activity = activity
+    heartbeats = HeartbeatSender(
+      control: control, trainingStatus: rank.trainingStatus, activity: activity)
+    self.log = log
+  }
+
+  /// Handles messages from the coordinator until this worker is drained or stopped.
+  func run() async throws -> WorkerEnd {
+    defer { heartbeats.end() }
+    let kept = queue.unacknowledgedReports.count
+    if kept > 0 { log.info("\(kept) results of before are still to be acknowledged") }
+    while let event = await control.events.next() {
+      switch event {
+      case .connected:
+        refusedSince = nil
+        awaySince = nil
+        await sayHello()
+        if isLeaving { send(.leaving) }
+      case .disconnected where isLeaving: return .stopped
+      case .disconnected where draining && queue.holding.isEmpty:
+        // There is no connection for a goodbye. Unacknowledged results stay on the disk.
+        return isRunOver ? .runOver : .drained
+      case .disconnected:
+        awaySince = .now
+        log.info("the connection to the coordinator has ended; working on, and trying again")
+      case .refused:
+        if refusedSince == nil {
+          log.warning("the coordinator does not know this worker's key; trying again")
+        }
+        let since = refusedSince ?? .now
+        refusedSince = since
+        if .now - since >= Self.refusedMax {
+          throw WorkerError.unknownKey(coordinator: control.endpoint)
+        }
+      case .unreachable(let reason):
+        log.warning("the coordinator cannot be reached: \(reason); trying again")
+      case .message(let frames):
+        guard let frame = frames.first else { continue }
+        do {
+          try await handle(decodeCoordinatorMessage(frame.bytes))
+        } catch let error as ProtocolError {
+          log.warning("dropped a message of the coordinator: \(error)")
+        }
+      }
+      if draining, queue.isClear {
+        send(.goodbye)
+        return isLeaving ? .stopped : isRunOver ? .runOver : .drained
+      }
+    }
+    return .stopped
+  }
+
+  /// Asks the coordinator to be drained; `run` returns when that is done.
+  /// - Returns: false if there is no coordinator to ask.
+  func leave() -> Bool {
+    guard awaySince == nil, welcome != nil else { return false }
+    isLeaving = true
+    send(.leaving)
+    return true
+  }
+
+  /// Sends unacknowledged results again, every `beatsBetweenOffers` heartbeats. Gives up if the
+  /// coordinator is away for too long.
+  func offerAgain() async throws {
+    while !Task.isCancelled {
+      if let awayMax, let awaySince, .now - awaySince > awayMax {
+        throw WorkerError.noCoordinator(at: control.endpoint, for: awayMax)
+      }
+      if welcome != nil { report(queue.unacknowledgedReports) }
+      let every = (welcome?.heartbeatEvery ?? .milliseconds(100)) * Self.beatsBetweenOffers
+      try? await Task.sleep(for: every)
+    }
+  }
+
+  /// Passes jobs to the engine, where they join the running ones.
+  func begin() async throws {
+    while !Task.isCancelled {
+      // Drop these first: the next jobs may include the same ones, assigned again.
+      if !unwanted.isEmpty {
+        let jobs = unwanted
+        unwanted.removeAll()
+        await generation.drop(jobs)
+      }
+      let next = queue.begin(generation is GenerationEngine ? Self.runningMax : .max)
+      guard let model = next.first?.request.served else {
+        await work.wait()
+        continue
+      }
+      activity.text = "makes a model ready"
+      let failure = await generation.use(model)
+      activity.text = ""
+      if let failure {
+        finish(next.map { JobReport($0, .failure(failure)) })
+        continue
+      }
+      let failed = await generation.take(next.filter { queue.running($0.job) != nil })
+      if !failed.isEmpty { finish(failed) }
+      steps.raise()
+    }
+  }
+
+  /// Computes token after token, and reports each job as it ends.
+  func compute() async throws {
+    let clock = ContinuousClock()
+    while !Task.isCancelled {
+      let begun = clock.now
+      let (reports, goesOn) = await generation.step()
+      heartbeats.worked(clock.now - begun)
+      if !reports.isEmpty { finish(reports) }
+      if !goesOn { await steps.wait() }
+    }
+  }
+
+  /// Writes ended jobs to the spool, then reports them, and removes acknowledged ones. Whatever
+  /// arrives during a write is written together in the next one.
+  func keep() async throws {
+    while !Task.isCancelled {
+      await endings.wait()
+      // Jobs of a batch end shortly after one another. Waiting a moment lets them share one write
+      // and one message, while the remaining jobs keep the engine busy.
+      if queue.isComputing(beside: ended) { try? await Task.sleep(for: Self.gathering) }
+      try await write()
+    }
+  }
+
+  private func write() async throws {
+    let wanted = queue.finish(ended)
+    let old = forgotten
+    ended = []
+    forgotten = []
+    unspooled = Set(wanted.map(\.jobAttempt))
+    if !wanted.isEmpty { work.raise() }
+    try await spool.write(
+      kept: wanted.map { ($0.jobAttempt, encode($0)) }, forgotten: old)
+    unspooled = []
+    if wanted.isEmpty { return }
+    log.debug("\(wanted.count) results kept")
+    report(wanted)
+  }
+
+  /// Takes part in trainings.
+  nonisolated func train() async {
+    let heartbeats = heartbeats
+    await rank.run { heartbeats.worked($0) }
+  }
+
+  private func handle(_ message: CoordinatorMessage) async throws {
+    switch message {
+    case .welcome(let new):
+      if welcome == nil { log.info("joined run \(new.run)") }
+      welcome = new
+      updateHeartbeat()
+      heartbeats.begin(every: new.heartbeatEvery)
+      report(queue.unacknowledgedReports)
+      rank.repeatLastWord()
+    case .helloWanted: await sayHello()
+    case .refused(.nameInUse(let address))
+    where welcome == nil && !address.isEmpty && namesakes < Self.namesakesMax:
+      if namesakes == 0 {
+        log.warning("another process runs under this worker's name at \(address); trying again")
+      }
+      namesakes += 1
+      try await Task.sleep(for: .seconds(1))
+      await sayHello()
+    case .refused(let refusal): throw WorkerError.refused(refusal)
+    case .assign(let assignments):
+      report(queue.take(assignments))
+      work.raise()
+    case .acknowledge(let attempts):
+      forgotten += queue.acknowledged(attempts)
+      endings.raise()
+    case .cancel(let jobs):
+      queue.cancel(jobs)
+      unwanted += jobs
+      work.raise()
+    case .testLinks(let training, let peers): links.test(peers, of: training)
+    case .endTraining(let training):
+      links.end(training)
+      rank.put(message)
+    case .openStep, .prepareTraining, .commitStep, .export: rank.put(message)
+    case .drain(let isOver):
+      log.info("\(isOver ? "the run is over" : "drained"): finishing \(queue.holding.count) jobs")
+      isRunOver = isOver
+      draining = true
+    }
+  }
+
+  private func finish(_ reports: [JobReport]) {
+    ended += reports
+    endings.raise()
+  }
+
+  private func report(_ reports: [JobReport]) {
+    let kept = reports.filter { !unspooled.contains($0.jobAttempt) }
+    for message in reportMessages(kept) { send(message) }
+  }
+
+  private func sayHello() async {
+    send(
+      .hello(
+        WorkerHello(
+          protocolVersion: protocolVersion, worker: identity.worker, threads: identity.threads,
+          memoryBytes: identity.memoryBytes, kernelSet: identity.kernelSet,
+          peerEndpoint: identity.peerEndpoint, peerPublicKey: identity.peerPublicKey,
+          models: await library.onDisk + (identity.canTune ? [OutsideTuning.model] : []))))
+  }
+
+  private func updateHeartbeat() {
+    let holding = queue.holding
+    let credit = draining ? 0 : max(0, (welcome?.heldJobsMax ?? 0) - holding.count)
+    heartbeats.hold(holding, credit: credit)
+  }
+
+  /// Messages that cannot be sent now are repeated after the next welcome.
+  private func send(_ message: WorkerMessage) {
+    do {
+      try control.send([Frame(encode(message))])
+    } catch {
+      log.debug("not sent: \(error)")
+    }
+  }
+}

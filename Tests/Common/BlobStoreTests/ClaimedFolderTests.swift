@@ -1,0 +1,79 @@
+import Foundation
+import BlobStore
+import TestSupport
+import Testing
+
+private func permissions(_ path: String) throws -> Int {
+  let found = try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions]
+  return try #require((found as? NSNumber)?.intValue)
+}
+
+@Suite("A folder that a user names")
+struct ClaimedFolderTests {
+  private let folder: TemporaryFolder
+  private let place: String
+
+  init() throws {
+    folder = try TemporaryFolder()
+    place = folder.path("data")
+  }
+
+  private func claim() throws { try BlobStore.claim(place, marker: "first", names: ["a", "b"]) }
+
+  @Test("is made for its owner alone, also where `mkdir` had made it, with all that comes into it")
+  func mode() throws {
+    try claim()
+    #expect(try permissions(place) == 0o700)
+    try FileManager.default.removeItem(atPath: place)
+    try FileManager.default.createDirectory(
+      atPath: place, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
+    try claim()
+    #expect(try permissions(place) == 0o700)
+    try Data().write(to: URL(filePath: place + "/a"), options: .atomic)
+    #expect(try permissions(place + "/a") == 0o600)
+  }
+
+  @Test("with files of theirs keeps these and its mode")
+  func shared() throws {
+    try folder.write("data/notes.txt", "mine")
+    try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: place)
+    try claim()
+    #expect(try permissions(place) == 0o755)
+    #expect(try String(contentsOfFile: place + "/notes.txt", encoding: .utf8) == "mine")
+  }
+
+  @Test(
+    "is refused when a name is taken, by a file, a folder or a link, and nothing is written there",
+    arguments: ["file", "folder", "link", "broken link"])
+  func taken(by kind: String) throws {
+    let files = FileManager.default
+    try folder.write("elsewhere/model", "mine")
+    try files.createDirectory(atPath: place, withIntermediateDirectories: true)
+    switch kind {
+    case "file": try folder.write("data/b", "mine")
+    case "folder": try folder.write("data/b/model", "mine")
+    case "link":
+      try files.createSymbolicLink(
+        atPath: place + "/b", withDestinationPath: folder.path("elsewhere"))
+    case _: try files.createSymbolicLink(atPath: place + "/b", withDestinationPath: "/not/there")
+    }
+    #expect(throws: BlobError.taken(path: place + "/b")) { try claim() }
+    #expect(try files.contentsOfDirectory(atPath: place) == ["b"])
+  }
+
+  @Test("may have empty folders in these places: they may be on other disks")
+  func mounted() throws {
+    try FileManager.default.createDirectory(
+      atPath: place + "/b", withIntermediateDirectories: true)
+    try claim()
+  }
+
+  @Test("is the program's from its first file on, whatever else it had written when it was killed")
+  func resumed() throws {
+    try claim()
+    for name in ["a", "b/c"] {
+      try folder.write("data/" + name, "made by the program")
+      try claim()
+    }
+  }
+}

@@ -1,0 +1,116 @@
+import Store
+import Datasets
+import Distillation
+import Domain
+import Formats
+import Foundation
+import BlobStore
+import Logging
+import Testing
+
+@testable import CoordinatorRuntime
+@testable import Settings
+
+@Suite("The pairs of stage 1")
+struct CaptionReaderTests {
+  /// Five captions; the picture of the fourth is not there.
+  private static let captions = [
+    "a red dog", "the red dog", "one red dog", "another red dog", "a green cat",
+  ]
+
+  /// What a reader with this source of noun phrases takes and skips, and what it said.
+  private func pairs(
+    _ source: NounPhraseSource, captions: [String] = captions
+  ) throws -> (taken: [CaptionPair], skipped: [SkippedRecords.Record], said: [String]) {
+    let folder = NSTemporaryDirectory() + "captions-\(UUID().uuidString)"
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    try FileManager.default.createDirectory(
+      atPath: folder + "/images", withIntermediateDirectories: true)
+    var records: [[String: String]] = []
+    for (number, caption) in captions.enumerated() {
+      records.append(["image": "\(number).png", "caption": caption])
+      if number == 3 { continue }
+      try Data(Self.picture(number)).write(to: URL(filePath: "\(folder)/images/\(number).png"))
+    }
+    try JSONEncoder().encode(records).write(to: URL(filePath: folder + "/captions.json"))
+    var data = DataSettings(instructions: folder + "/none.json", images: folder + "/images")
+    data.captions = folder + "/captions.json"
+    var settings = ClusterSettings(
+      models: ModelsSettings(
+        teacher: ModelSettings(path: "t", conversation: .plain),
+        student: ModelSettings(path: "s", conversation: .plain)), data: data)
+    settings.nounPhrases = source
+    let said = SaidLines()
+    let recordReader = RecordReader(
+      fileDigests: FileDigestCache(
+        path: folder + "/fileDigests.tsv", blobs: BlobFolder(reading: folder + "/blobs")),
+      folder: ImageFolder(folder + "/images"),
+      progress: PreparationProgress())
+    let reader = CaptionReader(
+      settings: settings, reader: recordReader, log: Logger(label: "test") { _ in said.handler })
+    var skipped = SkippedRecords(phase: "pretraining")
+    let pairs = try reader.pairs(skipping: &skipped).pairs.map(\.0)
+    return (pairs, skipped.records, said.lines)
+  }
+
+  /// A picture of one pixel, another one for each number.
+  private static func picture(_ number: Int) -> [UInt8] {
+    Picture(width: 1, height: 1, pixels: [UInt8(number), 0, 0]).png()
+  }
+
+  private func expected(_ numbers: [Int]) -> [CaptionPair] {
+    numbers.map {
+      CaptionPair(image: Digest(hashing: Self.picture($0)), caption: Self.captions[$0])
+    }
+  }
+
+  @Test("are those with a noun phrase that three captions have, if their picture is there")
+  func builtin() throws {
+    let (taken, skipped, said) = try pairs(.builtin)
+    #expect(taken == expected([0, 1, 2]))
+    #expect(skipped.map(\.record) == [4] && skipped[0].reason.contains("3.png"))
+    #expect(said.contains { $0.contains("the built-in chunker") })
+    #expect(said.contains { $0.contains("4 of 5 captions taken") })
+  }
+
+  @Test("follow the phrases of the configured process, where there is one")
+  func process() throws {
+    // The cat's caption has the phrase of three others, the third dog's has none that counts.
+    let command = """
+      while read -r line; do case "$line" in
+      one*) echo '["alone"]';; *) echo '["Beast "]';; esac; done
+      """
+    let (taken, _, said) = try pairs(.spacy(command: command))
+    #expect(taken == expected([0, 1, 4]))
+    #expect(said.contains { $0.contains("while read") })
+  }
+
+  @Test(
+    "are all captions where they are not in English, and the user learns what to do",
+    arguments: [
+      [
+        "ein roter Hund", "der rote Hund", "ein Hund im Garten", "ein Hund mit einem Ball",
+        "ein Hund",
+      ],
+      ["собака", "собака на траве", "рыжая собака", "моя собака", "одна собака"],
+      ["一只红色的狗", "一只狗", "狗", "狗在跑", "狗在草地上"],
+    ])
+  func foreign(captions: [String]) throws {
+    let (taken, _, said) = try pairs(.builtin, captions: captions)
+    #expect(taken.count == 4)
+    #expect(said.contains { $0.contains("not in English") && $0.contains("noun_phrases") })
+    let command = "while read -r line; do echo '[\"x\"]'; done"
+    #expect(
+      try !pairs(.spacy(command: command), captions: captions).said.contains {
+        $0.contains("English")
+      })
+  }
+
+  @Test("are all captions, with a warning, where hardly two have a noun phrase in common")
+  func different() throws {
+    let captions = ["ein roter Hund", "zwei blaue Katzen", "nichts als Sand"]
+    let (taken, _, said) = try pairs(.builtin, captions: captions)
+    #expect(taken.map(\.caption) == captions)
+    #expect(said.contains { $0.contains("not filtered") && $0.contains("3 of 3 captions taken") })
+  }
+}

@@ -1,0 +1,273 @@
+import CoordinatorCore
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+import Logging
+import WireFormat
+import Store
+import Testing
+import Transport
+
+@testable import CoordinatorRuntime
+
+/// A coordinator's loop over a real store and real sockets; every batch of messages is handed to it
+/// by the test, as the socket's own loop would.
+private struct Control {
+  let folder = NSTemporaryDirectory() + "cluster-loop-\(UUID().uuidString)"
+  let store: RunStore
+  let server: MessageServer
+  let loop: ClusterLoop
+  private let keys: CurveKeyPair
+  private let allowed = AllowList()
+
+  init() throws {
+    store = try RunStore(folder: folder)
+    keys = try CurveKeyPair.generate()
+    server = try MessageServer(
+      endpoint: "tcp://127.0.0.1:0", security: .curve(keys, allowed))
+    let role = RoleSampling(temperature: 0, maxTokens: 4)
+    let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 0)
+    let settings = RunSettings(
+      run: "loop", method: Method(iterations: 1), prompts: try PromptSet(),
+      teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
+      augmentor: role, pretrain: recipe, tune: recipe)
+    loop = ClusterLoop(
+      machine: RunMachine(
+        settings: settings, restored: RestoredRun(), address: { Digest(of: $0) }, at: .zero),
+      store: store, control: server,
+      requests: AsyncStream.makeStream(of: Request.self).continuation,
+      silenceAtWork: .seconds(600),
+      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+  }
+
+  /// A run that has one job to hand out.
+  func prepare(hasCaptions: Bool = false) async throws {
+    let input = RunInput(
+      teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
+      hasCaptions: hasCaptions, evaluationSets: [])
+    let instruction = Instruction(
+      id: InstructionID(1), images: [], text: "why?", task: .conversation,
+      lineage: .imported(record: "r", turn: 0))
+    try await loop.handle(.prepared(input, pool: [instruction]))
+  }
+
+  /// A worker that may connect under this name, and has.
+  func connect(_ name: String) async throws -> MessageClient {
+    let own = try CurveKeyPair.generate()
+    allowed.allow(publicKey: own.publicKey, name: name)
+    let client = try MessageClient(
+      endpoint: server.endpoint, security: .curve(own, serverKey: keys.publicKey))
+    while let event = await client.events.next() {
+      if case .connected = event { break }
+    }
+    return client
+  }
+
+  /// Sends a message and has the loop take it in.
+  /// - Returns: the connection on which it came.
+  @discardableResult
+  func say(_ message: WorkerMessage, by client: MessageClient) async throws -> ConnectionID {
+    try await say([Frame(encode(message))], by: client)
+  }
+
+  @discardableResult
+  func say(_ frames: [Frame], by client: MessageClient) async throws -> ConnectionID {
+    try client.send(frames)
+    let event = try #require(await server.events.next())
+    try await loop.receive([event])
+    guard case .message(let incoming) = event else { throw CocoaError(.coderInvalidValue) }
+    return incoming.connection
+  }
+
+  /// A worker that has been let in.
+  func join(_ worker: WorkerID) async throws -> (client: MessageClient, on: ConnectionID) {
+    let client = try await connect(worker.name)
+    let connection = try await say(try hello(worker), by: client)
+    guard case .welcome = try await heard(by: client) else { throw CocoaError(.coderInvalidValue) }
+    return (client, connection)
+  }
+
+  func close(_ clients: MessageClient...) async {
+    for client in clients { await client.close() }
+    await server.close()
+    store.close()
+    try? FileManager.default.removeItem(atPath: folder)
+  }
+}
+
+private func heard(by client: MessageClient) async throws -> CoordinatorMessage? {
+  while let event = await client.events.next() {
+    if case .message(let frames) = event { return try decodeCoordinatorMessage(frames[0].bytes) }
+  }
+  return nil
+}
+
+private func hello(_ worker: WorkerID) throws -> WorkerMessage {
+  let key = try CurveKeyPair.generate().publicKey
+  return .hello(
+    WorkerHello(
+      protocolVersion: protocolVersion, worker: worker, threads: 1, memoryBytes: 1,
+      kernelSet: "k", peerEndpoint: "tcp://127.0.0.1:1", peerPublicKey: key, models: []))
+}
+
+private let heartbeat = WorkerMessage.heartbeat(
+  Heartbeat(
+    sequence: 1, holding: [], credit: 4, busyMilliseconds: 0, training: nil, trainingStatus: nil))
+
+@Suite("The coordinator's loop", .timeLimit(.minutes(5)))
+struct ClusterLoopTests {
+  private let worker = WorkerID(name: "w1", incarnation: 5)
+  /// Said by nobody but the test: whatever the loop sent before it comes before it.
+  private let marker = CoordinatorMessage.cancel([JobID(99)])
+
+  @Test("sends a job that is leased in the store already")
+  func commitsThenSends() async throws {
+    let control = try Control()
+    try await control.prepare()
+    let (client, _) = try await control.join(worker)
+    try await control.say(heartbeat, by: client)
+    guard case .assign(let assignments) = try await heard(by: client) else {
+      Issue.record("no job")
+      return
+    }
+    let stored = try control.store.restore().jobs
+    #expect(assignments.map(\.job) == stored.map(\.job.id))
+    #expect(stored.map(\.state) == [.leased(to: worker)])
+    await control.close(client)
+  }
+
+  @Test("sends nothing of a turn that cannot be committed")
+  func nothingUncommitted() async throws {
+    let control = try Control()
+    try await control.prepare()
+    let (client, connection) = try await control.join(worker)
+    control.store.close()
+    await #expect(throws: StoreError.self) { try await control.say(heartbeat, by: client) }
+    try control.server.send([Frame(encode(marker))], to: connection)
+    #expect(try await heard(by: client) == marker)
+    await control.close(client)
+  }
+
+  @Test("takes nobody for a worker whose key he does not have")
+  func anotherName() async throws {
+    let control = try Control()
+    try await control.prepare()
+    let liar = try await control.connect("w2")
+    let connection = try await control.say(try hello(worker), by: liar)
+    try control.server.send([Frame(encode(marker))], to: connection)
+    #expect(try await heard(by: liar) == marker)
+    #expect(await control.loop.status().workers.isEmpty)
+    // Nor does he become that worker by what he says next.
+    try await control.say(heartbeat, by: liar)
+    #expect(try await heard(by: liar) == .helloWanted)
+    await control.close(liar)
+  }
+
+  @Test("refuses a second process with the same access file, until the first is gone")
+  func sameName() async throws {
+    let control = try Control()
+    try await control.prepare()
+    let (first, _) = try await control.join(worker)
+    let second = try await control.connect(worker.name)
+    let other = try hello(WorkerID(name: worker.name, incarnation: 6))
+    try await control.say(other, by: second)
+    #expect(try await heard(by: second) == .refused(.nameInUse(at: "127.0.0.1")))
+    await first.close()
+    try await control.loop.receive([try #require(await control.server.events.next())])
+    try await control.say(other, by: second)
+    guard case .welcome = try await heard(by: second) else {
+      Issue.record("not let in")
+      return
+    }
+    await control.close(second)
+  }
+
+  @Test("counts and shows what makes no sense, and hears what else its sender says")
+  func invalidMessage() async throws {
+    let control = try Control()
+    try await control.prepare()
+    let (client, _) = try await control.join(worker)
+    try await control.say([Frame([7, 7, 7])], by: client)
+    try await control.say([Frame(encode(heartbeat)), Frame([1])], by: client)
+    try await control.say(try hello(WorkerID(name: "w2", incarnation: 1)), by: client)
+    let forged = JobReport(
+      job: JobID(40), attempt: 1, address: Digest(hashing: [1]),
+      outcome: .failure(.outOfMemory("no")))
+    for _ in 0..<30 { try await control.say(.reports([forged]), by: client) }
+    let status = await control.loop.status()
+    #expect(status.workers.map(\.dropped) == [33])
+    // Neither the log nor the list is filled by one who says nothing else: 10, 16 and 32 are told.
+    let told = status.recent.filter { $0.what.hasPrefix("dropped from") }
+    #expect((2...12).contains(told.count))
+    #expect(told.last?.what.contains("job 40, which does not exist (32 so far)") == true)
+    try await control.say(heartbeat, by: client)
+    while let message = try await heard(by: client) {
+      if case .assign(let assignments) = message {
+        #expect(assignments.map(\.job) == [JobID(1)])
+        break
+      }
+    }
+    await control.close(client)
+  }
+
+  @Test("asks a connection that it does not know who it is, and then knows it")
+  func unknownConnection() async throws {
+    let control = try Control()
+    try await control.prepare()
+    let client = try await control.connect("w1")
+    try await control.say(heartbeat, by: client)
+    #expect(try await heard(by: client) == .helloWanted)
+    #expect(await control.loop.status().workers.isEmpty)
+    try await control.say(try hello(worker), by: client)
+    #expect(await control.loop.status().workers.map(\.name) == ["w1"])
+    await control.close(client)
+  }
+
+  @Test("takes a student only when its worker has uploaded all of it")
+  func uploadedStudent() async throws {
+    let control = try Control()
+    try await control.prepare(hasCaptions: true)
+    let training = TrainingID.pretraining
+    try await control.loop.handle(
+      .datasetBuilt(training, dataset: Digest(hashing: [4]), samples: 1))
+    let (client, _) = try await control.join(worker)
+    func isReady(at step: Int) async throws {
+      let progress = TrainingProgress(
+        rollbackGeneration: 0, elements: 100, step: step, isWhole: true, kept: PieceSet(none: 8),
+        summed: nil)
+      try await control.say(.trainingStatus(training, .following(progress)), by: client)
+    }
+    try await isReady(at: 0)
+    while let message = try await heard(by: client) {
+      guard case .openStep(let plan) = message else { continue }
+      let sums = plan.shards.indices.map { ShardSum(shard: $0, sumOfSquares: 2, check: 1) }
+      let vote = StepVote(
+        training: training, epoch: plan.epoch, step: plan.step, loss: 1, tokens: 7, sums: sums,
+        computing: .seconds(1))
+      try await control.say(.vote(vote), by: client)
+      break
+    }
+    try await isReady(at: 1)
+    while let message = try await heard(by: client), message != .export(training) {}
+
+    let manifest = try ModelManifest(files: [
+      .init(path: "weights", size: 1, sha256: Digest(hashing: [1]))
+    ])
+    let student = TrainingExport(
+      training: training, model: manifest.digest, weights: Digest(hashing: [2]))
+    try await control.say(.exported(student), by: client)
+    #expect(await control.loop.status().workers.map(\.dropped) == [1])
+    #expect(try control.store.trainings().map(\.export) == [nil])
+    for bytes in [[1], manifest.canonicalBytes] {
+      let writer = try control.store.uploads.receive(
+        Digest(hashing: bytes), size: Int64(bytes.count), of: worker.name, within: 1 << 20)
+      try writer.append(bytes)
+      try writer.finish()
+    }
+    try await control.say(.exported(student), by: client)
+    #expect(try control.store.trainings().map(\.export) == [student])
+    #expect(try control.store.blobs.read(manifest.digest) == manifest.canonicalBytes)
+    await control.close(client)
+  }
+}

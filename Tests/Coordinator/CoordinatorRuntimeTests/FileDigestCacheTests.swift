@@ -1,0 +1,135 @@
+import Datasets
+import Domain
+import Foundation
+import BlobStore
+import Testing
+
+@testable import CoordinatorRuntime
+
+@Suite("The digests of files outside the run")
+struct InventoryTests {
+  let folder = NSTemporaryDirectory() + "fileDigests-\(UUID().uuidString)"
+  var blobs: BlobFolder { BlobFolder(reading: folder) }
+
+  @Test("remembers a digest over a restart, and computes it again when the file has changed")
+  func remembers() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let file = folder + "/a picture.jpg"
+    try Data("one".utf8).write(to: URL(filePath: file))
+    let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
+    let first = try fileDigests.digest(ofFile: file)
+    #expect(first == Digest(hashing: "one".utf8))
+    #expect(fileDigests.file(of: first)?.path == file)
+    #expect(fileDigests.file(of: first)?.size == 3)
+    #expect(
+      fileDigests.withNames("cannot read \(first): 0123456789ab")
+        == "cannot read \(file): 0123456789ab")
+    try fileDigests.save()
+
+    let again = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
+    #expect(again.file(of: first)?.path == file)
+    try Data("three".utf8).write(to: URL(filePath: file))
+    #expect(try again.digest(ofFile: file) == Digest(hashing: "three".utf8))
+    // As many bytes as before, later.
+    try Data("seven".utf8).write(to: URL(filePath: file))
+    try FileManager.default.setAttributes(
+      [.modificationDate: Date(timeIntervalSinceNow: 60)], ofItemAtPath: file)
+    #expect(try again.digest(ofFile: file) == Digest(hashing: "seven".utf8))
+  }
+
+  @Test("come with a list of pieces for a large file, which is then not read again")
+  func pieces() async throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let (file, lists) = (folder + "/weights", folder + "/pieces")
+    let pieces = [[UInt8](repeating: 1, count: pieceBytes), [2, 3]]
+    try Data(pieces.joined()).write(to: URL(filePath: file))
+    let blob = try PieceLists.digest(ofFile: file, keepingListIn: lists)
+    #expect(blob == Digest(hashing: pieces.joined()))
+    try FileManager.default.removeItem(atPath: file)
+    let size = Int64(pieceBytes + 2)
+    let list = try await PieceLists(folder: lists).list(of: blob, size: size, at: file)
+    #expect(list.digests == pieces.map { Digest(hashing: $0) })
+  }
+
+  @Test("finds the pictures again when their folder has moved, and leaves others where they are")
+  func moved() throws {
+    let (before, now) = (folder + "/photos", folder + "/other place/photos")
+    try FileManager.default.createDirectory(
+      atPath: before + "/sub", withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
+    // A picture of one pixel.
+    let encoded =
+      "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGA"
+      + "WjR9awAAAABJRU5ErkJggg=="
+    let picture = try #require(Data(base64Encoded: encoded))
+    try picture.write(to: URL(filePath: before + "/a deleted one.png"))
+    _ = try fileDigests.digest(ofPicture: "a deleted one.png", in: ImageFolder(before))
+    for name in ["a deleted damaged one.png", "a.png", "sub/b.png"] {
+      try Data(name.utf8).write(to: URL(filePath: "\(before)/\(name)"))
+      // No picture, but remembered as one that cannot be decoded.
+      _ = try? fileDigests.digest(ofPicture: name, in: ImageFolder(before))
+    }
+    let apart = folder + "/one apart.png"
+    try Data("apart".utf8).write(to: URL(filePath: apart))
+    _ = try? fileDigests.digest(ofPicture: "one apart.png", in: ImageFolder(folder))
+    try fileDigests.save()
+    for name in ["a deleted one.png", "a deleted damaged one.png"] {
+      try FileManager.default.removeItem(atPath: before + "/" + name)
+    }
+    try FileManager.default.createDirectory(
+      atPath: folder + "/other place", withIntermediateDirectories: true)
+    try FileManager.default.moveItem(atPath: before, toPath: now)
+
+    let again = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
+    again.relocate(to: now)
+    for name in ["a.png", "sub/b.png"] {
+      #expect(again.file(of: Digest(hashing: name.utf8))?.path == "\(now)/\(name)")
+    }
+    #expect(again.file(of: Digest(hashing: "apart".utf8))?.path == apart)
+    #expect(again.changedFiles() == [before + "/a deleted one.png"])
+  }
+
+  @Test("does not miss a file that was read again at another place, as long as it is there")
+  func movedFile() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let (before, now) = (folder + "/before.json", folder + "/now.json")
+    let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
+    try Data("{}".utf8).write(to: URL(filePath: before))
+    _ = try fileDigests.digest(ofFile: before)
+    try FileManager.default.moveItem(atPath: before, toPath: now)
+    #expect(fileDigests.changedFiles() == [before])
+    _ = try fileDigests.digest(ofFile: now)
+    #expect(fileDigests.changedFiles() == [])
+    try FileManager.default.removeItem(atPath: now)
+    #expect(fileDigests.changedFiles() == [before, now])
+  }
+
+  @Test("knows whether all of it is there: torn, cut off or lost, its files are looked at again")
+  func whole() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let saved = folder + "/fileDigests.tsv"
+    #expect(!FileDigestCache(path: saved, blobs: blobs).isWhole)
+    let fileDigests = FileDigestCache(path: saved, blobs: blobs)
+    for name in ["one", "two", "three"] {
+      try Data(name.utf8).write(to: URL(filePath: "\(folder)/\(name)"))
+      _ = try fileDigests.digest(ofFile: "\(folder)/\(name)")
+    }
+    try fileDigests.save()
+    #expect(FileDigestCache(path: saved, blobs: blobs).isWhole)
+    let bytes = try Data(contentsOf: URL(filePath: saved))
+    for length in 0..<bytes.count - 1 {
+      try bytes.prefix(length).write(to: URL(filePath: saved))
+      #expect(!FileDigestCache(path: saved, blobs: blobs).isWhole, "\(length) bytes")
+    }
+    // A line in the middle that the disk has lost.
+    var lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
+    lines[1] = "\0\0\0"
+    try Data((lines.joined(separator: "\n") + "\n").utf8).write(to: URL(filePath: saved))
+    #expect(!FileDigestCache(path: saved, blobs: blobs).isWhole)
+  }
+}

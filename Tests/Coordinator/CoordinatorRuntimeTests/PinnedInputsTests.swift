@@ -1,0 +1,129 @@
+import ClusterFixtures
+import CoordinatorCore
+import Datasets
+import Domain
+import Foundation
+import Logging
+import Settings
+import Store
+import Testing
+
+@testable import CoordinatorRuntime
+
+@Suite("What has changed while a run was stopped")
+struct PinnedInputsTests {
+  private let cluster: TinyCluster
+  private let folder: RunFolder
+
+  init() throws {
+    cluster = try TinyCluster(instructions: 24, extra: "prompts: prompts")
+    folder = RunFolder(path: cluster.folder + "/run")
+    try FileManager.default.createDirectory(
+      atPath: cluster.folder + "/prompts", withIntermediateDirectories: true)
+    try write("Look.", "prompts/system.txt")
+  }
+
+  private func write(_ text: String, _ name: String) throws {
+    try Data(text.utf8).write(to: URL(filePath: "\(cluster.folder)/\(name)"))
+  }
+
+  /// Starts as a coordinator does, and ends when all is read.
+  private func start(begins: Bool = false) throws -> (run: PreparedRun, said: [String]) {
+    let settings = try ClusterSettings.load(file: cluster.config)
+    let store = try RunStore(folder: folder.path)
+    defer { store.close() }
+    let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
+    try store.pin(settings, in: folder, fileDigests)
+    let progress = PreparationProgress()
+    let said = SaidLines()
+    let preparation = Preparation(
+      settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
+      reader: RecordReader(
+        fileDigests: fileDigests, folder: ImageFolder(settings.data.images), progress: progress),
+      folder: folder, progress: progress, log: Logger(label: "test") { _ in said.handler })
+    let run = try preparation.read(begun: try store.phase() != .preparing)
+    if begins { try store.commit([.phase(.pretraining)]) }
+    return (run, said.lines)
+  }
+
+  @Test(
+    "is named by its file, and the run does not go on until it is as it was",
+    arguments: ["instructions.json", "captions.json", "evaluation.jsonl", "prompts/system.txt"])
+  func changed(file: String) throws {
+    defer { cluster.remove() }
+    _ = try start()
+    let path = "\(cluster.folder)/\(file)"
+    let before = try String(contentsOfFile: path, encoding: .utf8)
+    // Until the run begins, everything may change.
+    try write(before + " ", file)
+    _ = try start(begins: true)
+    try write(before + "\n", file)
+    let error = #expect(throws: PreparationError.self) { try start() }
+    let name = file.split(separator: "/").first.map(String.init) ?? file
+    #expect(error?.description.contains("other ") == true)
+    #expect(error?.description.contains("\(cluster.folder)/\(name)") == true)
+    #expect(error?.description.contains("--results-from") == true)
+    // As it was, with another date.
+    try write(before + " ", file)
+    _ = try start()
+  }
+
+  @Test("may be a picture, about which no question is asked any more; but not most of them")
+  func pictures() throws {
+    defer { cluster.remove() }
+    _ = try start(begins: true)
+    let first = cluster.picture
+    let bytes = try Data(contentsOf: URL(filePath: first))
+    try bytes.write(to: URL(filePath: first))
+    #expect(try !start().said.contains { $0.contains("changed") })
+    try Data("other".utf8).write(to: URL(filePath: first))
+    #expect(try start().said.contains { $0.contains(first) && $0.contains("left out") })
+    for name in try FileManager.default.contentsOfDirectory(atPath: cluster.folder + "/images") {
+      try write("other", "images/\(name)")
+    }
+    let error = #expect(throws: PreparationError.self) { try start() }
+    #expect(error?.description.contains("changed or removed") == true)
+  }
+
+  @Test("may be a picture of an evaluation set: its questions keep their places")
+  func evaluation() throws {
+    defer { cluster.remove() }
+    let whole = try start().run
+    let items = try #require(whole.evaluationSets.first?.items)
+    let picture = try #require(items[1].image)
+    let path = "\(cluster.folder)/\(picture)"
+    let bytes = try Data(contentsOf: URL(filePath: path))
+    try bytes.prefix(60).write(to: URL(filePath: path))
+    let (begun, said) = try start(begins: true)
+    #expect(said.contains { $0.contains(picture) })
+    let kept = items.filter { $0.image != picture }
+    #expect(!kept.isEmpty && begun.evaluationSets.first?.items == kept)
+    #expect(begun.input.evaluationSets.first?.items.map(\.text) == kept.map(\.question))
+    // Mended while the run was stopped.
+    try bytes.write(to: URL(filePath: path))
+    let later = try start().run
+    #expect(later.evaluationSets == begun.evaluationSets && later.input == begun.input)
+  }
+
+  @Test("is neither the questions that are held out nor the pictures for new ones")
+  func chosenOnce() throws {
+    defer { cluster.remove() }
+    let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
+      .replacing("captions: captions.json", with: "captions: captions.json, held_out: 6")
+      .replacing("iterations: 1", with: "iterations: 2")
+    try write(settings, "cluster.yaml")
+    // Captions for every picture that there is, also those that a student must not see.
+    let names = try FileManager.default.contentsOfDirectory(atPath: cluster.folder + "/images")
+    let captions = names.sorted().map { #"{"image": "\#($0)", "caption": "a red circle"}"# }
+    try write("[" + captions.joined(separator: ",") + "]", "captions.json")
+
+    let run = try start(begins: true).run
+    let heldOut = run.input.evaluationSets[try #require(run.input.heldOut)].items
+    #expect(heldOut.count == 6 && run.pool.count == 18)
+    #expect(Set(heldOut.map(\.image)).isDisjoint(with: run.pool.flatMap(\.images)))
+    let fresh = try #require(run.input.freshPictures)
+    let examined = Set(run.input.evaluationSets.flatMap(\.items).compactMap(\.image))
+    #expect(fresh.count == names.count - examined.count && examined.isDisjoint(with: fresh))
+    #expect(try start().run.input == run.input)
+  }
+}

@@ -1,0 +1,44 @@
+import Distillation
+import Domain
+import Settings
+import Testing
+
+@testable import CoordinatorRuntime
+
+@Suite("The settings that a resumed run is compared by")
+struct PinnedSettingsTests {
+  private func digests(_ targets: Set<AdaptedLayer>) -> [String: String] {
+    digests { $0.tune.adapters = LowRankAdapters(targets: targets) }
+  }
+
+  private func digests(after change: (inout ClusterSettings) -> Void) -> [String: String] {
+    var settings = ClusterSettings(
+      models: ModelsSettings(teacher: .teacher(path: "t"), student: .student(path: "s")),
+      data: DataSettings(instructions: "q", images: "i"))
+    change(&settings)
+    return settings.pinnedDigests
+  }
+
+  @Test("do not depend on the order of a set, which is another in every process")
+  func adapters() {
+    let all = (3...12).map { digests(Set(minimumCapacity: 1 << $0).union(AdaptedLayer.allCases)) }
+    #expect(Set(all).count == 1 && digests([.query]) != all[0])
+  }
+
+  @Test("have a key for each value, so that a setting of a later version changes no other")
+  func keys() {
+    let before = digests { _ in }
+    // Only keys that both have are compared.
+    func changed(by change: (inout ClusterSettings) -> Void) -> [String] {
+      digests(after: change).filter { before[$0] != nil && before[$0] != $1 }.map(\.key)
+    }
+    #expect(changed { $0.tune.batch += 1 } == ["tune/batch"])
+    #expect(changed { $0.tune.adapters = LowRankAdapters() } == ["tune/adapters"])
+    #expect(changed { $0.models.teacher.conversation = .chatML } == ["models/teacher/conversation"])
+    let set = EvaluationSettings(name: .exactMatch, path: "e")
+    #expect(changed { $0.evaluate = [set] } == ["evaluate"])
+    #expect(
+      digests { $0.evaluate = [set] }["evaluate"]
+        != digests { $0.evaluate = [set, set] }["evaluate"])
+  }
+}

@@ -1,0 +1,35 @@
+import ClusterFixtures
+import CoordinatorCore
+import Datasets
+import Foundation
+import Logging
+import Settings
+import Store
+import Testing
+
+@testable import CoordinatorRuntime
+
+@Suite("The preparation of a run")
+struct PreparationTests {
+  @Test("is over when it has ended, also where everything was known from the last start")
+  func progress() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let settings = try ClusterSettings.load(file: cluster.config)
+    let folder = RunFolder(path: cluster.folder + "/run")
+    let store = try RunStore(folder: folder.path)
+    defer { store.close() }
+    for begun in [false, true] {
+      let progress = PreparationProgress()
+      let reader = RecordReader(
+        fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
+        folder: ImageFolder(settings.data.images), progress: progress)
+      let preparation = Preparation(
+        settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
+        reader: reader, folder: folder, progress: progress,
+        log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+      #expect(try preparation.read(begun: begun).pool.isEmpty == begun)
+      #expect(progress.current == nil)
+    }
+  }
+}

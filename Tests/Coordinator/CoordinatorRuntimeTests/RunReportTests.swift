@@ -1,0 +1,50 @@
+import Domain
+import Foundation
+import BlobStore
+import TestSupport
+import Testing
+
+@testable import CoordinatorRuntime
+@testable import Store
+
+@Suite("The report of a run")
+struct RunReportTests {
+  private static let golden = URL(filePath: fixture("Coordinator/report.json"))
+
+  @Test("names the student of the best round by the questions that are held out, or else the last")
+  func savedStudent() throws {
+    let folder = try TemporaryFolder()
+    let store = try RunStore(folder: folder.path)
+    func round(_ iteration: Int, correct: Int) throws {
+      let (training, blob) = (TrainingID(iteration: iteration), Digest(hashing: [1]))
+      let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 1)
+      try store.commit([
+        .trainingPlanned(
+          TrainingPlan(
+            training: training, model: blob, dataset: blob, recipe: recipe, stepsTotal: 1,
+            checkpoint: nil)),
+        .trainingFinished(TrainingExport(training: training, model: blob, weights: blob)),
+        .evaluated(
+          EvaluationScore(
+            subject: "student", set: 0, iteration: iteration, items: 8, correct: correct,
+            categories: [])),
+      ])
+    }
+    try round(1, correct: 3)
+    try round(2, correct: 2)
+    #expect(try store.savedStudent(heldOut: 0)?.training == TrainingID(iteration: 1))
+    #expect(try store.savedStudent(heldOut: nil)?.training == TrainingID(iteration: 2))
+    #expect(try store.savedStudent(heldOut: 1)?.training == TrainingID(iteration: 2))
+    try round(2, correct: 4)
+    #expect(try store.savedStudent(heldOut: 0)?.training == TrainingID(iteration: 2))
+  }
+
+  /// The file is what outsiders rely on, and what `ReportTests` reads. `ReportCountingTests`
+  /// checks how its numbers are counted.
+  @Test("is written to the letter as the contract has it")
+  func golden() throws {
+    let expected = try String(contentsOf: Self.golden, encoding: .utf8)
+    let report = try RunReport.decoder().decode(RunReport.self, from: Data(expected.utf8))
+    #expect(String(decoding: try ReportWriter.json(report), as: UTF8.self) + "\n" == expected)
+  }
+}

@@ -1,0 +1,178 @@
+import ClusterFixtures
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+import Logging
+import PromptEncoding
+import Settings
+import Store
+import Testing
+
+@testable import CoordinatorRuntime
+
+private func samplesBuilder(
+  _ settings: ClusterSettings, in path: String, _ store: RunStore, _ said: SaidLines
+) throws -> SampleBuilder {
+  let folder = RunFolder(path: path)
+  let reader = RecordReader(
+    fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
+    folder: ImageFolder(settings.data.images), progress: PreparationProgress())
+  return SampleBuilder(
+    settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
+    student: try CheckedModel(settings.models.student.path, settings.models.student.conversation),
+    reader: reader, folder: folder, log: Logger(label: "test") { _ in said.handler })
+}
+
+@Suite("The samples of stage 1")
+struct SampleBuilderTests {
+  /// What is learned of dialogues with so many turns each, by a student that reads 256 tokens.
+  private func samples(
+    turns: [Int], badRecords: Double = 0.01
+  ) throws -> (samples: [TrainingSample], skipped: SkippedRecords) {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let dialogues = turns.map { count in
+      // The first turn is another one than those after it.
+      let said = (0..<count).map { turn in
+        #"{"from": "human", "value": "how many \#(turn == 0 ? "red" : "blue")"}, "#
+          + #"{"from": "gpt", "value": "two"}"#
+      }
+      return #"{"conversations": ["# + said.joined(separator: ",") + "]}"
+    }
+    let file = cluster.folder + "/dialogues.json"
+    try Data("[\(dialogues.joined(separator: ",\n"))]".utf8).write(to: URL(filePath: file))
+    var settings = try ClusterSettings.load(file: cluster.config)
+    settings.data.captions = nil
+    settings.data.conversations = file
+    settings.reading.badRecords = badRecords
+    let folder = cluster.folder + "/run"
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    let builder = try samplesBuilder(settings, in: folder, store, SaidLines())
+    var material = try builder.material(for: .pretraining)
+    return (try builder.samples(from: &material), material.skipped)
+  }
+
+  @Test("are a dialogue's first turns where the student cannot read all of it")
+  func long() throws {
+    let whole = try samples(turns: [1, 2]).samples
+    let (samples, skipped) = try samples(turns: [1, 200, 2])
+    #expect(samples.count == 3 && skipped.count == 0)
+    #expect(samples[0] == whole[0] && samples[2] == whole[1])
+    #expect(samples[1].parts.starts(with: whole[0].parts.dropLast()))
+    #expect(samples[1].parts.count > samples[2].parts.count)
+  }
+
+  @Test("that are none end the run with a reason")
+  func none() throws {
+    #expect {
+      try samples(turns: [0])
+    } throws: { error in
+      "\(error)".contains("pretraining: none of 1 records")
+    }
+  }
+}
+
+@Suite("The samples of a tuning")
+struct TuningSamplesTests {
+  /// What the student learns of these replies of the teacher.
+  private func learnt(
+    _ replies: [(String, StopReason)], by engine: EngineSettings? = nil
+  ) throws -> (answers: [String], said: [String], cutOff: String?) {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    var settings = try ClusterSettings.load(file: cluster.config)
+    settings.engine = engine
+    let folder = cluster.folder + "/run"
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    for (place, (text, stop)) in replies.enumerated() {
+      try store.answer(place + 1, text, stop)
+    }
+    let said = SaidLines()
+    let samples = try samplesBuilder(settings, in: folder, store, said).samples(
+      of: TrainingID(iteration: 1))
+    let answers = samples.map { sample in
+      sample.parts.filter(\.trained).map { part in
+        if case .text(let text) = part.part { text } else { "." }
+      }.joined()
+    }
+    return (answers, said.lines, try store.fact(Fact.answersCutOff(iteration: 1)))
+  }
+
+  @Test("are the questions of all rounds so far, each as it will be asked, or as in the paper")
+  func rounds() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    var settings = try ClusterSettings.load(file: cluster.config)
+    let store = try RunStore(folder: cluster.folder + "/run")
+    defer { store.close() }
+    func samples(_ taught: TaughtQuestions, _ form: SampleForm) throws -> [TrainingSample] {
+      (settings.taught, settings.samples) = (taught, form)
+      let builder = try samplesBuilder(settings, in: cluster.folder + "/run", store, SaidLines())
+      let picture = try builder.reader.fileDigests.digest(ofFile: cluster.picture)
+      if try store.tuningPool(iteration: 1).isEmpty {
+        for (place, iteration) in [1, 1, 2].enumerated() {
+          try store.answer(place + 1, "two", .stopToken, about: [picture], iteration: iteration)
+        }
+      }
+      return try builder.samples(of: TrainingID(iteration: 2))
+    }
+    #expect(try samples(.all, .questions).map(\.branches.count) == [3])
+    #expect(try samples(.new, .questions).map(\.branches.count) == [0])
+    let dialogue = try #require(try samples(.all, .dialogues).first)
+    #expect(dialogue.branches.isEmpty && dialogue.parts.count { $0.part == .text("two") } == 3)
+  }
+
+  private let replies: [(String, StopReason)] = [
+    ("<think>red</think>two", .stopToken), ("two blue red", .maxTokens), (" \n", .stopToken),
+    ("<think>two", .maxTokens), ("two", .stopToken),
+  ]
+
+  @Test("are answers without thoughts; what was cut off has no end, and is counted")
+  func ends() throws {
+    let (answers, said, cutOff) = try learnt(replies)
+    #expect(answers.sorted() == ["two blue", "two.", "two."])
+    #expect(said.contains { $0.hasPrefix("1 of the teacher's 3 answers were cut off") })
+    #expect(said.contains { $0.contains("2 of 5 records skipped") } && cutOff == "1")
+  }
+
+  @Test("are whole answers only, if a command of a worker's machine tunes the student")
+  func outside() throws {
+    let engine = EngineSettings(train: "train")
+    let (answers, said, cutOff) = try learnt(replies, by: engine)
+    #expect(answers == ["two.", "two."] && cutOff == nil)
+    #expect(said.contains { $0.contains("3 of 5 records skipped") })
+  }
+}
+
+extension RunStore {
+  /// Stores a question with the teacher's reply, as a run does.
+  fileprivate func answer(
+    _ number: Int, _ text: String, _ stop: StopReason, about images: [Digest] = [],
+    iteration: Int = 1
+  ) throws {
+    let worker = WorkerID(name: "w", incarnation: 1)
+    let id = InstructionID(Int64(number))
+    let request = GenerationRequest(
+      model: Digest(hashing: [1]), prompt: Prompt([.text("how many \(number)")]),
+      sampling: Sampling(temperature: 0, maxTokens: 8, seed: 0))
+    let job = Job(
+      id: JobID(Int64(number)), purpose: .teacherAnswer(id), address: Digest(of: request),
+      request: request)
+    let result = GenerationResult(text: text, tokens: [], stop: stop, promptTokens: 3)
+    let instruction = Instruction(
+      id: id, images: images, text: "how many", task: .conversation,
+      lineage: .imported(record: "\(number)", turn: 0))
+    try commit([
+      .instructionsAdded([instruction], iteration: iteration), .jobsCreated([job]),
+      .leased(job.id, attempt: 1, to: worker),
+      .accepted(
+        JobReport(job: job.id, attempt: 1, address: job.address, outcome: .success(result)),
+        from: worker),
+    ])
+  }
+}

@@ -1,0 +1,190 @@
+import ClusterFixtures
+import Foundation
+import Logging
+import Settings
+import TestSupport
+import Testing
+import Transport
+
+@testable import CoordinatorRuntime
+
+/// A cluster whose teacher is behind a server, at a price of 7 for an answer.
+private func cluster(_ server: ScriptedServer) throws -> TinyCluster {
+  let cluster = try TinyCluster()
+  let text = try String(contentsOfFile: cluster.config, encoding: .utf8)
+    .replacing(
+      "{ path: teacher, conversation: plain, precision: f32 }",
+      with: """
+        { endpoint: "\(server.url)", model: m, requests_max: 1, \
+        price: { input: 1e6, output: 0 } }
+        """
+    )
+    .replacing(", captions: captions.json", with: "")
+    .split(separator: "\n").filter { !$0.hasPrefix("pretrain:") && !$0.hasPrefix("evaluate:") }
+  try Data(text.joined(separator: "\n").utf8).write(to: URL(filePath: cluster.config))
+  return cluster
+}
+
+/// A coordinator to which no worker comes.
+private func run(_ cluster: TinyCluster, budget: Double) async throws {
+  var settings = try ClusterSettings.load(file: cluster.config)
+  settings.budget = budget
+  let folder = cluster.folder + "/run"
+  let ring = try KeyRing.make(
+    folder: folder + "/keys", workers: [], control: "tcp://127.0.0.1:1",
+    bulk: "tcp://127.0.0.1:1")
+  var log = Logger(label: "coordinator")
+  log.logLevel = .critical
+  let options = CoordinatorOptions(
+    settings: settings, configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
+    runFolder: folder, keysFolder: ring.folder)
+  _ = try await CoordinatorService(options, log: log).run(onListening: { _, _ in })
+}
+
+@Suite("A run whose teacher is behind a server", .timeLimit(.minutes(5)))
+struct ServedTeacherTests {
+  @Test("ends when the budget is spent, and with a higher one asks what it has not asked before")
+  func budget() async throws {
+    let server = try ScriptedServer { _, _ in .json(completion("3")) }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    for _ in 0..<2 {
+      await #expect(throws: TokenLedger.BudgetEnd.self) { try await run(cluster, budget: 30) }
+      #expect(server.questions.count == 5)
+      guard case .failed(let reason) = state(cluster) else {
+        Issue.record("\(state(cluster))")
+        return
+      }
+      #expect(reason.contains("budget"))
+    }
+    let further = Task { try await run(cluster, budget: 1000) }
+    while server.questions.count < 12 { try await Task.sleep(for: .milliseconds(20)) }
+    further.cancel()
+    _ = try await further.value
+    #expect(Set(server.questions).count == 12 && server.questions.count == 12)
+    #expect(state(cluster) == .stopped)
+  }
+
+  private func state(_ cluster: TinyCluster) -> OfflineState {
+    OfflineState(RunFolder(path: cluster.folder + "/run"))
+  }
+
+  @Test("is not asked what a batch service has answered")
+  func batch() async throws {
+    let server = try ScriptedServer { _, _ in .json(completion("3")) }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    let settings = try ClusterSettings.load(file: cluster.config)
+    let (requests, replies) = (
+      cluster.folder + "/requests.jsonl", cluster.folder + "/replies.jsonl"
+    )
+    let log = Logger(label: "batch")
+    func batch() throws -> TeacherBatch {
+      try TeacherBatch(settings, runFolder: cluster.folder + "/run", log: log)
+    }
+    let first = try batch()
+    #expect(try first.export(to: requests) == 12)
+    try first.close()
+    // One request was refused, one line is broken, and the rest come in another order.
+    let asked = try String(contentsOfFile: requests, encoding: .utf8).split(separator: "\n")
+    let lines = try asked.reversed().enumerated().map { place, line in
+      let object = try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any]
+      let id = try #require(object?["custom_id"] as? String)
+      let answer = completion("answer \(place)")
+      return switch place {
+      case 0: #"{"custom_id": "\#(id)", "response": null, "error": {"message": "too long"}}"#
+      case 1: #"{"custom_id": "\#(id)", "resp"#
+      case _: #"{"custom_id": "\#(id)", "response": {"status_code": 200, "body": \#(answer)}}"#
+      }
+    }
+    try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: replies))
+    let second = try batch()
+    let found = try second.read(replies)
+    #expect(found.answers == 10)
+    #expect(found.problems.count == 2 && found.problems[0].hasSuffix(": too long"))
+    #expect(try second.export(to: requests) == 2)
+    try second.close()
+
+    let running = Task { try await run(cluster, budget: 1000) }
+    while server.questions.count < 2 { try await Task.sleep(for: .milliseconds(20)) }
+    try await Task.sleep(for: .milliseconds(200))
+    running.cancel()
+    _ = try await running.value
+    #expect(server.questions.count == 2)
+  }
+
+  @Test("begins though the teacher only thinks in the one token of the first request")
+  func thinking() async throws {
+    let server = try ScriptedServer { _, _ in .json(completion("<think>", finish: "length")) }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    let settings = try ClusterSettings.load(file: cluster.config)
+    let services = try ModelServices(settings) { _ in [] }
+    try await services.check(settings, Logger(label: "test"))
+    #expect(server.requests.count == 1)
+  }
+
+  @Test(
+    "ends before any question if the server will answer none, and names the address",
+    arguments: [
+      ScriptedServer.Response.json("<html>Chat</html>"), .json("{}", status: 401),
+      .json(#"{"detail": "Not Found"}"#, status: 404),
+      .json(#"{"error": "no model m"}"#, status: 400),
+    ])
+  func hopeless(reply: ScriptedServer.Response) async throws {
+    let server = try ScriptedServer { _, _ in reply }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect {
+      try await run(cluster, budget: 1000)
+    } throws: { error in
+      "\(error)".contains("http://127.0.0.1:\(server.port)/v1/chat/completions: ")
+    }
+    #expect(server.requests.count == 2)
+  }
+
+  @Test("ends before any question if the server is shown pictures and cannot see")
+  func blind() async throws {
+    let server = try ScriptedServer { _, body in
+      body.contains("image_url")
+        ? .json(#"{"error": {"message": "no mmproj"}}"#, status: 500) : .json(completion("3"))
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect {
+      try await run(cluster, budget: 1000)
+    } throws: { error in
+      "\(error)".contains("shown a picture") && "\(error)".contains("no mmproj")
+    }
+    #expect(server.questions.isEmpty)
+  }
+
+  @Test("ends before any question if no budget can be kept, because the server does not count")
+  func uncounted() async throws {
+    let server = try ScriptedServer { _, _ in
+      .json(#"{"choices": [{"message": {"content": "3"}}]}"#)
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect(throws: TokenLedger.BudgetEnd.self) { try await run(cluster, budget: 30) }
+    #expect(server.questions.isEmpty)
+  }
+
+  @Test("ends at its budget though some replies are not counted: they cost as much as the dearest")
+  func someUncounted() async throws {
+    let server = try ScriptedServer { number, _ in
+      .json(number < 4 ? completion("3") : #"{"choices": [{"message": {"content": "3"}}]}"#)
+    }
+    defer { server.close() }
+    let cluster = try cluster(server)
+    defer { cluster.remove() }
+    await #expect(throws: TokenLedger.BudgetEnd.self) { try await run(cluster, budget: 30) }
+    #expect(server.questions.count == 5)
+  }
+}

@@ -1,0 +1,59 @@
+import Foundation
+import ChatTemplates
+import TestSupport
+import Testing
+
+@Suite("A Jinja template")
+struct JinjaTests {
+  private func cases() throws -> [String: String] {
+    struct Golden: Decodable { var cases: [String: String] }
+    let data = try Data(contentsOf: URL(filePath: fixture("Jinja/golden.json")))
+    return try JSONDecoder().decode(Golden.self, from: data).cases
+  }
+
+  private func failure(_ source: String) -> String {
+    #expect(throws: JinjaError.self) { try JinjaTemplate(source).render([:]) }?.description ?? ""
+  }
+
+  @Test("renders to the same text as with jinja2")
+  func golden() throws {
+    for (source, expected) in try cases() {
+      #expect(try JinjaTemplate(source).render([:]) == expected, "\(source)")
+    }
+  }
+
+  @Test("names the line at which it fails")
+  func lines() {
+    #expect(failure("\n{% if 1 %}\n{{ raise_exception('no') }}{% endif %}") == "line 3: no")
+    #expect(failure("\n{{ a.b }}").hasPrefix("line 2: b of something undefined"))
+    #expect(failure("{{ 1 | odd }}").contains("odd is not supported"))
+  }
+
+  @Test("that is damaged anywhere renders or fails, and ends no process")
+  func damaged() throws {
+    for source in try cases().keys {
+      for place in source.indices {
+        _ = try? JinjaTemplate(String(source[..<place])).render([:])
+        _ = try? JinjaTemplate(String(source[..<place] + source[place...].dropFirst())).render([:])
+      }
+    }
+  }
+
+  @Test("cannot take much time, memory or stack")
+  func hostile() {
+    func repeated(_ step: String) -> String {
+      "{% set n = namespace(a='a') %}{% for i in range(9999) %}{% set n.a = \(step) %}{% endfor %}"
+    }
+    for source in [
+      repeated("n.a + n.a"), repeated("[n.a]"), repeated("range(9999)"), "{{ 'a' * 2000000000 }}",
+      "{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}", "{{ ('a' * 9999) | join('b' * 999999) }}",
+    ] {
+      #expect(failure(source).contains("too much"), "\(source)")
+    }
+    for piece in ["(", "not ", "-", "1 + ", "a.", "1 }}{% if 1 %}{{ "] {
+      #expect(
+        failure("{{ " + String(repeating: piece, count: 2_000) + "1 }}").contains("too deeply"))
+    }
+    #expect(failure("{{ 2000000000 * 2000000000 * 2000000000 }}").contains("cannot be applied"))
+  }
+}

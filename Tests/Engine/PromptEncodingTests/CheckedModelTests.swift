@@ -1,0 +1,76 @@
+import ClusterFixtures
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+import PromptEncoding
+import Locks
+import Testing
+import Transformer
+
+@Suite("A model before a run")
+struct CheckedModelTests {
+  @Test("counts tokens as a worker will, pictures included")
+  func length() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let path = cluster.folder + "/teacher"
+    let checked = try CheckedModel(path, .plain)
+    let prompt = Prompt([
+      .control("<s>"), .image(Digest(hashing: "a".utf8)), .text("how many red\nare there"),
+    ])
+    let read = try PromptReader(try Model.load(path)).read(prompt).pieces
+    // A picture is one piece, and takes 9 positions.
+    #expect(checked.length(of: prompt) == read.count - 1 + 9)
+    #expect(checked.contextLength == 256 && checked.seesPictures)
+    #expect(checked.fits(prompt))
+    let words = Prompt([.text(String(repeating: "red ", count: 250))])
+    #expect(checked.length(of: words) >= 250)
+    #expect(checked.fits(words) == (checked.length(of: words) < 256))
+    #expect(!checked.fits(Prompt([.text(String(repeating: "red ", count: 256))])))
+    // Questions that do not see each other are kept in memory together all the same.
+    let question = [TrainingPart(.text(String(repeating: "red ", count: 150)), trained: true)]
+    #expect(checked.fits(TrainingSample([], branches: [question])))
+    #expect(!checked.fits(TrainingSample([], branches: [question, question])))
+  }
+
+  @Test("must know what its conversation template writes")
+  func controls() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let template = try #require(ConversationTemplate.named("chatml"))
+    #expect(throws: PromptReader.Mismatch.self) {
+      try CheckedModel(cluster.folder + "/teacher", template)
+    }
+  }
+
+  @Test("is made of the files that are read, and of no others")
+  func paths() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let folder = cluster.folder + "/student"
+    try Data("x".utf8).write(to: URL(filePath: folder + "/pytorch_model.bin"))
+    try Data("x".utf8).write(to: URL(filePath: folder + "/README.md"))
+    let names = try ModelFiles(folder).paths.map { URL(filePath: $0).lastPathComponent }
+    #expect(names.contains("model.safetensors") && names.contains("tokenizer.json"))
+    #expect(!names.contains("pytorch_model.bin") && !names.contains("README.md"))
+  }
+
+  @Test("has its weights read once, and hears how far that is")
+  func weights() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let files = try ModelFiles(cluster.folder + "/student")
+    let heard = Mutex((done: 0, all: 0))
+    try files.checkWeights { done, all in heard.withLock { $0 = (max($0.done, done), all) } }
+    #expect(heard.withLock { $0.done == $0.all && $0.all > 0 })
+    let path = cluster.folder + "/student/model.safetensors"
+    var bytes = try Data(contentsOf: URL(filePath: path))
+    // The last number of the last tensor becomes NaN.
+    bytes.replaceSubrange(bytes.count - 4..<bytes.count, with: [0, 0, 0xc0, 0x7f])
+    try bytes.write(to: URL(filePath: path))
+    #expect(throws: (any Error).self) {
+      try ModelFiles(cluster.folder + "/student").checkWeights()
+    }
+  }
+}

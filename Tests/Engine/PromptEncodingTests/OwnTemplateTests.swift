@@ -1,0 +1,206 @@
+import Distillation
+import Domain
+import Formats
+import Foundation
+import BlobStore
+import ChatTemplates
+import PromptEncoding
+import TestSupport
+import Testing
+
+@testable import Transformer
+
+@Suite("A model's own chat template and processor")
+struct OwnTemplateTests {
+  static let seeing = ["smolvlm", "gemma3-vision", "internvl", "qwen3-vl"]
+
+  /// See `processors.py`.
+  private struct Golden: Decodable {
+    struct Dialogue: Decodable {
+      var system: String
+      var texts: [String]
+      var pictures: [[Int]]
+      var last: Bool
+      var ids: [Int32]
+    }
+    struct Pixels: Decodable {
+      var size: [Int]
+      var count: Int
+      var squares: Double
+    }
+    var dialogues: [Dialogue]
+    var pixels: [Pixels]
+  }
+
+  private func load(_ name: String) throws -> (Model, Golden) {
+    let folder = fixture("Transformer/" + name)
+    let data = try Data(contentsOf: URL(filePath: folder + "/dialogues.json"))
+    return (try Model.load(folder), try JSONDecoder().decode(Golden.self, from: data))
+  }
+
+  private func pixels(_ size: [Int], _ model: Model) throws -> PixelValues {
+    let values = (0..<3 * size[0] * size[1]).map { (index: Int) in UInt8(index * index / 7 % 251) }
+    return try #require(model.imageProcessor).pixelValues(
+      of: Picture(width: size[1], height: size[0], pixels: values))
+  }
+
+  private func own(_ model: Model, template: String? = nil) throws -> OwnTemplate {
+    var tokenizer = try #require(model.tokenizer)
+    if let template { tokenizer.chatTemplate = template }
+    return OwnTemplate(tokenizer, model.config)
+  }
+
+  private func pieces(_ dialogue: Golden.Dialogue, in form: ConversationTemplate, _ model: Model)
+    throws -> [TrainingPiece]
+  {
+    let (texts, reader) = (dialogue.texts, try PromptReader(model))
+    let images = dialogue.pictures.map { Digest(hashing: "\($0)".utf8) }
+    let placement: ImagePlacement = dialogue.last ? .afterQuestion : .beforeQuestion
+    let turns = (0..<texts.count / 2).map {
+      Turn(question: texts[2 * $0], answer: texts[2 * $0 + 1])
+    }
+    if texts.count % 2 == 0 {
+      let conversation = Conversation(images: images, placement: placement, turns: turns)
+      return try reader.read(form.trainingSample(conversation, system: dialogue.system)).prefix
+    }
+    let prompt = form.prompt(
+      system: dialogue.system, images: images, placement: placement, history: turns,
+      question: texts[texts.count - 1])
+    return try reader.read(prompt).pieces.map { TrainingPiece($0, trained: false) }
+  }
+
+  private func ids(_ pieces: [TrainingPiece], _ dialogue: Golden.Dialogue, _ model: Model) throws
+    -> [Int32]
+  {
+    try pieces.flatMap { piece -> [Int32] in
+      switch piece.piece {
+      case .token(let token): return [token]
+      case .image(let index):
+        return try model.arrange(pixels(dialogue.pictures[index], model)).layout.runs.flatMap {
+          run -> [Int32] in
+          if case .token(let token) = run { return [token] }
+          return Array(repeating: model.imageToken ?? -1, count: run.rows)
+        }
+      }
+    }
+  }
+
+  @Test(
+    "give the ids of apply_chat_template, with the loss on the answer and its end",
+    arguments: ["qwen3"] + seeing)
+  func dialogues(name: String) throws {
+    let (model, golden) = try load(name)
+    let form = try #require(try own(model).conversation(of: name))
+    for dialogue in golden.dialogues {
+      let pieces = try pieces(dialogue, in: form, model)
+      // A sample ends with its end token, and not with the line end after it.
+      let isSample = dialogue.texts.count % 2 == 0
+      #expect(try ids(pieces, dialogue, model) == dialogue.ids.dropLast(isSample ? 1 : 0))
+      guard isSample else { continue }
+      let learnt = model.tokenizer?.decode(
+        try ids(pieces.filter(\.trained), dialogue, model), keepingControl: true)
+      #expect(learnt == (name == "smolvlm" ? " " : "") + "A dog." + form.stop)
+    }
+  }
+
+  @Test("give the pixel values of transformers for pictures of odd sizes", arguments: seeing)
+  func sizes(name: String) throws {
+    let (model, golden) = try load(name)
+    for expected in golden.pixels {
+      let values = try pixels(expected.size, model).values
+      #expect(values.count == expected.count, "\(expected.size)")
+      let squares = values.reduce(0.0) { $0 + Double($1) * Double($1) }
+      #expect(abs(squares / expected.squares - 1) < 1e-6, "\(expected.size)")
+    }
+  }
+
+  @Test(
+    "take fewer positions for a picture when they are limited",
+    arguments: ["smolvlm", "internvl", "qwen3-vl"])
+  func limited(name: String) throws {
+    var (model, _) = try load(name)
+    let whole = try model.arrange(pixels([90, 90], model)).layout
+    #expect(whole.features > 4 && whole.rows <= model.imageTokensMax)
+    model.imageProcessor = model.imageProcessor?.limited(toSide: 17)
+    #expect(try model.arrange(pixels([90, 90], model)).layout.features == 4)
+  }
+
+  @Test(
+    "after a tuning ask as the tuning did, with its system text",
+    arguments: (["qwen3"] + seeing).map { ($0, "own") } + [("internvl", "chatml")])
+  func afterTuning(name: String, formName: String) throws {
+    let (model, golden) = try load(name)
+    let form = try #require(
+      try ConversationTemplate.named(formName) ?? own(model).conversation(of: name))
+    let system = "It's {{ a }} \\ test.\n%} Go."
+    let template = try own(model).afterTuning(in: form, system: system)
+    let after = try #require(try own(model, template: template).conversation(of: name))
+    for dialogue in golden.dialogues {
+      var tuned = dialogue
+      if tuned.system.isEmpty { tuned.system = system }
+      #expect(try pieces(dialogue, in: after, model) == pieces(tuned, in: form, model))
+    }
+  }
+
+  @Test(
+    "after a tuning in a built-in form begin with the tokenizer's first token, as the tuning did")
+  func begin() throws {
+    let (model, golden) = try load("qwen3")
+    let form = ConversationTemplate.chatML.beginning(with: ["<think>"])
+    let template = try own(model).afterTuning(in: form, system: "")
+    let after = try #require(try own(model, template: template).conversation(of: ""))
+    let tuned = try pieces(golden.dialogues[0], in: form, model)
+    #expect(try pieces(golden.dialogues[0], in: after, model) == tuned)
+    #expect(tuned.first?.piece == model.tokenizer?.controlToken("<think>").map(Piece.token))
+  }
+
+  @Test(
+    "write around llama.cpp's marker in a text what they write around a picture", arguments: seeing)
+  func marker(name: String) throws {
+    let model = try load(name).0
+    let (vlm, tokenizer) = (try #require(model.vlm), try #require(model.tokenizer))
+    func rendered(_ template: String?, _ parts: [[String: String]]) throws -> String {
+      let content = JinjaValue.list(parts.map { .mapping($0.mapValues(JinjaValue.string)) })
+      return try JinjaTemplate(#require(template)).render([
+        "messages": .list([.mapping(["role": .string("user"), "content": content])])
+      ])
+    }
+    let (marker, around) = ("<__media_7__>", vlm.traits.textAroundPicture)
+    let placeholder = try #require(vlm.traits.placeholder ?? tokenizer.name(of: vlm.imageToken))
+    let (question, forLlama) = (["type": "text", "text": "Who?"], vlm.ggufChatTemplate(tokenizer))
+    let own = try rendered(tokenizer.chatTemplate, [["type": "image"], question])
+    let marked = try rendered(forLlama, [["type": "text", "text": marker + "Who?"]])
+    #expect(marked == own.replacing(placeholder, with: around + marker + around))
+    #expect(try rendered(forLlama, [question]) == rendered(tokenizer.chatTemplate, [question]))
+  }
+
+  @Test("of a language model shows a picture on a line before the question")
+  func textOnly() throws {
+    let (model, golden) = try load("internvl")
+    let template = """
+      {% for m in messages %}{{ '<|im_start|>' + m.role + '\n' + m.content }}<|im_end|>
+      {% endfor %}{{ '<|im_start|>assistant\n' if add_generation_prompt }}
+      """
+    let form = try #require(try own(model, template: template).conversation(of: ""))
+    for dialogue in golden.dialogues {
+      #expect(try pieces(dialogue, in: form, model) == pieces(dialogue, in: .chatML, model))
+    }
+    #expect(
+      try own(model, template: template).afterTuning(in: form, system: "").contains("<IMG_CONTEXT>")
+    )
+  }
+
+  @Test(
+    "that cannot be used say why, and how to name a form",
+    arguments: [
+      ("\n{% if %}", "line 2"), ("Hello", "each message once"),
+      ("{% for m in messages %}{{ m.content }}{% endfor %}", "no control token"),
+      ("{% for m in messages %}{{ m.content }}<|im_end|>{{ loop.index }}{% endfor %}", "depends"),
+    ])
+  func unusable(template: String, reason: String) throws {
+    let own = try own(load("qwen3").0, template: template)
+    let said =
+      #expect(throws: FormatError.self) { try own.conversation(of: "m") }?.description ?? ""
+    #expect(said.contains(reason) && said.contains("--conversation"), "\(said)")
+  }
+}

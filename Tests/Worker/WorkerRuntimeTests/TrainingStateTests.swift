@@ -1,0 +1,237 @@
+import Domain
+import ExchangePlan
+import Foundation
+import BlobStore
+import Kernels
+import Logging
+import TestSupport
+import Testing
+import WireFormat
+import Transformer
+import Transport
+
+@testable import WorkerRuntime
+
+extension FloatBuffer {
+  fileprivate var bytes: [UInt8] { Array(payload.bytes) }
+}
+
+@Suite("The state of a training")
+struct TrainingStateTests {
+  let path = fixture("Transformer/llama-bias")
+  let student: Model
+  let compute: Compute
+
+  init() throws {
+    student = try Model.load(path)
+    compute = try Compute()
+  }
+
+  func plan(
+    _ adapters: LowRankAdapters?, gradientFormat: FloatFormat = .f32, seed: UInt64 = 3
+  ) -> TrainingPlan {
+    var recipe = TrainingRecipe(
+      batch: 2, learningRate: 1e-2, warmupRatio: 0, trained: .projectorAndLanguage,
+      virtualRanks: 1, seed: seed)
+    recipe.adapters = adapters
+    recipe.gradientCheckpointing = adapters != nil
+    recipe.gradientFormat = gradientFormat
+    return TrainingPlan(
+      training: TrainingID(iteration: 1), model: Digest(words: (1, 0, 0, 0)),
+      dataset: Digest(words: (2, 0, 0, 0)),
+      recipe: recipe, stepsTotal: 3, checkpoint: nil)
+  }
+
+  func state(_ plan: TrainingPlan) throws -> TrainingState {
+    let inputs = (0..<6).map { (sample: Int) -> TrainingInput in
+      let tokens = (0..<9).map { (place: Int) -> Int32 in Int32(6 + (7 * sample + 5 * place) % 50) }
+      return TrainingInput(prefix: tokens.map { TrainingPiece(.token($0), trained: true) })
+    }
+    let model = try Model.load(path, adapters: plan.recipe.adapters, seed: plan.recipe.seed)
+    return TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
+  }
+
+  /// One step alone; `moments` are of the whole vector.
+  /// - Returns: what it added to the weights, where that is sent.
+  @discardableResult
+  func advance(_ state: inout TrainingState, _ moments: ReplicaState, step: Int) throws -> [Float] {
+    let gradient = FloatBuffer(zeros: state.weights.count)
+    let sum = try state.gradient(step: step, rank: 0, into: gradient)
+    state.plan.recipe.gradientFormat.round(gradient, on: compute)
+    let totals = StepTotals(
+      loss: sum.mean, tokens: Int64(sum.tokens),
+      sumOfSquares: sumOfSquares(gradient, on: compute), epoch: 1)
+    let count = gradient.count
+    return [0..<count / 3, count / 3..<count].flatMap { range in
+      state.apply(
+        CellUpdate(
+          cell: 0, range: range, gradient: gradient[range], state: moments[range]),
+        step: step, totals, on: compute)?.array ?? []
+    }
+  }
+
+  @Test("saves with the student where its answers end, so that other programs stop there")
+  func ends() throws {
+    let sample = TrainingSample([
+      TrainingPart(.control("<|im_start|>"), trained: false),
+      TrainingPart(.text("Yes."), trained: true),
+      TrainingPart(.control("<|im_end|>"), trained: true),
+    ])
+    // Its config ends texts with token 1, which is <|im_end|>; <think> is token 2.
+    let thinking = TrainingSample([TrainingPart(.control("<think>"), trained: true)])
+    let qwen = try Model.load(fixture("Transformer/qwen3"))
+    #expect(qwen.endingGeneration(asIn: [sample]).endTokens == [1])
+    #expect(qwen.endingGeneration(asIn: [sample, thinking]).endTokens == [1, 2])
+    let folder = try TemporaryFolder()
+    try student.endingGeneration(at: [9, 7]).save(folder: folder.path)
+    let settings = try String(
+      contentsOfFile: folder.path + "/generation_config.json", encoding: .utf8)
+    #expect(settings.contains("\"eos_token_id\": [\(student.endTokens[0]), 9, 7]"))
+  }
+
+  @Test("follows its master weights by changes that are bf16, each with what the last left out")
+  func changes() throws {
+    var first = try state(plan(nil, gradientFormat: .bf16))
+    var exact = try state(plan(nil))
+    let before = first.weights.array
+    let moments = ReplicaState(from: first.weights, moments: 2, .bf16)
+    let plain = ReplicaState(from: exact.weights, moments: 2, .f32)
+    #expect(plain.master == nil)
+    var weights = before
+    for step in 0..<3 {
+      let last = try #require(moments.master?.array)
+      let behind = zip(last, weights).map { $0 - $1 }
+      let changes = try advance(&first, moments, step: step)
+      try advance(&exact, plain, step: step)
+      #expect(changes.count == weights.count)
+      #expect(changes.allSatisfy { $0.bitPattern & 0xffff == 0 })
+      let master = try #require(moments.master?.array)
+      for place in weights.indices {
+        // The change is the nearest bf16 of what the master is ahead.
+        let wanted = master[place] - weights[place]
+        #expect(abs(changes[place] - wanted) <= abs(wanted) / 256)
+        weights[place] += changes[place]
+      }
+      #expect(first.weights.array == weights)
+      // Something was left out, and it comes later.
+      #expect(step == 0 || behind.contains { $0 != 0 })
+    }
+    // Where rounded once and for all, a step would be wrong by up to 1/512 of a weight, which is
+    // more than it changes: here what is lacking is a part of the last change.
+    let master = try #require(moments.master?.array)
+    let distance = zip(weights, master).map { abs($0 - $1) }.max() ?? 1
+    let moved = zip(before, master).map { abs($0 - $1) }.max() ?? 0
+    #expect(moved > 0.01 && distance < moved / 256)
+    let apart = zip(weights, exact.weights.array).map { abs($0 - $1) }.max() ?? 1
+    #expect(apart > 0 && apart < moved / 4)
+  }
+
+  /// Where blobs are that this worker has; nobody else has any.
+  private func blobs(_ folder: TemporaryFolder) throws -> (client: BlobClient, cache: BlobCache) {
+    let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+    let cache = try BlobCache(path: folder.path + "/blobs", log: log)
+    let client = BlobClient(
+      client: try MessageClient(endpoint: "tcp://127.0.0.1:1", security: .plainForBenchmarks),
+      cache: cache,
+      peering: BlobPeering(
+        name: "w0", endpoint: "tcp://127.0.0.1:1", coordinator: { "" }, keys: try .generate(),
+        guests: AllowList()),
+      log: log)
+    return (client, cache)
+  }
+
+  @Test(
+    "goes on from a checkpoint's shards as if it had never stopped",
+    arguments: [nil, LowRankAdapters(rank: 3, alpha: 6, targets: [.query, .up, .down])],
+    FloatFormat.allCases)
+  func checkpoint(adapters: LowRankAdapters?, gradientFormat: FloatFormat) async throws {
+    let folder = try TemporaryFolder()
+    let (blobs, cache) = try blobs(folder)
+    var first = try state(plan(adapters, gradientFormat: gradientFormat))
+    let count = first.weights.count
+    let moments = ReplicaState(from: first.weights, moments: 2, gradientFormat)
+    for step in 0..<2 { try advance(&first, moments, step: step) }
+    let saved = try (0..<8).map { shard in
+      let range = shardRange(shard, of: count, shards: 8)
+      let copy = ShardCopy(first.weights[range], moments[range])
+      return SavedShard(
+        shard: shard, weights: try cache.put(copy.weights),
+        moments: try cache.put(copy.moments))
+    }
+    let manifest = CheckpointManifest(first.plan, step: 2, saved)
+    #expect(try CheckpointManifest(parsing: manifest.bytes) == manifest)
+    let stored = try await SavedState(
+      TrainingCheckpoint(step: 2, state: cache.put(manifest.bytes)), blobs)
+
+    var second = try state(plan(adapters, gradientFormat: gradientFormat))
+    #expect(second.weightsDigest != first.weightsDigest)
+    try await stored.restore(second.weights, blobs, cache)
+    #expect(second.weightsDigest == first.weightsDigest)
+    let exported = try WorkerRuntime.student(of: first.plan, at: stored.checkpoint, base: path) {
+      try $0 == first.plan.dataset ? encode([TrainingSample]()) : cache.read($0)
+    }
+    #expect(exported.parameters.array == first.model.parameters.array)
+    let restored = ReplicaState(zeros: count, moments: 2, gradientFormat)
+    for shard in 0..<8 {
+      let range = shardRange(shard, of: count, shards: 8)
+      let part = try await stored.replicaState(
+        of: shard, shards: 8, count: count, first.plan.recipe, blobs)
+      if let master = part.master { restored.master?[range].copy(from: master) }
+      for (all, some) in zip(restored.moments, part.moments) { all[range].copy(from: some) }
+    }
+    try advance(&first, moments, step: 2)
+    try advance(&second, restored, step: 2)
+    #expect(second.weightsDigest == first.weightsDigest)
+    #expect(second.model.parameters.array == first.model.parameters.array)
+  }
+
+  @Test("with adapters trains these alone and hands over a plain student that has learned")
+  func adapters() throws {
+    let adapters = LowRankAdapters(rank: 3, alpha: 6, targets: [.query, .up, .down])
+    var state = try state(plan(adapters))
+    #expect(state.weights.count == 2 * 3 * ((36 + 48) + 2 * (36 + 44)))
+    let moments = ReplicaState(zeros: state.weights.count, moments: 2, .f32)
+    for step in 0..<3 { try advance(&state, moments, step: step) }
+    let folder = try TemporaryFolder()
+    try state.model.save(folder: folder.path)
+    let result = try Model.load(folder.path)
+    for parameter in student.layout.parameters {
+      let isTarget = adapters.targets.contains { parameter.name.contains($0.rawValue + ".weight") }
+      let values = result.parameters[parameter.range].array
+      #expect(
+        (values != student.parameters[parameter.range].array) == isTarget, "\(parameter.name)")
+    }
+  }
+
+  @Test("begins with adapters drawn from the training's own seed")
+  func seed() throws {
+    let adapters = LowRankAdapters(rank: 3)
+    let one = try state(plan(adapters))
+    #expect(try one.weightsDigest == state(plan(adapters)).weightsDigest)
+    #expect(try one.weightsDigest != state(plan(adapters, seed: 4)).weightsDigest)
+  }
+
+  @Test("refuses a checkpoint of another shape")
+  func foreign() async throws {
+    let folder = try TemporaryFolder()
+    let (blobs, cache) = try blobs(folder)
+    let first = try state(plan(LowRankAdapters(rank: 3)))
+    let part = SavedShard(
+      shard: 0, weights: try cache.put(first.weights.bytes), moments: try cache.put([1, 2]))
+    let manifest = CheckpointManifest(first.plan, step: 2, [part])
+    let stored = try await SavedState(
+      TrainingCheckpoint(step: 2, state: cache.put(manifest.bytes)), blobs)
+    for other in [nil, LowRankAdapters(rank: 4)] {
+      let state = try state(plan(other))
+      await #expect(throws: TrainingStateError.self) {
+        try await stored.restore(state.weights, blobs, cache)
+      }
+    }
+    await #expect(throws: TrainingStateError.self) {
+      _ = try await stored.replicaState(
+        of: 0, shards: 1, count: first.weights.count, first.plan.recipe, blobs)
+    }
+    let invalidMessage = TrainingCheckpoint(step: 2, state: try cache.put([1, 2, 3]))
+    await #expect(throws: ManifestError.self) { _ = try await SavedState(invalidMessage, blobs) }
+  }
+}
