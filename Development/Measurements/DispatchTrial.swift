@@ -87,7 +87,7 @@ public struct DispatchTrial: Sendable {
     try KeyRing.make(folder: folder + "/keys", workers: workers, control: control, bulk: control)
   }
 
-  /// Two instructions for each picture, so that jobs have a preferred worker.
+  /// Two instructions for each image, so that jobs have a preferred worker.
   private var pool: [Instruction] {
     (0..<jobs).map { number in
       Instruction(
@@ -114,7 +114,7 @@ extension ClusterLoop {
     let settings = RunSettings(
       run: "trial", prompts: try PromptSet(replacing: [:]), teacherTemplate: .plain,
       studentTemplate: .plain, teacher: role, student: role, judge: role, augmentor: role,
-      pretrain: recipe, tune: recipe)
+      pretrain: recipe, finetune: recipe)
     return try ClusterLoop(
       machine: RunMachine(
         settings: settings, restored: store.restore(), address: { Digest(of: $0) }, at: .zero),

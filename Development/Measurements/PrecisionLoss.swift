@@ -18,16 +18,16 @@ public struct PrecisionLoss: Codable, Sendable {
 
   /// - Parameters:
   ///   - tokens: at least two.
-  ///   - image: a picture before them.
+  ///   - image: an image before them.
   ///   - other: the same model with another precision.
   /// - Throws: as `Model.logits`.
   public init(
     of tokens: [Int32], image: ModelImage? = nil, exact: Model, other: Model, on compute: Compute
   ) throws {
     precondition(tokens.count > 1, "two tokens at least")
-    let pieces = (image == nil ? [] : [Piece.image(0)]) + tokens.map(Piece.token)
+    let segments = (image == nil ? [] : [Segment.image(0)]) + tokens.map(Segment.token)
     let sample = TrainingInput(
-      images: image.map { [$0] } ?? [], prefix: pieces.map { TrainingPiece($0, trained: true) })
+      images: image.map { [$0] } ?? [], prefix: segments.map { TrainingSegment($0, trained: true) })
     let columns = exact.text.vocabularySize
     let (here, there) = (
       try exact.logits(of: sample, on: compute), try other.logits(of: sample, on: compute)
@@ -41,7 +41,7 @@ public struct PrecisionLoss: Codable, Sendable {
       let divergence = zip(p, q).reduce(0.0) { $0 + exp($1.0) * ($1.0 - $1.1) }
       sum += divergence
       largest = max(largest, divergence)
-      same += likeliest(p) == likeliest(q) ? 1 : 0
+      same += topLogprobs(p) == topLogprobs(q) ? 1 : 0
       surprise -= p[Int(tokens[row + 1])]
       surpriseThere -= q[Int(tokens[row + 1])]
     }
@@ -58,6 +58,6 @@ private func logProbabilities(_ logits: [Float]) -> [Double] {
   return logits.map { Double($0) - total }
 }
 
-private func likeliest(_ values: [Double]) -> Int? {
+private func topLogprobs(_ values: [Double]) -> Int? {
   values.indices.max { values[$0] < values[$1] }
 }

@@ -7,7 +7,7 @@ public import Transformer
 /// ids, in the order of the virtual ranks, and the learning rate.
 public struct StepListing {
   public struct Sample: Hashable, Sendable {
-    /// A picture appears as the model's image token, once.
+    /// An image appears as the model's image token, once.
     public var tokens: [Int32]
     /// (tokens): whether the token counts towards the loss.
     public var mask: [Bool]
@@ -19,18 +19,18 @@ public struct StepListing {
   private let schedule: LearningRateSchedule
 
   public init(_ plan: TrainingPlan, samples: [TrainingSample], model: Model) throws {
-    let reader = try PromptReader(model)
+    let reader = try PromptEncoder(model)
     inputs = try samples.map { sample in
       let read = try reader.read(sample)
       let sequences = read.branches.isEmpty ? [read.prefix] : read.branches.map { read.prefix + $0 }
-      return sequences.map { pieces in
+      return sequences.map { segments in
         Sample(
-          tokens: pieces.map { piece in
-            switch piece.piece {
+          tokens: segments.map { segment in
+            switch segment.segment {
             case .token(let token): token
             case .image: model.imageToken ?? -1
             }
-          }, mask: pieces.map(\.trained))
+          }, mask: segments.map(\.trained))
       }
     }
     order = SampleOrder(samples: samples.count, recipe: plan.recipe)

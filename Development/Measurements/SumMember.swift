@@ -59,7 +59,7 @@ public actor SumMember {
     self.votes = votes
     address = SumAddress(endpoint: announced(mesh.endpoint), publicKey: keys.publicKey)
     exchange = try GradientExchange(
-      me: Self.name(index), mesh: mesh, coordinator: { coordinator }, fence: EpochFence(),
+      me: Self.name(index), mesh: mesh, coordinator: { coordinator }, fence: AttemptFence(),
       sumsOnly: true, log: log
     ) { event in
       if case .vote(let vote) = event { feed.yield(vote) }
@@ -89,21 +89,21 @@ public actor SumMember {
   /// - Parameter round: counts from 1, the same at every member.
   /// - Returns: the time from the barrier until this member has the whole sum.
   public func sum(round: Int) async throws -> Duration {
-    try await sum(FloatBuffer(zeros: membersCount), epoch: UInt64(2 * round))
+    try await sum(FloatBuffer(zeros: membersCount), attempt: UInt64(2 * round))
     let clock = ContinuousClock()
     let begun = clock.now
-    try await sum(vector, epoch: UInt64(2 * round + 1))
+    try await sum(vector, attempt: UInt64(2 * round + 1))
     return clock.now - begun
   }
 
-  private func sum(_ vector: FloatBuffer, epoch: UInt64) async throws {
+  private func sum(_ vector: FloatBuffer, attempt: UInt64) async throws {
     await exchange.begin(
       .pretraining, vector, rollbackGeneration: 0, gradientFormat: gradientFormat, momentCount: 0,
       step: 0)
     let all = Array(0..<membersCount)
     let shards = shardCount(of: vector.count)
     let plan = StepPlan(
-      training: .pretraining, epoch: epoch, step: 0, members: members, rankOwners: all,
+      training: .pretraining, attempt: attempt, step: 0, members: members, rankOwners: all,
       shards: (0..<shards).map { shard in
         let owner = shard * membersCount / shards
         return ShardReplicas([owner] + all.filter { $0 != owner })
@@ -113,9 +113,9 @@ public actor SumMember {
       .contributions[index]
     for node in mine {
       await exchange.computed(
-        node, vector, ranks: [RankStatistics(rank: index, lossSum: 0, tokens: 1)], epoch: epoch)
+        node, vector, ranks: [RankStatistics(rank: index, lossSum: 0, tokens: 1)], attempt: attempt)
     }
-    for await vote in votes where vote.epoch == epoch { return }
+    for await vote in votes where vote.attempt == attempt { return }
   }
 
   /// Whether the last sum is right in every bit.

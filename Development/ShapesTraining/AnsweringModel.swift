@@ -54,7 +54,7 @@ public struct AnsweringModel {
         sampling: SamplingParameters(
           temperature: temperature, topP: 1, seed: seed &+ UInt64(index)),
         maxTokens: maxTokens,
-        stops: encoder.template.stops.compactMap(encoder.tokenizer.controlToken))
+        stops: encoder.template.stops.compactMap(encoder.tokenizer.specialToken))
     }
     return try generator.run(requests).map { encoder.tokenizer.decode($0.tokens) }
   }

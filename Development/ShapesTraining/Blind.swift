@@ -1,7 +1,7 @@
 import Domain
 public import Shapes
 
-/// The best possible answers without the picture: the most frequent true answer to the same
+/// The best possible answers without the image: the most frequent true answer to the same
 /// question in the building split or, if the question is rare, to questions of the same kind.
 public struct BlindGuesser: Sendable {
   private var byText: [String: String] = [:]

@@ -13,7 +13,7 @@ public struct LessonItem: Hashable, Sendable {
   }
 }
 
-/// One picture with everything that one training sample teaches about it.
+/// One image with everything that one training sample teaches about it.
 public struct Lesson: Hashable, Sendable {
   public var scene: Scene
   public var items: [LessonItem]
@@ -28,17 +28,17 @@ public struct Lesson: Hashable, Sendable {
 public struct TeacherMix: Hashable, Sendable {
   public var answers: Int
   public var judgements: Int
-  public var newQuestions: Int
+  public var minNewInstructions: Int
   public var captions: Int
 
-  public init(answers: Int, judgements: Int, newQuestions: Int, captions: Int) {
+  public init(answers: Int, judgements: Int, minNewInstructions: Int, captions: Int) {
     self.answers = answers
     self.judgements = judgements
-    self.newQuestions = newQuestions
+    self.minNewInstructions = minNewInstructions
     self.captions = captions
   }
 
-  var total: Int { answers + judgements + newQuestions + captions }
+  var total: Int { answers + judgements + minNewInstructions + captions }
 }
 
 /// Writes lessons. A lesson is a pure function of seed and index.
@@ -68,7 +68,7 @@ public struct LessonWriter: Sendable {
     return Lesson(scene: scene, items: items)
   }
 
-  /// A lesson of answers to questions of `kinds`, and the picture's caption among them.
+  /// A lesson of answers to questions of `kinds`, and the image's caption among them.
   public func studentLesson(
     _ index: UInt64, items count: Int, kinds: [QuestionKind]
   ) -> Lesson {
@@ -89,7 +89,7 @@ public struct LessonWriter: Sendable {
     draw -= mix.answers
     if draw < mix.judgements { return judged(exercise, in: scene, using: &random) }
     draw -= mix.judgements
-    if draw < mix.newQuestions {
+    if draw < mix.minNewInstructions {
       let new = scene.variation(of: exercise.question, using: &random)
       return new.map { asked($0, after: exercise.question) } ?? answered(exercise)
     }

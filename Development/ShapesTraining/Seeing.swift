@@ -18,7 +18,7 @@ extension Scene {
     }
   }
 
-  /// The words of each cell, encoded as a picture: in a cell's patch, value n is the weight of
+  /// The words of each cell, encoded as an image: in a cell's patch, value n is the weight of
   /// token n. `WordReader` converts this to the weighted sum of the token embeddings.
   private func wordValues(_ tokenizer: Tokenizer) -> PixelValues {
     let side = Drawing.side
@@ -38,7 +38,7 @@ extension Scene {
     return PixelValues(channels: 3, height: side, width: side, values: values)
   }
 
-  /// The words that describe a cell: its position in the picture, the kind of scene, and its
+  /// The words that describe a cell: its position in the image, the kind of scene, and its
   /// objects. Because their embeddings are summed, their order is lost; the words of an object
   /// inside another and the side of a touching neighbour therefore get half the weight.
   func weightedWords(at place: Place) -> [(word: String, weight: Float)] {

@@ -35,7 +35,7 @@ actor AlignmentWorker: GradientWorker {
     let inputs = scenes.map { scene in
       TrainingInput(
         images: [ModelImage(scene.drawing().pixelValues)],
-        prefix: [TrainingPiece(.image(0), trained: false)])
+        prefix: [TrainingSegment(.image(0), trained: false)])
     }
     let targets = scenes.map(embeddedWords)
     let columns = self.columns

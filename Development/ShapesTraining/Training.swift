@@ -54,7 +54,7 @@ public struct TrainingProgress: Sendable {
 }
 
 /// The settings of AdamW for all models of this module.
-let worldOptimizer = Optimizer(betas: (0.9, 0.98), weightDecay: 0.05, clipNorm: 1)
+let worldOptimizer = Optimizer(betas: (0.9, 0.98), weightDecay: 0.05, maxGradNorm: 1)
 
 /// Where a training saves its state, and how it reports progress.
 public struct TrainingCheckpoints {

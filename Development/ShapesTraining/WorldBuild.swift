@@ -191,13 +191,13 @@ private func drawingLesson(
 
 extension TeacherMix {
   /// For the beginning, which only teaches to answer.
-  static let answering = TeacherMix(answers: 92, judgements: 0, newQuestions: 0, captions: 8)
-  static let everything = TeacherMix(answers: 65, judgements: 20, newQuestions: 10, captions: 5)
+  static let answering = TeacherMix(answers: 92, judgements: 0, minNewInstructions: 0, captions: 8)
+  static let everything = TeacherMix(answers: 65, judgements: 20, minNewInstructions: 10, captions: 5)
   /// For use together with lessons that judge actual answers.
-  static let finishing = TeacherMix(answers: 63, judgements: 14, newQuestions: 18, captions: 5)
+  static let finishing = TeacherMix(answers: 63, judgements: 14, minNewInstructions: 18, captions: 5)
 }
 
-/// Half of the lessons are single questions, half are dialogues with the picture in either
+/// Half of the lessons are single questions, half are dialogues with the image in either
 /// position: the forms in which the student will be tuned and asked.
 private func studentInput(
   _ lesson: Lesson, _ index: UInt64, _ encoder: LessonEncoder

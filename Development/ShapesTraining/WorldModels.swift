@@ -35,7 +35,7 @@ public let worldImageProcessor = ImageProcessor(
   normalization: ImageProcessor.Normalization(
     mean: [0.5, 0.5, 0.5], deviation: [0.25, 0.25, 0.25]))
 
-/// The vision tower: DINOv2's architecture with one patch per cell, so that a picture is nine
+/// The vision tower: DINOv2's architecture with one patch per cell, so that an image is nine
 /// tokens.
 public func towerConfig(patch: Int = Drawing.cellSide) -> VisionConfig {
   VisionConfig(
@@ -61,7 +61,7 @@ public func worldModel(
   let side = vision.imageSize / vision.patchSize
   let config = VisionLanguageConfig(
     tower: vision, projector: ProjectorConfig(projector), decoder: languageConfig(size, tokenizer),
-    imageToken: tokenizer.controlToken(imageTokenName) ?? 0, featureLayer: -1,
+    imageToken: tokenizer.specialToken(imageTokenName) ?? 0, featureLayer: -1,
     imageTokenCount: side * side)
   let model = Model.random(
     .visionLanguage(config),

@@ -6,9 +6,9 @@ import Shapes
 public let worldPromptRoles = PromptRole.allCases.filter { $0 != .preference }
 
 /// Control tokens, with the lowest ids in this order.
-private let controls = ["<pad>", "<unk>", "<s>", "</s>", "<image>"]
+private let specialTokens = ["<pad>", "<unk>", "<s>", "</s>", "<image>"]
 
-/// The control token that stands for the picture.
+/// The control token that stands for the image.
 let imageTokenName = "<image>"
 
 /// A word-level tokenizer for the words of the world and of the prompts, and the scores.
@@ -20,9 +20,9 @@ public func worldTokenizer(prompts: [PromptRole: String]) throws(FormatError) ->
   for text in prompts.values { known.formUnion(worldTokens(of: text)) }
   known.formUnion((1...10).map(String.init))
   known.subtract(["{", "}", "_"])
-  let entries = (controls + known.sorted()).enumerated()
+  let entries = (specialTokens + known.sorted()).enumerated()
   let vocabulary = entries.map { "\(quoted($0.element)):\($0.offset)" }
-  let added = controls.enumerated().map { id, name in
+  let added = specialTokens.enumerated().map { id, name in
     """
     {"id":\(id),"content":\(quoted(name)),"special":true,"single_word":false,"lstrip":false,\
     "rstrip":false,"normalized":false}

@@ -46,7 +46,7 @@ extension Simulator {
     guard let member = local.member, member.isWhole, hostile == nil else { return }
     let (id, step, found) = (local.plan.training, member.step, check(of: local.weights))
     if expectedLosses == nil {
-      if plan.wrongWorker == nil { weightsAfter[id, default: [:]][step] = found }
+      if plan.faultyWorker == nil { weightsAfter[id, default: [:]][step] = found }
     } else if let right = weightsAfter[id]?[step], right != found {
       stray = stray ?? .memberDiffers(worker, id, step: step)
     }
@@ -74,9 +74,9 @@ extension Simulator {
     guard let status = coordinator?.machine.status(at: .zero),
       let iteration = iterationOfPools(in: phase), status.phase == phase.name
     else { return }
-    let machine = PoolSizes(tuning: status.tuningPool, cache: status.cachePool)
+    let machine = PoolSizes(fineTuning: status.tuningPool, cache: status.cachePool)
     let stored = PoolSizes(
-      tuning: store.tuningIteration.count { $0 >= iteration }, cache: store.instructions.count)
+      fineTuning: store.tuningIteration.count { $0 >= iteration }, cache: store.instructions.count)
     if machine != stored {
       violations.append(.poolsDifferAfterRestart(machine: machine, store: stored))
     }
@@ -87,7 +87,7 @@ extension Simulator {
     switch phase {
     case .preparing, .finished: nil
     case .pretraining, .evaluating(iteration: 0): 1
-    case .answering(let iteration), .tuning(let iteration), .evaluating(let iteration),
+    case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
       .assessing(let iteration), .augmenting(let iteration):
       iteration
     }
@@ -115,9 +115,9 @@ extension Simulator {
     if world.input.hasCaptions, store.losses[.pretraining] == nil {
       violations.append(.learnedNothing(.pretraining))
     }
-    let tuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }
-    for iteration in tuned.sorted() where store.losses[TrainingID(iteration: iteration)] == nil {
-      violations.append(.learnedNothing(.tuning(iteration: iteration)))
+    let fineTuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }
+    for iteration in fineTuned.sorted() where store.losses[TrainingID(iteration: iteration)] == nil {
+      violations.append(.learnedNothing(.fineTuning(iteration: iteration)))
     }
     let assessments = Dictionary(grouping: store.assessments, by: \.iteration)
     for iteration in assessments.keys.sorted() {
@@ -159,7 +159,7 @@ extension Simulator {
       case .judgement(let id, let iteration, let order, _):
         if (try? parseJudgement(result.text, order: order)) == nil { continue }
         orders[Judged(id: id, iteration: iteration), default: []].insert(order)
-      case .newInstruction, .evaluation, .tuning: continue
+      case .newInstruction, .evaluation, .fineTuning: continue
       }
     }
     for assessed in store.assessments {
@@ -167,7 +167,7 @@ extension Simulator {
       let key = Judged(id: assessed.instruction, iteration: assessed.iteration)
       // Equal answers need no judge.
       if let teacher = teacherAnswers[key.id], let student = studentAnswers[key],
-        likeness(of: student, to: teacher) == 1
+        similarity(of: student, to: teacher) == 1
       {
         continue
       }

@@ -35,7 +35,7 @@ public struct DecisionTrial {
     random = SeededRandom(seed: verification?.seed ?? 0, "wrong results")
     workers = (0..<count).map { WorkerID(name: "w\($0)", incarnation: 1) }
     held = Array(repeating: [], count: count)
-    // Six questions about each picture, as long as real ones.
+    // Six questions about each image, as long as real ones.
     pool = (0..<instructions).map { number in
       Instruction(
         id: InstructionID(Int64(number + 1)),
@@ -52,7 +52,7 @@ public struct DecisionTrial {
       run: "decisions", prompts: prompts, teacherTemplate: .plain, studentTemplate: .plain,
       teacher: role, student: role,
       judge: RoleSampling(temperature: 0, maxTokens: Self.judgementTokens), augmentor: role,
-      pretrain: recipe, tune: recipe)
+      pretrain: recipe, finetune: recipe)
     settings.verification = verification
     machine = RunMachine(
       settings: settings, restored: RestoredRun(), address: { simulatedDigest($0.canonicalBytes) },
@@ -123,7 +123,7 @@ public struct DecisionTrial {
       case .request(.buildDataset(let training)):
         take(.datasetBuilt(training, dataset: simulatedDigest("samples"), samples: 1))
       case .persist(.phase(.augmenting)): isOver = true
-      case .note(.computesWrongly): resultsUntilFound = resultsOfFirst
+      case .note(.corruptsResults): resultsUntilFound = resultsOfFirst
       case .send, .persist, .note, .request: continue
       }
     }

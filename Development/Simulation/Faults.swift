@@ -113,7 +113,7 @@ struct FaultPlan: Sendable {
   /// The worker that lies, if there is one: the last.
   var hostile: Int?
   /// This worker computes wrongly, once in so many results.
-  var wrongWorker: (number: Int, every: Int)?
+  var faultyWorker: (number: Int, every: Int)?
 
   /// - Parameter workers: the honest ones.
   init(_ faults: FaultSet, workers: Int, seed: UInt64) {
@@ -128,7 +128,7 @@ struct FaultPlan: Sendable {
     }
     if faults.contains(.wrongResults) {
       var draw = SeededRandom(seed: seed, "wrong worker")
-      wrongWorker = (draw.below(workers), every: seed.isMultiple(of: 2) ? 10 : 2)
+      faultyWorker = (draw.below(workers), every: seed.isMultiple(of: 2) ? 10 : 2)
     }
     failures = FaultPlan.failures(faults, workers: workers, seed: seed)
     let window = faults.isEmpty ? 0.0 : 20 + 80 * random.unit()
@@ -223,7 +223,7 @@ struct FaultPlan: Sendable {
       failing.allSatisfy { isBroken($0.worker) || isHostile($0.worker) }
         // Other faults may have kept all honest workers away.
         && (actions.count > 2 || failing.contains { isBroken($0.worker) })
-    case .notFinite, .badRecords, .nothingLearned, .noSamples: false
+    case .notFinite, .badRecords, .noUsableResults, .noSamples: false
     }
   }
 }

@@ -5,7 +5,7 @@ import ExchangePlan
 /// A task that no worker can complete, in some of the simulated worlds. The run has to give up with
 /// this reason.
 enum Hopeless: Hashable, Sendable {
-  /// One sample of a training shows a picture that cannot be read.
+  /// One sample of a training shows an image that cannot be read.
   case sample(TrainingID, step: Int, rank: Int)
   case notFinite(TrainingID, step: Int)
   case noSamples(TrainingID)
@@ -78,7 +78,7 @@ extension RunFailure {
     case .notFinite(let training, let step, _): "\(training) step \(step) is not finite"
     case .model(let model, _, _): "model \(model)"
     case .badRecords(let phase, _, _, _, _): "too much was given up while \(phase)"
-    case .nothingLearned(let phase, _, _, _): "nothing came of \(phase)"
+    case .noUsableResults(let phase, _, _, _): "nothing came of \(phase)"
     case .noSamples(let training): "\(training) has no samples"
     }
   }

@@ -80,7 +80,7 @@ extension Simulator {
   /// It lies about its kernels only beside others: the first workers that compute decide which
   /// kernels a run needs.
   private func hello(_ worker: SimulatedWorker, _ hostile: inout HostileWorker) -> WorkerHello {
-    let kernelSet = hostile.one(of: ["simulated", "simulated", "another", outsideAnswers])
+    let kernelSet = hostile.one(of: ["simulated", "simulated", "another", externalAnswers])
     return WorkerHello(
       protocolVersion: hostile.isLucky(8) ? 1 : protocolVersion, worker: anyone(&hostile),
       threads: hostile.number(near: 1, in: 1...65_536),
@@ -88,7 +88,7 @@ extension Simulator {
       kernelSet: store.kernelSets.count { $0.worker != worker.name } > 1 ? kernelSet : "simulated",
       peerEndpoint: "tcp://\(hostile.isLucky() ? worker.name : "nowhere"):1",
       peerPublicKey: String(repeating: "h", count: 40),
-      models: hostile.isLucky() ? [] : [digest(&hostile), OutsideTuning.model])
+      models: hostile.isLucky() ? [] : [digest(&hostile), ExternalFineTuning.model])
   }
 
   /// Its own jobs may fail. If they succeed, it is with the true result.
@@ -144,11 +144,11 @@ extension Simulator {
         hostile.one(of: failures), tries: hostile.number(near: 2, in: .counts))
     default:
       let shards = hostile.number(near: shardCount(of: parameterCount), in: .parts)
-      let epoch = Int(store.trainings[training]?.epoch ?? 0)
+      let attempt = Int(store.trainings[training]?.attempt ?? 0)
       return .following(
         TrainingProgress(
           rollbackGeneration: hostile.isLucky()
-            ? 0 : UInt64(hostile.number(near: epoch, in: .counters)),
+            ? 0 : UInt64(hostile.number(near: attempt, in: .counters)),
           elements: hostile.number(near: parameterCount, in: .elements),
           step: hostile.number(
             near: step, in: bug == .trustNumbers ? 0...(.max) : .steps),
@@ -157,7 +157,7 @@ extension Simulator {
           summed: hostile.isLucky()
             ? nil
             : SummedShards(
-              epoch: UInt64(hostile.number(near: epoch, in: .counters)),
+              attempt: UInt64(hostile.number(near: attempt, in: .counters)),
               shards: hostile.shards(of: shards))))
     }
   }
@@ -170,7 +170,7 @@ extension Simulator {
     guard var vote = local.vote, voters.count > 2 else { return nil }
     if hostile.isLucky(4) {
       vote.step = hostile.number(near: vote.step, in: .steps)
-      vote.epoch = UInt64(hostile.number(near: Int(vote.epoch), in: .counters))
+      vote.attempt = UInt64(hostile.number(near: Int(vote.attempt), in: .counters))
     }
     if hostile.isLucky(4) { vote.loss = hostile.real(near: vote.loss) }
     if hostile.isLucky(4) {
@@ -197,10 +197,10 @@ extension Simulator {
   ) -> (PeerMessage, WorkerID) {
     let training = training(&hostile)
     let (step, _) = steps(of: training)
-    let epoch = UInt64(
-      hostile.number(near: Int(store.trainings[training]?.epoch ?? 0), in: .counters))
+    let attempt = UInt64(
+      hostile.number(near: Int(store.trainings[training]?.attempt ?? 0), in: .counters))
     // Others keep messages of epochs that they have not heard of: it could own the cells by then.
-    let isOpen = epoch <= store.trainings[training]?.epoch ?? 0
+    let isOpen = attempt <= store.trainings[training]?.attempt ?? 0
     let parts = (0...hostile.random(below: 3)).compactMap { _ -> PeerPart? in
       let version = hostile.number(near: step, in: .steps)
       let state = hostile.one(
@@ -216,7 +216,7 @@ extension Simulator {
         of: [
           PeerCell.partial(node), .sum, .state(state, step: version), .change(step: version),
         ])
-      if case .partial = what, hostile.wasMember(of: epoch, training) { return nil }
+      if case .partial = what, hostile.wasMember(of: attempt, training) { return nil }
       let count = hostile.isLucky(4) || !cells.indices.contains(cell) ? 1 : cells[cell].count
       let ranks = [
         RankStatistics(
@@ -225,7 +225,7 @@ extension Simulator {
       ]
       return .cell(what, cell: cell, Array(repeating: 9, count: count), ranks)
     }
-    return (PeerMessage(training: training, epoch: epoch, parts: parts), anyone(&hostile))
+    return (PeerMessage(training: training, attempt: attempt, parts: parts), anyone(&hostile))
   }
 
   // MARK: What it knows

@@ -57,7 +57,7 @@ struct HostileWorker {
   /// Remembers what it is asked to compute, even if it does not hear of it.
   mutating func remember(_ plan: StepPlan, name: String) {
     guard let place = plan.members.firstIndex(where: { $0.worker.name == name }) else { return }
-    epochs[plan.training, default: []].insert(plan.epoch)
+    epochs[plan.training, default: []].insert(plan.attempt)
     for (shard, replicas) in plan.shards.enumerated() where replicas.owner == place {
       owned[plan.training, default: []].insert(shard)
     }
@@ -100,8 +100,8 @@ struct HostileWorker {
   mutating func draw() -> UInt64 { random.next() }
   mutating func random(below bound: Int) -> Int { random.below(bound) }
 
-  mutating func shards(of count: Int) -> PieceSet {
-    var set = isLucky() ? PieceSet(all: count) : PieceSet(none: count)
+  mutating func shards(of count: Int) -> ChunkSet {
+    var set = isLucky() ? ChunkSet(all: count) : ChunkSet(none: count)
     if count > 0 { set.insert(random.below(count)) }
     return set
   }
@@ -111,8 +111,8 @@ struct HostileWorker {
     owned[training]?.contains(shard) == true
   }
 
-  func wasMember(of epoch: UInt64, _ training: TrainingID) -> Bool {
-    epochs[training]?.contains(epoch) == true
+  func wasMember(of attempt: UInt64, _ training: TrainingID) -> Bool {
+    epochs[training]?.contains(attempt) == true
   }
 }
 

@@ -83,7 +83,7 @@ struct LeaseChecker {
         leases[job]?.removeAll { $0.worker.name == worker.name && $0.worker != worker }
       }
     case .phase, .instructionsAdded, .jobsCreated, .failed, .duplicate, .assessed, .proposed,
-      .trainingPlanned, .epochOpened, .rolledBack, .stepCommitted, .stepConfirmed, .shardSaved,
+      .trainingPlanned, .attemptOpened, .rolledBack, .stepCommitted, .stepConfirmed, .shardSaved,
       .checkpointed, .trainingFinished, .evaluated, .workerBusy, .stepCost, .distrusted:
       break
     }

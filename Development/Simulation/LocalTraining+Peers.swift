@@ -10,7 +10,7 @@ extension Simulator {
     guard let local = worker.training, let number = workerNumbers[peer.name] else { return }
     if worker.number == hostile?.number, hostile?.letsPeersKnow == false { return }
     let message = PeerMessage(
-      training: local.plan.training, epoch: local.epochSeen, parts: parts)
+      training: local.plan.training, attempt: local.attemptSeen, parts: parts)
     let copies = network.fate(from: .worker(worker.number), to: .worker(number), at: now)
     if copies.isEmpty { worker.training?.lost[peer, default: []] += parts }
     for delay in copies {
@@ -19,8 +19,8 @@ extension Simulator {
   }
 
   /// Sends lost messages again, because an open connection loses nothing in reality.
-  func exchangeAgain(epoch: UInt64, _ worker: SimulatedWorker) {
-    guard let local = worker.training, local.epochSeen == epoch, local.member?.plan != nil else {
+  func exchangeAgain(attempt: UInt64, _ worker: SimulatedWorker) {
+    guard let local = worker.training, local.attemptSeen == attempt, local.member?.plan != nil else {
       return
     }
     let lost = local.lost
@@ -30,12 +30,12 @@ extension Simulator {
       if !parts.isEmpty { tellPeer(parts, peer, worker) }
     }
     decide(worker) { $0.askAgain() }
-    schedule(.exchange(epoch: epoch), for: worker, after: .seconds(1))
+    schedule(.exchange(attempt: attempt), for: worker, after: .seconds(1))
   }
 
   func hear(_ message: PeerMessage, from sender: WorkerID, _ worker: SimulatedWorker) {
     guard let local = worker.training, message.training == local.plan.training else { return }
-    let isEarly = local.member == nil || message.epoch > local.epochSeen
+    let isEarly = local.member == nil || message.attempt > local.attemptSeen
     if isEarly, local.early.count < 64 {
       var kept = message
       kept.parts = message.parts.filter { !$0.isState }
@@ -60,7 +60,7 @@ extension Simulator {
           $0.received(.change(step: step), cell: cell, values, ranks: [], from: sender)
         }
       case .cell(let what, let cell, let values, let ranks):
-        guard message.epoch == worker.training?.epochSeen else { continue }
+        guard message.attempt == worker.training?.attemptSeen else { continue }
         var values = values
         if bug == .sumInArrivalOrder, case .partial = what {
           values = inArrivalOrder(values, cell, worker)

@@ -6,8 +6,8 @@ import WorkerCore
 // Loading and saving the state of a training, and exporting the student.
 
 extension Simulator {
-  func momentsLoaded(shard: Int, epoch: UInt64, _ worker: SimulatedWorker) {
-    guard let local = worker.training, local.epochSeen == epoch, let plan = local.member?.plan
+  func momentsLoaded(shard: Int, attempt: UInt64, _ worker: SimulatedWorker) {
+    guard let local = worker.training, local.attemptSeen == attempt, let plan = local.member?.plan
     else { return }
     switch plan.base {
     case nil: return
@@ -18,7 +18,7 @@ extension Simulator {
     case .checkpoint(let checkpoint):
       guard reachesCoordinator(worker) else {
         schedule(
-          .momentsLoaded(shard: shard, epoch: epoch), for: worker, after: .seconds(1))
+          .momentsLoaded(shard: shard, attempt: attempt), for: worker, after: .seconds(1))
         return
       }
       let saved = manifests[checkpoint.state]?.first { $0.shard == shard }

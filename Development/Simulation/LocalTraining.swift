@@ -16,7 +16,7 @@ struct LocalTraining {
   var fetchToken = 0
   var isFetching = false
   var failure: (reason: JobFailure, tries: Int)?
-  var epochSeen: UInt64 = 0
+  var attemptSeen: UInt64 = 0
   /// Its vote in the open epoch, sent again if the coordinator repeats the plan.
   var vote: StepVote?
   /// Checksums of the gradients that it computed in the open epoch, by rank.
@@ -68,9 +68,9 @@ extension Simulator {
     if local.plan.training != plan.training {
       local = LocalTraining(plan: plan)
     } else if local.plan.rollbackGeneration < plan.rollbackGeneration || local.failure != nil {
-      let epoch = local.epochSeen
+      let attempt = local.attemptSeen
       local = LocalTraining(plan: plan)
-      local.epochSeen = epoch
+      local.attemptSeen = attempt
     }
     if local.member != nil {
       say(.trainingStatus(plan.training, local.trainingStatus), worker)
@@ -135,16 +135,16 @@ extension Simulator {
 
   func open(_ plan: StepPlan, _ worker: SimulatedWorker) {
     guard let local = worker.training, local.plan.training == plan.training,
-      local.member != nil, plan.epoch >= local.epochSeen, local.plan.isCurrent(epoch: plan.epoch)
+      local.member != nil, plan.attempt >= local.attemptSeen, local.plan.isCurrent(attempt: plan.attempt)
     else { return }
-    if plan.epoch == local.epochSeen {
+    if plan.attempt == local.attemptSeen {
       if let vote = local.vote { say(.vote(vote), worker) }
       return
     }
     if let before = plan.before, local.member?.step == plan.step - 1 {
       apply(before, step: plan.step - 1, worker)
     }
-    worker.training?.epochSeen = plan.epoch
+    worker.training?.attemptSeen = plan.attempt
     worker.training?.vote = nil
     worker.training?.checks = [:]
     worker.training?.lost = [:]
@@ -153,15 +153,15 @@ extension Simulator {
     let early = worker.training?.early ?? []
     worker.training?.early = []
     for (message, sender) in early { hear(message, from: sender, worker) }
-    schedule(.exchange(epoch: plan.epoch), for: worker, after: .seconds(1))
+    schedule(.exchange(attempt: plan.attempt), for: worker, after: .seconds(1))
     sendStatus(worker)
   }
 
   func computed(
-    _ id: TrainingID, epoch: UInt64, _ program: [ReductionInstruction], _ worker: SimulatedWorker
+    _ id: TrainingID, attempt: UInt64, _ program: [ReductionInstruction], _ worker: SimulatedWorker
   ) {
     // Epochs begin anew in each training, and a slow worker may be in the next one by now.
-    guard let local = worker.training, local.plan.training == id, local.epochSeen == epoch,
+    guard let local = worker.training, local.plan.training == id, local.attemptSeen == attempt,
       let plan = local.member?.plan
     else { return }
     if let failure = world.failure(of: local.plan.training, plan.step, program) ?? worker.fail() {
@@ -232,7 +232,7 @@ extension Simulator {
     case .compute(let program): compute(program, plan, worker)
     case .load(let shard):
       schedule(
-        .momentsLoaded(shard: shard, epoch: plan.epoch), for: worker,
+        .momentsLoaded(shard: shard, attempt: plan.attempt), for: worker,
         after: .milliseconds(10 + random.below(300)))
     case .write(let part, let cell, let values): write(part, cell, values, worker)
     case .add(let cell, let change): add(change, cell, worker)
@@ -253,7 +253,7 @@ extension Simulator {
     let place = worker.training?.member?.place
     let ranks = plan.rankOwners.count { $0 == place }
     let time = Duration.milliseconds(50 + random.below(100)) * worker.slowness * (1 + ranks)
-    schedule(.computed(plan.training, epoch: plan.epoch, program), for: worker, after: time)
+    schedule(.computed(plan.training, attempt: plan.attempt, program), for: worker, after: time)
   }
 
   /// Consequences of a failure, up to the next try, do not count as failures of their own.
@@ -320,7 +320,7 @@ extension Simulator {
     let ranks = plan.rankOwners.count { $0 == member.place }
     let slowness = bug == .reportSpeedAsTime ? 1 / worker.slowness : worker.slowness
     let vote = StepVote(
-      training: local.plan.training, epoch: plan.epoch, step: plan.step,
+      training: local.plan.training, attempt: plan.attempt, step: plan.step,
       loss: treeSum(known.map(\.lossSum)) / Double(max(tokens, 1)), tokens: tokens, sums: sums,
       computing: .milliseconds(Int(100 * slowness) * (1 + ranks)),
       ranks: local.checks.keys.sorted().map { RankCheck(rank: $0, check: local.checks[$0] ?? 0) },
@@ -331,7 +331,7 @@ extension Simulator {
       let squares = sums.reduce(0) { $0 + $1.sumOfSquares }
       apply(
         StepTotals(
-          loss: vote.loss, tokens: tokens, sumOfSquares: squares, epoch: plan.epoch),
+          loss: vote.loss, tokens: tokens, sumOfSquares: squares, attempt: plan.attempt),
         step: plan.step, worker)
     }
   }
@@ -343,7 +343,7 @@ extension Simulator {
     _ worker: SimulatedWorker
   ) {
     guard let local = worker.training, local.plan.training == id,
-      local.plan.isCurrent(epoch: totals.epoch),
+      local.plan.isCurrent(attempt: totals.attempt),
       let member = local.member, member.step == step, let plan = member.plan, plan.step == step
     else { return }
     apply(totals, step: step, worker)
@@ -362,7 +362,7 @@ extension Simulator {
   }
 
   func apply(_ totals: StepTotals, step: Int, _ worker: SimulatedWorker) {
-    guard let cells = worker.training?.member?.commit(step: step, epoch: totals.epoch)
+    guard let cells = worker.training?.member?.commit(step: step, attempt: totals.attempt)
     else { return }
     var changes: [Int: [Float]] = [:]
     for cell in cells {

@@ -15,7 +15,7 @@ struct MembershipChecker {
   private var brokenLinks: [WorkerID: Set<WorkerID>] = [:]
   private var training: TrainingID?
   /// Of the newest plan. Each training counts its epochs from 1.
-  private var newest = (training: TrainingID.pretraining, epoch: UInt64(0))
+  private var newest = (training: TrainingID.pretraining, attempt: UInt64(0))
   private var members: [WorkerID] = []
   private(set) var violations: [Violation] = []
 
@@ -59,8 +59,8 @@ struct MembershipChecker {
 
   /// Plans are repeated for members that may have missed them; only a new one is a decision.
   private mutating func opened(_ plan: StepPlan) {
-    guard (plan.training, plan.epoch) > newest else { return }
-    newest = (plan.training, plan.epoch)
+    guard (plan.training, plan.attempt) > newest else { return }
+    newest = (plan.training, plan.attempt)
     members = plan.members.map(\.worker)
     guard plan.training == training else { return }
     for worker in members {
@@ -75,6 +75,6 @@ struct MembershipChecker {
     if worker.name == hostile { return }
     let others = members.filter { $0.name != worker.name }.compactMap { slowness[$0.name] }
     guard let its = slowness[worker.name], let quickest = others.min() else { return }
-    if its <= quickest { violations.append(.quickLeftOut(worker)) }
+    if its <= quickest { violations.append(.quickExcluded(worker)) }
   }
 }

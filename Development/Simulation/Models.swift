@@ -80,10 +80,10 @@ extension Simulator {
   func falsifies(
     _ worker: SimulatedWorker, _ training: TrainingID, _ plan: StepPlan, _ rank: Int
   ) -> Bool {
-    guard let wrong = self.plan.wrongWorker, wrong.number == worker.number else { return false }
+    guard let wrong = self.plan.faultyWorker, wrong.number == worker.number else { return false }
     var random = SeededRandom(
       seed: UInt64(training.iteration) << 32 | UInt64(plan.step), "falsified gradient",
-      plan.epoch << 16 | UInt64(rank))
+      plan.attempt << 16 | UInt64(rank))
     return random.below(wrong.every) == 0
   }
 }

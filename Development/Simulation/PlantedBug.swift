@@ -7,12 +7,12 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case ignoreAttempts
   /// A second result for a job is stored as if it had been accepted.
   case acceptTwins
-  /// Requests are distinguished only by model, picture and token limit.
+  /// Requests are distinguished only by model, image and token limit.
   case coarseAddress
   /// The store forgets on a restart which worker has leased which job.
   case forgetLeases
   /// The store forgets on a restart which epochs were used.
-  case forgetEpoch
+  case forgetAttempt
   /// The store forgets on a restart how often jobs were handed out.
   case forgetAttempts
   /// The store records every third step as the following one.

@@ -25,7 +25,7 @@ public struct SimulationOutcome: Sendable {
 
 /// Runs one history with faults and the same run without, and compares the results.
 ///
-/// Everything follows from the seed: the world (pool, pictures, judges), the number of workers, the
+/// Everything follows from the seed: the world (pool, images, judges), the number of workers, the
 /// fate of each message, each crash. The faults end after a while, and then the run has to finish
 /// in time.
 ///
@@ -106,14 +106,14 @@ func simulate(
   let workers = faults.workers(&random)
   let plan = reduced(FaultPlan(faults, workers: workers, seed: seed))
   let isAllConfirmed =
-    plan.wrongWorker == nil || world.settings.verification.map { $0.share == 1 } ?? true
+    plan.faultyWorker == nil || world.settings.verification.map { $0.share == 1 } ?? true
   let simulator = Simulator(
     seed: seed, world: world, plan: plan, bug: bug,
     expectedLosses: isAllConfirmed ? expected.losses : nil,
     weightsAfter: undisturbed.weightsAfter, fingerprinted: fingerprinted)
   simulator.run()
   // What a student has learned before the worker was found stays.
-  let isSame = isAllConfirmed || !simulator.store.mayHaveLearnedWrongly
+  let isSame = isAllConfirmed || !simulator.store.mayBeCorrupted
   var violations = undisturbed.violations + simulator.violations
   if violations.isEmpty {
     violations =

@@ -16,10 +16,10 @@ enum WorkerTimer: Hashable, Sendable {
   /// Model, samples and state have been fetched.
   case fetched(token: Int)
   /// The gradients of its virtual ranks are computed.
-  case computed(TrainingID, epoch: UInt64, [ReductionInstruction])
+  case computed(TrainingID, attempt: UInt64, [ReductionInstruction])
   /// Lost messages of the epoch are sent again.
-  case exchange(epoch: UInt64)
-  case momentsLoaded(shard: Int, epoch: UInt64)
+  case exchange(attempt: UInt64)
+  case momentsLoaded(shard: Int, attempt: UInt64)
   case shardSaved(TrainingID, step: Int, shard: Int, weights: [Float], moments: [Float])
   case exported(TrainingID)
   /// The links to other workers are tested.
@@ -173,11 +173,11 @@ extension Simulator {
       offer(worker)
       schedule(.offer, for: worker, after: .seconds(2))
     case .fetched(let token): fetched(token: token, worker)
-    case .computed(let training, let epoch, let program):
-      computed(training, epoch: epoch, program, worker)
-    case .exchange(let epoch): exchangeAgain(epoch: epoch, worker)
-    case .momentsLoaded(let shard, let epoch):
-      momentsLoaded(shard: shard, epoch: epoch, worker)
+    case .computed(let training, let attempt, let program):
+      computed(training, attempt: attempt, program, worker)
+    case .exchange(let attempt): exchangeAgain(attempt: attempt, worker)
+    case .momentsLoaded(let shard, let attempt):
+      momentsLoaded(shard: shard, attempt: attempt, worker)
     case .shardSaved(let id, let step, let shard, let weights, let moments):
       shardSaved(
         id, step: step, shard: shard, weights: weights, moments: moments, worker)
@@ -263,7 +263,7 @@ extension Simulator {
       result.text += " \(assignment.attempt)"
       outcome = .success(result)
     }
-    if let wrong = plan.wrongWorker, wrong.number == worker.number {
+    if let wrong = plan.faultyWorker, wrong.number == worker.number {
       outcome = falsified(outcome, assignment, every: wrong.every)
     }
     let reports = worker.queue.finish([

@@ -40,7 +40,7 @@ public struct SimulationCounts: Hashable, Sendable {
   /// Failures of workers in a training.
   public var trainingFailures = 0
   /// Workers that were found to compute wrongly.
-  public var wrongWorkers = 0
+  public var faultyWorkers = 0
   /// Runs that gave up.
   public var gaveUp = 0
   /// Messages that a hostile worker has sent besides those of its program.
@@ -70,7 +70,7 @@ public struct SimulationCounts: Hashable, Sendable {
     a.membersFailed += b.membersFailed
     a.trainingFailures += b.trainingFailures
     a.gaveUp += b.gaveUp
-    a.wrongWorkers += b.wrongWorkers
+    a.faultyWorkers += b.faultyWorkers
     a.forged += b.forged
     a.workerCrashes += b.workerCrashes
     a.stalls += b.stalls
@@ -112,10 +112,10 @@ public struct SimulationCounts: Hashable, Sendable {
     case .steppedBack: stepsBack += 1
     case .trainingFailed: trainingFailures += 1
     case .gaveUp: gaveUp += 1
-    case .computesWrongly: wrongWorkers += 1
+    case .corruptsResults: faultyWorkers += 1
     case .joined, .refused, .suspected, .disconnected, .recovered, .left, .duplicateResultMismatch,
       .invalidMessage, .reachable, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .membersChanged,
-      .phase, .answersCutOff:
+      .phase, .answersTruncated:
       break
     }
   }

@@ -5,7 +5,7 @@ import WorkerCore
 /// A message between two members of a training.
 struct PeerMessage: Hashable, Sendable {
   var training: TrainingID
-  var epoch: UInt64
+  var attempt: UInt64
   var parts: [PeerPart]
 }
 

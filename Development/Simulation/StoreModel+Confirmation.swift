@@ -15,7 +15,7 @@ extension StoreModel {
   /// Discards what only this worker has computed, and all that came after the last training.
   mutating func distrust(_ name: String) {
     distrusted.insert(name)
-    mayHaveLearnedWrongly = trainings.values.contains { $0.export != nil }
+    mayBeCorrupted = trainings.values.contains { $0.export != nil }
     var discarded: Set<JobID> = []
     for place in jobs.indices {
       jobs[place].unconfirmed.removeAll { $0.worker.name == name }
@@ -70,7 +70,7 @@ extension JobKind {
     case .teacherAnswer: nil
     case .studentAnswer(_, let iteration), .judgement(_, let iteration, _, _),
       .newInstruction(_, let iteration), .evaluation(_, _, _, let iteration),
-      .tuning(let iteration):
+      .fineTuning(let iteration):
       iteration
     }
   }

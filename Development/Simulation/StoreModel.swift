@@ -48,7 +48,7 @@ struct StoreModel {
   /// Names of workers that computed wrongly.
   var distrusted: Set<String> = []
   /// Whether a student had learned before a worker was found to compute wrongly, or none was found.
-  var mayHaveLearnedWrongly = true
+  var mayBeCorrupted = true
   private(set) var violations: [Violation] = []
   let bug: PlantedBug?
 
@@ -81,16 +81,16 @@ struct StoreModel {
       proposals.append(RestoredRun.Proposal(from: from, iteration: iteration, outcome: outcome))
     case .trainingPlanned(let plan):
       trainings[plan.training] = RestoredTraining(
-        plan: plan, epoch: trainings[plan.training]?.epoch ?? 0, stepsCommitted: 0,
+        plan: plan, attempt: trainings[plan.training]?.attempt ?? 0, stepsCommitted: 0,
         lastTotals: nil, export: nil)
-    case .epochOpened(let id, let epoch):
-      if let known = trainings[id]?.epoch, known >= epoch {
-        violations.append(.epochReused(id, epoch: epoch))
+    case .attemptOpened(let id, let attempt):
+      if let known = trainings[id]?.attempt, known >= attempt {
+        violations.append(.attemptReused(id, attempt: attempt))
       }
-      trainings[id]?.epoch = epoch
-    case .rolledBack(let id, let epoch, let toBeginning):
-      trainings[id]?.epoch = epoch
-      trainings[id]?.plan.rollbackGeneration = epoch
+      trainings[id]?.attempt = attempt
+    case .rolledBack(let id, let attempt, let toBeginning):
+      trainings[id]?.attempt = attempt
+      trainings[id]?.plan.rollbackGeneration = attempt
       if toBeginning { trainings[id]?.plan.checkpoint = nil }
       let base = trainings[id]?.plan.baseStep
       trainings[id]?.position = base
@@ -135,7 +135,7 @@ struct StoreModel {
       guard case .done(let result) = stored.state else { return nil }
       return EndedJob(
         id: stored.job.id, purpose: stored.job.purpose, text: result.text,
-        isCutOff: result.stop.isCutOff)
+        isTruncated: result.stop.isTruncated)
     }
     return RestoredRun(
       phase: phase, instructions: instructions,
@@ -145,7 +145,7 @@ struct StoreModel {
       proposals: proposals,
       trainings: trainings.keys.sorted().compactMap { trainings[$0] }.map { training in
         var training = training
-        if bug == .forgetEpoch { training.epoch = 0 }
+        if bug == .forgetAttempt { training.attempt = 0 }
         training.firstUnconfirmed = unconfirmedSteps[training.plan.training]?.min()
         training.workers = Set(kernelSets.map(\.worker))
         return training
@@ -181,7 +181,7 @@ struct StoreModel {
       (.newInstruction(_, let own), .augmenting(let present)),
       (.evaluation(_, _, _, let own), .evaluating(let present)):
       own == present
-    case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _), (.tuning, _):
+    case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _), (.fineTuning, _):
       false
     }
   }

@@ -13,7 +13,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case twoLiveLeases(JobID, WorkerID, WorkerID)
   case attemptReused(JobID, attempt: Int)
   case jobNumberReused(JobID)
-  case epochReused(TrainingID, epoch: UInt64)
+  case attemptReused(TrainingID, attempt: UInt64)
   /// A worker applied a step that was not durable.
   case stateAheadOfCommit(WorkerID, step: Int, committed: Int)
   case stepOutOfOrder(TrainingID, step: Int, committed: Int)
@@ -36,7 +36,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   /// A step began with two members of which the first had reported that it cannot reach the second.
   case unreachableMember(WorkerID, WorkerID, step: Int)
   /// A member was left out of a training as too slow, and no other one computes faster.
-  case quickLeftOut(WorkerID)
+  case quickExcluded(WorkerID)
   /// A number in this worker's message would have ended the coordinator.
   case overflow(WorkerID)
   /// An honest worker was left out for good.
@@ -51,7 +51,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
     case .twoLiveLeases(let job, let a, let b): "\(job) is leased to \(a) and to \(b)"
     case .attemptReused(let job, let attempt): "attempt \(attempt) of \(job) was given out twice"
     case .jobNumberReused(let job): "\(job) was created twice"
-    case .epochReused(let training, let epoch): "epoch \(epoch) of \(training) was opened twice"
+    case .attemptReused(let training, let attempt): "epoch \(attempt) of \(training) was opened twice"
     case .stateAheadOfCommit(let worker, let step, let committed):
       "\(worker) applied \(step) steps, \(committed) are committed"
     case .stepOutOfOrder(let training, let step, let committed):
@@ -72,7 +72,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
     case .learnedNothing(let phase): "ended well, and learned nothing while \(phase)"
     case .unreachableMember(let worker, let peer, let step):
       "step \(step) began with \(worker) and \(peer), which cannot reach each other"
-    case .quickLeftOut(let worker): "\(worker) was left out as slow, and none computes faster"
+    case .quickExcluded(let worker): "\(worker) was left out as slow, and none computes faster"
     case .overflow(let worker): "a number in a message of \(worker) ends the coordinator"
     case .honestExcluded(let worker): "\(worker) was left out for good, and is honest"
     }
@@ -84,11 +84,11 @@ extension Violation {
   public enum Kind: String, Hashable, Sendable, CaseIterable {
     case acceptedTwice, acknowledgedLost, finishedLost, duplicateResultMismatch, twoLiveLeases,
       attemptReused
-    case jobNumberReused, epochReused, stateAheadOfCommit, stepOutOfOrder, lossDiffers
+    case jobNumberReused, attemptReused, stateAheadOfCommit, stepOutOfOrder, lossDiffers
     case weightsDiffer, memberDiffers, reusedUnknown, poolsDifferAfterRestart
     case tooSimilar, judgedInOneOrder
     case reportDiffers, notFinished, gaveUpWithoutCause, learnedNothing
-    case unreachableMember, quickLeftOut, overflow, honestExcluded
+    case unreachableMember, quickExcluded, overflow, honestExcluded
   }
 
   public var kind: Kind {
@@ -100,7 +100,7 @@ extension Violation {
     case .twoLiveLeases: .twoLiveLeases
     case .attemptReused: .attemptReused
     case .jobNumberReused: .jobNumberReused
-    case .epochReused: .epochReused
+    case .attemptReused: .attemptReused
     case .stateAheadOfCommit: .stateAheadOfCommit
     case .stepOutOfOrder: .stepOutOfOrder
     case .lossDiffers: .lossDiffers
@@ -115,7 +115,7 @@ extension Violation {
     case .gaveUpWithoutCause: .gaveUpWithoutCause
     case .learnedNothing: .learnedNothing
     case .unreachableMember: .unreachableMember
-    case .quickLeftOut: .quickLeftOut
+    case .quickExcluded: .quickExcluded
     case .overflow: .overflow
     case .honestExcluded: .honestExcluded
     }
@@ -124,9 +124,9 @@ extension Violation {
 
 /// How many instructions each pool has.
 public struct PoolSizes: Hashable, Sendable, CustomStringConvertible {
-  public var tuning: Int
+  public var fineTuning: Int
   public var cache: Int
-  public var description: String { "\(tuning) instructions to tune on and \(cache) in the cache" }
+  public var description: String { "\(fineTuning) instructions to tune on and \(cache) in the cache" }
 }
 
 /// The parts of a report that must not depend on faults.

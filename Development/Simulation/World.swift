@@ -14,7 +14,7 @@ struct World: Sendable {
 
   init(seed: UInt64, _ faults: FaultSet = []) {
     var random = SeededRandom(seed: seed, "world")
-    let pictures = (0..<(2 + random.below(3))).map { simulatedDigest("picture", UInt64($0)) }
+    let images = (0..<(2 + random.below(3))).map { simulatedDigest("picture", UInt64($0)) }
     // Some pools are larger, so that a phase lasts until a lost worker returns.
     let count = random.below(10) == 0 ? 24 + random.below(16) : 4 + random.below(7)
     pool = (1...count).map { number in
@@ -22,7 +22,7 @@ struct World: Sendable {
       let isDeadly = random.below(60) == 0
       return Instruction(
         id: InstructionID(Int64(number)),
-        images: random.below(8) == 0 ? [] : [pictures[random.below(pictures.count)]],
+        images: random.below(8) == 0 ? [] : [images[random.below(images.count)]],
         text: isDeadly
           ? "\(deadly) \(number)"
           : isPoisoned ? "\(poison) \(number)" : "imported question number \(number) here ?",
@@ -30,7 +30,7 @@ struct World: Sendable {
     }
     let items = (0..<(1 + random.below(3))).map { item in
       EvaluationQuestion(
-        image: random.below(3) == 0 ? nil : pictures[random.below(pictures.count)],
+        image: random.below(3) == 0 ? nil : images[random.below(images.count)],
         text: "examination \(item)")
     }
     captions = random.below(4) == 0 ? 0 : 4 + random.below(6)
@@ -50,11 +50,11 @@ struct World: Sendable {
     }
     draw = SeededRandom(seed: seed, "held out")
     if draw.below(8) == 0 {
-      input.heldOut = 0
+      input.validation = 0
       settings.method.iterations = 3
     }
     if draw.below(3) == 0 {
-      input.freshPictures = (1...3).map { simulatedDigest("fresh picture", UInt64($0)) }
+      input.freshImages = (1...3).map { simulatedDigest("fresh picture", UInt64($0)) }
     }
     if faults.contains(.repeatedFailures) { becomeHopeless(seed: seed) }
   }
@@ -73,9 +73,9 @@ struct World: Sendable {
       method: Method(iterations: 2, judgeAttempts: 2, seed: seed), prompts: shortPrompts(),
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role(.teacher),
       student: role(.student), judge: role(.judge), augmentor: role(.augmentor),
-      pretrain: recipe(.projector), tune: recipe(.projectorAndLanguage))
+      pretrain: recipe(.projector), finetune: recipe(.projectorAndLanguage))
     var draw = SeededRandom(seed: seed, "wire")
-    for part in [\RunSettings.pretrain, \.tune] where draw.below(3) == 0 {
+    for part in [\RunSettings.pretrain, \.finetune] where draw.below(3) == 0 {
       settings[keyPath: part].gradientFormat = .bf16
     }
     draw = SeededRandom(seed: seed, "scores")

@@ -24,7 +24,7 @@ package struct Comd: AsyncParsableCommand {
     groupedSubcommands: [
       CommandGroup(
         name: "Runs",
-        subcommands: [Init.self, Run.self, Report.self, ShowQuestion.self, Replay.self]),
+        subcommands: [Init.self, Run.self, Report.self, ShowInstruction.self, Replay.self]),
       CommandGroup(name: "Clusters", subcommands: [Coordinate.self, Work.self]),
       CommandGroup(
         name: "A run in progress",

@@ -25,14 +25,14 @@ public struct ClusterSettings: Hashable, Sendable {
   public var reading = ReadingSettings()
   public var method: Method
   public var scores = ScoreSource.expected
-  public var taught = TaughtQuestions.all
-  public var samples = SampleForm.questions
-  public var pictures = QuestionPictures.fresh
+  public var trainOn = TrainingScope.all
+  public var samples = SampleFormat.questions
+  public var images = ImageSource.fresh
   public var maxTokens: TokenLimits
   /// Stage 1; trains the projector unless `trainable` says otherwise.
   public var pretrain: TrainingRecipe
   /// The tuning of every iteration.
-  public var tune: TrainingRecipe
+  public var finetune: TrainingRecipe
   public var nounPhrases: NounPhraseSource
   /// A folder whose files take the place of the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
@@ -52,7 +52,7 @@ public struct ClusterSettings: Hashable, Sendable {
     self.method = method
     maxTokens = TokenLimits()
     pretrain = Self.pretrainDefault(seed: method.seed)
-    tune = Self.tuneDefault(seed: method.seed)
+    finetune = Self.finetuneDefault(seed: method.seed)
     nounPhrases = .builtin
     prompts = nil
     timing = TimingSettings()
@@ -81,7 +81,7 @@ public struct ClusterSettings: Hashable, Sendable {
   }
 
   /// Stage 2 as in section 4.1.3: as stage 1 with rate 2e-5; one epoch in each iteration.
-  static func tuneDefault(seed: UInt64) -> TrainingRecipe {
+  static func finetuneDefault(seed: UInt64) -> TrainingRecipe {
     TrainingRecipe(learningRate: 2e-5, trained: .projectorAndLanguage, seed: seed)
   }
 }
@@ -130,27 +130,27 @@ public struct ModelSettings: Hashable, Sendable {
   /// A Hugging Face folder or a GGUF file.
   public var path: String
   /// The conversation template that the model was trained on or, for a student, is tuned on.
-  public var conversation: ConversationTemplate
-  /// The settings name no template: `conversation` is replaced by the model's own, if it has one.
-  public var usesOwnConversation = true
+  public var chatTemplate: ChatTemplate
+  /// The settings name no template: `chatTemplate` is replaced by the model's own, if it has one.
+  public var usesOwnTemplate = true
   /// The settings name a model at the hub: `path` is replaced by its folder in the cache.
   public var hubName: HubName?
   public var precision = Precision.f32
 
-  var conversationName: String {
-    usesOwnConversation ? ConversationTemplate.ownName : conversation.name
+  var chatTemplateName: String {
+    usesOwnTemplate ? ChatTemplate.ownName : chatTemplate.name
   }
 
   /// Without one of its own, a teacher uses the template that LLaVA was tuned on.
   public static func teacher(path: String) -> ModelSettings {
-    ModelSettings(path: path, conversation: .vicunaV1)
+    ModelSettings(path: path, chatTemplate: .vicunaV1)
   }
 
   /// Without one of its own, a student learns the paper's template: `<STOP>` after each instruction
   /// and answer.
   /// - Source: Li et al. 2024, eq. 3 and figure 3.
   public static func student(path: String) -> ModelSettings {
-    ModelSettings(path: path, conversation: .vicunaV1Stop)
+    ModelSettings(path: path, chatTemplate: .vicunaV1Stop)
   }
 }
 
@@ -175,9 +175,9 @@ extension ClusterSettings {
 public struct DataSettings: Hashable, Sendable {
   /// LLaVA's JSON; answers in it are dropped.
   public var instructions: String
-  /// The folder of the pictures that instructions and captions name.
+  /// The folder of the images that instructions and captions name.
   public var images: String
-  /// Pictures and captions for stage 1.
+  /// Images and captions for stage 1.
   public var captions: String?
   /// Dialogues in LLaVA's format for stage 1, learnt unchanged, in place of captions.
   public var conversations: String?
@@ -185,7 +185,7 @@ public struct DataSettings: Hashable, Sendable {
   public var instructionsLimit: Int?
   public var captionsLimit: Int?
   /// Questions that no student learns and that measure each round; nil: as many as suit the data.
-  public var heldOut: Int?
+  public var validation: Int?
   public init(instructions: String, images: String) {
     self.instructions = instructions
     self.images = images
@@ -193,13 +193,13 @@ public struct DataSettings: Hashable, Sendable {
 
   /// How many of so many questions are held out. With fewer than 1,000 none is, unless the settings
   /// say so: 50 cannot tell one round from the next.
-  public func heldOut(of questions: Int) -> Int {
-    if let heldOut { return heldOut }
+  public func validation(of questions: Int) -> Int {
+    if let validation { return validation }
     return questions < 1_000 ? 0 : min(questions / 20, 500)
   }
 
   /// Without captions or dialogues, stage 1 is skipped.
-  public var hasStage1: Bool { captions != nil || conversations != nil }
+  public var hasPretraining: Bool { captions != nil || conversations != nil }
 }
 
 /// How the files under `data` are read.
@@ -209,10 +209,10 @@ public struct ReadingSettings: Hashable, Sendable {
   public var badRecords = 0.01
   /// The encoding of files that are neither UTF-8 nor UTF-16.
   public var encoding = TextEncoding.utf8
-  /// Additional folders from which pictures with absolute paths may be read.
-  public var pictureRoots: [String] = []
-  /// How many questions about each picture the teacher writes if there are no instructions yet.
-  public var questionsEach: Int?
+  /// Additional folders from which images with absolute paths may be read.
+  public var imageRoots: [String] = []
+  /// How many questions about each image the teacher writes if there are no instructions yet.
+  public var instructionsPerImage: Int?
   public init() {}
 }
 

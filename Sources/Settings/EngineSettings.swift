@@ -34,8 +34,8 @@ public struct EngineSettings: Hashable, Sendable {
 extension ClusterSettings {
   /// Whether only commands of the workers' machines compute with a role's model. Then it may be of
   /// any architecture. Stage 1 is always trained by this project's own engine.
-  public func isOutside(_ role: ModelRole) -> Bool {
-    engine?.serve != nil && (role != .student || engine?.train != nil && !data.hasStage1)
+  public func isExternal(_ role: ModelRole) -> Bool {
+    engine?.serve != nil && (role != .student || engine?.train != nil && !data.hasPretraining)
   }
 
   /// Whose answers nobody can check, as a server does not answer twice in the same way; nil if

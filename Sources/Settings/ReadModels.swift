@@ -18,7 +18,7 @@ func readModels(_ section: Section, _ places: PathResolver) -> NamedModels? {
     return section.section(role.rawValue, required: required) { model in
       if model.entry("endpoint") == nil { return readModel(model, places, role) }
       endpoints[role] = readEndpoint(model, places)
-      return ModelSettings(path: "", conversation: .messages)
+      return ModelSettings(path: "", chatTemplate: .messages)
     }
   }
   let teacher = model(.teacher, required: true)
@@ -45,12 +45,12 @@ private func readModel(
   let path = hubName?.description ?? places.path(section, "path", required: true) ?? ""
   var model: ModelSettings = role == .student ? .student(path: path) : .teacher(path: path)
   model.hubName = hubName
-  if section.entry("conversation")?.node.scalar?.string != ConversationTemplate.ownName,
+  if section.entry("conversation")?.node.scalar?.string != ChatTemplate.ownName,
     let named = section.value("conversation", .conversation)
   {
-    (model.conversation, model.usesOwnConversation) = (named, false)
+    (model.chatTemplate, model.usesOwnTemplate) = (named, false)
   }
-  section.take("precision", role == .student ? .tuned : .oneOf, into: &model.precision)
+  section.take("precision", role == .student ? .fineTuned : .oneOf, into: &model.precision)
   return path.isEmpty ? nil : model
 }
 

@@ -12,32 +12,32 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   let data = root.section("data", required: true) { section in
     section.take("bad_records", .number(0...1), into: &reading.badRecords)
     section.take("encoding", .oneOf, into: &reading.encoding)
-    reading.pictureRoots = places.paths(section, "picture_roots")
-    reading.questionsEach = section.value("questions_each", .integer(1...100))
+    reading.imageRoots = places.paths(section, "picture_roots")
+    reading.instructionsPerImage = section.value("questions_each", .integer(1...100))
     return readData(section, places)
   }
   var scores = ScoreSource.expected
-  var taught = TaughtQuestions.all
-  var samples = SampleForm.questions
-  var pictures = QuestionPictures.fresh
+  var trainOn = TrainingScope.all
+  var samples = SampleFormat.questions
+  var images = ImageSource.fresh
   let method = root.section("method") { section in
     var method = readMethod(section)
     if section.value("preset", .oneOf) == MethodPreset.paper {
-      (taught, samples, pictures) = (.new, .dialogues, .same)
-      method.newQuestions = method.newQuestions ?? 0
+      (trainOn, samples, images) = (.new, .dialogues, .same)
+      method.minNewInstructions = method.minNewInstructions ?? 0
     }
     section.take("scores", .oneOf, into: &scores)
-    section.take("taught", .oneOf, into: &taught)
+    section.take("taught", .oneOf, into: &trainOn)
     section.take("samples", .oneOf, into: &samples)
-    section.take("pictures", .oneOf, into: &pictures)
+    section.take("pictures", .oneOf, into: &images)
     return method
   }
   let limits = root.section("tokens_max", readTokenLimits)
   let pretrain = root.section("pretrain") {
     readPretraining($0, defaults: ClusterSettings.pretrainDefault(seed: method.seed))
   }
-  let tune = root.section("tune") {
-    readTuning($0, defaults: ClusterSettings.tuneDefault(seed: method.seed))
+  let finetune = root.section("tune") {
+    readFineTuning($0, defaults: ClusterSettings.finetuneDefault(seed: method.seed))
   }
   let nounPhrases = readNounPhrases(root)
   let prompts = readPrompts(root, places)
@@ -59,10 +59,10 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   settings.coordinator = coordinator
   settings.reading = reading
   settings.scores = scores
-  (settings.taught, settings.samples, settings.pictures) = (taught, samples, pictures)
+  (settings.trainOn, settings.samples, settings.images) = (trainOn, samples, images)
   settings.maxTokens = limits
   settings.pretrain = pretrain
-  settings.tune = tune
+  settings.finetune = finetune
   settings.nounPhrases = nounPhrases
   settings.prompts = prompts
   settings.timing = timing
@@ -104,14 +104,14 @@ private func readData(_ section: Section, _ places: PathResolver) -> DataSetting
   }
   let instructionsLimit = section.value("instructions_limit", .integer(1...1_000_000_000))
   let captionsLimit = section.value("captions_limit", .integer(1...1_000_000_000))
-  let heldOut = section.value("held_out", .integer(0...1_000_000))
+  let validation = section.value("held_out", .integer(0...1_000_000))
   guard let instructions, let images else { return nil }
   var data = DataSettings(instructions: instructions, images: images)
   data.captions = captions
   data.conversations = conversations
   data.instructionsLimit = instructionsLimit
   data.captionsLimit = captionsLimit
-  data.heldOut = heldOut
+  data.validation = validation
   return data
 }
 
@@ -119,7 +119,7 @@ private func readMethod(_ section: Section) -> Method {
   var method = Method()
   section.take("iterations", .integer(0...1_000), into: &method.iterations)
   section.take("threshold", .number(0...10), into: &method.threshold)
-  method.newQuestions = section.value("new_questions", .integer(0...10_000_000))
+  method.minNewInstructions = section.value("new_questions", .integer(0...10_000_000))
   section.take("rouge_l_max", .number(above: 0, to: 1), into: &method.rougeLMax)
   section.take("temperature", .number(0...10), into: &method.temperature)
   section.take("judge_attempts", .integer(1...100), into: &method.judgeAttempts)
@@ -151,7 +151,7 @@ private func readTraining(_ section: Section, defaults: TrainingRecipe) -> Train
     (recipe.beta1, recipe.beta2) = (betas[0], betas[1])
   }
   section.take("epsilon", .number(above: 0, to: 1), into: &recipe.epsilon)
-  section.take("clip_norm", .number(0...1e6), into: &recipe.clipNorm)
+  section.take("clip_norm", .number(0...1e6), into: &recipe.maxGradNorm)
   section.take("trainable", .trained, into: &recipe.trained)
   section.take("virtual_ranks", .integer(1...4_096), into: &recipe.virtualRanks)
   section.take("checkpoint_every", .integer(1...1_000_000), into: &recipe.checkpointEvery)
@@ -172,7 +172,7 @@ private func readPretraining(_ section: Section, defaults: TrainingRecipe) -> Tr
   return recipe
 }
 
-private func readTuning(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
+private func readFineTuning(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
   var recipe = readTraining(section, defaults: defaults)
   guard section.entry("lora") != nil else { return recipe }
   recipe.adapters = section.section("lora", readAdapters)
@@ -185,8 +185,8 @@ private func readTuning(_ section: Section, defaults: TrainingRecipe) -> Trainin
   return recipe
 }
 
-private func readAdapters(_ section: Section) -> LowRankAdapters {
-  var adapters = LowRankAdapters()
+private func readAdapters(_ section: Section) -> LoRAConfig {
+  var adapters = LoRAConfig()
   section.take("rank", .integer(1...4_096), into: &adapters.rank)
   section.take("alpha", .number(above: 0, to: 1e5), into: &adapters.alpha)
   if let words = section.words("targets", of: AdaptedLayer.allCases.map(\.rawValue)) {
@@ -252,11 +252,11 @@ private func readEvaluation(_ section: Section, _ places: PathResolver) -> Evalu
   return evaluation
 }
 
-extension ValueParser<ConversationTemplate> {
+extension ValueParser<ChatTemplate> {
   static let conversation = ValueParser(
-    allowed: "one of: own, " + ConversationTemplate.names.joined(separator: ", ")
+    allowed: "one of: own, " + ChatTemplate.names.joined(separator: ", ")
   ) {
-    ConversationTemplate.named($0)
+    ChatTemplate.named($0)
   }
 }
 

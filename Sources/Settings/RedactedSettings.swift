@@ -9,12 +9,12 @@ extension ClusterSettings {
   /// and named at the top: commands, texts that are sent to a server, and parts of its address.
   /// Where the coordinator listens is left to the defaults. Paths are absolute.
   public var redacted: String {
-    var leftOut: [String] = []
-    if engine?.serve != nil { leftOut.append("engine.serve") }
-    if engine?.train != nil { leftOut.append("engine.train") }
-    if case .spacy = nounPhrases { leftOut.append("noun_phrases.spacy") }
+    var omitted: [String] = []
+    if engine?.serve != nil { omitted.append("engine.serve") }
+    if engine?.train != nil { omitted.append("engine.train") }
+    if case .spacy = nounPhrases { omitted.append("noun_phrases.spacy") }
     let models = ModelRole.allCases.compactMap { role in
-      text(of: role, &leftOut).map { "  \(role.rawValue): \($0)" }
+      text(of: role, &omitted).map { "  \(role.rawValue): \($0)" }
     }
     let evaluations = evaluate.map { set in
       "  - "
@@ -31,8 +31,8 @@ extension ClusterSettings {
           ("answer", maxTokens.answer), ("judge", maxTokens.judge),
           ("instruction", maxTokens.instruction),
         ]))
-    lines += ["pretrain:", text(of: pretrain), "tune:", text(of: tune)]
-    if let adapters = tune.adapters {
+    lines += ["pretrain:", text(of: pretrain), "tune:", text(of: finetune)]
+    if let adapters = finetune.adapters {
       let targets = adapters.orderedTargets.map(\.rawValue).joined(separator: ", ")
       lines.append(
         "  lora: "
@@ -46,26 +46,26 @@ extension ClusterSettings {
     lines.append("timing: " + timingText)
     lines += evaluations.isEmpty ? [] : ["evaluate:"] + evaluations
     let note =
-      leftOut.isEmpty
-      ? [] : ["# Left out, because there may be keys in it: " + leftOut.joined(separator: ", ")]
+      omitted.isEmpty
+      ? [] : ["# Left out, because there may be keys in it: " + omitted.joined(separator: ", ")]
     return (note + lines).joined(separator: "\n") + "\n"
   }
 
-  private func text(of role: ModelRole, _ leftOut: inout [String]) -> String? {
+  private func text(of role: ModelRole, _ omitted: inout [String]) -> String? {
     guard let endpoint = endpoints[role] else {
       return model(of: role).map { model in
         mapping([
           ("path", quoted(model.hubName?.description ?? model.path)),
-          ("conversation", model.conversationName),
+          ("conversation", model.chatTemplateName),
           ("precision", model.precision.rawValue),
         ])
       }
     }
     let place = "models.\(role.rawValue)"
     let url = endpoint.urlWithoutKeys
-    if url != endpoint.url { leftOut.append("\(place).endpoint, in part") }
+    if url != endpoint.url { omitted.append("\(place).endpoint, in part") }
     let options = withoutTexts(endpoint.options)
-    if options != endpoint.options { leftOut.append("\(place).options, its texts") }
+    if options != endpoint.options { omitted.append("\(place).options, its texts") }
     let key: String? =
       switch endpoint.key {
       case .environment(let name): quoted("env:" + name)
@@ -80,12 +80,12 @@ extension ClusterSettings {
   }
 
   private var dataText: String {
-    let roots = reading.pictureRoots.map(quoted).joined(separator: ", ")
+    let roots = reading.imageRoots.map(quoted).joined(separator: ", ")
     return mapping([
       ("instructions", quoted(data.instructions)), ("images", quoted(data.images)),
       ("captions", data.captions.map(quoted)), ("conversations", data.conversations.map(quoted)),
       ("instructions_limit", data.instructionsLimit), ("captions_limit", data.captionsLimit),
-      ("held_out", data.heldOut), ("questions_each", reading.questionsEach),
+      ("held_out", data.validation), ("questions_each", reading.instructionsPerImage),
       ("bad_records", reading.badRecords),
       ("encoding", reading.encoding.rawValue),
       ("picture_roots", roots.isEmpty ? nil : "[\(roots)]"),
@@ -95,10 +95,10 @@ extension ClusterSettings {
   private var methodText: String {
     mapping([
       ("iterations", method.iterations), ("threshold", method.threshold),
-      ("new_questions", method.newQuestions), ("rouge_l_max", method.rougeLMax),
+      ("new_questions", method.minNewInstructions), ("rouge_l_max", method.rougeLMax),
       ("temperature", method.temperature),
-      ("scores", scores.rawValue), ("taught", taught.rawValue), ("samples", samples.rawValue),
-      ("pictures", pictures.rawValue), ("judge_attempts", method.judgeAttempts),
+      ("scores", scores.rawValue), ("taught", trainOn.rawValue), ("samples", samples.rawValue),
+      ("pictures", images.rawValue), ("judge_attempts", method.judgeAttempts),
       ("seed", method.seed),
       ("turns_max", method.turnsMax),
       ("instruction_characters_max", method.instructionCharactersMax),

@@ -1,6 +1,6 @@
 import Yams
 
-/// Every value of a settings file as text, under its dotted key such as `tune.epochs`; entries of a
+/// Every value of a settings file as text, under its dotted key such as `finetune.epochs`; entries of a
 /// list have their numbers, as in `evaluate.0.path`.
 ///
 /// - Throws: `YamlError` if the text is no YAML.

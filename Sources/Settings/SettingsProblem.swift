@@ -28,7 +28,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public var file: String
   /// From 1; 0 for the whole file.
   public var line: Int
-  /// The path of the value, like `tune.learning_rate` or `evaluate[0].name`; empty for the file.
+  /// The path of the value, like `finetune.learning_rate` or `evaluate[0].name`; empty for the file.
   public var key: String
   public var kind: Kind
 

@@ -37,7 +37,7 @@ extension ClusterSettings {
 
     # A model is a Hugging Face folder, a GGUF file, or a name at the hub (OWNER/NAME@REVISION).
     # The teacher is also judge and augmentor. conversation: the form of a dialogue; own, which is
-    # the model's chat template, or one of \(ConversationTemplate.names.joined(separator: ", ")).
+    # the model's chat template, or one of \(ChatTemplate.names.joined(separator: ", ")).
     # Without a chat template, own is chatml if the model has its tokens, or else vicuna_v1 (for
     # the student vicuna_v1_stop, the paper's form).
     # precision: f32, bf16 (weights, keys and values in half the memory; with AMX several times as
@@ -74,9 +74,9 @@ extension ClusterSettings {
       temperature: \(method.temperature)      # of teacher, judge and augmentor
       scores: \(scores)      # or preference, written, agreement: docs/judging.md
       judge_attempts: \(method.judgeAttempts)     # attempts at written scores that can be read
-      taught: \(taught)           # in each round; or new, as in the paper
+      taught: \(trainOn)           # in each round; or new, as in the paper
       samples: \(samples)    # learnt as they are asked; or dialogues, as in the paper
-      pictures: \(pictures)       # of stage 1, for new questions; or same, as in the paper
+      pictures: \(images)       # of stage 1, for new questions; or same, as in the paper
       seed: \(method.seed)
       turns_max: \(method.turnsMax)          # of a conversation made of one picture's answers
       instruction_characters_max: \(method.instructionCharactersMax)
@@ -100,8 +100,8 @@ extension ClusterSettings {
     # language model's weights, and merged into them at the end: trainable is then
     # projector-and-language, the default.
     tune:
-    \(text(of: tune))
-    \(lines(of: tune.adapters))
+    \(text(of: finetune))
+    \(lines(of: finetune.adapters))
 
     noun_phrases: \(nounPhrasesLine)
     # noun_phrases: { spacy: "python3 noun_phrases.py" }
@@ -144,7 +144,7 @@ extension ClusterSettings {
   }
 
   private func lines(of model: ModelSettings, key: String) -> String {
-    "  \(key): { path: \(model.path), conversation: \(model.conversationName),"
+    "  \(key): { path: \(model.path), conversation: \(model.chatTemplateName),"
       + " precision: \(model.precision.rawValue) }"
   }
 
@@ -159,7 +159,7 @@ extension ClusterSettings {
       weight_decay: \(recipe.weightDecay)
       betas: [\(recipe.beta1), \(recipe.beta2)]
       epsilon: \(recipe.epsilon)
-      clip_norm: \(recipe.clipNorm)
+      clip_norm: \(recipe.maxGradNorm)
       trainable: \(recipe.trained.written)
       virtual_ranks: \(recipe.virtualRanks)
       checkpoint_every: \(recipe.checkpointEvery)
@@ -169,8 +169,8 @@ extension ClusterSettings {
     """
   }
 
-  private func lines(of adapters: LowRankAdapters?) -> String {
-    let shown = adapters ?? LowRankAdapters()
+  private func lines(of adapters: LoRAConfig?) -> String {
+    let shown = adapters ?? LoRAConfig()
     let targets = shown.orderedTargets.map(\.rawValue).joined(separator: ", ")
     let mark = adapters == nil ? "# " : ""
     return """

@@ -106,7 +106,7 @@ extension ValueParser where Value: CaseIterable & RawRepresentable<String> & Sen
 
 extension ValueParser<Precision> {
   /// The precision of a model that is trained.
-  static let tuned = ValueParser(allowed: "f32 or bf16: what is tuned is not in int8") {
+  static let fineTuned = ValueParser(allowed: "f32 or bf16: what is tuned is not in int8") {
     $0 == Precision.int8.rawValue ? nil : Precision(rawValue: $0)
   }
 }

@@ -15,7 +15,7 @@ extension Scene {
   /// A random question of `kind` in a random wording, or nil if the scene allows none.
   ///
   /// First one of the possible answers is drawn, then one of the questions that have it, so that
-  /// all answers are equally likely within a picture.
+  /// all answers are equally likely within an image.
   public func exercise(
     of kind: QuestionKind, using random: inout SeededRandom
   ) -> Exercise? {

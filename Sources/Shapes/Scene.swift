@@ -1,6 +1,6 @@
 import Domain
 
-/// One object in a picture.
+/// One object in an image.
 public struct SceneObject: Hashable, Sendable {
   public var place: Place
   public var size: Size
@@ -39,7 +39,7 @@ public enum Split: String, Hashable, Sendable, CaseIterable {
   case evaluation
 }
 
-/// The content of one picture.
+/// The content of one image.
 ///
 /// Objects are in the order of their cells, an object inside another right after its holder. No two
 /// objects share both colour and form, so these two identify an object.
@@ -107,7 +107,7 @@ extension Scene {
     return fields.joined(separator: " ")
   }
 
-  /// The content and the jitter, which together determine the picture.
+  /// The content and the jitter, which together determine the image.
   public var code: String { "\(contentCode) +\(jitter)" }
 
   /// Parses a scene's `code`; nil if it is invalid.

@@ -1,4 +1,4 @@
-/// The place where a picture was taken.
+/// The place where an image was taken.
 public enum SceneKind: Int, CaseIterable, Hashable, Sendable {
   case meadow, desert, sea, space
 
@@ -90,7 +90,7 @@ public enum Shape: Int, CaseIterable, Hashable, Sendable {
   }
 }
 
-/// The letters and digits that pictures show. The letter A is left out: it reads like the article.
+/// The letters and digits that images show. The letter A is left out: it reads like the article.
 public enum Sign: Int, CaseIterable, Hashable, Sendable {
   case e, h, k, l, t, z, two, three, four, five, seven, nine
 
@@ -143,7 +143,7 @@ public enum Form: Hashable, Sendable {
   }
 }
 
-/// One of the nine cells of a picture.
+/// One of the nine cells of an image.
 public struct Place: Hashable, Comparable, Sendable {
   /// 0 at the top, 2 at the bottom.
   public var row: Int
@@ -164,7 +164,7 @@ public struct Place: Hashable, Comparable, Sendable {
   public var index: Int { row * 3 + column }
   public var words: String { "\(Place.rowWords[row]) \(Place.columnWords[column])" }
 
-  /// The next cell in a direction; nil outside the picture.
+  /// The next cell in a direction; nil outside the image.
   public func neighbour(_ direction: Direction) -> Place? {
     let (down, right) = direction.step
     guard (0..<3).contains(row + down), (0..<3).contains(column + right) else { return nil }

@@ -11,16 +11,16 @@ public enum WorldFile {
   public static let all = [images, instructions, captions, evaluation]
 }
 
-/// Writes pictures with questions and captions in the formats that a run reads: LLaVA's JSON for
-/// the instructions (one record per picture and task type), image-caption pairs for stage 1, and an
+/// Writes images with questions and captions in the formats that a run reads: LLaVA's JSON for
+/// the instructions (one record per image and task type), image-caption pairs for stage 1, and an
 /// evaluation set with exact answers and the nine dimensions as categories. Every record contains
 /// the code of its scene, for the oracle.
 ///
 /// - Parameters:
-///   - scenes: the number of pictures with instructions, from `split`.
-///   - captions: the number of pictures with captions, from `split`.
-///   - evaluation: questions of each kind, each with a picture from the evaluation split.
-///   - questions: the maximum for each picture with instructions.
+///   - scenes: the number of images with instructions, from `split`.
+///   - captions: the number of images with captions, from `split`.
+///   - evaluation: questions of each kind, each with an image from the evaluation split.
+///   - questions: the maximum for each image with instructions.
 /// - Throws: if a file cannot be written.
 public func writeWorldData(
   folder: String, split: Split, scenes count: Int, captions captionCount: Int,
@@ -72,7 +72,7 @@ public func writeWorldData(
 extension Drawing {
   /// The drawing as a PNG file.
   public var png: [UInt8] {
-    Picture(width: Drawing.side, height: Drawing.side, pixels: bytes).png()
+    Image(width: Drawing.side, height: Drawing.side, pixels: bytes).png()
   }
 }
 

@@ -90,9 +90,9 @@ struct BenchTests {
 
   @Test("of pictures is of one thread, whatever is asked for")
   func image() async throws {
-    let pictures = fixture("Formats") + "/images"
+    let images = fixture("Formats") + "/images"
     let row = try await measure(
-      ["image", "--images", pictures, "--count", "3", "--side", "32", "--threads", "2"])
+      ["image", "--images", images, "--count", "3", "--side", "32", "--threads", "2"])
     #expect(row.bench == "image" && row.unit == "img/s" && row.threads == 1)
     #expect(0 < row.low && row.low <= row.value && row.value <= row.high)
   }

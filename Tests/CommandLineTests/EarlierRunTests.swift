@@ -64,7 +64,7 @@ struct EarlierRunTests {
   func recorded() async throws {
     let archive = comdVersion.split(separator: ".").prefix(2).joined(separator: ".") + ".tar.gz"
     if Self.archives.contains(archive) { return }
-    let cluster = try TinyCluster(tune: "epochs: 3,")
+    let cluster = try TinyCluster(finetune: "epochs: 3,")
     defer { cluster.remove() }
     let words = ["run", "--config", cluster.config, "--workers", "1", "--dir"]
     let finished = try ComdProcess(words + [cluster.folder + "/finished"], in: cluster.folder)

@@ -38,9 +38,9 @@ struct EndToEndTests {
     #expect(report.jobs?.lost == 0)
     let weights = try #require(report.student?.weightsSha256)
     let costs = Dictionary(uniqueKeysWithValues: (report.costs ?? []).map { ($0.phase, $0.models) })
-    let tuning = try #require(costs["tuning 1"]?["student"])
-    #expect(tuning.tokensRead > 0 && tuning.trainingSeconds > 0 && tuning.exchangeSeconds > 0)
-    #expect(tuning.operations > 0 && tuning.peakOperations > 0)
+    let fineTuning = try #require(costs["tuning 1"]?["student"])
+    #expect(fineTuning.tokensRead > 0 && fineTuning.trainingSeconds > 0 && fineTuning.exchangeSeconds > 0)
+    #expect(fineTuning.operations > 0 && fineTuning.peakOperations > 0)
     #expect(costs["answering 1"]?["teacher"]?.tokensWritten ?? 0 > 0)
 
     let again = try start("run", "--config", cluster.config, "--dir", run, "--workers", "2")

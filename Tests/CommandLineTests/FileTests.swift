@@ -77,12 +77,12 @@ struct FileTests {
        {"conversations": [
          {"from": "human", "value": "Hello"}, {"from": "gpt", "value": "Hi"}]}]
       """)
-    let picture = try #require(Digest(hex: String(repeating: "ab", count: 32)))
-    let read = try readConversations(file, image: picture)
+    let image = try #require(Digest(hex: String(repeating: "ab", count: 32)))
+    let read = try readConversations(file, image: image)
     #expect(
       read == [
         Conversation(
-          images: [picture], placement: .afterQuestion,
+          images: [image], placement: .afterQuestion,
           turns: [
             Turn(question: "What is it?", answer: "A cat."),
             Turn(question: "Which?", answer: "That."),
@@ -215,7 +215,7 @@ struct MeasurementTests {
 }
 
 @Suite("A picture in the terminal")
-struct PictureTests {
+struct ImageTests {
   @Test("has two pixels a character and ends its colours on every line")
   func blocks() {
     var random = SeededRandom(seed: 1)

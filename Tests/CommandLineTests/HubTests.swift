@@ -95,11 +95,11 @@ struct HubTests {
     #expect(try String(contentsOfFile: root + "/refs/main", encoding: .utf8) == TinyHub.commit)
     let asked = hub.server.requests
     #expect(asked.allSatisfy { $0.contains("bearer secret") && !$0.contains("golden") })
-    #expect(try ModelFiles(hub.fetch()).seesPictures && hub.server.requests == asked)
+    #expect(try ModelFiles(hub.fetch()).seesImages && hub.server.requests == asked)
     // As if another program had fetched it.
     try FileManager.default.removeItem(atPath: root + "/.comd")
     hub.server.close()
-    #expect(try ModelFiles(hub.fetch()).seesPictures)
+    #expect(try ModelFiles(hub.fetch()).seesImages)
   }
 
   @Test("is waited for while another process fetches it, and says so")

@@ -41,7 +41,7 @@ struct KilledProcessTests {
     // What became durable and was not said any more is one turn of each coordinator that was
     // killed, at most.
     let report = try RunReport(runFolder: trial.run)
-    let steps = try #require(report.iterations.first?.tuning?.steps)
+    let steps = try #require(report.iterations.first?.fineTuning?.steps)
     let missing = steps - history.stepCount(of: "tuning 1")
     #expect(missing >= 0 && missing <= killedIn.count, "\(missing) of \(steps)")
     #expect(report.jobs?.lost == 0)
@@ -75,9 +75,9 @@ struct KilledProcessTests {
     #expect(said.contains { $0.contains("w2") && $0.contains("ended by signal 9") })
     let lost = try #require(said.firstIndex { $0.contains("w2#") && $0.contains(" left: ") })
     #expect(said[lost...].contains { $0.contains("durable: tuning 1 gave model") })
-    let tuning = RunHistory(said).members.filter { $0.key.hasPrefix("tuning 1") }
-    #expect(tuning.values.contains { $0.contains("w2") && $0.count > 1 }, "\(tuning)")
-    #expect(tuning.values.contains { !$0.contains("w2") }, "\(tuning)")
+    let fineTuning = RunHistory(said).members.filter { $0.key.hasPrefix("tuning 1") }
+    #expect(fineTuning.values.contains { $0.contains("w2") && $0.count > 1 }, "\(fineTuning)")
+    #expect(fineTuning.values.contains { !$0.contains("w2") }, "\(fineTuning)")
     #expect(try Student(of: trial.run) == expected)
     let past = try await trial.replayed()
     #expect(past.differs == nil && past.comparisons > 0)
@@ -111,7 +111,7 @@ struct KilledProcessTests {
     let joined = try #require(late.started)
     #expect(await joined.end().status == 0)
     let loaded = await joined.said().compactMap { line in
-      line.firstMatch(of: /tuning 1: ready at step (\d+)/).flatMap { Int($0.1) }
+      line.firstMatch(of: /fineTuning 1: ready at step (\d+)/).flatMap { Int($0.1) }
     }
     // What it began to compute with are the weights of a step in the middle, from the others.
     #expect(loaded.contains { $0 > 2 }, "\(loaded)")

@@ -30,19 +30,19 @@ private func list(_ values: [Float]) -> String {
   values.map { "\(Int($0))" }.joined(separator: ",")
 }
 
-/// A scene of the embedded world, its picture in a folder, and what is asked about it.
+/// A scene of the embedded world, its image in a folder, and what is asked about it.
 private struct Sight {
   let scene: Scene
   let exercise: Exercise
-  let picture: String
+  let modelImage: String
 
   init(_ seed: UInt64, in folder: TemporaryFolder) throws {
     var random = SeededRandom(seed: seed, "sight")
     scene = Scene.sample(from: .evaluation, using: &random)
     exercise = try #require(scene.exercises(1, of: [.sceneName], using: &random).first)
-    let drawing = Picture(
+    let drawing = Image(
       width: Drawing.side, height: Drawing.side, pixels: scene.drawing().bytes)
-    picture = try folder.write("scene.png", drawing.png())
+    modelImage = try folder.write("scene.png", drawing.png())
   }
 }
 
@@ -99,13 +99,13 @@ struct ParityCommandTests {
   }
 
   @Test("logits with a picture are those of the model as it is trained")
-  func logitsWithPicture() async throws {
-    let (file, out) = (try Sight(3, in: folder).picture, folder.path("logits.safetensors"))
+  func logitsWithImage() async throws {
+    let (file, out) = (try Sight(3, in: folder).image, folder.path("logits.safetensors"))
     let words = ["--model", world + "/student", "--tokens", "4,7,8", "--image", file, "--out", out]
     _ = try await comd(["parity", "logits"] + words, in: folder.path)
     let model = try Model.load(world + "/student")
     let sample = try model.trainingInput(
-      tokens: [4, 7, 8], images: [picture(file, for: model).image])
+      tokens: [4, 7, 8], images: [modelImage(file, for: model).image])
     let expected = try model.logits(of: sample, on: Compute()).array
     #expect(try relativeDifference(TensorStore(safetensors: out).floats("logits"), expected) < 1e-5)
   }
@@ -147,7 +147,7 @@ struct ParityCommandTests {
         {"from": "gpt", "value": "\(sight.exercise.answer.text)"}]}]
       """)
     let words = [
-      "parity", "gradients", "--model", world + "/student", "--image", sight.picture, "--train",
+      "parity", "gradients", "--model", world + "/student", "--image", sight.image, "--train",
       "projector", "--json",
     ]
     let told = try decoded(
@@ -194,13 +194,13 @@ struct ParityCommandTests {
 
   @Test("image writes the pixels that transformers and Pillow make of a picture")
   func image() async throws {
-    let pictures = fixture("Formats/images")
-    let golden = try TensorStore(safetensors: pictures + "/processed.safetensors")
+    let images = fixture("Formats/images")
+    let golden = try TensorStore(safetensors: images + "/processed.safetensors")
     let out = folder.path("pixels.safetensors")
     _ = try await comd(
       [
-        "parity", "image", "--model", pictures + "/processor-padded", "--image",
-        pictures + "/wide.png", "--out", out,
+        "parity", "image", "--model", images + "/processor-padded", "--image",
+        images + "/wide.png", "--out", out,
       ], in: folder.path)
     let found = try TensorStore(safetensors: out)
     #expect(try found.shape(of: "pixel_values") == golden.shape(of: "padded wide.png"))
@@ -307,7 +307,7 @@ struct ModelCommandTests {
     }
     let sight = try Sight(4, in: folder)
     let words = [
-      "generate", "--model", world + "/teacher", "--image", sight.picture, "--prompt",
+      "generate", "--model", world + "/teacher", "--image", sight.image, "--prompt",
       sight.exercise.question.text, "--conversation", "plain",
     ]
     let text = try await comd(words, in: folder.path)

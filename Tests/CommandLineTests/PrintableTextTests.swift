@@ -11,7 +11,7 @@ struct PrintableTextTests {
       "\u{1b}[2J", "\u{1b}]0;title\u{7}", "\u{9b}2J", "\u{85}", "\r", "\u{8}", "\u{7f}", "\u{0}",
       "\u{202e}", "\u{2066}", "\u{2028}", "\u{2029}",
     ])
-  func controls(text: String) throws {
+  func specialTokens(text: String) throws {
     let shown = "a\(text)b".printable
     #expect(!shown.unicodeScalars.contains { text.unicodeScalars.first == $0 })
     #expect(shown.hasPrefix("a\u{fffd}") && shown.hasSuffix("b"))

@@ -6,7 +6,7 @@ import Testing
 @Suite("A file of replies")
 struct ReplyFileTests {
   @Test("loses only the line that was cut off, not the one after it")
-  func cutOff() throws {
+  func truncated() throws {
     let folder = try TemporaryFolder()
     let path = try folder.write("replies", "[1,10]\n[2,")
     var file = try ReplyFile<Int, [Int]>(path) { $0[0] }

@@ -40,8 +40,8 @@ struct ReportTests {
   @Test("is read with all its counts, and what is not reached yet is absent")
   func read() {
     #expect(report.iterations[0].augmentation?.rejectedRougeL == 30)
-    #expect(report.iterations[0].tuning?.weightsSha256 == "0123456789abcdef")
-    #expect(report.iterations[1].tuning == nil)
+    #expect(report.iterations[0].fineTuning?.weightsSha256 == "0123456789abcdef")
+    #expect(report.iterations[1].fineTuning == nil)
     #expect(report.evaluationRuns.map(\.categories) == [["counting_all", "scene"]])
   }
 
@@ -94,11 +94,11 @@ struct ReportTests {
   }
 
   @Test("counts a question once, however often it is learnt")
-  func learntAgain() {
+  func trainedAgain() {
     var report = report
     report.iterations[1] = report.iterations[0]
-    report.iterations[1].tuning?.instructions = 600
-    report.iterations[1].pools?.tuning = 200
+    report.iterations[1].fineTuning?.instructions = 600
+    report.iterations[1].pools?.fineTuning = 200
     #expect(summary(of: report)[0].contains("600 questions in 2 iterations; 200 of"))
   }
 

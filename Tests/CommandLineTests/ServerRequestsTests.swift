@@ -14,7 +14,7 @@ struct ServerRequestsTests {
       method: { \(method) }
       """, file: "/there/cluster.yaml")
     var inputs = InputReport()
-    (inputs.questions, inputs.heldOut) = (100, 7)
+    (inputs.questions, inputs.validation) = (100, 7)
     return Dictionary(
       uniqueKeysWithValues: ServerRequests.all(settings, inputs).map { ($0.role, $0.requests) })
   }

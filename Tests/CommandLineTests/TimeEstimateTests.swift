@@ -19,9 +19,9 @@ struct TimeEstimateTests {
     // 10 s whatever there is to do, and 1 s for each question.
     let estimate = TimeEstimate(
       trials: [trial(10, 20), trial(30, 40)], dialogues: 1_000, questions: 1_000,
-      method: Method(iterations: 1, newQuestions: 0), taught: .new)
-    #expect(estimate.stage1.from == 1_010)
-    #expect(abs(estimate.stage1.to - 40_000 / 30) < 1e-6)
+      method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
+    #expect(estimate.pretraining.from == 1_010)
+    #expect(abs(estimate.pretraining.to - 40_000 / 30) < 1e-6)
     // After the last round 500 questions are judged.
     #expect(estimate.firstIteration.from == 3 * 1_010 + 510 && estimate.all.from == 4 * 1_010 + 510)
   }
@@ -30,8 +30,8 @@ struct TimeEstimateTests {
   func whole() {
     let estimate = TimeEstimate(
       trials: [trial(8, 5)], dialogues: 8, questions: 8,
-      method: Method(iterations: 1, newQuestions: 0), taught: .new)
-    #expect(estimate.stage1 == TimeEstimate.Range(from: 5, to: 5))
+      method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
+    #expect(estimate.pretraining == TimeEstimate.Range(from: 5, to: 5))
     #expect(estimate.all == TimeEstimate.Range(from: 25, to: 25))
   }
 
@@ -39,17 +39,17 @@ struct TimeEstimateTests {
   func rounds() {
     let estimate = TimeEstimate(
       trials: [trial(8, 8)], dialogues: 8, questions: 8,
-      method: Method(iterations: 3, newQuestions: 0), taught: .new)
+      method: Method(iterations: 3, minNewInstructions: 0), trainOn: .new)
     // At least the pool is assessed again; at most it grows by itself each time.
     #expect(estimate.all == TimeEstimate.Range(from: 40 + 2 * 8, to: 40 + (24 + 16) + (24 + 24)))
   }
 
   @Test("of later rounds counts the questions that are learnt again")
-  func learntAgain() {
-    func all(_ taught: TaughtQuestions) -> TimeEstimate.Range {
+  func trainedAgain() {
+    func all(_ trainOn: TrainingScope) -> TimeEstimate.Range {
       TimeEstimate(
         trials: [trial(8, 8)], dialogues: 8, questions: 8,
-        method: Method(iterations: 3, newQuestions: 0), taught: taught
+        method: Method(iterations: 3, minNewInstructions: 0), trainOn: trainOn
       ).all
     }
     // At least the pool in both rounds; at most what has been added in the first one, too.
@@ -57,11 +57,11 @@ struct TimeEstimateTests {
   }
 
   @Test("counts the new questions that each round asks for at least")
-  func newQuestions() {
+  func minNewInstructions() {
     func all(_ new: Int?) -> TimeEstimate.Range {
       TimeEstimate(
         trials: [trial(8, 8)], dialogues: 8, questions: 8,
-        method: Method(iterations: 2, newQuestions: new), taught: .new
+        method: Method(iterations: 2, minNewInstructions: new), trainOn: .new
       ).all
     }
     #expect(all(nil).from == all(nil).to && all(nil).to == all(0).to)
@@ -73,7 +73,7 @@ struct TimeEstimateTests {
   func noise() {
     let estimate = TimeEstimate(
       trials: [trial(10, 9), trial(30, 6)], dialogues: 60, questions: 60,
-      method: Method(iterations: 1, newQuestions: 0), taught: .new)
-    #expect(estimate.stage1 == TimeEstimate.Range(from: 6, to: 12))
+      method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
+    #expect(estimate.pretraining == TimeEstimate.Range(from: 6, to: 12))
   }
 }

@@ -38,10 +38,10 @@ struct WorldRunTests {
     let asked = try #require(first.augmentation)
     #expect(asked.asked == judged.judged, "as many as at first")
     #expect(asked.accepted > 0)
-    #expect(first.pools == .init(tuning: 24, cache: 24 + asked.accepted))
+    #expect(first.pools == .init(fineTuning: 24, cache: 24 + asked.accepted))
     // The tuning pool is replaced, the cache pool keeps everything, and all of it is learnt.
-    #expect(second.pools?.tuning == asked.accepted)
-    #expect(second.tuning?.instructions == 24 + asked.accepted)
+    #expect(second.pools?.fineTuning == asked.accepted)
+    #expect(second.fineTuning?.instructions == 24 + asked.accepted)
     #expect(second.assessment?.instructions == 24 + asked.accepted)
     #expect(second.pools?.cache == 24 + asked.accepted)
 

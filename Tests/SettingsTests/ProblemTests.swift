@@ -164,8 +164,8 @@ struct ProblemTests {
     #expect(ports.map(\.key) == ["bulk", "dashboard", "dashboard"].map { "coordinator." + $0 })
     #expect(
       problems(adding: "coordinator: { control: \"tcp://h:0\", bulk: \"tcp://h:0\" }").isEmpty)
-    let stage1 = problems(adding: "  captions: a.json\n  conversations: b.json")
-    #expect(stage1.map(\.line) == [8] && stage1.map(\.key) == ["data.conversations"])
+    let pretraining = problems(adding: "  captions: a.json\n  conversations: b.json")
+    #expect(pretraining.map(\.line) == [8] && pretraining.map(\.key) == ["data.conversations"])
     #expect(problems(adding: "  conversations: b.json").isEmpty)
 
     let times = problems(adding: "timing:\n  heartbeat: 30s\n  gone_after: 1s\n  lease: 1m\n")
@@ -188,9 +188,9 @@ struct ProblemTests {
 
   @Test("adapters are refused in stage 1, beside other parts, and for layers that no block has")
   func adapters() {
-    let stage1 = problems(adding: "pretrain:\n  lora: { rank: 4 }\n")
-    #expect(stage1.map(\.key) == ["pretrain.lora"] && stage1.map(\.line) == [8])
-    #expect(stage1.first?.description.contains("put lora under tune") == true)
+    let pretraining = problems(adding: "pretrain:\n  lora: { rank: 4 }\n")
+    #expect(pretraining.map(\.key) == ["pretrain.lora"] && pretraining.map(\.line) == [8])
+    #expect(pretraining.first?.description.contains("put lora under tune") == true)
     for trained in ["all", "projector"] {
       let both = problems(adding: "tune:\n  lora: {}\n  trainable: \(trained)\n")
       #expect(both.map(\.key) == ["tune.trainable"] && both.map(\.line) == [9])
@@ -228,7 +228,7 @@ struct ProblemTests {
     #expect(
       found.map(\.key) == [
         "rum", "models.teacher.paht", "models.teacher.path",
-        "models.student.conversation", "models.student.precision", "data", "tune.bach",
+        "models.student.chatTemplate", "models.student.precision", "data", "tune.bach",
         "tune.epochs",
       ])
   }

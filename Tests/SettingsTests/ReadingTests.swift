@@ -16,11 +16,11 @@ struct ReadingTests {
     #expect(settings.coordinator.dashboard?.authority == "127.0.0.1:7780")
     #expect(settings.models.teacher.path == "/there/models/llava-13b")
     #expect(settings.models.student.precision == .bf16)
-    #expect(settings.models.student.conversation == .vicunaV1)
+    #expect(settings.models.student.chatTemplate == .vicunaV1)
     #expect(settings.data.captions == "/there/data/blip_captions.json")
     #expect(settings.method.threshold == 0.33)
     #expect(settings.pretrain.learningRate == 2e-3)
-    #expect(settings.tune.learningRate == 2e-5)
+    #expect(settings.finetune.learningRate == 2e-5)
     #expect(settings.evaluate.map(\.path) == ["/there/data/scienceqa"])
   }
 
@@ -31,18 +31,18 @@ struct ReadingTests {
     #expect(settings.method.threshold == 0.33)
     #expect(settings.method.rougeLMax == 0.7)
     #expect(settings.method.temperature == 0.5)
-    for (recipe, rate) in [(settings.pretrain, 2e-3), (settings.tune, 2e-5)] {
+    for (recipe, rate) in [(settings.pretrain, 2e-3), (settings.finetune, 2e-5)] {
       #expect(recipe.batch == 16)
       #expect(recipe.learningRate == rate)
       #expect(recipe.warmupRatio == 0.03)
       #expect(recipe.epochs == 1)
     }
     #expect(settings.pretrain.trained == .projector)
-    #expect(settings.tune.trained == .projectorAndLanguage)
+    #expect(settings.finetune.trained == .projectorAndLanguage)
     #expect(settings.data.captions == nil)
     #expect(settings.evaluate.isEmpty)
-    #expect(settings.models.teacher.conversation == .vicunaV1)
-    #expect(settings.models.student.conversation == .vicunaV1Stop)
+    #expect(settings.models.teacher.chatTemplate == .vicunaV1)
+    #expect(settings.models.student.chatTemplate == .vicunaV1Stop)
   }
 
   @Test("gives every key its value")
@@ -75,7 +75,7 @@ struct ReadingTests {
     #expect(settings.data.captions == "/abs/c.json")
     #expect(settings.data.instructionsLimit == 64)
     #expect(settings.data.captionsLimit == 256)
-    #expect(settings.reading.questionsEach == 7)
+    #expect(settings.reading.instructionsPerImage == 7)
     #expect(settings.run == "r-1")
     #expect(settings.coordinator.control.zeroMQ == "tcp://[::1]:*")
     #expect(settings.coordinator.dashboard == nil)
@@ -84,21 +84,21 @@ struct ReadingTests {
         == Method(
           iterations: 0, threshold: 1, rougeLMax: 1, temperature: 0, judgeAttempts: 1, seed: .max,
           turnsMax: 3, instructionCharactersMax: 99))
-    #expect(settings.taught == .new)
+    #expect(settings.trainOn == .new)
     #expect(settings.samples == .dialogues)
-    #expect(settings.pictures == .same)
-    #expect(settings.tune.seed == .max)
+    #expect(settings.images == .same)
+    #expect(settings.finetune.seed == .max)
     #expect(settings.maxTokens.answer == 1)
     #expect(settings.maxTokens.judge == 2)
     #expect(settings.maxTokens.instruction == 3)
-    var tune = TrainingRecipe(
+    var finetune = TrainingRecipe(
       batch: 2, learningRate: 1.5e-3, warmupRatio: 0, epochs: 3, weightDecay: 0.1, beta1: 0.8,
-      beta2: 0.98, epsilon: 1e-6, clipNorm: 0, trained: .all, virtualRanks: 4,
+      beta2: 0.98, epsilon: 1e-6, maxGradNorm: 0, trained: .all, virtualRanks: 4,
       checkpointEvery: 7, seed: .max)
-    tune.gradientCheckpointing = true
-    tune.optimizerReplicas = 1
-    tune.gradientFormat = .bf16
-    #expect(settings.tune == tune)
+    finetune.gradientCheckpointing = true
+    finetune.optimizerReplicas = 1
+    finetune.gradientFormat = .bf16
+    #expect(settings.finetune == finetune)
     #expect(settings.nounPhrases == .spacy(command: "python3 np.py"))
     #expect(settings.prompts == "/words")
     #expect(settings.timing.heartbeat == .milliseconds(250))
@@ -122,10 +122,10 @@ struct ReadingTests {
         """, file: "/there/cluster.yaml")
     }
     let paper = try method("preset: paper")
-    #expect((paper.taught, paper.samples, paper.pictures) == (.new, .dialogues, .same))
-    #expect(paper.method.newQuestions == 0)
+    #expect((paper.trainOn, paper.samples, paper.images) == (.new, .dialogues, .same))
+    #expect(paper.method.minNewInstructions == 0)
     let mixed = try method("pictures: fresh, new_questions: 7, preset: paper")
-    #expect((mixed.taught, mixed.pictures, mixed.method.newQuestions) == (.new, .fresh, 7))
+    #expect((mixed.trainOn, mixed.images, mixed.method.minNewInstructions) == (.new, .fresh, 7))
     #expect(try method("preset: standard") == method(""))
   }
 
@@ -160,20 +160,20 @@ struct ReadingTests {
 
   @Test("names adapters by rank, alpha and targets, each of which has a default")
   func adapters() throws {
-    func read(_ lora: String) throws -> LowRankAdapters? {
-      try ClusterSettings.parse(least + "tune: { lora: \(lora) }\n", file: "/c.yaml").tune.adapters
+    func read(_ lora: String) throws -> LoRAConfig? {
+      try ClusterSettings.parse(least + "tune: { lora: \(lora) }\n", file: "/c.yaml").finetune.adapters
     }
-    #expect(try ClusterSettings.parse(least, file: "/c.yaml").tune.adapters == nil)
-    #expect(try read("{}") == LowRankAdapters(rank: 16, alpha: 32))
+    #expect(try ClusterSettings.parse(least, file: "/c.yaml").finetune.adapters == nil)
+    #expect(try read("{}") == LoRAConfig(rank: 16, alpha: 32))
     #expect(try read("{}")?.targets == Set(AdaptedLayer.allCases))
     #expect(
       try read("{ rank: 4, alpha: 0.5, targets: [down_proj, q_proj] }")
-        == LowRankAdapters(rank: 4, alpha: 0.5, targets: [.query, .down]))
+        == LoRAConfig(rank: 4, alpha: 0.5, targets: [.query, .down]))
     // What the template shows can be set by taking its marks away.
     let text = ClusterSettings.template().replacing("  # lora:", with: "  lora:")
       .replacing("  #         targets:", with: "          targets:")
     let settings = try ClusterSettings.parse(text, file: "/c.yaml")
-    #expect(settings.tune.adapters == LowRankAdapters() && settings.pretrain.adapters == nil)
+    #expect(settings.finetune.adapters == LoRAConfig() && settings.pretrain.adapters == nil)
   }
 
   @Test("is read from its folder, wherever the process stands")

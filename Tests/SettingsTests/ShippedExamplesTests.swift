@@ -15,7 +15,7 @@ struct ShippedExamplesTests {
     let settings = try ClusterSettings.load(file: file.path, inputs: .unchecked)
     let prompts = try settings.loadPrompts()
     let isWorld = settings.run == "shapes"
-    // One has the prompts that are built in, and one no pictures.
+    // One has the prompts that are built in, and one no images.
     let hasOwnPrompts = settings.run != "real-small"
     #expect((prompts != (try PromptSet(replacing: [:]))) == hasOwnPrompts)
     #expect((settings.data.captions != nil) == (settings.run != "real-text"))
@@ -32,8 +32,8 @@ struct ShippedExamplesTests {
     let file = repository.appending(path: "Examples/engines/\(name)")
     let settings = try ClusterSettings.load(file: file.path, inputs: .unchecked)
     #expect(settings.engine?.serve?.contains("{model}") == true)
-    #expect(settings.isOutside(.teacher))
-    #expect(settings.isOutside(.student) == (settings.engine?.train != nil))
+    #expect(settings.isExternal(.teacher))
+    #expect(settings.isExternal(.student) == (settings.engine?.train != nil))
   }
 
   @Test("at the top is what `comd init` writes")

@@ -206,7 +206,7 @@ private let hunts: [Hunt] = [
   Hunt(.acceptTwins, by: .acceptedTwice, seeds: 45...200),
   Hunt(.coarseAddress, by: .lossDiffers),
   Hunt(.forgetLeases, by: .twoLiveLeases),
-  Hunt(.forgetEpoch, by: .epochReused),
+  Hunt(.forgetAttempt, by: .attemptReused),
   Hunt(.forgetAttempts, by: .attemptReused),
   Hunt(.forgetIterations, by: .poolsDifferAfterRestart, seeds: 50...200),
   Hunt(.repeatWords, by: .tooSimilar),
@@ -228,7 +228,7 @@ private let hunts: [Hunt] = [
   Hunt(.loseSamples, by: .gaveUpWithoutCause),
   Hunt(.loseVerdicts, by: .learnedNothing),
   Hunt(.dropLinkReports, by: .unreachableMember, seeds: 18...200),
-  Hunt(.reportSpeedAsTime, by: .quickLeftOut, seeds: 25...200),
+  Hunt(.reportSpeedAsTime, by: .quickExcluded, seeds: 25...200),
   Hunt(.trustNumbers, by: .overflow, faults: .hostile),
   Hunt(.misreadVotes, by: .honestExcluded),
 ]

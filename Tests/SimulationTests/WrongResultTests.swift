@@ -12,7 +12,7 @@ struct WrongResultTests {
     for seed in seeds {
       let outcome = simulate(seed: seed, faults: .wrongResults)
       #expect(outcome.violations.isEmpty, "\(outcome.violations) \(outcome.replayCommand)")
-      named += outcome.counts.wrongWorkers
+      named += outcome.counts.faultyWorkers
     }
     // In a few small runs it has no result that is wrong.
     #expect((90...100).contains(named))

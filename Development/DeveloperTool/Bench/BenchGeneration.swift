@@ -37,7 +37,7 @@ struct BenchPrefill: ParsableCommand {
       run += 1
       let prompt = benchTokens(length, vocabulary: loaded.text.vocabularySize, seed: run)
       let input = ModelInput(
-        pieces: images.map { _ in .image(0) } + prompt.map(Piece.token), images: images)
+        segments: images.map { _ in .image(0) } + prompt.map(Segment.token), images: images)
       _ = try generator.run([GenerationInput(input, maxTokens: 1)])
     }
   }

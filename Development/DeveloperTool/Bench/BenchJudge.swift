@@ -59,14 +59,14 @@ struct BenchJudge: ParsableCommand {
     }
     log(
       "comd: \(cost.tokensCached) of \(cost.tokensRead) tokens of prompts were cached, "
-        + "and \(cost.picturesCached) of \(cost.pictures) pictures")
+        + "and \(cost.imagesCached) of \(cost.images) pictures")
   }
 
   private func requests(_ loaded: Model) throws -> [GenerationInput] {
     let tokenizer = try requireTokenizer(of: loaded, at: model.model)
-    let shown = try image.map { try picture($0, for: loaded) }
+    let shown = try image.map { try modelImage($0, for: loaded) }
     let prompts = try PromptSet()
-    let template = try conversationTemplate(named: nil, for: loaded, at: model.model)
+    let template = try chatTemplate(named: nil, for: loaded, at: model.model)
     var random = SeededRandom(seed: 1, "bench judge")
     return try (0..<instructions).flatMap { _ in
       let question = "Is it true that " + text(12, &random) + "?"
@@ -76,9 +76,9 @@ struct BenchJudge: ParsableCommand {
           of: question, images: shown.map { [$0.digest] } ?? [], teacher: answers.0,
           student: answers.1,
           order: order, in: template)
-        var input = ModelInput(pieces: [], images: shown.map { [$0.image] } ?? [])
+        var input = ModelInput(segments: [], images: shown.map { [$0.image] } ?? [])
         for (place, part) in prompt.parts.enumerated() {
-          input.pieces += try pieces(of: part, isFirst: place == 0, tokenizer)
+          input.segments += try segments(of: part, isFirst: place == 0, tokenizer)
         }
         return GenerationInput(input, maxTokens: generate)
       }

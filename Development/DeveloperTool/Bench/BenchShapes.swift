@@ -31,7 +31,7 @@ func benchTokens(_ count: Int, vocabulary: Int, seed: Int) -> [Int32] {
   (0..<count).map { Int32((($0 + seed * 7_919) &* 40_503 + 12_345) % vocabulary) }
 }
 
-/// The picture, if there is one. It has no key, so that its features are computed each time.
+/// The image, if there is one. It has no key, so that its features are computed each time.
 func benchImages(_ file: String?, _ model: Model) throws -> [ModelImage] {
-  try file.map { [ModelImage(load: try picture($0, for: model).image.load)] } ?? []
+  try file.map { [ModelImage(load: try image($0, for: model).image.load)] } ?? []
 }

@@ -39,7 +39,7 @@ struct BenchTrain: ParsableCommand {
 
   func run() throws {
     let compute = try options.computing.compute()
-    let adapters = lora.map { LowRankAdapters(rank: $0, alpha: Double($0)) }
+    let adapters = lora.map { LoRAConfig(rank: $0, alpha: Double($0)) }
     let model = try
       (model.map { try Model.load(modelPath($0), adapters: adapters, seed: 1) }
       ?? Model.random(.decoder(shape.config), RandomInitialisation(seed: 1)))
@@ -52,9 +52,9 @@ struct BenchTrain: ParsableCommand {
     let samples = (0..<batch).map { sequence in
       TrainingInput(
         images: images,
-        prefix: images.map { _ in TrainingPiece(.image(0), trained: false) }
+        prefix: images.map { _ in TrainingSegment(.image(0), trained: false) }
           + benchTokens(length, vocabulary: model.text.vocabularySize, seed: sequence)
-          .map { TrainingPiece(.token($0), trained: true) })
+          .map { TrainingSegment(.token($0), trained: true) })
     }
     let tokens = Double(batch * length)
     // The usual count: two for each parameter forward and four backward, without attention.

@@ -50,7 +50,7 @@ struct BenchVision: ParsableCommand {
     let edge = Int(Double(vlm.imageTokenCount).squareRoot()) * vlm.tower.patchSize
     let requests = (0..<batch).map { index in
       GenerationInput(
-        ModelInput(pieces: [.image(0)], images: [ModelImage(gradientPicture(edge, index))]),
+        ModelInput(segments: [.image(0)], images: [ModelImage(gradientImage(edge, index))]),
         maxTokens: 1)
     }
     let operations =
@@ -87,7 +87,7 @@ private func lone(tower folder: String, side: Int?) throws -> Model {
 }
 
 /// A gradient from corner to corner, different for each index.
-private func gradientPicture(_ side: Int, _ index: Int) -> PixelValues {
+private func gradientImage(_ side: Int, _ index: Int) -> PixelValues {
   let count = 3 * side * side
   return PixelValues(
     channels: 3, height: side, width: side,

@@ -72,7 +72,7 @@ struct ParityGradients: ParsableCommand {
 
   func run() throws {
     let loaded = try Model.load(model.path).with(matmul: try computing.matmulFormat)
-    let shown = try image.map { try picture($0, for: loaded) }
+    let shown = try image.map { try modelImage($0, for: loaded) }
     let samples = try self.samples(for: loaded, shown)
     let found = try loaded.gradients(
       of: samples, trained: train.parts, on: try computing.compute())
@@ -85,7 +85,7 @@ struct ParityGradients: ParsableCommand {
     if facts.json {
       try printJSON(
         Facts(
-          loss: found.loss, tokens: samples.map { $0.prefix.map { id(of: $0.piece, in: loaded) } },
+          loss: found.loss, tokens: samples.map { $0.prefix.map { id(of: $0.segment, in: loaded) } },
           mask: samples.map { $0.prefix.map { $0.trained ? 1 : 0 } }))
     } else {
       printFact("loss \(found.loss)")
@@ -98,9 +98,9 @@ struct ParityGradients: ParsableCommand {
     var mask: [[Int]]
   }
 
-  /// The token id; a picture is represented by a single image token.
-  private func id(of piece: Piece, in model: Model) -> Int32 {
-    switch piece {
+  /// The token id; an image is represented by a single image token.
+  private func id(of segment: Segment, in model: Model) -> Int32 {
+    switch segment {
     case .token(let token): token
     case .image: model.imageToken ?? -1
     }
@@ -117,19 +117,19 @@ struct ParityGradients: ParsableCommand {
     guard let conversations else { return [] }
     let tokenizer = try requireTokenizer(of: model, at: self.model.model)
     let template =
-      try conversationTemplate(named: conversation, for: model, at: self.model.model)
+      try chatTemplate(named: conversation, for: model, at: self.model.model)
     return try readConversations(conversations, image: shown?.digest).map { conversation in
       let sample = template.trainingSample(conversation, system: "")
       let read = try sample.parts.enumerated().flatMap { place, part in
-        try pieces(of: part.part, isFirst: place == 0, tokenizer)
-          .map { TrainingPiece($0, trained: part.trained) }
+        try segments(of: part.part, isFirst: place == 0, tokenizer)
+          .map { TrainingSegment($0, trained: part.trained) }
       }
       return TrainingInput(images: conversation.images.isEmpty ? [] : images, prefix: read)
     }
   }
 }
 
-/// Reads conversations with their answers from LLaVA's JSON format. Those with a picture use
+/// Reads conversations with their answers from LLaVA's JSON format. Those with an image use
 /// `image`.
 ///
 /// - Throws: `CommandError` that names the first invalid record.

@@ -34,7 +34,7 @@ struct ParityLogits: ParsableCommand {
   func run() throws {
     let (loaded, compute) = try computing.generating(model)
     let sample = try loaded.trainingInput(
-      tokens: tokens.numbers, images: try image.map { [try picture($0, for: loaded).image] } ?? [])
+      tokens: tokens.numbers, images: try image.map { [try modelImage($0, for: loaded).image] } ?? [])
     let logits = try loaded.logits(of: sample, on: compute)
     let columns = loaded.text.vocabularySize
     let shape = [logits.count / columns, columns]

@@ -45,12 +45,12 @@ struct ParityPrecision: ParsableCommand {
     guard let tokenizer = exact.tokenizer else {
       throw CommandError.usage("--model: \(model.model) has no tokenizer")
     }
-    let tokens = tokenizer.encodeWithControl(text)
+    let tokens = tokenizer.encodeWithSpecialTokens(text)
     guard tokens.count > 1 else {
       throw CommandError.usage("--text: \(tokens.count) tokens; two at least are needed")
     }
     let loss = try PrecisionLoss(
-      of: tokens, image: try image.map { try picture($0, for: exact).image }, exact: exact,
+      of: tokens, image: try image.map { try modelImage($0, for: exact).image }, exact: exact,
       other: other, on: compute)
     if facts.json { return try printJSON(loss) }
     printFact(

@@ -23,7 +23,7 @@ struct ParityTokens: ParsableCommand {
       model.model.hasSuffix(".gguf")
       ? try GGUFFile(path: model.model).tokenizer()
       : try Tokenizer(folder: modelPath(model.model, weights: false))
-    let tokens = tokenizer.encodeWithControl(text)
+    let tokens = tokenizer.encodeWithSpecialTokens(text)
     if facts.json {
       try printJSON(["tokens": tokens])
     } else {
@@ -57,7 +57,7 @@ struct ParityImage: ParsableCommand {
     let pixels = try ImageProcessor(folder: modelPath(model.model, weights: false)).pixelValues(
       try bytes(of: image), name: image)
     let shape = [pixels.channels, pixels.height, pixels.width]
-    let isTiled = pixels.pictureSize != nil
+    let isTiled = pixels.imageSize != nil
     try writeTensors(
       [("pixel_values", isTiled ? [pixels.tileCount] + shape : shape, pixels.values)], to: out)
     printFact(out)

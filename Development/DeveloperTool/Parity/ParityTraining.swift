@@ -32,7 +32,7 @@ struct ParityTraining: ParsableCommand {
     var betas: [Double]
     var epsilon: Double
     var weightDecay: Double
-    var clipNorm: Double
+    var maxGradNorm: Double
   }
   private struct Step: Encodable {
     struct Sample: Encodable {
@@ -58,7 +58,7 @@ struct ParityTraining: ParsableCommand {
     try printJSON(
       Recipe(
         steps: plan.stepsTotal, betas: [recipe.beta1, recipe.beta2], epsilon: recipe.epsilon,
-        weightDecay: recipe.weightDecay, clipNorm: recipe.clipNorm))
+        weightDecay: recipe.weightDecay, maxGradNorm: recipe.maxGradNorm))
     for step in 0..<plan.stepsTotal {
       try printJSON(
         Step(

@@ -11,7 +11,7 @@ import Foundation
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let data = Data(bytes: start, count: count)
   do {
-    let question = try ChatQuestion(data)
+    let question = try ChatRequest(data)
     precondition((1...100).contains(question.answerTokens(atMost: 100)), "any number of tokens")
     _ = try question.prompt(in: .chatML)
   } catch {

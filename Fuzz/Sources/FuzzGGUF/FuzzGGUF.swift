@@ -9,7 +9,7 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     try readAll(file.tensors)
     if let tensors = try? file.huggingFaceTensors() { try readAll(tensors) }
     let tokenizer = try file.tokenizer()
-    _ = tokenizer.decode(tokenizer.encodeWithControl("Two squares, 1 circle?\n é你"))
+    _ = tokenizer.decode(tokenizer.encodeWithSpecialTokens("Two squares, 1 circle?\n é你"))
   } catch {
     precondition(error.file == "input.gguf", "an error that does not name its file")
   }

@@ -5,20 +5,20 @@
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))
-  let whole = requests(in: bytes, pieces: [max(1, count)])
-  precondition(whole == requests(in: bytes, pieces: [1, 7, 300]), "other requests in other pieces")
+  let whole = requests(in: bytes, chunks: [max(1, count)])
+  precondition(whole == requests(in: bytes, chunks: [1, 7, 300]), "other requests in other pieces")
   return 0
 }
 
-private func requests(in bytes: [UInt8], pieces: [Int]) -> [String] {
+private func requests(in bytes: [UInt8], chunks: [Int]) -> [String] {
   let rules = HTTPRules(bodyBytesMax: 1000)
   var reader = RequestReader(rules)
   var found: [String] = []
   var (place, turn) = (0, 0)
   while place < bytes.count {
-    let piece = bytes[place...].prefix(pieces[turn % pieces.count])
-    (place, turn) = (piece.endIndex, turn + 1)
-    reader.append(piece)
+    let chunk = bytes[place...].prefix(chunks[turn % chunks.count])
+    (place, turn) = (chunk.endIndex, turn + 1)
+    reader.append(chunk)
     do {
       while let (head, body) = try reader.next() {
         precondition(body.count <= rules.bodyBytesMax, "a body above the limit")
@@ -29,7 +29,7 @@ private func requests(in bytes: [UInt8], pieces: [Int]) -> [String] {
     } catch {
       return found + ["\(error)"]
     }
-    let kept = max(rules.headBytesMax, 2 * rules.bodyBytesMax) + piece.count
+    let kept = max(rules.headBytesMax, 2 * rules.bodyBytesMax) + chunk.count
     precondition(reader.byteCount <= kept, "more is kept than a request can have")
   }
   return found

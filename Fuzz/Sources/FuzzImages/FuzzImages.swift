@@ -9,11 +9,11 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   var tiling = processor
   tiling.resolutions = [(8, 16), (24, 8), (16, 16)].map { .init(height: $0.0, width: $0.1) }
   do throws(FormatError) {
-    // Small pictures only: the limit is tested elsewhere, and time belongs to many inputs.
-    let picture = try Picture.decode(bytes, name: "input", limit: 1 << 16)
-    let values = try processor.pixelValues(of: picture, name: "input")
+    // Small images only: the limit is tested elsewhere, and time belongs to many inputs.
+    let image = try Image.decode(bytes, name: "input", limit: 1 << 16)
+    let values = try processor.pixelValues(of: image, name: "input")
     precondition(values.values.count == 3 * 8 * 8, "pixel values of another size")
-    let tiles = try tiling.pixelValues(of: picture, name: "input")
+    let tiles = try tiling.pixelValues(of: image, name: "input")
     precondition(tiles.values.count == tiles.tileCount * 3 * 8 * 8, "tiles of another size")
   } catch {
     precondition(error.file == "input", "an error that does not name its file")

@@ -14,10 +14,10 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     let tokenizer = try Tokenizer(json: bytes, name: "input.json")
     let text = "I'll paint 12 red squares,\r\n  naïve <|im_end|> 你好 ▁x\u{1F600}"
     _ = tokenizer.decode(tokenizer.encode(text))
-    _ = tokenizer.decode(tokenizer.encodeWithControl(text), keepingControl: true)
+    _ = tokenizer.decode(tokenizer.encodeWithSpecialTokens(text), keepingSpecialTokens: true)
     let again = try Tokenizer(json: tokenizer.encoded(), name: "input.json")
     precondition(
-      again.encodeWithControl(text) == tokenizer.encodeWithControl(text),
+      again.encodeWithSpecialTokens(text) == tokenizer.encodeWithSpecialTokens(text),
       "a tokenizer that changes when it is written")
   } catch {
     precondition(error.file == "input.json", "an error that does not name its file")

@@ -28,7 +28,7 @@ struct CostTables {
     let rows = rows { _, cost, _ in
       [
         "\(cost.tokensRead)", share(cost.tokensCached, of: cost.tokensRead),
-        "\(cost.tokensWritten)", "\(cost.pictures)", share(cost.picturesCached, of: cost.pictures),
+        "\(cost.tokensWritten)", "\(cost.images)", share(cost.imagesCached, of: cost.images),
       ]
     }
     return (["phase", "model", "tokens read", "cached", "written", "pictures", "cached"], rows)

@@ -56,9 +56,9 @@ private func section(_ title: String, _ articles: [String]) -> String {
 }
 
 private func article(_ example: JudgedExample, answers: [String], _ run: RunExamples) -> String {
-  let pictures = example.pictures.compactMap { digest -> String? in
-    // A picture may have been moved away since.
-    guard let bytes = try? run.picture(digest.hex, edge: 240) else { return nil }
+  let images = example.images.compactMap { digest -> String? in
+    // An image may have been moved away since.
+    guard let bytes = try? run.image(digest.hex, edge: 240) else { return nil }
     let type = bytes.starts(with: [0xff]) ? "jpeg" : "png"
     return """
       <img alt="picture of question \(example.id)" \
@@ -66,7 +66,7 @@ private func article(_ example: JudgedExample, answers: [String], _ run: RunExam
       """
   }
   return """
-    <article><div>\(pictures.joined())</div><div><h3>\(escaped(example.question))</h3>
+    <article><div>\(images.joined())</div><div><h3>\(escaped(example.question))</h3>
     <div class="answers">\(answers.joined())</div></div></article>
     """
 }

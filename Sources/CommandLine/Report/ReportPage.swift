@@ -3,7 +3,7 @@ import CoordinatorRuntime
 import Foundation
 
 /// A run's report as a single HTML file that needs no other files: what the run did and cost,
-/// curves, tables, examples with pictures, and how to run it again.
+/// curves, tables, examples with images, and how to run it again.
 ///
 /// - Parameters:
 ///   - examples: `exampleSections` of the run.
@@ -19,7 +19,7 @@ func reportPage(
   <p class="summary">\(escaped(summary(of: report).joined(separator: " ")))</p>
   <section class="charts">\(charts(report).joined(separator: "\n"))</section>
   \(report.evaluationRuns.map(accuracyTable).joined(separator: "\n"))
-  \(cutOffText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
+  \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
   \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
   \(examples)
   \(htmlTable("Iterations", iterationTable(report)))
@@ -68,7 +68,7 @@ private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
   if let version = report.version { facts.append(("version", version)) }
   if let kernelSet = report.kernelSet { facts.append(("kernels", kernelSet)) }
   if let digest = report.configSha256 { facts.append(("settings", digest)) }
-  if let stage = stage1Text(report) { facts.append(("stage 1", stage)) }
+  if let stage = pretrainingText(report) { facts.append(("stage 1", stage)) }
   if let jobs = report.jobs { facts.append(("jobs", jobsText(jobs))) }
   if let manifest {
     facts += [("teacher", manifest.teacher), ("student before tuning", manifest.student)]
@@ -120,7 +120,7 @@ private func charts(_ report: RunReport) -> [String] {
     lineChart(
       "Loss of tuning",
       [
-        curve("first step") { $0.tuning?.lossFirst }, curve("last step") { $0.tuning?.lossLast },
+        curve("first step") { $0.fineTuning?.lossFirst }, curve("last step") { $0.fineTuning?.lossLast },
       ], tick: countTick),
     barChart(
       "Questions by how the judge found them", labels: labels,
@@ -140,7 +140,7 @@ private func charts(_ report: RunReport) -> [String] {
       }, tick: countTick),
     barChart(
       "Questions", labels: labels, names: ["learned in this iteration", "all so far"],
-      values: iterations.map { [$0.pools?.tuning, $0.pools?.cache].map { Double($0 ?? 0) } },
+      values: iterations.map { [$0.pools?.fineTuning, $0.pools?.cache].map { Double($0 ?? 0) } },
       tick: countTick),
   ].filter { !$0.isEmpty }
 }

@@ -11,9 +11,9 @@ func reportText(_ report: RunReport) -> String {
   func add(_ table: Table) {
     if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
   }
-  if let stage = stage1Text(report) { parts.append("stage 1: " + stage) }
+  if let stage = pretrainingText(report) { parts.append("stage 1: " + stage) }
   add(iterationTable(report))
-  if let cutOff = cutOffText(report) { parts.append(cutOff) }
+  if let truncated = truncatedText(report) { parts.append(truncated) }
   if let judge = judgeText(report) { parts.append(judge) }
   parts += report.evaluationRuns.map(accuracyTable)
   let costs = CostTables(report.costs ?? [])
@@ -21,7 +21,7 @@ func reportText(_ report: RunReport) -> String {
   add(costs.seconds)
   add(workerTable(report.workers ?? []))
   if let jobs = report.jobs { parts.append("jobs: " + jobsText(jobs)) }
-  if let wrong = report.wrongWorkers, !wrong.isEmpty {
+  if let wrong = report.faultyWorkers, !wrong.isEmpty {
     parts.append(wrong.map(\.reason).joined(separator: "\n"))
   }
   add(tokenTable(report.tokens ?? []))
@@ -30,7 +30,7 @@ func reportText(_ report: RunReport) -> String {
     parts.append(
       "left out; report.json names the first ones\n" + lines.joined(separator: "\n"))
   }
-  if let heldOut = heldOutText(report) { parts.append(heldOut) }
+  if let validation = validationText(report) { parts.append(validation) }
   if let student = report.student {
     parts.append(
       "student: \(student.path)" + (student.weightsSha256.map { "\nweights \($0)" } ?? ""))
@@ -41,7 +41,7 @@ func reportText(_ report: RunReport) -> String {
 /// What both the text and the page of a report show.
 typealias Table = (header: [String], rows: [[String]])
 
-func stage1Text(_ report: RunReport) -> String? {
+func pretrainingText(_ report: RunReport) -> String? {
   guard let stage = report.pretraining, stage.steps > 0 else { return nil }
   return "\(stage.pairs) pairs, \(stage.steps) steps, loss "
     + arrow(stage.lossFirst, stage.lossLast)
@@ -64,10 +64,10 @@ func iterationTable(_ report: RunReport) -> Table {
     "difficult", "easy", "asked", "new", "cache",
   ]
   let rows = report.iterations.map { iteration in
-    let (tuning, assessment) = (iteration.tuning, iteration.assessment)
+    let (fineTuning, assessment) = (iteration.fineTuning, iteration.assessment)
     return [
-      "\(iteration.index)", number(tuning?.instructions), number(tuning?.steps),
-      tuning.map { arrow($0.lossFirst, $0.lossLast) } ?? "–",
+      "\(iteration.index)", number(fineTuning?.instructions), number(fineTuning?.steps),
+      fineTuning.map { arrow($0.lossFirst, $0.lossLast) } ?? "–",
       percent(iteration.evaluation?.accuracy), number(assessment?.judged),
       number(assessment?.unparsed), percent(assessment?.orderConsistent),
       number(assessment?.difficult), number(assessment?.easy),
@@ -79,10 +79,10 @@ func iterationTable(_ report: RunReport) -> Table {
 }
 
 /// How many of the teacher's answers were longer than allowed; nil if none was.
-func cutOffText(_ report: RunReport) -> String? {
+func truncatedText(_ report: RunReport) -> String? {
   let counts = report.iterations.compactMap { iteration in
-    iteration.tuning.flatMap { tuning in
-      tuning.answersCutOff.map { "\($0) of \(tuning.instructions) in iteration \(iteration.index)" }
+    iteration.fineTuning.flatMap { fineTuning in
+      fineTuning.answersTruncated.map { "\($0) of \(fineTuning.instructions) in iteration \(iteration.index)" }
     }
   }
   if counts.isEmpty { return nil }

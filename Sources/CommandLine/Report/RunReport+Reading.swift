@@ -71,7 +71,7 @@ extension RunReport {
     var name: String?
     /// The results of the student: after stage 1 (0) and after each iteration.
     var student: [(iteration: Int, evaluation: Evaluation)]
-    /// The results of subjects that are evaluated once: the teacher, the student without pictures.
+    /// The results of subjects that are evaluated once: the teacher, the student without images.
     var baselines: [Evaluation]
     /// The iteration whose student the run saves, if it is known.
     var savedIteration: Int?

@@ -7,30 +7,30 @@ import Foundation
 /// What a run did, how well the student does, and what it cost: a sentence each, as far as it is
 /// known.
 func summary(of report: RunReport) -> [String] {
-  [work(report), result(report), heldOutText(report), cost(report)].compactMap(\.self)
+  [work(report), result(report), validationText(report), cost(report)].compactMap(\.self)
 }
 
 private func work(_ report: RunReport) -> String? {
-  let tunings = report.iterations.compactMap(\.tuning).filter {
+  let fineTunings = report.iterations.compactMap(\.fineTuning).filter {
     // A command of the worker's machine does not tell its steps.
     $0.steps > 0 || $0.weightsSha256 != nil
   }
-  if tunings.isEmpty { return nil }
+  if fineTunings.isEmpty { return nil }
   // A tuning may learn the questions of earlier ones again; its pool has only the new ones.
-  let questions = zip(report.iterations, tunings).reduce(0) {
-    $0 + min($1.0.pools?.tuning ?? .max, $1.1.instructions)
+  let questions = zip(report.iterations, fineTunings).reduce(0) {
+    $0 + min($1.0.pools?.fineTuning ?? .max, $1.1.instructions)
   }
-  let new = questions - tunings[0].instructions
+  let new = questions - fineTunings[0].instructions
   return (report.finished == false ? "So far, the student" : "The student")
     + " was tuned on its teacher's answers to \(grouped(questions)) questions in "
-    + "\(tunings.count) \(tunings.count == 1 ? "iteration" : "iterations")"
+    + "\(fineTunings.count) \(fineTunings.count == 1 ? "iteration" : "iterations")"
     + (new > 0 ? "; \(grouped(new)) of the questions were written during the run." : ".")
 }
 
 private func result(_ report: RunReport) -> String? {
   guard
     let set = report.evaluationRuns.first(where: {
-      $0.student.count > 1 && $0.name != RunReport.heldOutSet
+      $0.student.count > 1 && $0.name != RunReport.validationSet
     }),
     let first = set.student.first, let saved = set.saved
   else { return nil }
@@ -46,8 +46,8 @@ private func result(_ report: RunReport) -> String? {
 
 /// Which student is saved, and how much more like its teacher it has become; nil without questions
 /// that are held out.
-func heldOutText(_ report: RunReport) -> String? {
-  guard let set = report.evaluationRuns.first(where: { $0.name == RunReport.heldOutSet }),
+func validationText(_ report: RunReport) -> String? {
+  guard let set = report.evaluationRuns.first(where: { $0.name == RunReport.validationSet }),
     let change = set.change(nil), let iteration = set.savedIteration
   else { return nil }
   return "The best iteration is \(iteration); its student is saved. It answers "

@@ -7,7 +7,7 @@ import PromptEncoding
 import Transformer
 
 /// A question to a model on this machine.
-struct LocalQuestion {
+struct LocalRequest {
   var prompt: Domain.Prompt
   var form = ReplyForm.text
   var maxTokens = 1
@@ -22,8 +22,8 @@ struct LocalQuestion {
   }
 }
 
-/// The file of a picture that a question shows.
-struct LocalPicture {
+/// The file of an image that a question shows.
+struct LocalImage {
   /// For messages.
   var name: String
   var bytes: [UInt8]
@@ -33,26 +33,26 @@ struct LocalPicture {
 enum Unanswered: Error, CustomStringConvertible {
   case tooLong
   /// The model says more than it may.
-  case cutOff
-  /// The picture's file and what is wrong with it.
-  case picture(String)
+  case truncated
+  /// The image's file and what is wrong with it.
+  case image(String)
   /// What a model's server said.
   case server(String)
 
   var description: String {
     switch self {
     case .tooLong: "it is longer than the model's context"
-    case .cutOff: "its answer is longer than `tokens_max` allows"
-    case .picture(let problem), .server(let problem): problem
+    case .truncated: "its answer is longer than `tokens_max` allows"
+    case .image(let problem), .server(let problem): problem
     }
   }
 }
 
 /// A model on this machine, for commands that ask it many questions without a run.
 final class LocalModel {
-  let template: ConversationTemplate
+  let template: ChatTemplate
   private let model: Model
-  private let reader: PromptReader
+  private let reader: PromptEncoder
   private let generator: Generator
 
   /// - Parameter conversation: the template's name; nil for the model's own.
@@ -62,21 +62,21 @@ final class LocalModel {
     let limits = try ModelOutline(path, precision).fitting(
       GenerationLimits(), into: availableMemoryBytes(), on: compute)
     model = try Model.load(path, for: .generation(precision, on: compute))
-    reader = try PromptReader(model)
+    reader = try PromptEncoder(model)
     template =
-      try conversationTemplate(named: name, for: model, at: path)
+      try chatTemplate(named: name, for: model, at: path)
     generator = Generator(model: model, compute: compute, limits: limits)
   }
 
-  var seesPictures: Bool { model.imageToken != nil && model.imageProcessor != nil }
+  var seesImages: Bool { model.imageToken != nil && model.imageProcessor != nil }
 
   /// Asks all questions, as many at a time as fit into memory.
   ///
   /// - Parameters:
-  ///   - picture: reads a picture that a prompt shows.
+  ///   - image: reads an image that a prompt shows.
   ///   - told: receives each answer as it arrives, with the index of its question.
   func ask(
-    _ questions: [LocalQuestion], picture: @escaping @Sendable (Digest) throws -> LocalPicture,
+    _ questions: [LocalRequest], image: @escaping @Sendable (Digest) throws -> LocalImage,
     told: (_ place: Int, _ answer: Result<String, Unanswered>) throws -> Void
   ) throws {
     defer { generator.cancelAll() }
@@ -84,7 +84,7 @@ final class LocalModel {
     while next < questions.count || generator.activeCount > 0 {
       while next < questions.count, generator.hasRoom {
         do {
-          try generator.admit(try input(questions[next], picture), id: next)
+          try generator.admit(try input(questions[next], image), id: next)
         } catch InputError.tooLong {
           try told(next, .failure(.tooLong))
         } catch let error as Unanswered {
@@ -95,8 +95,8 @@ final class LocalModel {
       for (place, result, _) in generator.step() {
         let answer = try result.get()
         let form = questions[place].form
-        if questions[place].needsEnd, answer.stop.isCutOff {
-          try told(place, .failure(.cutOff))
+        if questions[place].needsEnd, answer.stop.isTruncated {
+          try told(place, .failure(.truncated))
           continue
         }
         try told(
@@ -108,21 +108,21 @@ final class LocalModel {
   }
 
   private func input(
-    _ question: LocalQuestion, _ picture: @escaping @Sendable (Digest) throws -> LocalPicture
+    _ question: LocalRequest, _ image: @escaping @Sendable (Digest) throws -> LocalImage
   ) throws -> GenerationInput {
-    let (pieces, digests) = try reader.read(question.prompt)
+    let (segments, digests) = try reader.read(question.prompt)
     let images = try digests.map { digest in
-      guard let processor = model.imageProcessor else { throw PromptReader.Mismatch.noVision }
+      guard let processor = model.imageProcessor else { throw PromptEncoder.Mismatch.noVision }
       return ModelImage(key: digest.hex) {
         do {
-          let picture = try picture(digest)
-          return try processor.pixelValues(picture.bytes, name: picture.name)
+          let image = try image(digest)
+          return try processor.pixelValues(image.bytes, name: image.name)
         } catch {
-          throw Unanswered.picture("\(error)")
+          throw Unanswered.image("\(error)")
         }
       }
     }
-    let input = ModelInput(pieces: pieces, images: images)
+    let input = ModelInput(segments: segments, images: images)
     if let allowed = try reader.read(question.form) {
       return GenerationInput(input, allowed: allowed, temperature: question.temperature)
     }
@@ -130,6 +130,6 @@ final class LocalModel {
       input,
       sampling: SamplingParameters(temperature: question.temperature, seed: question.seed),
       maxTokens: question.maxTokens,
-      stops: model.endTokens + template.stops.compactMap(reader.tokenizer.controlToken))
+      stops: model.endTokens + template.stops.compactMap(reader.tokenizer.specialToken))
   }
 }

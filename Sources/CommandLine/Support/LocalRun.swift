@@ -25,7 +25,7 @@ struct LocalRun: Sendable {
   func run(
     log: Logger, onProgress: @escaping @Sendable (StatusReport) -> Void
   ) async throws -> RunEnd {
-    if let control = KeyRing.knownControl(folder: keysFolder), !control.contains("//127.0.0.1:") {
+    if let control = KeyRing.knownSpecialToken(folder: keysFolder), !control.contains("//127.0.0.1:") {
       throw CommandError.usage(
         "\(keysFolder) has the keys of a cluster whose coordinator is at \(control), and "
           + "`comd run` would change them: name another --dir")

@@ -70,7 +70,7 @@ extension ClusterSettings {
         if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
       }
       // Other programs can use templates that comd cannot.
-      if isOutside(role) { try? model.findConversation() } else { try model.findConversation() }
+      if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
     }
     let bytes = snapshots.reduce(0) { $0 + $1.snapshot.missingBytes }
     if bytes > 0 {
@@ -87,14 +87,14 @@ extension ClusterSettings {
 
 extension ModelSettings {
   /// Needs no weights. The preparation of a run explains files that cannot be read.
-  fileprivate mutating func findConversation() throws {
+  fileprivate mutating func findChatTemplate() throws {
     let files = path.hasSuffix(".gguf") ? try? ModelFiles(path) : nil
     guard let tokenizer = files?.tokenizer ?? (try? Tokenizer(folder: path)),
       let config = files?.config ?? (try? ModelConfig(folder: path))
     else { return }
     conversation =
-      usesOwnConversation
-      ? try ownConversation(tokenizer, config, of: path, otherwise: conversation)
+      usesOwnTemplate
+      ? try ownChatTemplate(tokenizer, config, of: path, otherwise: conversation)
       : conversation.bound(to: tokenizer)
   }
 }

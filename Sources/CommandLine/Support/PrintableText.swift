@@ -2,7 +2,7 @@ import Foundation
 
 /// Texts for people, as a terminal can show them.
 ///
-/// Questions, names of pictures, and what workers and servers say may have control characters that
+/// Questions, names of images, and what workers and servers say may have control characters that
 /// clear the screen, rename its window, or make a line look like another one. So they are replaced
 /// where texts leave this program: in `printFact` and `LiveLine`. Data for programs stays exact: a
 /// model's answer in `printAnswer`, unless a terminal shows it, and JSON, where they are escaped.

@@ -8,39 +8,39 @@ import Transformer
 import WorkerRuntime
 
 /// What a run will take, from the configurations of its models alone: a count of operations for
-/// questions and pictures of a usual size. `comd data check` measures, but needs the weights.
+/// questions and images of a usual size. `comd data check` measures, but needs the weights.
 ///
 /// - Returns: sentences for the user.
 func runForecast(_ settings: ClusterSettings) throws -> [String] {
-  let each = settings.reading.questionsEach ?? 3
-  let pictures =
+  let each = settings.reading.instructionsPerImage ?? 3
+  let images =
     settings.questionsToWrite == nil
-    ? 1_000 : try FirstQuestions(settings, perPicture: each).pictureNames().count
+    ? 1_000 : try FirstInstructions(settings, perImage: each).imageNames().count
   let student = ModelCost(try ModelOutline(settings.models.student.path))
   let teacher =
     settings.endpoints[.teacher] == nil
     ? ModelCost(try ModelOutline(settings.models.teacher.path)) : nil
   let (turn, judgement) = (20 + min(40, settings.maxTokens.answer), 300)
-  let counts = settings.method.instructionsByRound(first: pictures * each)
+  let counts = settings.method.instructionsByIteration(first: images * each)
   var operations = 0.0
   for questions in counts {
     // With its backward pass, a decoder takes three times as long; with adapters, twice.
     let epoch = student.operations(
-      pictures, tokens: questions * turn, passes: settings.tune.adapters == nil ? 3 : 2)
+      images, tokens: questions * turn, passes: settings.finetune.adapters == nil ? 3 : 2)
     operations +=
-      Double(settings.tune.epochs) * epoch + student.operations(pictures, tokens: questions * turn)
-    operations += teacher?.operations(3 * pictures, tokens: 2 * questions * (turn + judgement)) ?? 0
+      Double(settings.finetune.epochs) * epoch + student.operations(images, tokens: questions * turn)
+    operations += teacher?.operations(3 * images, tokens: 2 * questions * (turn + judgement)) ?? 0
   }
   // Whole runs reach about half of the processor's peak.
   let hours = operations / (0.5e9 * peakGigaflops() * Double(availableProcessors())) / 3_600
-  let rows = student.pictureTokens + turn * (counts.last ?? 0) / pictures
+  let rows = student.imageTokens + turn * (counts.last ?? 0) / images
   let memory = try WorkerMemory(settings, rows: rows, workers: [1, 2])
   let bytes =
     (memory.training.values.max() ?? 0) + memory.student.least + (memory.teacher?.least ?? 0)
   var lines = [
     "each worker will need up to \(short(Double(bytes) / 0x1p30)) GiB of memory",
     (settings.questionsToWrite == nil ? "for example, " : "")
-      + "\(counts.count) rounds on \(pictures) pictures with \(each) questions each take this "
+      + "\(counts.count) rounds on \(images) pictures with \(each) questions each take this "
       + "machine roughly \(short(hours)) hours; `comd data check` measures it",
   ]
   if student.tiles > 1 {
@@ -60,7 +60,7 @@ private struct ModelCost {
   private let perToken: Double
   private var tower = 0.0
   private(set) var tiles = 0
-  private(set) var pictureTokens = 0
+  private(set) var imageTokens = 0
 
   init(_ outline: ModelOutline) {
     func parameters(_ part: ParameterLayout.Part) -> Double {
@@ -73,10 +73,10 @@ private struct ModelCost {
     let patches = size.height / vlm.tower.patchSize * (size.width / vlm.tower.patchSize)
     let attention = 2 * Double(vlm.visionLayersUsed * vlm.tower.hiddenSize) * Double(patches)
     tower = 2 * Double(tiles * patches) * (parameters(.vision) + attention)
-    (self.tiles, pictureTokens) = (tiles, tiles * patches / vlm.patchesPerFeature)
+    (self.tiles, imageTokens) = (tiles, tiles * patches / vlm.patchesPerFeature)
   }
 
-  func operations(_ pictures: Int, tokens: Int, passes: Double = 1) -> Double {
-    Double(pictures) * tower + passes * perToken * Double(pictures * pictureTokens + tokens)
+  func operations(_ images: Int, tokens: Int, passes: Double = 1) -> Double {
+    Double(images) * tower + passes * perToken * Double(images * imageTokens + tokens)
   }
 }

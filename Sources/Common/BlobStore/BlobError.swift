@@ -10,7 +10,7 @@ public enum BlobError: Error, Hashable, Sendable {
   /// The received bytes do not match the digest.
   case mismatch(expected: Digest, found: Digest)
   /// A received piece does not match the blob's piece list.
-  case piece(Digest, index: Int)
+  case chunk(Digest, index: Int)
   /// A chunk that runs beyond the announced size, or an end before it.
   case chunk(Digest, bytes: Int, received: Int64, size: Int64)
   case tooLarge(Digest, bytes: Int64, limit: Int64)
@@ -28,7 +28,7 @@ extension BlobError: CustomStringConvertible {
       "blob \(digest) is damaged on disk; it was set aside as \(path).corrupt: check that disk"
     case .mismatch(let expected, let found):
       "\(found) arrived where \(expected) was expected: send it again"
-    case .piece(let digest, let index):
+    case .chunk(let digest, let index):
       "blob \(digest): other bytes arrived than those of its piece \(index)"
     case .chunk(let digest, let bytes, let received, let size):
       "blob \(digest): \(bytes) bytes more, \(received) of \(size) are here"

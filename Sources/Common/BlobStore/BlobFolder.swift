@@ -1,24 +1,24 @@
 public import Domain
 import Foundation
 
-/// Files named by the SHA-256 of their content: pictures, models, data sets, checkpoints.
+/// Files named by the SHA-256 of their content: images, models, data sets, checkpoints.
 ///
 /// A blob is stored as `<path>/ab/ab12…`. It is written to a temporary file, made durable and then
 /// renamed, so an existing name always has complete content. Only one process at a time may write
 /// to a folder; its owner holds a lock.
 public struct BlobFolder: Sendable {
   public let path: String
-  private var aside: String { path + "/incoming" }
+  private var temporary: String { path + "/incoming" }
 
   /// Creates the folder if necessary and deletes the remains of interrupted writes. Partial blobs
   /// that were written to within a day are kept, because their transfer can be resumed.
   public init(path: String) throws(BlobError) {
     self.path = path
-    let aside = path + "/incoming"
+    let temporary = path + "/incoming"
     try naming(path) {
-      try makeFolder(aside)
-      for name in try FileManager.default.contentsOfDirectory(atPath: aside) {
-        let file = aside + "/" + name
+      try makeFolder(temporary)
+      for name in try FileManager.default.contentsOfDirectory(atPath: temporary) {
+        let file = temporary + "/" + name
         let changed =
           try FileManager.default.attributesOfItem(atPath: file)[.modificationDate] as? Date
         if name.hasSuffix(PartialBlob.suffix), let changed, changed.timeIntervalSinceNow > -86_400 {
@@ -67,8 +67,8 @@ public struct BlobFolder: Sendable {
     let digest = Digest(hashing: bytes)
     if has(digest) { return digest }
     try write(to: digest) { file throws in
-      for start in stride(from: 0, to: bytes.count, by: pieceBytes) {
-        try file.write(bytes[start..<min(bytes.count, start + pieceBytes)])
+      for start in stride(from: 0, to: bytes.count, by: chunkBytes) {
+        try file.write(bytes[start..<min(bytes.count, start + chunkBytes)])
       }
     }
     return digest
@@ -77,14 +77,14 @@ public struct BlobFolder: Sendable {
   /// Stores a copy of a file, which is read only once; the copy is durable on return.
   @discardableResult
   public func put(file: String) throws(BlobError) -> Digest {
-    let name = aside + "/" + UUID().uuidString
+    let name = temporary + "/" + UUID().uuidString
     return try naming(file) {
-      let copy = try AsideFile(path: name)
+      let copy = try TemporaryFile(path: name)
       var hash = IncrementalHash()
       do {
-        try forEachPiece(of: file) { piece in
-          hash.update(piece)
-          try copy.write(piece)
+        try forEachChunk(of: file) { chunk in
+          hash.update(chunk)
+          try copy.write(chunk)
         }
       } catch {
         copy.discard()
@@ -102,12 +102,12 @@ public struct BlobFolder: Sendable {
   }
 
   private func write(
-    to digest: Digest, _ body: (borrowing AsideFile) throws -> Void
+    to digest: Digest, _ body: (borrowing TemporaryFile) throws -> Void
   ) throws(BlobError) {
     let final = path(digest)
     try naming(final) {
       try makeFolder((final as NSString).deletingLastPathComponent)
-      let file = try AsideFile(path: aside + "/" + UUID().uuidString)
+      let file = try TemporaryFile(path: temporary + "/" + UUID().uuidString)
       do {
         try body(file)
       } catch {
@@ -122,7 +122,7 @@ public struct BlobFolder: Sendable {
   public func read(_ digest: Digest) throws(BlobError) -> [UInt8] {
     guard let size = size(digest) else { throw .missing(digest) }
     let bytes = try read(digest, offset: 0, length: Int(size))
-    guard Digest(hashing: bytes) == digest else { throw setAside(digest) }
+    guard Digest(hashing: bytes) == digest else { throw quarantined(digest) }
     return bytes
   }
 
@@ -135,7 +135,7 @@ public struct BlobFolder: Sendable {
     return try readFile(path(digest), offset: offset, length: length)
   }
 
-  private func setAside(_ digest: Digest) -> BlobError {
+  private func quarantined(_ digest: Digest) -> BlobError {
     let path = path(digest)
     rename(path, path + ".corrupt")
     return .corrupt(digest, path: path)
@@ -149,10 +149,10 @@ public struct BlobFolder: Sendable {
   }
 
   /// Starts or resumes receiving a blob whose pieces arrive in any order.
-  public func receive(_ digest: Digest, in pieces: PieceList) throws(BlobError) -> PartialBlob {
-    let aside = "\(aside)/\(digest.hex)\(PartialBlob.suffix)"
-    return try naming(aside) {
-      try PartialBlob(digest: digest, pieces: pieces, aside: aside, final: path(digest))
+  public func receive(_ digest: Digest, in chunks: ChunkList) throws(BlobError) -> PartialBlob {
+    let temporary = "\(temporary)/\(digest.hex)\(PartialBlob.suffix)"
+    return try naming(temporary) {
+      try PartialBlob(digest: digest, chunks: chunks, temporary: temporary, final: path(digest))
     }
   }
 

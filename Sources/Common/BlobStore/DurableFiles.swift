@@ -2,7 +2,7 @@ import Foundation
 
 /// A file that is written under a temporary name and then renamed: readers see all of it or
 /// nothing, even after a power failure.
-struct AsideFile: ~Copyable {
+struct TemporaryFile: ~Copyable {
   let path: String
   private let handle: FileHandle
 
@@ -61,7 +61,7 @@ func synchronizeFolder(_ path: String) throws {
 }
 
 /// Creates a folder for data, and its missing parents, durably. Nobody but their owner can read
-/// them: they hold questions, pictures, answers and keys.
+/// them: they hold questions, images, answers and keys.
 public func makeFolder(_ path: String) throws {
   if FileManager.default.fileExists(atPath: path) { return }
   // `deletingLastPathComponent` ends the process if a name of one letter stands alone.
@@ -78,11 +78,11 @@ func posixError(_ path: String) -> any Error {
 }
 
 /// Calls `body` with each piece of the file, in order.
-func forEachPiece(of path: String, _ body: ([UInt8]) throws -> Void) throws {
+func forEachChunk(of path: String, _ body: ([UInt8]) throws -> Void) throws {
   let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
   defer { try? handle.close() }
-  while let piece = try handle.read(upToCount: pieceBytes), !piece.isEmpty {
-    try body(Array(piece))
+  while let chunk = try handle.read(upToCount: chunkBytes), !chunk.isEmpty {
+    try body(Array(chunk))
   }
 }
 

@@ -14,59 +14,59 @@ public final class PartialBlob: Sendable {
   static let suffix = ".part"
 
   public let digest: Digest
-  public let pieces: PieceList
+  public let chunks: ChunkList
   private let descriptor: Int32
-  private let aside: String
+  private let temporary: String
   private let final: String
-  private let present: Mutex<PieceSet>
+  private let present: Mutex<ChunkSet>
 
-  init(digest: Digest, pieces: PieceList, aside: String, final: String) throws {
+  init(digest: Digest, chunks: ChunkList, temporary: String, final: String) throws {
     self.digest = digest
-    self.pieces = pieces
-    self.aside = aside
+    self.chunks = chunks
+    self.temporary = temporary
     self.final = final
-    let descriptor = open(aside, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
-    guard descriptor >= 0 else { throw posixError(aside) }
+    let descriptor = open(temporary, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+    guard descriptor >= 0 else { throw posixError(temporary) }
     self.descriptor = descriptor
-    present = Mutex(PieceSet(none: pieces.count))
-    guard ftruncate(descriptor, off_t(pieces.size)) == 0 else { throw posixError(aside) }
-    for piece in 0..<pieces.count where isWritten(piece) {
-      let bytes = try bytes(of: piece)
-      if Digest(hashing: bytes) == pieces.digests[piece] {
-        present.withLock { $0.insert(piece) }
+    present = Mutex(ChunkSet(none: chunks.count))
+    guard ftruncate(descriptor, off_t(chunks.size)) == 0 else { throw posixError(temporary) }
+    for chunk in 0..<chunks.count where isWritten(chunk) {
+      let bytes = try bytes(of: chunk)
+      if Digest(hashing: bytes) == chunks.digests[chunk] {
+        present.withLock { $0.insert(chunk) }
       }
     }
   }
 
   deinit { close(descriptor) }
 
-  public var here: PieceSet { present.withLock { $0.copy } }
+  public var here: ChunkSet { present.withLock { $0.copy } }
 
   /// Stores a piece.
-  /// - Throws: `BlobError.piece` when the bytes do not match the piece list.
-  public func put(_ bytes: [UInt8], as piece: Int) throws(BlobError) {
-    let (offset, length) = pieces.range(piece)
-    guard bytes.count == length, Digest(hashing: bytes) == pieces.digests[piece] else {
-      throw .piece(digest, index: piece)
+  /// - Throws: `BlobError.chunk` when the bytes do not match the piece list.
+  public func put(_ bytes: [UInt8], as chunk: Int) throws(BlobError) {
+    let (offset, length) = chunks.range(chunk)
+    guard bytes.count == length, Digest(hashing: bytes) == chunks.digests[chunk] else {
+      throw .chunk(digest, index: chunk)
     }
-    try naming(aside) {
+    try naming(temporary) {
       try transfer(length) { done in
         bytes[done...].withUnsafeBytes {
           pwrite(descriptor, $0.baseAddress, $0.count, off_t(offset) + off_t(done))
         }
       }
     }
-    present.withLock { $0.insert(piece) }
+    present.withLock { $0.insert(chunk) }
   }
 
   /// Reads within one piece, at most to its end; nil when that piece is missing.
   public func read(offset: Int64, length: Int) throws(BlobError) -> [UInt8]? {
-    guard offset >= 0, offset < pieces.size, length > 0 else { return nil }
-    let piece = Int(offset / Int64(pieceBytes))
-    let (start, size) = pieces.range(piece)
-    guard present.withLock({ $0.contains(piece) }) else { return nil }
+    guard offset >= 0, offset < chunks.size, length > 0 else { return nil }
+    let chunk = Int(offset / Int64(chunkBytes))
+    let (start, size) = chunks.range(chunk)
+    guard present.withLock({ $0.contains(chunk) }) else { return nil }
     let from = Int(offset - start)
-    let bytes = try naming(aside) { try self.bytes(of: piece) }
+    let bytes = try naming(temporary) { try self.bytes(of: chunk) }
     return Array(bytes[from..<min(size, from + length)])
   }
 
@@ -75,16 +75,16 @@ public final class PartialBlob: Sendable {
   public func publish() throws(BlobError) {
     precondition(here.isWhole, "a whole blob expected")
     try naming(final) {
-      guard fsync(descriptor) == 0 else { throw posixError(aside) }
+      guard fsync(descriptor) == 0 else { throw posixError(temporary) }
       let folder = (final as NSString).deletingLastPathComponent
       try makeFolder(folder)
-      guard rename(aside, final) == 0 else { throw posixError(final) }
+      guard rename(temporary, final) == 0 else { throw posixError(final) }
       try synchronizeFolder(folder)
     }
   }
 
-  private func bytes(of piece: Int) throws -> [UInt8] {
-    let (offset, length) = pieces.range(piece)
+  private func bytes(of chunk: Int) throws -> [UInt8] {
+    let (offset, length) = chunks.range(chunk)
     var bytes = [UInt8](repeating: 0, count: length)
     try transfer(length) { done in
       bytes[done...].withUnsafeMutableBytes {
@@ -100,17 +100,17 @@ public final class PartialBlob: Sendable {
     while done < length {
       let count = call(done)
       if count < 0, errno == EINTR { continue }
-      guard count >= 0 else { throw posixError(aside) }
+      guard count >= 0 else { throw posixError(temporary) }
       // The file has the size of the whole blob, so it ends early only if another process truncated
       // it.
-      guard count > 0 else { throw BlobError.io(path: aside, reason: "it has become shorter") }
+      guard count > 0 else { throw BlobError.io(path: temporary, reason: "it has become shorter") }
       done += count
     }
   }
 
   /// Whether any part of a piece was written: a new file is a single hole.
-  private func isWritten(_ piece: Int) -> Bool {
-    let (offset, length) = pieces.range(piece)
+  private func isWritten(_ chunk: Int) -> Bool {
+    let (offset, length) = chunks.range(chunk)
     // A file system without support for holes reports everything as data.
     let data = lseek(descriptor, off_t(offset), seekData)
     return data >= 0 ? data < off_t(offset) + off_t(length) : errno != ENXIO

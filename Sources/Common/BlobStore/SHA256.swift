@@ -12,7 +12,7 @@ extension Digest {
   /// SHA-256 of a file's content.
   public init(ofFile path: String) throws {
     var hash = IncrementalHash()
-    try forEachPiece(of: path) { hash.update($0) }
+    try forEachChunk(of: path) { hash.update($0) }
     self = hash.finish()
   }
 

@@ -43,24 +43,24 @@ public final class Uploads: Sendable {
     let (folder, final) = (folder(worker), place(blob, worker))
     return try naming(folder) {
       try makeFolder(folder)
-      let aside = final + PartialBlob.suffix
-      try lock.withLock { _ in try makeRoom(for: size, in: folder, within: bytesMax, keep: aside) }
-      let missing = size - (fileSize(aside) ?? 0)
+      let temporary = final + PartialBlob.suffix
+      try lock.withLock { _ in try makeRoom(for: size, in: folder, within: bytesMax, keep: temporary) }
+      let missing = size - (fileSize(temporary) ?? 0)
       var system = statvfs()
       guard statvfs(folder, &system) == 0 else { throw posixError(folder) }
       let free = Int64(clamping: system.f_bavail) * Int64(clamping: system.f_frsize)
       if free - missing < Self.reservedBytes { throw BlobError.diskFull(path: folder) }
-      return try BlobWriter(digest: blob, size: size, aside: aside, final: final)
+      return try BlobWriter(digest: blob, size: size, temporary: temporary, final: final)
     }
   }
 
   private func makeRoom(
-    for size: Int64, in folder: String, within bytesMax: Int64, keep aside: String
+    for size: Int64, in folder: String, within bytesMax: Int64, keep temporary: String
   ) throws {
     var files: [(path: String, size: Int64, changed: Date)] = []
     for name in try FileManager.default.contentsOfDirectory(atPath: folder) {
       let path = folder + "/" + name
-      if path == aside { continue }
+      if path == temporary { continue }
       let values = try FileManager.default.attributesOfItem(atPath: path)
       files.append(
         (path, fileSize(path) ?? 0, values[.modificationDate] as? Date ?? .distantPast))
@@ -132,20 +132,20 @@ public final class BlobWriter {
   public private(set) var received: Int64 = 0
   /// Bytes that were on the disk at the start.
   private let kept: Int64
-  private var file: AsideFile?
+  private var file: TemporaryFile?
   private var hash = IncrementalHash()
   private let final: String
 
-  init(digest: Digest, size: Int64, aside: String, final: String) throws {
+  init(digest: Digest, size: Int64, temporary: String, final: String) throws {
     self.digest = digest
     self.size = size
     self.final = final
-    if let kept = fileSize(aside), kept <= size {
+    if let kept = fileSize(temporary), kept <= size {
       self.kept = kept
-      file = try AsideFile(extending: aside)
+      file = try TemporaryFile(extending: temporary)
     } else {
       kept = 0
-      file = try AsideFile(path: aside)
+      file = try TemporaryFile(path: temporary)
     }
   }
 
@@ -153,10 +153,10 @@ public final class BlobWriter {
   /// - Returns: whether there is more; call it until then.
   public func resume() throws(BlobError) -> Bool {
     guard received < kept, let path = file?.path else { return false }
-    let piece = try readFile(path, offset: received, length: pieceBytes)
-    if piece.isEmpty { throw .io(path: path, reason: "it has become shorter") }
-    hash.update(piece)
-    received += Int64(piece.count)
+    let chunk = try readFile(path, offset: received, length: chunkBytes)
+    if chunk.isEmpty { throw .io(path: path, reason: "it has become shorter") }
+    hash.update(chunk)
+    received += Int64(chunk.count)
     return received < kept
   }
 
@@ -181,7 +181,7 @@ public final class BlobWriter {
     }
     do {
       // Large blobs are checkpoints and models, which are written far more often than read.
-      try whole.publish(as: final, isReadSoon: size < pieceBytes)
+      try whole.publish(as: final, isReadSoon: size < chunkBytes)
     } catch {
       try naming(final) { throw error }
     }

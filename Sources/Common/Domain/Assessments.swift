@@ -27,7 +27,7 @@ public enum ProposalRejection: Error, Hashable, Sendable {
   case empty
   /// Not in the requested form: several lines, no letter or digit, too long, cut off, no choices.
   case form(String)
-  /// ROUGE-L F-measure at or above the limit with an instruction of the same picture.
+  /// ROUGE-L F-measure at or above the limit with an instruction of the same image.
   case tooSimilar(to: InstructionID, rougeL: Double)
   /// The job itself failed on every worker that tried.
   case failed

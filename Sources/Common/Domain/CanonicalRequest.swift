@@ -11,7 +11,7 @@ extension GenerationRequest {
     writer.parts(prompt.parts)
     let reals = [sampling.temperature.bitPattern, sampling.topP.bitPattern]
     for word in reals + [UInt64(sampling.maxTokens), sampling.seed] { writer.bigEndian(word, 8) }
-    writer.parts(sampling.stops.map(PromptPart.control))
+    writer.parts(sampling.stops.map(PromptPart.special))
     switch precision {
     case .f32: break
     case .bf16: writer.byte(1)
@@ -58,7 +58,7 @@ extension ByteWriter {
   public mutating func part(_ part: PromptPart) {
     switch part {
     case .text(let text): field(0, Array(text.utf8))
-    case .control(let name): field(1, Array(name.utf8))
+    case .special(let name): field(1, Array(name.utf8))
     case .image(let digest): field(2, digest.bytes)
     }
   }
@@ -81,7 +81,7 @@ extension ByteReader {
     if skip([2, 0, 0, 0, 0, 0, 0, 0, 32]) { return .image(try digest()) }
     switch try field() {
     case (0, let text): return .text(text)
-    case (1, let name): return .control(name)
+    case (1, let name): return .special(name)
     case (let kind, _): throw MalformedBytes("a part is of the unknown kind \(kind)")
     }
   }

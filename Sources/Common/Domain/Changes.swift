@@ -7,7 +7,7 @@ public enum RunPhase: Hashable, Sendable {
   /// The teacher answers the tuning pool.
   case answering(iteration: Int)
   /// The student learns the answers.
-  case tuning(iteration: Int)
+  case fineTuning(iteration: Int)
   /// The student (and once the teacher) answers the evaluation sets.
   case evaluating(iteration: Int)
   /// Both models' answers to the cache pool are judged in both orders.
@@ -45,14 +45,14 @@ public enum Change: Hashable, Sendable {
   case proposed(from: InstructionID, iteration: Int, ProposalOutcome)
   case trainingPlanned(TrainingPlan)
   /// An epoch was used; the next one must be higher, even after a crash.
-  case epochOpened(TrainingID, epoch: UInt64)
+  case attemptOpened(TrainingID, attempt: UInt64)
   /// The training starts again from its checkpoint, or from its beginning: then its checkpoints are
   /// void, too. States of workers from before this epoch are void.
-  case rolledBack(TrainingID, epoch: UInt64, toBeginning: Bool)
+  case rolledBack(TrainingID, attempt: UInt64, toBeginning: Bool)
   /// If a step was computed again, the commit with the highest epoch counts.
   case stepCommitted(TrainingID, step: Int, StepTotals)
   /// What the members have spent on an attempt at a step that all of them have voted on.
-  case stepCost(TrainingID, epoch: UInt64, WorkCost)
+  case stepCost(TrainingID, attempt: UInt64, WorkCost)
   /// Two members have computed each gradient of this committed step, with the same result.
   case stepConfirmed(TrainingID, step: Int)
   /// A shard of the state after `step` steps is stored; it counts once all of them are.
@@ -78,7 +78,7 @@ extension RunPhase {
     case .preparing: "preparing"
     case .pretraining: "pretraining"
     case .answering(let iteration): "answering \(iteration)"
-    case .tuning(let iteration): "tuning \(iteration)"
+    case .fineTuning(let iteration): "tuning \(iteration)"
     case .evaluating(let iteration): "evaluating \(iteration)"
     case .assessing(let iteration): "assessing \(iteration)"
     case .augmenting(let iteration): "augmenting \(iteration)"
@@ -90,7 +90,7 @@ extension RunPhase {
   public var afterLastTraining: RunPhase? {
     switch self {
     case .preparing, .pretraining, .finished: nil
-    case .answering(let iteration), .tuning(let iteration): .evaluating(iteration: iteration - 1)
+    case .answering(let iteration), .fineTuning(let iteration): .evaluating(iteration: iteration - 1)
     case .evaluating(let iteration), .assessing(let iteration), .augmenting(let iteration):
       .evaluating(iteration: iteration)
     }
@@ -99,7 +99,7 @@ extension RunPhase {
 
 /// The score of a model on one evaluation set.
 public struct EvaluationScore: Hashable, Codable, Sendable {
-  /// `teacher`, `student`, or `student-blind`: the student without the pictures.
+  /// `teacher`, `student`, or `student-blind`: the student without the images.
   public var subject: String
   public var set: Int
   public var iteration: Int
@@ -177,12 +177,12 @@ public struct EndedJob: Hashable, Sendable {
   public var purpose: JobKind
   public var text: String
   /// The text ended because no more tokens were allowed.
-  public var isCutOff: Bool
-  public init(id: JobID, purpose: JobKind, text: String, isCutOff: Bool = false) {
+  public var isTruncated: Bool
+  public init(id: JobID, purpose: JobKind, text: String, isTruncated: Bool = false) {
     self.id = id
     self.purpose = purpose
     self.text = text
-    self.isCutOff = isCutOff
+    self.isTruncated = isTruncated
   }
 }
 
@@ -206,7 +206,7 @@ public struct AcceptedResult: Hashable, Sendable {
 public struct RestoredTraining: Hashable, Sendable {
   public var plan: TrainingPlan
   /// The highest epoch ever opened.
-  public var epoch: UInt64
+  public var attempt: UInt64
   public var stepsCommitted: Int
   /// Steps committed since the last rollback, with those before its checkpoint; nil: all.
   public var position: Int?
@@ -218,14 +218,14 @@ public struct RestoredTraining: Hashable, Sendable {
   /// Names of the workers that may have computed it: all that had joined the run.
   public var workers: Set<String> = []
   /// The run has gone back to before this training. It will be planned again, and its next epoch
-  /// must be higher than `epoch`.
+  /// must be higher than `attempt`.
   public var isVoid = false
   public init(
-    plan: TrainingPlan, epoch: UInt64, stepsCommitted: Int, lastTotals: StepTotals?,
+    plan: TrainingPlan, attempt: UInt64, stepsCommitted: Int, lastTotals: StepTotals?,
     export: TrainingExport?
   ) {
     self.plan = plan
-    self.epoch = epoch
+    self.attempt = attempt
     self.stepsCommitted = stepsCommitted
     self.lastTotals = lastTotals
     self.export = export
@@ -310,7 +310,7 @@ extension RunPhase {
     case .preparing: (0, 0)
     case .pretraining: (1, 0)
     case .answering(let iteration): (2, iteration)
-    case .tuning(let iteration): (3, iteration)
+    case .fineTuning(let iteration): (3, iteration)
     case .evaluating(let iteration): (4, iteration)
     case .assessing(let iteration): (5, iteration)
     case .augmenting(let iteration): (6, iteration)
@@ -324,7 +324,7 @@ extension RunPhase {
     case 0: self = .preparing
     case 1: self = .pretraining
     case 2: self = .answering(iteration: iteration)
-    case 3: self = .tuning(iteration: iteration)
+    case 3: self = .fineTuning(iteration: iteration)
     case 4: self = .evaluating(iteration: iteration)
     case 5: self = .assessing(iteration: iteration)
     case 6: self = .augmenting(iteration: iteration)

@@ -17,10 +17,10 @@ public enum Lineage: Hashable, Sendable {
   case augmented(from: InstructionID, iteration: Int)
 }
 
-/// One element of the pools: a question about a picture, without an answer (eq. 4).
+/// One element of the pools: a question about an image, without an answer (eq. 4).
 public struct Instruction: Hashable, Sendable {
   public var id: InstructionID
-  /// The picture that it is about, or several in their order; none for a question about a text.
+  /// The image that it is about, or several in their order; none for a question about a text.
   public var images: [Digest]
   public var text: String
   public var task: TaskType
@@ -42,18 +42,18 @@ public struct Turn: Hashable, Sendable {
   public var question: String
   public var answer: String
   /// The answer does not end where its text ends: its author was stopped there.
-  public var isCutOff: Bool
-  public init(question: String, answer: String, isCutOff: Bool = false) {
+  public var isTruncated: Bool
+  public init(question: String, answer: String, isTruncated: Bool = false) {
     self.question = question
     self.answer = answer
-    self.isCutOff = isCutOff
+    self.isTruncated = isTruncated
   }
 }
 
-/// Whether the pictures stand before or after the first question: the two forms of eq. 2.
+/// Whether the images stand before or after the first question: the two forms of eq. 2.
 public enum ImagePlacement: Hashable, Sendable { case beforeQuestion, afterQuestion }
 
-/// A dialogue about a picture, single- or multi-turn in one form: `(V_i, C_i)` of eq. 1.
+/// A dialogue about an image, single- or multi-turn in one form: `(V_i, C_i)` of eq. 1.
 public struct Conversation: Hashable, Sendable {
   /// In the order in which they are shown.
   public var images: [Digest]
@@ -66,7 +66,7 @@ public struct Conversation: Hashable, Sendable {
   }
 }
 
-/// A picture with the sentence that describes it: training data for stage 1.
+/// An image with the sentence that describes it: training data for stage 1.
 public struct CaptionPair: Hashable, Sendable {
   public var image: Digest
   public var caption: String

@@ -1,4 +1,4 @@
-/// A SHA-256: the content address of pictures, models, requests and weights.
+/// A SHA-256: the content address of images, models, requests and weights.
 public struct Digest: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The 32 bytes as four big-endian words.
   public var words: (UInt64, UInt64, UInt64, UInt64)

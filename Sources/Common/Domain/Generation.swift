@@ -6,8 +6,8 @@ public enum PromptPart: Hashable, Codable, Sendable {
   /// Text as a person wrote it: tokenised with control tokens switched off.
   case text(String)
   /// One control token by its name in the vocabulary, like `<|im_end|>` or `</s>`.
-  case control(String)
-  /// The picture, by its digest.
+  case special(String)
+  /// The image, by its digest.
   case image(Digest)
 }
 
@@ -16,12 +16,12 @@ public struct Prompt: Hashable, Sendable {
   public var parts: [PromptPart]
   public init(_ parts: [PromptPart]) { self.parts = parts }
 
-  /// The prompt's pictures, in order.
-  public var pictures: [Digest] {
+  /// The prompt's images, in order.
+  public var images: [Digest] {
     parts.compactMap { part in if case .image(let digest) = part { digest } else { nil } }
   }
 
-  /// The prompt's first picture; jobs with the same one are assigned together.
+  /// The prompt's first image; jobs with the same one are assigned together.
   public var image: Digest? {
     for case .image(let digest) in parts { return digest }
     return nil

@@ -13,11 +13,11 @@ public enum JobKind: Hashable, Sendable {
   case newInstruction(from: InstructionID, iteration: Int)
   /// Item `item` (from 0) of the evaluation set `set` (its place in the settings).
   case evaluation(EvaluationSubject, set: Int, item: Int, iteration: Int)
-  /// Tunes the student by a command of the worker's machine; see `OutsideTuning`.
-  case tuning(iteration: Int)
+  /// Tunes the student by a command of the worker's machine; see `ExternalFineTuning`.
+  case fineTuning(iteration: Int)
 
   /// Whether it tunes the student by a command, which may take hours.
-  public var isTuning: Bool { if case .tuning = self { true } else { false } }
+  public var isFineTuning: Bool { if case .fineTuning = self { true } else { false } }
 
   /// The question that it is about; nil for evaluation and tuning.
   public var question: InstructionID? {
@@ -25,7 +25,7 @@ public enum JobKind: Hashable, Sendable {
     case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
       .newInstruction(let id, _):
       id
-    case .evaluation, .tuning: nil
+    case .evaluation, .fineTuning: nil
     }
   }
 
@@ -35,7 +35,7 @@ public enum JobKind: Hashable, Sendable {
     case .judgement: .judge
     case .newInstruction: .augmentor
     case .studentAnswer, .evaluation(.student, _, _, _), .evaluation(.studentBlind, _, _, _),
-      .tuning:
+      .fineTuning:
       .student
     }
   }
@@ -49,7 +49,7 @@ public enum ModelRole: String, Hashable, Codable, Sendable, CaseIterable {
 /// The model that is evaluated. The raw value is the name in reports.
 public enum EvaluationSubject: String, Hashable, Sendable, CaseIterable {
   case teacher, student
-  /// The student without the pictures: shows what can be guessed from the text alone.
+  /// The student without the images: shows what can be guessed from the text alone.
   case studentBlind = "student-blind"
 }
 
@@ -88,7 +88,7 @@ public struct Assignment: Hashable, Sendable {
 /// Why a worker could not do a job, or take part in a training. The cause is the environment, not a
 /// bug in the program.
 public enum JobFailure: Hashable, Sendable, CustomStringConvertible {
-  /// A model or picture could not be fetched: its digest and the reason.
+  /// A model or image could not be fetched: its digest and the reason.
   case blobUnavailable(Digest, String)
   case imageUnreadable(Digest, String)
   case modelUnusable(Digest, String)

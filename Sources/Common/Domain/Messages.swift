@@ -6,12 +6,12 @@ public struct WorkerHello: Hashable, Sendable {
   public var threads: Int
   public var memoryBytes: Int64
   /// Names the CPU features and libraries on which the bits of its results depend; `none` if it
-  /// computes nothing itself. Begins with `outsideAnswers` if a server on its machine answers.
+  /// computes nothing itself. Begins with `externalAnswers` if a server on its machine answers.
   public var kernelSet: String
   /// Where peers reach its mesh, and the mesh's public key (Z85).
   public var peerEndpoint: String
   public var peerPublicKey: String
-  /// Models whose files are all in its cache; `OutsideTuning.model` if it can tune by a command.
+  /// Models whose files are all in its cache; `ExternalFineTuning.model` if it can tune by a command.
   public var models: [Digest]
   /// Models that it does not compute but asks a server for. Then it takes jobs of these models
   /// only, and no part in trainings.
@@ -35,7 +35,7 @@ public struct WorkerHello: Hashable, Sendable {
 
 /// The beginning of the kernel set of a worker that has a server of its machine answer, by
 /// `engine.serve`. Answers to the same question may differ then.
-public let outsideAnswers = "server+"
+public let externalAnswers = "server+"
 
 /// Shows that a worker is alive, and what it is working on.
 public struct Heartbeat: Hashable, Sendable {

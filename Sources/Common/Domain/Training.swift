@@ -16,7 +16,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public var beta2: Double
   public var epsilon: Double
   /// Gradients are scaled down to this global norm; 0 disables clipping.
-  public var clipNorm: Double
+  public var maxGradNorm: Double
   public var trained: TrainedPart
   public var optimizer = OptimizerKind.adamw
   /// The number of parts that each batch is split into, whoever computes them; fixed for the run.
@@ -33,7 +33,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public var gradientFormat: FloatFormat = .f32
   /// The adapters that are trained in place of the language model's weights; nil trains the
   /// weights.
-  public var adapters: LowRankAdapters?
+  public var adapters: LoRAConfig?
   public var seed: UInt64
   /// f32 or bf16.
   public var precision: Precision
@@ -41,7 +41,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public init(
     batch: Int = 16, learningRate: Double, warmupRatio: Double = 0.03, epochs: Int = 1,
     weightDecay: Double = 0, beta1: Double = 0.9, beta2: Double = 0.999, epsilon: Double = 1e-8,
-    clipNorm: Double = 1, trained: TrainedPart, virtualRanks: Int = 16, checkpointEvery: Int = 50,
+    maxGradNorm: Double = 1, trained: TrainedPart, virtualRanks: Int = 16, checkpointEvery: Int = 50,
     seed: UInt64, precision: Precision = .f32
   ) {
     self.batch = batch
@@ -52,7 +52,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
     self.beta1 = beta1
     self.beta2 = beta2
     self.epsilon = epsilon
-    self.clipNorm = clipNorm
+    self.maxGradNorm = maxGradNorm
     self.trained = trained
     self.virtualRanks = virtualRanks
     self.checkpointEvery = checkpointEvery
@@ -93,7 +93,7 @@ public struct TrainingPlan: Hashable, Sendable {
 
   /// Whether a step's epoch is newer than the last rollback: delayed plans and commits from before
   /// it may still arrive.
-  public func isCurrent(epoch: UInt64) -> Bool { epoch > rollbackGeneration }
+  public func isCurrent(attempt: UInt64) -> Bool { attempt > rollbackGeneration }
 
   /// Committed steps in the state that is available without another worker.
   public var baseStep: Int { checkpoint?.step ?? 0 }
@@ -170,12 +170,12 @@ public struct StepTotals: Hashable, Sendable {
   /// The sum of squares of the summed gradient, which is not divided by `tokens`.
   public var sumOfSquares: Double
   /// The attempt that was committed. Members may have sums of others, which are void.
-  public var epoch: UInt64
-  public init(loss: Double, tokens: Int64, sumOfSquares: Double, epoch: UInt64) {
+  public var attempt: UInt64
+  public init(loss: Double, tokens: Int64, sumOfSquares: Double, attempt: UInt64) {
     self.loss = loss
     self.tokens = tokens
     self.sumOfSquares = sumOfSquares
-    self.epoch = epoch
+    self.attempt = attempt
   }
 
   public var isFinite: Bool { loss.isFinite && sumOfSquares.isFinite }
@@ -192,7 +192,7 @@ public enum TrainingBase: Hashable, Sendable {
 public struct StepPlan: Hashable, Sendable {
   public var training: TrainingID
   /// Rises with every plan; messages from older epochs are dropped.
-  public var epoch: UInt64
+  public var attempt: UInt64
   /// From 0: the number of steps committed before this one.
   public var step: Int
   public var members: [StepMember]
@@ -210,12 +210,12 @@ public struct StepPlan: Hashable, Sendable {
   public var isComputedAnew = false
 
   public init(
-    training: TrainingID, epoch: UInt64, step: Int, members: [StepMember],
+    training: TrainingID, attempt: UInt64, step: Int, members: [StepMember],
     rankOwners: [Int], shards: [ShardReplicas], before: StepTotals? = nil,
     base: TrainingBase? = nil
   ) {
     self.training = training
-    self.epoch = epoch
+    self.attempt = attempt
     self.step = step
     self.members = members
     self.rankOwners = rankOwners
@@ -252,7 +252,7 @@ public struct RankCheck: Hashable, Sendable {
 /// A member's vote: it has the sums of all shards that it keeps and is ready to apply them.
 public struct StepVote: Hashable, Sendable {
   public var training: TrainingID
-  public var epoch: UInt64
+  public var attempt: UInt64
   public var step: Int
   /// Mean loss over the trained tokens of the global batch.
   public var loss: Double
@@ -270,12 +270,12 @@ public struct StepVote: Hashable, Sendable {
   /// Of the member's work since its last vote.
   public var cost: WorkCost?
   public init(
-    training: TrainingID, epoch: UInt64, step: Int, loss: Double, tokens: Int64,
+    training: TrainingID, attempt: UInt64, step: Int, loss: Double, tokens: Int64,
     sums: [ShardSum], computing: Duration, ranks: [RankCheck] = [],
     weightsCheck: UInt64 = 0, cost: WorkCost? = nil
   ) {
     self.training = training
-    self.epoch = epoch
+    self.attempt = attempt
     self.step = step
     self.loss = loss
     self.tokens = tokens
@@ -308,11 +308,11 @@ public struct TrainingProgress: Hashable, Sendable {
   /// Whether all weights are those after `step` steps; if not, some are still being fetched.
   public var isWhole: Bool
   /// Shards whose moments after `step` steps the worker has.
-  public var kept: PieceSet
+  public var kept: ChunkSet
   /// The sums of step `step` that the worker has not applied; nil when there are none.
   public var summed: SummedShards?
   public init(
-    rollbackGeneration: UInt64, elements: Int, step: Int, isWhole: Bool, kept: PieceSet,
+    rollbackGeneration: UInt64, elements: Int, step: Int, isWhole: Bool, kept: ChunkSet,
     summed: SummedShards? = nil
   ) {
     self.rollbackGeneration = rollbackGeneration
@@ -326,10 +326,10 @@ public struct TrainingProgress: Hashable, Sendable {
 
 /// Shards whose gradient a worker has summed in one attempt at a step.
 public struct SummedShards: Hashable, Sendable {
-  public var epoch: UInt64
-  public var shards: PieceSet
-  public init(epoch: UInt64, shards: PieceSet) {
-    self.epoch = epoch
+  public var attempt: UInt64
+  public var shards: ChunkSet
+  public init(attempt: UInt64, shards: ChunkSet) {
+    self.attempt = attempt
     self.shards = shards
   }
 }

@@ -15,7 +15,7 @@ public struct TrainingSample: Hashable, Sendable {
   /// What all conversations begin with; the whole of a single one.
   public var parts: [TrainingPart]
   /// How each of them goes on, without seeing the others: questions that are asked one by one about
-  /// one picture, which is read once.
+  /// one image, which is read once.
   public var branches: [[TrainingPart]]
   public init(_ parts: [TrainingPart], branches: [[TrainingPart]] = []) {
     self.parts = parts

@@ -30,7 +30,7 @@ public final class Signal: Sendable {
     }
     await withTaskCancellationHandler {
       await withCheckedContinuation { task in
-        let mayGoOn = state.withLock { state in
+        let mayContinue = state.withLock { state in
           if Task.isCancelled { return true }
           if state.isRaised {
             state.isRaised = false
@@ -39,7 +39,7 @@ public final class Signal: Sendable {
           state.waiting.append((id, task))
           return false
         }
-        if mayGoOn { task.resume() }
+        if mayContinue { task.resume() }
       }
     } onCancel: {
       let cancelled = state.withLock { state in

@@ -7,5 +7,5 @@ public enum StopReason: Int, Hashable, Sendable, CaseIterable {
   case contextFull
 
   /// The model had more to say.
-  public var isCutOff: Bool { self != .stopToken }
+  public var isTruncated: Bool { self != .stopToken }
 }

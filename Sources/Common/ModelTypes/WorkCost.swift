@@ -4,22 +4,22 @@
 /// time of a pass by their rows. Unlike a result, a cost depends on the machine and on other
 /// requests.
 public struct WorkCost: Hashable, Codable, Sendable {
-  /// Positions of prompts or samples, including those of pictures.
+  /// Positions of prompts or samples, including those of images.
   public var tokensRead = 0
   /// Of these, how many were in the prefix cache.
   public var tokensCached = 0
   public var tokensWritten = 0
-  /// Pictures in prompts or samples.
-  public var pictures = 0
+  /// Images in prompts or samples.
+  public var images = 0
   /// Of these, how many did not go through the vision tower.
-  public var picturesCached = 0
+  public var imagesCached = 0
   /// The decoder's layers, for rows of prompts.
   public var prefillSeconds = 0.0
   /// The decoder's layers, for rows of answers.
   public var decodeSeconds = 0.0
   /// Computing logits, and sampling from them.
   public var headSeconds = 0.0
-  /// Decoding pictures, and a frozen vision tower.
+  /// Decoding images, and a frozen vision tower.
   public var towerSeconds = 0.0
   /// Forward and backward passes.
   public var trainingSeconds = 0.0
@@ -32,7 +32,7 @@ public struct WorkCost: Hashable, Codable, Sendable {
   public var peakOperations = 0.0
 
   public static var counts: [WritableKeyPath<WorkCost, Int>] {
-    [\.tokensRead, \.tokensCached, \.tokensWritten, \.pictures, \.picturesCached]
+    [\.tokensRead, \.tokensCached, \.tokensWritten, \.images, \.imagesCached]
   }
 
   public static var amounts: [WritableKeyPath<WorkCost, Double>] {

@@ -48,14 +48,14 @@ actor BackgroundTasks {
   func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
     let cluster = options.settings
     try await services.check(cluster, log)
-    let pictures = ImageFolder(cluster.data.images, roots: cluster.reading.pictureRoots)
-    let reader = RecordReader(fileDigests: fileDigests, folder: pictures, progress: progress)
+    let images = ImageFolder(cluster.data.images, roots: cluster.reading.imageRoots)
+    let reader = RecordReader(fileDigests: fileDigests, folder: images, progress: progress)
     let prepared = try Preparation(
       settings: cluster, run: settings, store: store, reader: reader, folder: folder,
       progress: progress, log: log
     ).read(begun: try store.phase() != .preparing && fileDigests.isWhole)
-    if let picture = prepared.pool.lazy.flatMap(\.images).first {
-      try await services.check(showing: picture)
+    if let image = prepared.pool.lazy.flatMap(\.images).first {
+      try await services.check(showing: image)
     }
     let report = ReportWriter(
       folder: folder, settings: cluster, configText: options.configText, input: prepared.input,
@@ -68,8 +68,8 @@ actor BackgroundTasks {
       samples: samples, store: store, evaluationSets: prepared.evaluationSets,
       input: prepared.input, log: log)
     if let student = prepared.student, cluster.engine?.train == nil {
-      let template = student.ownTemplate.afterTuning(
-        in: cluster.models.student.conversation, system: settings.prompts.system)
+      let template = student.ownTemplate.afterFineTuning(
+        in: cluster.models.student.chatTemplate, system: settings.prompts.system)
       try store.setFact(Fact.chatTemplate, template)
     }
     try await loop.handle(.prepared(prepared.input, pool: prepared.pool))
@@ -88,7 +88,7 @@ actor BackgroundTasks {
       case .finish(let completion):
         log.info("the run is over: \(completion)")
         tellOfChangedFiles(.warning)
-        try saveStudents(best: store.savedStudent(heldOut: prepared.input.heldOut))
+        try saveStudents(best: store.savedStudent(validation: prepared.input.validation))
         return .finished(report: folder.report)
       case .fail(let failure):
         try report.write()

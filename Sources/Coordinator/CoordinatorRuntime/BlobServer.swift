@@ -18,7 +18,7 @@ actor BlobServer {
   private let server: MessageServer
   private let blobs: BlobFolder
   private let fileDigests: FileDigestCache
-  private let pieceLists: PieceLists
+  private let chunkLists: ChunkLists
   private let log: Logger
   /// Called with a complaint about a worker, and that worker's name.
   private let onComplaint: @Sendable (String, String) async -> Void
@@ -69,14 +69,14 @@ actor BlobServer {
   init(
     server: MessageServer, blobs: BlobFolder, uploads: Uploads,
     uploadBytesMax: @escaping @Sendable () -> Int64, fileDigests: FileDigestCache,
-    pieceLists: PieceLists, log: Logger,
+    chunkLists: ChunkLists, log: Logger,
     onComplaint: @escaping @Sendable (String, String) async -> Void = { _, _ in }
   ) {
     self.server = server
     self.blobs = blobs
     self.uploads = IncomingUploads(into: uploads, bytesMax: uploadBytesMax)
     self.fileDigests = fileDigests
-    self.pieceLists = pieceLists
+    self.chunkLists = chunkLists
     self.log = log
     self.onComplaint = onComplaint
   }
@@ -142,12 +142,12 @@ actor BlobServer {
           name: incoming.peer, endpoint: passedOn(endpoint, from: incoming.address),
           publicKey: publicKey))
       tracker.announced(blobs, by: incoming.peer)
-    case .reportCorruptPiece(let blob, let piece, let source):
+    case .reportCorruptChunk(let blob, let chunk, let source):
       guard peers[source] != nil else { return }
       tracker.disproved(blob, of: source)
       // `onComplaint` limits the log lines per name, so endless complaints cannot fill the log.
       await onComplaint(
-        "\(incoming.peer) says that \(source) sent it piece \(piece) of blob \(blob) broken", source
+        "\(incoming.peer) says that \(source) sent it piece \(chunk) of blob \(blob) broken", source
       )
     case .survey: break
     }
@@ -224,16 +224,16 @@ actor BlobServer {
   private func found(_ query: BlobRequest) async -> Answer {
     let blob = query.blob
     guard let (path, size) = place(of: blob) else { return query.refused(.unknownBlob) }
-    if PieceList.count(ofSize: size) == 1 {
+    if ChunkList.count(ofSize: size) == 1 {
       switch tracker.want(blob, isSmall: true, by: query.name) {
-      case .coordinator: return chunk(query, offset: 0, length: pieceBytes)
+      case .coordinator: return chunk(query, offset: 0, length: chunkBytes)
       case .workers(let names): return (sources(names, for: query, size: size), [])
       }
     }
-    let listed = Int64(WireLimits.pieceListBytesMax / 32) * Int64(pieceBytes)
+    let listed = Int64(WireLimits.chunkListBytesMax / 32) * Int64(chunkBytes)
     if size > listed { return query.refused(.tooLarge(limit: listed)) }
     do {
-      let list = try await pieceLists.list(of: blob, size: size, at: path)
+      let list = try await chunkLists.list(of: blob, size: size, at: path)
       guard case .workers(let names) = tracker.want(blob, isSmall: false, by: query.name) else {
         preconditionFailure("peers, if any, are named for a large blob")
       }

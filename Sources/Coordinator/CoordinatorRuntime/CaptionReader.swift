@@ -30,9 +30,9 @@ struct CaptionReader {
       RecordPlace(number: record.number, line: record.line, images: [record.image])
     }
     _ = try reader.forEach(of: file, chosen, skipping: &skipped, place: place) {
-      record, pictures, _ in
-      guard let picture = pictures.first else { preconditionFailure("a caption names its picture") }
-      pairs.append((CaptionPair(image: picture, caption: record.caption), place(record)))
+      record, images, _ in
+      guard let image = images.first else { preconditionFailure("a caption names its picture") }
+      pairs.append((CaptionPair(image: image, caption: record.caption), place(record)))
     }
     try reader.fileDigests.save()
     return (pairs, number + 1)

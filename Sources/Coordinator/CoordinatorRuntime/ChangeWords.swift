@@ -23,11 +23,11 @@ extension Change {
     case .assessed(let id, let iteration, _): "\(id) assessed in iteration \(iteration)"
     case .proposed(let id, let iteration, _): "\(id) proposed one in iteration \(iteration)"
     case .trainingPlanned(let plan): "\(plan.training) planned, \(plan.stepsTotal) steps"
-    case .epochOpened(let training, let epoch): "\(training) epoch \(epoch) opened"
-    case .rolledBack(let training, let epoch, let toBeginning):
-      "\(training) rolled back\(toBeginning ? " to its beginning" : ""), epoch \(epoch) opened"
+    case .attemptOpened(let training, let attempt): "\(training) epoch \(attempt) opened"
+    case .rolledBack(let training, let attempt, let toBeginning):
+      "\(training) rolled back\(toBeginning ? " to its beginning" : ""), epoch \(attempt) opened"
     case .stepCommitted(let training, let step, let totals):
-      "\(training) step \(step) committed, epoch \(totals.epoch)"
+      "\(training) step \(step) committed, epoch \(totals.attempt)"
     case .stepCost(let training, _, let cost): "\(training): \(cost.tokensRead) tokens in the step"
     case .stepConfirmed(let training, let step): "\(training) step \(step) confirmed"
     case .shardSaved(let training, let step, let saved):
@@ -57,7 +57,7 @@ extension Change {
 
 extension StepPlan {
   /// The step and its epoch, for the log.
-  var words: String { "\(training) step \(step), epoch \(epoch)" }
+  var words: String { "\(training) step \(step), epoch \(attempt)" }
 }
 
 extension Effect {
@@ -66,8 +66,8 @@ extension Effect {
     switch self {
     case .persist(.phase(let phase)):
       HistoryEvent(kind: HistoryEvent.phase, subject: phase.name, words: "")
-    case .note(.computesWrongly(let wrong)):
-      HistoryEvent(kind: HistoryEvent.wrongWorker, subject: wrong.name, words: wrong.description)
+    case .note(.corruptsResults(let wrong)):
+      HistoryEvent(kind: HistoryEvent.faultyWorker, subject: wrong.name, words: wrong.description)
     case .persist, .note, .send, .request: nil
     }
   }

@@ -73,7 +73,7 @@ package actor ClusterLoop {
     self.recorder = recorder
     (self.silenceAtWork, self.log) = (silenceAtWork, log)
     (self.nameFiles, self.restore) = (nameFiles, restore)
-    troubles = (try? store.wrongWorkers()) ?? [:]
+    troubles = (try? store.faultyWorkers()) ?? [:]
     forecast = RunForecast(phases: (try? store.phases()) ?? [])
   }
 
@@ -332,9 +332,9 @@ package actor ClusterLoop {
     case .note(.invalidMessage(let worker, let invalidMessage)):
       drop("from \(worker): \(invalidMessage)", of: worker.name)
       return []
-    case .note(.computesWrongly(let wrong)):
+    case .note(.corruptsResults(let wrong)):
       troubles[wrong.name] = wrong.description
-      log.error("\(Note.computesWrongly(wrong))")
+      log.error("\(Note.corruptsResults(wrong))")
       tell(wrong.description)
       return []
     case .note(let note):

@@ -121,7 +121,7 @@ public struct CoordinatorService: Sendable {
     let blobServer = BlobServer(
       server: bulk, blobs: store.blobs,
       uploads: store.uploads, uploadBytesMax: { store.uploadBytesMax },
-      fileDigests: fileDigests, pieceLists: PieceLists(folder: folder.pieces), log: log,
+      fileDigests: fileDigests, chunkLists: ChunkLists(folder: folder.chunks), log: log,
       onComplaint: { await loop.drop($0, of: $1) })
     let updates = KeyUpdates(
       keys, allowList: allowList, revoked: revoked, control: control, loop: loop,
@@ -277,9 +277,9 @@ enum Fact {
   /// Digest of the blob with the student's `EvaluationCredits`.
   static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
   /// Digest of the blob with the questions that no student learns.
-  static let heldOut = "held_out"
-  /// Digest of the blob with the digests of the pictures for new questions.
-  static let freshPictures = "fresh_pictures"
+  static let validation = "held_out"
+  /// Digest of the blob with the digests of the images for new questions.
+  static let freshImages = "fresh_pictures"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
   static let chatTemplate = "chat_template"
@@ -294,7 +294,7 @@ enum Fact {
   /// Number of samples that stage 1 trains on.
   static let pairs = "pretraining_pairs"
   /// Number of the teacher's answers that were cut off, of those that the student learns from.
-  static func answersCutOff(iteration: Int) -> String { "answers_cut_off_\(iteration)" }
+  static func answersTruncated(iteration: Int) -> String { "answers_cut_off_\(iteration)" }
   /// Digest of the blob with the instruction file's short answers.
   static let knownAnswers = "known_answers"
   static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }

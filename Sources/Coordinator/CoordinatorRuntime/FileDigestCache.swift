@@ -6,14 +6,14 @@ import Foundation
 import BlobStore
 import Locks
 
-/// The user's models and pictures, which are served as blobs without being copied.
+/// The user's models and images, which are served as blobs without being copied.
 ///
 /// Each file is read once. `RUN/inventory.tsv` keeps its digest, size and modification time, and
-/// for a picture its dimensions or why it cannot be decoded, so that a restart reads only changed
+/// for an image its dimensions or why it cannot be decoded, so that a restart reads only changed
 /// files. The last line is `end` and the number of entries; without it a restart checks all files.
 final class FileDigestCache: Sendable {
-  /// The result of decoding a file as a picture.
-  enum PictureState: Hashable, Sendable {
+  /// The result of decoding a file as an image.
+  enum ImageState: Hashable, Sendable {
     case size(width: Int, height: Int)
     case unreadable(reason: String)
   }
@@ -23,8 +23,8 @@ final class FileDigestCache: Sendable {
     var size: Int64
     /// Modification time, in seconds since 1970.
     var changed: Double
-    /// Nil for a file that was not read as a picture.
-    var picture: PictureState?
+    /// Nil for a file that was not read as an image.
+    var image: ImageState?
   }
 
   private struct State {
@@ -36,10 +36,10 @@ final class FileDigestCache: Sendable {
     var savedAt = ContinuousClock.now
   }
 
-  /// Larger files are not accepted as pictures.
-  private static let pictureBytesMax: Int64 = 512 << 20
-  /// A picture's longer edge may be this many times the shorter one. Models resize the shorter edge
-  /// to a given length, which would make a narrower picture endless.
+  /// Larger files are not accepted as images.
+  private static let imageBytesMax: Int64 = 512 << 20
+  /// An image's longer edge may be this many times the shorter one. Models resize the shorter edge
+  /// to a given length, which would make a narrower image endless.
   private static let aspectMax = 200
 
   private let path: String
@@ -48,7 +48,7 @@ final class FileDigestCache: Sendable {
   /// Whether the saved entries were complete, so that every file from before can be served.
   let isWhole: Bool
 
-  /// - Parameter blobs: stores pictures that are embedded in their records.
+  /// - Parameter blobs: stores images that are embedded in their records.
   init(path: String, blobs: BlobFolder) {
     self.path = path
     self.blobs = blobs
@@ -77,23 +77,23 @@ final class FileDigestCache: Sendable {
     return digest
   }
 
-  /// The digest of a picture, after checking that it can be decoded.
+  /// The digest of an image, after checking that it can be decoded.
   ///
-  /// - Throws: what is wrong with the name, the file or the picture.
-  func digest(ofPicture name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Digest {
-    let entry = try picture(name, in: folder)
-    guard case .unreadable(let reason) = entry.picture else { return entry.digest }
+  /// - Throws: what is wrong with the name, the file or the image.
+  func digest(ofImage name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Digest {
+    let entry = try image(name, in: folder)
+    guard case .unreadable(let reason) = entry.image else { return entry.digest }
     throw .imageUnreadable(name, reason)
   }
 
-  /// The digests of pictures, or why they cannot be used. Reads and decodes them on all cores.
+  /// The digests of images, or why they cannot be used. Reads and decodes them on all cores.
   func digests(
-    ofPictures names: [String], in folder: ImageFolder
+    ofImages names: [String], in folder: ImageFolder
   ) -> [FileName: Result<Digest, DataProblem.Kind>] {
     let names = Array(Set(names.map(FileName.init)))
     let results = concurrentMap(names, chunk: 1) { name -> Result<Digest, DataProblem.Kind> in
       do throws(DataProblem.Kind) {
-        return .success(try digest(ofPicture: name.text, in: folder))
+        return .success(try digest(ofImage: name.text, in: folder))
       } catch {
         return .failure(error)
       }
@@ -101,13 +101,13 @@ final class FileDigestCache: Sendable {
     return Dictionary(uniqueKeysWithValues: zip(names, results))
   }
 
-  /// A picture's entry. Reads and decodes the picture unless its file is known and unchanged.
-  private func picture(_ name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Entry {
-    if let bytes = try inlinePicture(name) { return try store(bytes, name) }
+  /// An image's entry. Reads and decodes the image unless its file is known and unchanged.
+  private func image(_ name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Entry {
+    if let bytes = try inlineImage(name) { return try store(bytes, name) }
     let file = try folder.file(name)
     guard let status = try? FileStatus(file) else { throw .imageMissing(name) }
-    if let known = known(file, status), known.picture != nil { return known }
-    guard status.size <= Self.pictureBytesMax else {
+    if let known = known(file, status), known.image != nil { return known }
+    guard status.size <= Self.imageBytesMax else {
       throw .imageUnreadable(name, "its file has \(status.size) bytes, too many for a picture")
     }
     guard let data = FileManager.default.contents(atPath: file) else { throw .imageMissing(name) }
@@ -119,25 +119,25 @@ final class FileDigestCache: Sendable {
   private func decode(_ bytes: [UInt8], _ name: String, changed: Double) -> Entry {
     var entry = Entry(digest: Digest(hashing: bytes), size: Int64(bytes.count), changed: changed)
     do throws(FormatError) {
-      let picture = try Picture.decode(bytes, name: name)
+      let image = try Image.decode(bytes, name: name)
       let (short, long) = (
-        min(picture.width, picture.height), max(picture.width, picture.height)
+        min(image.width, image.height), max(image.width, image.height)
       )
-      entry.picture =
+      entry.image =
         long > Self.aspectMax * short
         ? .unreadable(
-          reason: "it is \(picture.width)×\(picture.height) pixels, too narrow: crop it")
-        : .size(width: picture.width, height: picture.height)
+          reason: "it is \(image.width)×\(image.height) pixels, too narrow: crop it")
+        : .size(width: image.width, height: image.height)
     } catch {
-      entry.picture = .unreadable(reason: "\(error.problem); \(error.remedy)")
+      entry.image = .unreadable(reason: "\(error.problem); \(error.remedy)")
     }
     return entry
   }
 
-  /// Stores a picture that was embedded in its record.
+  /// Stores an image that was embedded in its record.
   private func store(_ bytes: [UInt8], _ name: String) throws(DataProblem.Kind) -> Entry {
     let entry = decode(bytes, name, changed: 0)
-    guard case .size = entry.picture else { return entry }
+    guard case .size = entry.image else { return entry }
     do {
       try blobs.put(bytes)
     } catch {
@@ -212,26 +212,26 @@ final class FileDigestCache: Sendable {
   /// Files whose digests are known.
   var count: Int { state.withLock { $0.byPath.count } }
 
-  /// The longer edge of every picture, in pixels.
-  var pictureEdges: [Int] {
+  /// The longer edge of every image, in pixels.
+  var imageEdges: [Int] {
     state.withLock {
       $0.byPath.values.compactMap { entry in
-        if case .size(let width, let height) = entry.picture { max(width, height) } else { nil }
+        if case .size(let width, let height) = entry.image { max(width, height) } else { nil }
       }
     }
   }
 
-  /// Finds the pictures again after their folder has moved: those that are no longer where they
+  /// Finds the images again after their folder has moved: those that are no longer where they
   /// were. Their contents are not read: a worker checks what it receives.
   ///
-  /// - Parameter folder: where the settings say that the pictures are now.
+  /// - Parameter folder: where the settings say that the images are now.
   func relocate(to folder: String) {
     state.withLock { state in
-      let pictures = state.byPath.filter { file, entry in
-        entry.picture != nil && (try? FileStatus(file.text)) == nil
+      let images = state.byPath.filter { file, entry in
+        entry.image != nil && (try? FileStatus(file.text)) == nil
       }
       // Some may have been deleted: any one that is found shows what has changed in the path.
-      let folders = pictures.keys.sorted().prefix(100).lazy.compactMap { name -> Substring? in
+      let folders = images.keys.sorted().prefix(100).lazy.compactMap { name -> Substring? in
         let file = name.text
         let parts = file.split(separator: "/")
         return (1...parts.count).map { parts.suffix($0).joined(separator: "/") }
@@ -239,7 +239,7 @@ final class FileDigestCache: Sendable {
           .map { file.dropLast($0.count) }
       }
       guard let before = folders.first else { return }
-      for (file, entry) in pictures where file.text.hasPrefix(before) {
+      for (file, entry) in images where file.text.hasPrefix(before) {
         let moved = folder + "/" + file.text.dropFirst(before.count)
         guard let status = try? FileStatus(moved), status.size == entry.size else { continue }
         var entry = entry
@@ -252,13 +252,13 @@ final class FileDigestCache: Sendable {
     }
   }
 
-  /// Files that have been changed or removed since they were read. Pictures that could not be read
+  /// Files that have been changed or removed since they were read. Images that could not be read
   /// are not used, whatever becomes of them. A moved file is not among them once it has been read
   /// at its new place.
   func changedFiles() -> [String] {
     let (entries, paths) = state.withLock { ($0.byPath, $0.paths) }
     return entries.filter { file, entry in
-      if case .unreadable = entry.picture { return false }
+      if case .unreadable = entry.image { return false }
       if isUnchanged(file.text, entry) { return false }
       guard let other = paths[entry.digest], FileName(other) != file,
         let moved = entries[FileName(other)], moved.digest == entry.digest
@@ -297,17 +297,17 @@ final class FileDigestCache: Sendable {
   }
 }
 
-/// `digest, size, changed, picture, path`, separated by tabs; `picture` is `WIDTHxHEIGHT`, `!` and
+/// `digest, size, changed, image, path`, separated by tabs; `image` is `WIDTHxHEIGHT`, `!` and
 /// why it cannot be decoded, or empty for other files.
 private func line(_ entry: FileDigestCache.Entry, _ file: String) -> String {
-  let picture =
-    switch entry.picture {
+  let image =
+    switch entry.image {
     case .size(let width, let height): "\(width)x\(height)"
     case .unreadable(let reason):
       "!" + reason.map { $0 == "\t" || $0.isNewline ? " " : $0 }
     case nil: ""
     }
-  return "\(entry.digest.hex)\t\(entry.size)\t\(entry.changed)\t\(picture)\t\(file)\n"
+  return "\(entry.digest.hex)\t\(entry.size)\t\(entry.changed)\t\(image)\t\(file)\n"
 }
 
 private func parsed(_ line: Substring) -> (file: String, entry: FileDigestCache.Entry)? {
@@ -317,11 +317,11 @@ private func parsed(_ line: Substring) -> (file: String, entry: FileDigestCache.
   else { return nil }
   var entry = FileDigestCache.Entry(digest: digest, size: size, changed: changed)
   if fields[3].hasPrefix("!") {
-    entry.picture = .unreadable(reason: String(fields[3].dropFirst()))
+    entry.image = .unreadable(reason: String(fields[3].dropFirst()))
   } else if !fields[3].isEmpty {
     let edges = fields[3].split(separator: "x").compactMap { Int($0) }
     guard edges.count == 2, edges.allSatisfy((1...1 << 20).contains) else { return nil }
-    entry.picture = .size(width: edges[0], height: edges[1])
+    entry.image = .size(width: edges[0], height: edges[1])
   }
   return (String(fields[4]), entry)
 }

@@ -18,7 +18,7 @@ struct IncomingUploads {
   }
 
   /// Pieces that a worker is asked for before the first of them arrives.
-  static let piecesAhead = 8
+  static let chunksAhead = 8
 
   private let uploads: Uploads
   /// Limit for what a worker has uploaded and nothing refers to yet.
@@ -57,7 +57,7 @@ struct IncomingUploads {
       latest.connection == offer.connection
     else { return [] }
     if writer.received == writer.size { return [try finish(offer, writer)] }
-    return (0..<Self.piecesAhead).compactMap { wanted(offer, writer, ahead: $0) }
+    return (0..<Self.chunksAhead).compactMap { wanted(offer, writer, ahead: $0) }
   }
 
   private mutating func finish(
@@ -69,7 +69,7 @@ struct IncomingUploads {
   }
 
   private func wanted(_ offer: Offer, _ writer: BlobWriter, ahead: Int) -> BulkReply? {
-    let offset = writer.received + Int64(ahead * pieceBytes)
+    let offset = writer.received + Int64(ahead * chunkBytes)
     if offset >= writer.size { return nil }
     return .wanted(request: offer.request, blob: offer.blob, from: offset)
   }
@@ -90,7 +90,7 @@ struct IncomingUploads {
       throw error
     }
     if writer.received == writer.size { return try finish(offer, writer) }
-    return wanted(offer, writer, ahead: Self.piecesAhead - 1)
+    return wanted(offer, writer, ahead: Self.chunksAhead - 1)
   }
 }
 
@@ -98,7 +98,7 @@ extension BulkRefusal {
   init(_ error: BlobError) {
     self =
       switch error {
-      case .mismatch, .chunk, .piece: .mismatch
+      case .mismatch, .chunk, .chunk: .mismatch
       case .tooLarge(_, _, let limit): .tooLarge(limit: limit)
       case .missing, .corrupt, .taken, .diskFull, .io: .storage("\(error)")
       }

@@ -37,7 +37,7 @@ public final class InputCheck: Sendable {
     run = try RunSettings(settings, kernelSet: nil)
     reader = RecordReader(
       fileDigests: fileDigests,
-      folder: ImageFolder(settings.data.images, roots: settings.reading.pictureRoots),
+      folder: ImageFolder(settings.data.images, roots: settings.reading.imageRoots),
       progress: progress)
   }
 
@@ -64,7 +64,7 @@ public final class InputCheck: Sendable {
       }
     }
 
-    var models: [(CheckedModel, ConversationTemplate)] = []
+    var models: [(CheckedModel, ChatTemplate)] = []
     var student: CheckedModel?
     for role in ModelRole.allCases where settings.endpoints[role] == nil {
       guard let named = settings.model(of: role),
@@ -91,21 +91,21 @@ public final class InputCheck: Sendable {
       report.questionTokens = InputReport.Spread(
         evenSubset(pool).map { question in
           student.length(
-            of: settings.models.student.conversation.prompt(
+            of: settings.models.student.chatTemplate.prompt(
               system: run.prompts.system, images: question.images, question: question.text))
         })
-      if settings.data.hasStage1 { dialogues = readStage1(student, &report) }
+      if settings.data.hasPretraining { dialogues = readPretrainingData(student, &report) }
     }
     _ = attempt { try preparation.checkVision(models.map(\.0), asked: pool, evaluationSets) }
-    let edges = reader.fileDigests.pictureEdges
-    (report.pictures, report.pictureEdges) = (edges.count, InputReport.Spread(edges))
+    let edges = reader.fileDigests.imageEdges
+    (report.images, report.imageEdges) = (edges.count, InputReport.Spread(edges))
     try reader.fileDigests.save()
     let isReady = report.problems.isEmpty && !pool.isEmpty
     return (report, isReady ? TrialInputs(pool, dialogues) : nil)
   }
 
   private func readPool(
-    _ preparation: Preparation, _ models: [(CheckedModel, ConversationTemplate)],
+    _ preparation: Preparation, _ models: [(CheckedModel, ChatTemplate)],
     _ report: inout InputReport
   ) -> [Instruction] {
     let file = settings.data.instructions
@@ -115,8 +115,8 @@ public final class InputCheck: Sendable {
       report.sources.append(
         InputReport.Source("instructions", file, records: pool.total, pool.skipped))
       report.questions = questions.count
-      report.heldOut = pool.heldOut.count
-      report.questionsWithPicture = questions.count { !$0.images.isEmpty }
+      report.validation = pool.validation.count
+      report.questionsWithImage = questions.count { !$0.images.isEmpty }
       report.repeatedQuestions = questions.count - Set(questions.map(QuestionKey.init)).count
       let conversations = groupIntoConversations(
         questions.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
@@ -125,7 +125,7 @@ public final class InputCheck: Sendable {
         report.trainings.append(
           InputReport.Training(
             name: "iteration 1", samples: conversations.count,
-            steps: settings.tune.steps(samples: conversations.count)))
+            steps: settings.finetune.steps(samples: conversations.count)))
       }
       return questions
     } catch {
@@ -134,7 +134,7 @@ public final class InputCheck: Sendable {
     }
   }
 
-  private func readStage1(_ student: CheckedModel, _ report: inout InputReport) -> [Conversation] {
+  private func readPretrainingData(_ student: CheckedModel, _ report: inout InputReport) -> [Conversation] {
     let builder = SampleBuilder(
       settings: settings, run: run, store: store, student: student, reader: reader,
       folder: folder, log: log)
@@ -171,8 +171,8 @@ public final class InputCheck: Sendable {
     _ inputs: TrialInputs, questions: Int, dialogues: Int, to folder: String
   ) throws -> ClusterSettings {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-    func paths(_ pictures: [Digest]) -> [String] {
-      pictures.map { reader.fileDigests.file(of: $0)?.path ?? store.blobs.path($0) }
+    func paths(_ images: [Digest]) -> [String] {
+      images.map { reader.fileDigests.file(of: $0)?.path ?? store.blobs.path($0) }
     }
     func write(_ records: [TrialRecord], _ name: String) throws -> String {
       let path = folder + "/" + name
@@ -193,13 +193,13 @@ public final class InputCheck: Sendable {
         }, "conversations.json")
     }
     trial.reading.encoding = .utf8
-    (trial.evaluate, trial.data.heldOut) = ([], 0)
+    (trial.evaluate, trial.data.validation) = ([], 0)
     trial.method.iterations = 1
     return trial
   }
 }
 
-/// A random part of a run's inputs. Questions about one picture stay together: they take far less
+/// A random part of a run's inputs. Questions about one image stay together: they take far less
 /// time than as many about different ones.
 public struct TrialInputs: Sendable {
   public static let most = 2_000

@@ -40,15 +40,15 @@ public struct InputReport: Encodable, Sendable {
   public var sources: [Source] = []
   public var questions = 0
   /// Further questions, which measure the rounds.
-  public var heldOut = 0
-  /// Questions with at least one picture.
-  public var questionsWithPicture = 0
-  /// Questions that repeat an earlier one about the same pictures.
+  public var validation = 0
+  /// Questions with at least one image.
+  public var questionsWithImage = 0
+  /// Questions that repeat an earlier one about the same images.
   public var repeatedQuestions = 0
-  public var pictures = 0
+  public var images = 0
   /// Pixels of the longer edge.
-  public var pictureEdges: Spread?
-  /// Tokens of a question with its pictures, in the student's context.
+  public var imageEdges: Spread?
+  /// Tokens of a question with its images, in the student's context.
   public var questionTokens: Spread?
   /// Tokens of stage 1's samples.
   public var sampleTokens: Spread?

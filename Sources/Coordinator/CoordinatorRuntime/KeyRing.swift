@@ -69,7 +69,7 @@ public struct KeyRing: Sendable {
   }
 
   /// The endpoint of the control socket in the existing access files; nil if there are none.
-  public static func knownControl(folder: String) -> String? {
+  public static func knownSpecialToken(folder: String) -> String? {
     try? AccessFile(reading: folder + "/admin.access").control
   }
 

@@ -15,7 +15,7 @@ actor KeyUpdates {
   private var ring: KeyRing
   private var stamps: [Date?] = []
   /// Names of the workers that are cut off.
-  private var cutOff: Set<String> = []
+  private var truncated: Set<String> = []
   /// Public keys whose refusal was reported.
   private var reported: Set<String> = []
 
@@ -46,7 +46,7 @@ actor KeyUpdates {
           log.warning("the keys were not read again: \(error)")
         }
       }
-      try await cutOffWrongWorkers()
+      try await disconnectFaultyWorkers()
       try await reportRefusals()
     }
   }
@@ -71,12 +71,12 @@ actor KeyUpdates {
   }
 
   /// The state machine has left them out, and the store knows their names.
-  private func cutOffWrongWorkers() async throws {
+  private func disconnectFaultyWorkers() async throws {
     let names = try revoked.names()
-    if names == cutOff { return }
+    if names == truncated { return }
     allowList.replace(with: ring.allowList(without: names))
-    for worker in names.subtracting(cutOff).sorted() { await blobs.revokePeer(worker) }
-    cutOff = names
+    for worker in names.subtracting(truncated).sorted() { await blobs.revokePeer(worker) }
+    truncated = names
   }
 
   func require(_ worker: String) throws {

@@ -17,10 +17,10 @@ struct ModelServices: Sendable {
 
   var services: [Service] = []
 
-  /// - Parameter picture: the content of a picture's file.
+  /// - Parameter image: the content of an image's file.
   /// - Throws: `PreparationError` if a key cannot be read.
   init(
-    _ settings: ClusterSettings, picture: @escaping @Sendable (Digest) throws -> [UInt8]
+    _ settings: ClusterSettings, image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
     for role in ModelRole.allCases {
       guard let endpoint = settings.endpoints[role],
@@ -29,7 +29,7 @@ struct ModelServices: Sendable {
       do {
         services.append(
           Service(
-            role: role, model: endpoint.digest, client: try endpoint.client(picture: picture)))
+            role: role, model: endpoint.digest, client: try endpoint.client(image: image)))
       } catch {
         throw PreparationError.model(path: "models.\(role.rawValue).key", what: "\(error)")
       }
@@ -59,14 +59,14 @@ struct ModelServices: Sendable {
     }
   }
 
-  /// Shows each server one of the run's pictures: many are started without the part that sees.
+  /// Shows each server one of the run's images: many are started without the part that sees.
   ///
-  /// - Throws: `PreparationError` if a server answers only when there is no picture.
-  func check(showing picture: Digest) async throws {
+  /// - Throws: `PreparationError` if a server answers only when there is no image.
+  func check(showing image: Digest) async throws {
     for service in services {
       let client = service.client
       func failure() async -> String? {
-        switch await client.check(showing: picture, within: .seconds(60)) {
+        switch await client.check(showing: image, within: .seconds(60)) {
         case .refused(let reason, _), .trouble(let reason): reason
         case .answer, .unusable, .busy, .away, .denied: nil
         }
@@ -99,14 +99,14 @@ struct ModelServices: Sendable {
 }
 
 extension EndpointSettings {
-  /// - Parameter picture: the content of a picture's file.
+  /// - Parameter image: the content of an image's file.
   /// - Throws: `KeyError` if the key cannot be read.
   public func client(
-    picture: @escaping @Sendable (Digest) throws -> [UInt8]
+    image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws -> ChatClient {
     ChatClient(
       ChatEndpoint(url: url, model: model, key: try key?.read(), options: options),
-      requestsMax: requestsMax, picture: picture)
+      requestsMax: requestsMax, image: image)
   }
 
   /// Identifies the model in the addresses of results. A server that has moved changes nothing.

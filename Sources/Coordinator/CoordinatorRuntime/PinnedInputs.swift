@@ -48,7 +48,7 @@ extension RunStore {
   }
 }
 
-/// Files of the user whose contents a run's results depend on, besides models and pictures.
+/// Files of the user whose contents a run's results depend on, besides models and images.
 struct InputFiles {
   /// Among the keys of `ClusterSettings.pinnedDigests`.
   var key: String
@@ -93,7 +93,7 @@ extension ClusterSettings {
 
 extension ClusterSettings {
   /// Digests of the settings that the run's results depend on, one for each value. A key is a
-  /// section of the settings file and the value's path in it, such as `tune/adapters/some/rank`.
+  /// section of the settings file and the value's path in it, such as `finetune/adapters/some/rank`.
   ///
   /// Files count by name and not by folder, so that a run can move to another machine. That models
   /// are the same is checked by their contents. A new field does not keep older runs from
@@ -102,7 +102,7 @@ extension ClusterSettings {
     var settings = self
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
     settings.updateLocalModels { model, _ in
-      (model.path, model.hubName, model.usesOwnConversation) = ("", nil, false)
+      (model.path, model.hubName, model.usesOwnTemplate) = ("", nil, false)
     }
     let endpoints = endpoints.map { "\($0.key) \($0.value.digest)" }.sorted()
     settings.data.instructions = name(data.instructions)
@@ -114,9 +114,9 @@ extension ClusterSettings {
       "models": settings.models, "models.judge": settings.judge as Any,
       "models.augmentor": settings.augmentor as Any, "models.endpoint": endpoints,
       "data": settings.data, "data.encoding": reading.encoding,
-      "method": method, "method.scores": scores, "method.taught": taught,
-      "method.samples": samples, "method.pictures": pictures, "tokens_max": maxTokens,
-      "pretrain": pretrain, "tune": tune, "noun_phrases": nounPhrases,
+      "method": method, "method.scores": scores, "method.taught": trainOn,
+      "method.samples": samples, "method.pictures": images, "tokens_max": maxTokens,
+      "pretrain": pretrain, "tune": finetune, "noun_phrases": nounPhrases,
       "prompts": prompts.map(name) as Any,
       "evaluate": settings.evaluate,
       // The commands may have to be mended.
@@ -130,7 +130,7 @@ extension ClusterSettings {
 /// Describes each value inside `value` by itself, in the same way in every process.
 private func describe(_ value: Any, at path: String) -> [(path: String, text: String)] {
   // A model's own template is among its files. What is derived from it may differ between versions.
-  if type(of: value) == ConversationTemplate.self, let form = value as? ConversationTemplate {
+  if type(of: value) == ChatTemplate.self, let form = value as? ChatTemplate {
     return [(path, form.name)]
   }
   let mirror = Mirror(reflecting: value)

@@ -31,7 +31,7 @@ struct LoadedEvaluationSet {
 
 /// The questions of an evaluation set that a run asks, as it found them when it began.
 ///
-/// Answers are stored by the question's index. If a picture is mended or damaged later, no question
+/// Answers are stored by the question's index. If an image is mended or damaged later, no question
 /// may come or go.
 private struct KeptQuestions: Codable {
   /// The place of each in its file, from 0.
@@ -40,16 +40,16 @@ private struct KeptQuestions: Codable {
 }
 
 extension Preparation {
-  /// A question whose picture cannot be read, or that is too long for one of the models, is left
+  /// A question whose image cannot be read, or that is too long for one of the models, is left
   /// out for all.
   func readEvaluationSet(
     _ evaluation: EvaluationSettings, titled title: String,
-    for models: [(CheckedModel, ConversationTemplate)]
+    for models: [(CheckedModel, ChatTemplate)]
   ) throws -> LoadedEvaluationSet {
     var set = try readEvaluation(evaluation.name, at: evaluation.path)
     let all = evaluation.limit.map { Array(set.items.prefix($0)) } ?? set.items
-    let images = ImageFolder(set.imageFolder, roots: settings.reading.pictureRoots)
-    let pictures = fileDigests.digests(ofPictures: all.compactMap(\.image), in: images)
+    let images = ImageFolder(set.imageFolder, roots: settings.reading.imageRoots)
+    let digests = fileDigests.digests(ofImages: all.compactMap(\.image), in: images)
     var skipped = SkippedRecords(phase: title)
     if let kept = try keptQuestions(title), kept.places.allSatisfy(all.indices.contains) {
       set.items = kept.places.map { all[$0] }
@@ -59,12 +59,12 @@ extension Preparation {
     var items: [EvaluationQuestion] = []
     for (place, item) in all.enumerated() {
       do throws(DataProblem.Kind) {
-        let picture = try item.image.flatMap { pictures[FileName($0)] }?.get()
-        if let problem = tooLong(item.question, [picture].compactMap(\.self), for: models) {
+        let image = try item.image.flatMap { digests[FileName($0)] }?.get()
+        if let problem = tooLong(item.question, [image].compactMap(\.self), for: models) {
           throw problem
         }
         places.append(place)
-        items.append(EvaluationQuestion(image: picture, text: item.question))
+        items.append(EvaluationQuestion(image: image, text: item.question))
       } catch {
         skipped.add(DataProblem(file: evaluation.path, record: place + 1, error))
       }
@@ -82,24 +82,24 @@ extension Preparation {
     return LoadedEvaluationSet(scored: set, asked: asked, total: all.count, skipped: skipped)
   }
 
-  static let heldOutTitle = "held-out"
+  static let validationTitle = "held-out"
 
   /// The user's questions that measure the rounds, as the run found them when it began; nil if none
   /// is held out.
-  func heldOutSet(
+  func validationSet(
     _ questions: [InstructionDraft]
   ) throws -> (asked: EvaluationQuestions, scored: Datasets.EvaluationSet)? {
     let asked: EvaluationQuestions
     if try store.phase() != .preparing {
-      guard let kept: EvaluationQuestions = try store.largeValue(Fact.heldOut) else { return nil }
+      guard let kept: EvaluationQuestions = try store.largeValue(Fact.validation) else { return nil }
       asked = kept
     } else {
       if questions.isEmpty { return nil }
       asked = EvaluationQuestions(
-        name: Self.heldOutTitle,
+        name: Self.validationTitle,
         items: questions.map { EvaluationQuestion(image: $0.images.first, text: $0.text) },
         sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
-      try store.setLargeValue(Fact.heldOut, asked)
+      try store.setLargeValue(Fact.validation, asked)
       log.info("\(questions.count) more questions are held out, to measure each round by them")
     }
     // What is expected is not known before the teacher has answered.

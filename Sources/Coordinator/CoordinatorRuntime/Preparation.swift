@@ -34,10 +34,10 @@ struct Preparation {
 
   var fileDigests: FileDigestCache { reader.fileDigests }
 
-  /// - Parameter begun: the run already has its pool, and the digests of its pictures are known:
+  /// - Parameter begun: the run already has its pool, and the digests of its images are known:
   ///   neither is read again.
   func read(begun: Bool) throws -> PreparedRun {
-    var models: [(CheckedModel, ConversationTemplate)] = []
+    var models: [(CheckedModel, ChatTemplate)] = []
     var student: CheckedModel?
     var digests: [ModelRole: Digest] = [:]
     for role in ModelRole.allCases {
@@ -56,9 +56,9 @@ struct Preparation {
     log.info("teacher \(teacher), student \(studentDigest)")
     let imported = begun ? nil : try readPool(for: models)
     let pool = imported?.instructions ?? []
-    let heldOut = try heldOutSet(imported?.heldOut ?? [])
+    let validation = try validationSet(imported?.validation ?? [])
     try KnownAnswers(store: store).keep(imported?.answers ?? [:])
-    if begun { try checkPictures() } else { tell(of: pool) }
+    if begun { try checkImages() } else { tell(of: pool) }
     let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
       try readEvaluationSet($0, titled: $1, for: models)
     }
@@ -66,15 +66,15 @@ struct Preparation {
     let weighed = evaluationSets.filter { $0.likelihood != nil }
     try fileDigests.save()
     var input = RunInput(
-      teacher: teacher, student: studentDigest, hasCaptions: settings.data.hasStage1,
+      teacher: teacher, student: studentDigest, hasCaptions: settings.data.hasPretraining,
       evaluationSets: evaluationSets.map(\.asked) + weighed.compactMap(\.likelihood))
     var scored = (evaluationSets + weighed).map(\.scored)
-    if let heldOut {
-      input.heldOut = scored.count
-      input.evaluationSets.append(heldOut.asked)
-      scored.append(heldOut.scored)
+    if let validation {
+      input.validation = scored.count
+      input.evaluationSets.append(validation.asked)
+      scored.append(validation.scored)
     }
-    input.freshPictures = try freshPictures(without: input.evaluationSets)
+    input.freshImages = try freshImages(without: input.evaluationSets)
     (input.judge, input.augmentor) = (digests[.judge], digests[.augmentor])
     let served = Set(settings.endpoints.values.map(\.digest)).sorted()
     input.served = served.isEmpty ? nil : served
@@ -92,14 +92,14 @@ struct Preparation {
     }
   }
 
-  /// If any question has a picture, all models need a vision tower.
+  /// If any question has an image, all models need a vision tower.
   func checkVision(
     _ models: [CheckedModel], asked pool: [Instruction], _ evaluationSets: [LoadedEvaluationSet]
   ) throws {
-    let hasPictures =
+    let hasImages =
       pool.contains { !$0.images.isEmpty }
       || evaluationSets.contains { $0.asked.items.contains { $0.image != nil } }
-    if hasPictures { for model in models { try model.requireVision() } }
+    if hasImages { for model in models { try model.requireVision() } }
   }
 
   /// Opens a model, checks its weights once, and stores the manifest of the files that workers need
@@ -110,12 +110,12 @@ struct Preparation {
   func model(
     _ model: ModelSettings, _ role: ModelRole
   ) throws -> (CheckedModel?, Digest) {
-    let isOutside = settings.isOutside(role)
+    let isExternal = settings.isExternal(role)
     let role = role.rawValue
     let checked: CheckedModel?
     let paths: [String]
     do {
-      checked = isOutside ? nil : try CheckedModel(model.path, model.conversation)
+      checked = isExternal ? nil : try CheckedModel(model.path, model.chatTemplate)
       paths = try checked?.paths ?? outsideFiles(model.path)
     } catch {
       throw PreparationError.model(path: "models.\(role)", what: "\(error)")
@@ -125,7 +125,7 @@ struct Preparation {
     let files = try concurrentMap(paths, chunk: 1) { path in
       Result {
         let digest = try fileDigests.digest(ofFile: path) {
-          try PieceLists.digest(ofFile: $0, keepingListIn: folder.pieces)
+          try ChunkLists.digest(ofFile: $0, keepingListIn: folder.chunks)
         }
         progress.add(1)
         return ModelManifest.File(
@@ -153,9 +153,9 @@ struct Preparation {
     try store.setFact(fact, "good")
   }
 
-  /// Questions about pictures that were changed or removed since the run began cannot be asked any
+  /// Questions about images that were changed or removed since the run began cannot be asked any
   /// more. A few are left out, as damaged ones are when a run begins.
-  private func checkPictures() throws {
+  private func checkImages() throws {
     let changed = fileDigests.changedFiles()
     guard let first = changed.first else { return }
     let total = fileDigests.count
@@ -173,7 +173,7 @@ struct Preparation {
   struct ImportedPool {
     var instructions: [Instruction]
     /// Those that no student learns.
-    var heldOut: [InstructionDraft]
+    var validation: [InstructionDraft]
     /// Short answers from the file.
     var answers: [Instruction: String]
     /// Records in the file.
@@ -184,7 +184,7 @@ struct Preparation {
   /// The imported pool (eq. 4) without the file's answers, with IDs in the order of the file.
   ///
   /// - Parameter models: the models to be asked, each with its conversation template.
-  func readPool(for models: [(CheckedModel, ConversationTemplate)]) throws -> ImportedPool {
+  func readPool(for models: [(CheckedModel, ChatTemplate)]) throws -> ImportedPool {
     let file = settings.data.instructions
     var drafts: [InstructionDraft] = []
     var answers: [String?] = []
@@ -193,16 +193,16 @@ struct Preparation {
       of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
     ) { record in
       RecordPlace(number: record.number, line: record.line, images: record.images)
-    } _: { record, pictures, skipped in
+    } _: { record, images, skipped in
       for (turn, question) in record.questions.enumerated() {
-        if let problem = tooLong(question, pictures, for: models) {
+        if let problem = tooLong(question, images, for: models) {
           skipped.add(
             DataProblem(file: file, record: record.number, line: record.line, problem))
           continue
         }
         drafts.append(
           InstructionDraft(
-            images: pictures, text: question, task: record.task,
+            images: images, text: question, task: record.task,
             lineage: .imported(record: record.name, turn: turn)))
         // Long answers cannot be compared, and there may be millions of them.
         answers.append(record.answers[turn].flatMap { $0.count <= 80 ? $0 : nil })
@@ -216,14 +216,14 @@ struct Preparation {
       drafts = kept.map { drafts[$0] }
       answers = kept.map { answers[$0] }
     }
-    let count = settings.data.heldOut(of: drafts.count)
+    let count = settings.data.validation(of: drafts.count)
     if count > drafts.count / 2, !drafts.isEmpty {
-      throw PreparationError.tooManyHeldOut(count, of: drafts.count)
+      throw PreparationError.validationSetTooLarge(count, of: drafts.count)
     }
-    let held = Distillation.heldOut(count, of: drafts, seed: settings.method.seed)
-    let learnt = drafts.indices.filter { !held.contains($0) }
-    answers = learnt.map { answers[$0] }
-    let pool = Pools(imported: learnt.map { drafts[$0] }).cache
+    let held = Distillation.validation(count, of: drafts, seed: settings.method.seed)
+    let trainedOn = drafts.indices.filter { !held.contains($0) }
+    answers = trainedOn.map { answers[$0] }
+    let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
     if pool.isEmpty {
       throw PreparationError.noInstructions(file: file, first: skipped.records.first)
     }
@@ -231,18 +231,18 @@ struct Preparation {
       answer.map { (instruction, $0) }
     }
     return ImportedPool(
-      instructions: pool, heldOut: held.sorted().map { drafts[$0] },
+      instructions: pool, validation: held.sorted().map { drafts[$0] },
       answers: Dictionary(uniqueKeysWithValues: known), total: total,
       skipped: skipped)
   }
 
   /// The problem if a question leaves no space for an answer in a model's context; otherwise nil.
   func tooLong(
-    _ question: String, _ pictures: [Digest], for models: [(CheckedModel, ConversationTemplate)]
+    _ question: String, _ images: [Digest], for models: [(CheckedModel, ChatTemplate)]
   ) -> DataProblem.Kind? {
     for (model, template) in models {
       let prompt = template.prompt(
-        system: run.prompts.system, images: pictures, question: question)
+        system: run.prompts.system, images: images, question: question)
       if model.fits(prompt) { continue }
       return .tooLong(tokens: model.length(of: prompt), limit: model.contextLength - 1)
     }
@@ -254,7 +254,7 @@ extension ClusterSettings {
   /// Names of the evaluation sets in reports: a table has its file's name; repeats are numbered,
   /// also that of the questions that are held out.
   var evaluationTitles: [String] {
-    var uses = [Preparation.heldOutTitle: 1]
+    var uses = [Preparation.validationTitle: 1]
     return evaluate.map { evaluation in
       let file = URL(filePath: evaluation.path).deletingPathExtension().lastPathComponent
       let title = evaluation.name == .table ? file : evaluation.name.rawValue
@@ -268,7 +268,7 @@ extension ClusterSettings {
 extension CheckedModel {
   /// - Throws: `PreparationError.model` if the model has no vision tower.
   func requireVision() throws {
-    if seesPictures { return }
+    if seesImages { return }
     throw PreparationError.model(
       path: path,
       what: lacksImageProcessor

@@ -8,11 +8,11 @@ enum PreparationError: Error, CustomStringConvertible {
   case data(DataProblem)
   case noInstructions(file: String, first: SkippedRecords.Record?)
   /// `data.held_out` leaves too little to learn.
-  case tooManyHeldOut(Int, of: Int)
+  case validationSetTooLarge(Int, of: Int)
   /// More records than allowed cannot be used.
   case tooManySkipped(SkippedRecords, total: Int, most: Int, list: String)
   /// Nothing is left to train on.
-  case nothingToLearn(TrainingID, records: Int, first: SkippedRecords.Record?)
+  case noTrainingData(TrainingID, records: Int, first: SkippedRecords.Record?)
   /// `changed`: what the run was begun with, such as `other settings under method`.
   case otherInputs(folder: String, changed: [String])
   case otherModel(role: String, path: String, folder: String)
@@ -23,7 +23,7 @@ enum PreparationError: Error, CustomStringConvertible {
     case .data(let problem): return "\(problem)"
     case .noInstructions(let file, let first):
       return "\(file): no instruction in it can be used" + (first.map { "; \($0)" } ?? "")
-    case .tooManyHeldOut(let count, let questions):
+    case .validationSetTooLarge(let count, let questions):
       return
         "data.held_out: \(count) of \(questions) questions: at least half have to be learnt; "
         + "take \(questions / 2) or fewer, or leave it out"
@@ -33,7 +33,7 @@ enum PreparationError: Error, CustomStringConvertible {
         \(skipped.phase): \(skipped.count) of \(total) records cannot be used, \(most) may be \
         skipped: mend them, or raise data.bad_records; all are listed in \(list)\(shown)
         """
-    case .nothingToLearn(let training, let records, let first):
+    case .noTrainingData(let training, let records, let first):
       let reason = first.map { "; the first: \($0)" } ?? ""
       return "\(training): none of \(records) records can be learned from\(reason)"
     case .otherInputs(let folder, let changed):

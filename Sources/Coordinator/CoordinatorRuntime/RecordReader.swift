@@ -2,14 +2,14 @@ import Store
 import Datasets
 import Domain
 
-/// A record's position in its file, and the pictures it names.
+/// A record's position in its file, and the images it names.
 struct RecordPlace {
   var number: Int
   var line: Int
   var images: [String]
 }
 
-/// Reads a file's records in batches and decodes their pictures on all cores. Records that cannot
+/// Reads a file's records in batches and decodes their images on all cores. Records that cannot
 /// be used are skipped and listed.
 struct RecordReader {
   private static let batch = 1024
@@ -19,8 +19,8 @@ struct RecordReader {
   let progress: PreparationProgress
 
   /// - Parameters:
-  ///   - place: returns the position and pictures of a record.
-  ///   - body: called with each usable record and its pictures, in the order of the file; it may
+  ///   - place: returns the position and images of a record.
+  ///   - body: called with each usable record and its images, in the order of the file; it may
   ///     skip more records.
   /// - Returns: how many records the file has.
   /// - Throws: `PreparationError.data` when the file as a whole cannot be used.
@@ -33,14 +33,14 @@ struct RecordReader {
     var batch: [Result<Record, DataProblem>] = []
     func flush(_ skipped: inout SkippedRecords) throws {
       let names = batch.flatMap { (try? $0.get()).map { place($0).images } ?? [] }
-      let pictures = fileDigests.digests(ofPictures: names, in: folder)
+      let images = fileDigests.digests(ofImages: names, in: folder)
       for result in batch {
         do {
           let record = try result.get()
           let place = place(record)
           var shown: [Digest] = []
           for name in place.images {
-            switch pictures[FileName(name)] {
+            switch images[FileName(name)] {
             case .success(let digest)?: shown.append(digest)
             case .failure(let kind)?:
               throw DataProblem(file: file, record: place.number, line: place.line, kind)

@@ -46,17 +46,17 @@ struct ReportWriter {
     try writeManifest(kernelSet: kernelSet)
     var report = try store.report(
       run: settings.run, sets: input.evaluationSets.map(\.name),
-      student: store.savedStudent(heldOut: input.heldOut).map { (folder.student, $0) })
+      student: store.savedStudent(validation: input.validation).map { (folder.student, $0) })
     (report.version, report.kernelSet) = (comdVersion, kernelSet)
     report.configSha256 = Digest(hashing: configText.utf8).hex
     report.pretraining?.pairs = try store.fact(Fact.pairs).flatMap { Int($0) } ?? 0
-    var learnt = 0
+    var trainedOn = 0
     report.iterations = try report.iterations.map { counted in
       var iteration = counted
-      learnt += counted.tuning?.instructions ?? 0
-      if settings.taught == .all { iteration.tuning?.instructions = learnt }
-      iteration.tuning?.answersCutOff =
-        try store.fact(Fact.answersCutOff(iteration: counted.index)).flatMap { Int($0) }
+      trainedOn += counted.fineTuning?.instructions ?? 0
+      if settings.trainOn == .all { iteration.fineTuning?.instructions = trainedOn }
+      iteration.fineTuning?.answersTruncated =
+        try store.fact(Fact.answersTruncated(iteration: counted.index)).flatMap { Int($0) }
       // Without a judge there is nothing to check.
       if settings.scores == .agreement { return iteration }
       let check = try KnownAnswers(store: store).check(
@@ -65,7 +65,7 @@ struct ReportWriter {
       iteration.assessment?.judgeRight = check?.pairs == 0 ? nil : check?.agreement
       return iteration
     }
-    report.skipped = try (SkippedRecords.all(in: folder) + givenUp()).map { all in
+    report.skipped = try (SkippedRecords.all(in: folder) + quarantined()).map { all in
       var first = all
       first.records = Array(all.records.prefix(20))
       return first
@@ -79,7 +79,7 @@ struct ReportWriter {
   }
 
   /// The jobs that workers could not do, by phase.
-  private func givenUp() throws -> [SkippedRecords] {
+  private func quarantined() throws -> [SkippedRecords] {
     var phases: [SkippedRecords] = []
     let events = try store.events(after: 0, limit: 100_000).map(\.event)
     for event in events where event.kind == SkippedRecords.event {
@@ -110,15 +110,15 @@ struct ReportWriter {
 extension RunStore {
   /// The student that a run saves: that of the best round, or else the last.
   ///
-  /// - Parameter heldOut: the evaluation set that tells the best round.
-  func savedStudent(heldOut: Int?) throws -> TrainingExport? {
+  /// - Parameter validation: the evaluation set that tells the best round.
+  func savedStudent(validation: Int?) throws -> TrainingExport? {
     let rounds = try evaluations().filter { $0.iteration > 0 }
-    let best = heldOut.flatMap { rounds.bestRound(on: $0) } ?? .max
+    let best = validation.flatMap { rounds.bestIteration(on: $0) } ?? .max
     return try trainings().compactMap(\.export).last { $0.training.iteration <= best }
   }
 }
 
 extension RunReport {
   /// The name of the evaluation set that compares the student with its teacher.
-  package static let heldOutSet = Preparation.heldOutTitle
+  package static let validationSet = Preparation.validationTitle
 }

@@ -38,7 +38,7 @@ struct RequestHandler: Sendable {
   /// Scores one subject's answers to one evaluation set.
   func score(_ subject: EvaluationSubject, set: Int, iteration: Int) throws -> Event {
     var items = evaluationSets[set].items
-    if set == input.heldOut {
+    if set == input.validation {
       let teacher = try store.answers(of: .teacher, set: set, iteration: 0)
       // What the teacher could not answer does not count.
       for item in items.indices {

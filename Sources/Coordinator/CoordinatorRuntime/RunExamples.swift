@@ -5,7 +5,7 @@ import BlobStore
 public import Store
 import Locks
 
-/// What people want to look at in a run: questions, pictures, answers, scores. Reads the run's
+/// What people want to look at in a run: questions, images, answers, scores. Reads the run's
 /// folder beside its coordinator.
 public final class RunExamples: Sendable {
   private struct Sources: Sendable {
@@ -21,25 +21,25 @@ public final class RunExamples: Sendable {
   /// For reading only.
   public var store: RunStore { get throws { try open().store } }
 
-  /// The file that a picture was read from, if it is known.
-  public func file(of picture: Digest) throws -> String? {
-    try open().files.path(of: picture)
+  /// The file that an image was read from, if it is known.
+  public func file(of image: Digest) throws -> String? {
+    try open().files.path(of: image)
   }
 
-  /// A picture of the run as a PNG or JPEG file, small enough for a page.
+  /// An image of the run as a PNG or JPEG file, small enough for a page.
   ///
   /// - Parameter edge: the most pixels of the longer side, unless the file is small anyway.
-  public func picture(_ hex: String, edge: Int = 480) throws -> [UInt8]? {
+  public func image(_ hex: String, edge: Int = 480) throws -> [UInt8]? {
     guard let digest = Digest(hex: hex) else { return nil }
     let bytes = try open().files.content(of: digest)
     let isKnown = bytes.starts(with: [0xff, 0xd8]) || bytes.starts(with: [0x89])
     if isKnown, bytes.count < edge * edge / 2 { return bytes }
-    return try Picture.decode(bytes, name: hex).reduced(toEdge: edge).jpeg()
+    return try Image.decode(bytes, name: hex).reduced(toEdge: edge).jpeg()
   }
 
   /// Opens the run's files when they are first asked for, as a new run has none yet.
   private func open() throws -> Sources {
-    // The list of pictures is complete when all have been read.
+    // The list of images is complete when all have been read.
     if let known = sources.withLock({ $0 }), known.files.isWhole { return known }
     let new = Sources(
       store: try RunStore(reading: folder.path),

@@ -7,7 +7,7 @@ struct RunFolder: Sendable {
   var report: String { path + "/report.json" }
   var manifest: String { path + "/manifest.json" }
   var fileDigests: String { path + "/inventory.tsv" }
-  var pieces: String { path + "/pieces" }
+  var chunks: String { path + "/pieces" }
   /// Lists of skipped records, one file for each phase.
   var skipped: String { path + "/skipped" }
   func skipped(_ phase: String) -> String { skipped + "/\(phase).json" }

@@ -66,8 +66,8 @@ public struct RunReplay: Sendable {
       }
       if number % 256 == 0 || number == last.batch { try onProgress(number, last.batch) }
     }
-    let isCutOff = isFinished && replay.machine?.phase != .finished
-    let reason = earlyEnd ?? (isCutOff ? "its last batches are missing" : nil)
+    let isTruncated = isFinished && replay.machine?.phase != .finished
+    let reason = earlyEnd ?? (isTruncated ? "its last batches are missing" : nil)
     replay.difference = reason.map {
       "the journal ends at \(written(ends)), before the run: \($0)"
     }

@@ -18,25 +18,25 @@ extension RunSettings {
     timing.firstStepPatience = settings.timing.firstStep
     self.init(
       run: settings.run, method: settings.method, prompts: try settings.loadPrompts(),
-      teacherTemplate: settings.models.teacher.conversation,
-      studentTemplate: settings.models.student.conversation,
+      teacherTemplate: settings.models.teacher.chatTemplate,
+      studentTemplate: settings.models.student.chatTemplate,
       teacher: role(settings.maxTokens.answer), student: role(settings.maxTokens.answer),
       judge: role(settings.maxTokens.judge), augmentor: role(settings.maxTokens.instruction),
-      pretrain: settings.pretrain, tune: settings.tune, kernelSet: kernelSet, timing: timing)
+      pretrain: settings.pretrain, finetune: settings.finetune, kernelSet: kernelSet, timing: timing)
     teacherPrecision = settings.models.teacher.precision
     studentPrecision = settings.models.student.precision
     judgeFormat = settings.judge.map { ModelFormat($0.conversation, $0.precision) }
     augmentorFormat = settings.augmentor.map { ModelFormat($0.conversation, $0.precision) }
     if settings.engine?.serve != nil {
-      hasOutsideAnswers = true
+      hasExternalEngine = true
       // A server on a GPU answers hundreds of questions at once.
       limits.heldJobsMax = 512
       (teacherTemplate, studentTemplate) = (.messages, .messages)
       judgeFormat?.template = .messages
       augmentorFormat?.template = .messages
     }
-    tuningCommand = settings.engine?.train
-    dependsOnKernels = !settings.isOutside(.student)
+    fineTuningCommand = settings.engine?.train
+    dependsOnKernels = !settings.isExternal(.student)
     badRecordShare = settings.reading.badRecords
     scores = settings.scores
   }

@@ -52,30 +52,30 @@ struct SampleBuilder: Sendable {
   /// The samples that fit the student; what does not is added to the material's skipped records.
   ///
   /// - Throws: `PreparationError` when too many records cannot be used, none is left, or there are
-  ///   pictures and the student has no vision tower.
+  ///   images and the student has no vision tower.
   func samples(from material: inout Material) throws -> [TrainingSample] {
-    leaveOutLostPictures(of: &material)
+    skipLostImages(of: &material)
     if material.candidates.contains(where: { !$0.conversation.images.isEmpty }) {
       try student?.requireVision()
     }
     let isFirst = material.training == .pretraining
-    let isOutside = !isFirst && settings.engine?.train != nil
+    let isExternal = !isFirst && settings.engine?.train != nil
     let samples = fitting(
-      material.candidates, in: isOutside ? .messages : settings.models.student.conversation,
+      material.candidates, in: isExternal ? .messages : settings.models.student.chatTemplate,
       keepsBeginning: isFirst, &material.skipped)
     // Long teacher's answers are no fault of the user's files, so any number may be skipped.
     try material.skipped.finish(
       of: material.total, atMost: isFirst ? settings.reading.badRecords : 1, in: folder, log)
     if samples.isEmpty {
-      throw PreparationError.nothingToLearn(
+      throw PreparationError.noTrainingData(
         material.training, records: material.total, first: material.skipped.records.first)
     }
     return samples
   }
 
-  /// Workers could not fetch pictures that were changed or removed since the run began, and one
-  /// such picture would end the training.
-  private func leaveOutLostPictures(of material: inout Material) {
+  /// Workers could not fetch images that were changed or removed since the run began, and one
+  /// such image would end the training.
+  private func skipLostImages(of material: inout Material) {
     let files = reader.fileDigests
     var kept: [Candidate] = []
     for candidate in material.candidates {
@@ -139,39 +139,39 @@ struct SampleBuilder: Sendable {
   }
 
   /// Adds the questions of this iteration, or of all so far, with the teacher's answers, grouped by
-  /// picture (eq. 1).
+  /// image (eq. 1).
   private func addAnswers(to material: inout Material) throws {
     let iteration = material.training.iteration
-    let first = settings.taught == .all ? 1 : iteration
+    let first = settings.trainOn == .all ? 1 : iteration
     let answered = try (first...iteration).flatMap { try store.tuningPool(iteration: $0) }.map {
       // A worker may have left thoughts in it.
       AnsweredInstruction(
-        $0.instruction, answer: withoutThoughts($0.answer) ?? "", isCutOff: $0.isCutOff)
+        $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated)
     }
     let source = "the teacher's answers"
     // Other trainers learn from whole answers only.
-    let isOutside = settings.engine?.train != nil
-    var taught: [AnsweredInstruction] = []
+    let isExternal = settings.engine?.train != nil
+    var trainOn: [AnsweredInstruction] = []
     for item in answered {
       if item.isBlank {
         material.skipped.add(DataProblem(file: source, .noAnswer(item.instruction.text)))
-      } else if item.isCutOff, isOutside {
-        material.skipped.add(DataProblem(file: source, .answerCutOff(item.instruction.text)))
+      } else if item.isTruncated, isExternal {
+        material.skipped.add(DataProblem(file: source, .answerTruncated(item.instruction.text)))
       } else {
-        taught.append(item)
+        trainOn.append(item)
       }
     }
-    try tell(ofCutOff: taught.count(where: \.isCutOff), of: taught.count, in: iteration)
+    try tell(ofTruncated: trainOn.count(where: \.isTruncated), of: trainOn.count, in: iteration)
     material.total = answered.count
     material.candidates = groupIntoConversations(
-      taught, turnsMax: settings.method.turnsMax, iteration: iteration,
+      trainOn, turnsMax: settings.method.turnsMax, iteration: iteration,
       seeds: Seeds(run: settings.method.seed)
     ).map { Candidate(conversation: $0, file: source) }
   }
 
-  private func tell(ofCutOff count: Int, of all: Int, in iteration: Int) throws {
+  private func tell(ofTruncated count: Int, of all: Int, in iteration: Int) throws {
     if count == 0 { return }
-    try store.setFact(Fact.answersCutOff(iteration: iteration), "\(count)")
+    try store.setFact(Fact.answersTruncated(iteration: iteration), "\(count)")
     log.warning(
       """
       \(count) of the teacher's \(all) answers were cut off after \(settings.maxTokens.answer) \
@@ -188,7 +188,7 @@ struct SampleBuilder: Sendable {
   ///   loses its last turns. Otherwise the turns are independent, and a long conversation is split
   ///   in two.
   private func fitting(
-    _ candidates: [Candidate], in template: ConversationTemplate, keepsBeginning: Bool,
+    _ candidates: [Candidate], in template: ChatTemplate, keepsBeginning: Bool,
     _ skipped: inout SkippedRecords
   ) -> [TrainingSample] {
     let found = concurrentMap(candidates) { candidate in
@@ -224,12 +224,12 @@ struct SampleBuilder: Sendable {
   }
 
   private func parts(
-    of conversation: Conversation, in template: ConversationTemplate, keepsBeginning: Bool
+    of conversation: Conversation, in template: ChatTemplate, keepsBeginning: Bool
   ) -> Parts {
     let sample =
       keepsBeginning || settings.samples == .dialogues
       ? template.trainingSample(conversation, system: run.prompts.system)
-      : template.questionsSample(conversation, system: run.prompts.system)
+      : template.singleTurnSample(conversation, system: run.prompts.system)
     guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }
     let turns = conversation.turns
     guard turns.count > 1 else { return Parts(tooLong: student.length(of: sample)) }

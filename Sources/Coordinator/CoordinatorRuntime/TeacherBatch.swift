@@ -41,10 +41,10 @@ public final class TeacherBatch: Sendable {
     let run = try RunSettings(settings, kernelSet: try store.kernelSet())
     let digests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     let progress = PreparationProgress()
-    let pictures = ImageFolder(settings.data.images, roots: settings.reading.pictureRoots)
+    let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
     let prepared = try Preparation(
       settings: settings, run: run, store: store,
-      reader: RecordReader(fileDigests: digests, folder: pictures, progress: progress),
+      reader: RecordReader(fileDigests: digests, folder: images, progress: progress),
       folder: folder, progress: progress, log: log
     ).read(begun: try store.phase() != .preparing && digests.isWhole)
     var machine = RunMachine(
@@ -63,7 +63,7 @@ public final class TeacherBatch: Sendable {
       ChatEndpoint(url: endpoint.url, model: endpoint.model, options: endpoint.options))
     for question in missing {
       let line = try lines.line(
-        question.request, address: question.address, picture: digests.content)
+        question.request, address: question.address, image: digests.content)
       try file.write(contentsOf: line + [UInt8(ascii: "\n")])
     }
     return missing.count

@@ -68,7 +68,7 @@ extension StatusReport {
     }
     guard let last = report.iterations.last else { return }
     iterations = last.index
-    (tuningPool, cachePool) = (last.pools?.tuning ?? 0, last.pools?.cache ?? 0)
+    (tuningPool, cachePool) = (last.pools?.fineTuning ?? 0, last.pools?.cache ?? 0)
     (judged, difficult) = (last.assessment?.judged ?? 0, last.assessment?.difficult ?? 0)
   }
 }

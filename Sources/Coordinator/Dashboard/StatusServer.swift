@@ -19,10 +19,10 @@ public final class StatusServer: Sendable {
   private let host: String
   private let isLocal: Bool
   private let key: OperatorKey
-  private let pictures = Mutex<[String: Data]>([:])
+  private let images = Mutex<[String: Data]>([:])
 
-  /// Scaled pictures that are kept in memory.
-  private static let picturesMax = 500
+  /// Scaled images that are kept in memory.
+  private static let imagesMax = 500
   private static let commandBytesMax = 4096
 
   /// - Parameter runFolder: of the run whose examples are shown.
@@ -94,7 +94,7 @@ public final class StatusServer: Sendable {
         return reply(report ?? Data("{}".utf8), "application/json")
       case (.get, "examples.json"): return try judged(request)
       case (.get, _) where name.hasPrefix("picture/"):
-        return try picture(String(name.dropFirst("picture/".count)))
+        return try image(String(name.dropFirst("picture/".count)))
       case (.get, _): return problem("there is no such page", 404)
       case _: return problem("this can only be read", 405)
       }
@@ -163,14 +163,14 @@ public final class StatusServer: Sendable {
         tasks: try examples.store.tasks()))
   }
 
-  private func picture(_ digest: String) throws -> HTTPResponse {
-    let known = pictures.withLock { $0[digest] }
-    guard let bytes = try known ?? examples.picture(digest).map({ Data($0) }) else {
+  private func image(_ digest: String) throws -> HTTPResponse {
+    let known = images.withLock { $0[digest] }
+    guard let bytes = try known ?? examples.image(digest).map({ Data($0) }) else {
       return problem("there is no such picture", 404)
     }
-    pictures.withLock { pictures in
-      if pictures.count >= Self.picturesMax { pictures = [:] }
-      pictures[digest] = bytes
+    images.withLock { images in
+      if images.count >= Self.imagesMax { images = [:] }
+      images[digest] = bytes
     }
     // Its address names its content.
     return reply(

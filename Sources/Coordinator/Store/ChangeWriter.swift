@@ -43,16 +43,16 @@ struct ChangeWriter {
           columns.form,
         ])
     case .trainingPlanned(let plan): try keep(plan)
-    case .epochOpened(let training, let epoch):
+    case .attemptOpened(let training, let attempt):
       try db.run(
         "UPDATE trainings SET epoch = max(epoch, ?) WHERE iteration = ?",
-        [epoch, training.iteration])
-    case .rolledBack(let training, let epoch, let toBeginning):
+        [attempt, training.iteration])
+    case .rolledBack(let training, let attempt, let toBeginning):
       try db.run(
         """
         UPDATE trainings SET epoch = max(epoch, ?), rollback = max(rollback, ?) WHERE iteration = ?
         """,
-        [epoch, epoch, training.iteration])
+        [attempt, attempt, training.iteration])
       if toBeginning { try forgetCheckpoints(of: training) }
     case .stepCommitted(let training, let step, let totals):
       // SQLite stores NaN as NULL.
@@ -65,10 +65,10 @@ struct ChangeWriter {
         WHERE excluded.epoch >= epoch
         """,
         [
-          training.iteration, step, totals.loss, totals.epoch, totals.tokens,
+          training.iteration, step, totals.loss, totals.attempt, totals.tokens,
           totals.sumOfSquares,
         ])
-    case .stepCost(let training, let epoch, let cost): try keep(cost, training, epoch: epoch)
+    case .stepCost(let training, let attempt, let cost): try keep(cost, training, attempt: attempt)
     case .stepConfirmed(let training, let step):
       try db.run(
         "UPDATE steps SET confirmed = 1 WHERE training = ? AND step = ?",

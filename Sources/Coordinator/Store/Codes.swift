@@ -47,7 +47,7 @@ extension PurposeColumns {
     case .evaluation(let subject, let set, let item, let iteration):
       self.init(
         purpose: 4, iteration: iteration, subject: subject.rawValue, set: set, item: item)
-    case .tuning(let iteration): self.init(purpose: 5, iteration: iteration)
+    case .fineTuning(let iteration): self.init(purpose: 5, iteration: iteration)
     }
   }
 
@@ -71,7 +71,7 @@ extension PurposeColumns {
         let iteration
       else { return nil }
       return .evaluation(subject, set: set, item: item, iteration: iteration)
-    case 5: return iteration.map { .tuning(iteration: $0) }
+    case 5: return iteration.map { .fineTuning(iteration: $0) }
     default: return nil
     }
   }

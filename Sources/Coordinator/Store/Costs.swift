@@ -23,12 +23,12 @@ extension ChangeWriter {
     try db.run("INSERT OR REPLACE INTO costs VALUES (?, ?, ?, 0, ?)", key + [encode(sum)])
   }
 
-  func keep(_ cost: WorkCost, _ training: TrainingID, epoch: UInt64) throws {
+  func keep(_ cost: WorkCost, _ training: TrainingID, attempt: UInt64) throws {
     let phase: RunPhase =
-      training == .pretraining ? .pretraining : .tuning(iteration: training.iteration)
+      training == .pretraining ? .pretraining : .fineTuning(iteration: training.iteration)
     try db.run(
       "INSERT OR IGNORE INTO costs VALUES (?, ?, ?, ?, ?)",
-      [phase.numbers.phase, training.iteration, ModelRole.student.rawValue, epoch, encode(cost)])
+      [phase.numbers.phase, training.iteration, ModelRole.student.rawValue, attempt, encode(cost)])
   }
 }
 

@@ -5,7 +5,7 @@ public struct JudgedExample: Hashable, Codable, Sendable {
   public var id: Int64
   public var question: String
   public var task: String
-  public var pictures: [Digest]
+  public var images: [Digest]
   /// The question that this one was written from.
   public var parent: String?
   public var parentId: Int64?
@@ -158,7 +158,7 @@ extension Database {
     ) { fields in
       JudgedExample(
         id: try fields.ordinal(0), question: try fields.text(1), task: try fields.text(2),
-        pictures: try fields.digests(3), parent: try fields.optionalText(4),
+        images: try fields.digests(3), parent: try fields.optionalText(4),
         parentId: fields.isNull(11) ? nil : try fields.ordinal(11),
         teacherFirst: [try fields.real(5), try fields.real(6)],
         studentFirst: [try fields.real(7), try fields.real(8)], difficulty: try fields.real(9),

@@ -6,7 +6,7 @@ public struct HistoryEvent: Hashable, Sendable {
   public static let phase = "phase"
   public static let training = "training"
   /// A worker was found to compute wrongly; the subject is its name.
-  public static let wrongWorker = "wrong worker"
+  public static let faultyWorker = "wrong worker"
 
   public var at: Date
   public var kind: String

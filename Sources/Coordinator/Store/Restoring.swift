@@ -119,7 +119,7 @@ extension Database {
     ) { fields in
       EndedJob(
         id: JobID(try fields.ordinal(0)), purpose: try purpose(fields), text: try fields.text(9),
-        isCutOff: try fields.stop(10).isCutOff)
+        isTruncated: try fields.stop(10).isTruncated)
     }
   }
 

@@ -39,7 +39,7 @@ extension Database {
         export = TrainingExport(training: training, model: model, weights: try fields.digest(9))
       }
       var restored = RestoredTraining(
-        plan: plan, epoch: UInt64(try fields.integer(7, in: .counters)),
+        plan: plan, attempt: UInt64(try fields.integer(7, in: .counters)),
         stepsCommitted: try fields.integer(10, in: .steps),
         lastTotals: try lastTotals(training), export: export)
       if !fields.isNull(12) { restored.firstUnconfirmed = try fields.integer(12, in: .steps) }
@@ -67,7 +67,7 @@ extension Database {
         loss: fields.isNull(0) ? .nan : try fields.real(0),
         tokens: Int64(try fields.integer(1, in: .tokens)),
         sumOfSquares: fields.isNull(2) ? .nan : try fields.real(2),
-        epoch: UInt64(try fields.integer(3, in: .counters)))
+        attempt: UInt64(try fields.integer(3, in: .counters)))
     }.first
   }
 

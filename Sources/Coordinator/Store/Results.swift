@@ -5,7 +5,7 @@ public struct StoredAnswer: Hashable, Sendable {
   public var instruction: Instruction
   public var answer: String
   /// It ended because no more tokens were allowed.
-  public var isCutOff: Bool
+  public var isTruncated: Bool
 }
 
 /// Both models' answers to one instruction, and the judge's scores.
@@ -73,7 +73,7 @@ extension RunStore {
       ) { fields in
         StoredAnswer(
           instruction: try db.instruction(fields), answer: try fields.text(8),
-          isCutOff: try fields.stop(9).isCutOff)
+          isTruncated: try fields.stop(9).isTruncated)
       }
     }
   }
@@ -93,9 +93,9 @@ extension RunStore {
         """, [iteration]
       ) { fields -> JudgedAnswers? in
         let id = try fields.ordinal(0)
-        guard let taught = teacher[id], let said = student[id] else { return nil }
+        guard let trainOn = teacher[id], let said = student[id] else { return nil }
         return JudgedAnswers(
-          instruction: InstructionID(id), question: try fields.text(1), teacher: taught,
+          instruction: InstructionID(id), question: try fields.text(1), teacher: trainOn,
           student: said,
           teacherFirst: ScorePair(teacher: try fields.real(2), student: try fields.real(3)),
           studentFirst: ScorePair(teacher: try fields.real(4), student: try fields.real(5)))

@@ -15,7 +15,7 @@ package struct RunReport: Codable, Equatable, Sendable {
 
   package struct Iteration: Codable, Equatable, Sendable {
     package var index: Int
-    package var tuning: Tuning?
+    package var fineTuning: FineTuning?
     package var assessment: Assessment?
     package var augmentation: Augmentation?
     package var pools: Pools?
@@ -25,10 +25,10 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var evaluations: [Evaluation]?
   }
 
-  package struct Tuning: Codable, Equatable, Sendable {
+  package struct FineTuning: Codable, Equatable, Sendable {
     package var instructions: Int
     /// How many of the teacher's answers were longer than allowed; absent if none was.
-    package var answersCutOff: Int?
+    package var answersTruncated: Int?
     package var steps: Int
     package var lossFirst: Double?
     package var lossLast: Double?
@@ -59,10 +59,10 @@ package struct RunReport: Codable, Equatable, Sendable {
   }
 
   package struct Pools: Codable, Equatable, Sendable {
-    package var tuning: Int
+    package var fineTuning: Int
     package var cache: Int
 
-    package init(tuning: Int, cache: Int) { (self.tuning, self.cache) = (tuning, cache) }
+    package init(fineTuning: Int, cache: Int) { (self.fineTuning, self.cache) = (fineTuning, cache) }
   }
 
   /// Fractions of right answers.
@@ -104,7 +104,7 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var busy: Double
   }
 
-  package struct WrongWorker: Codable, Equatable, Sendable {
+  package struct FaultyWorker: Codable, Equatable, Sendable {
     package var name: String
     /// Which of its results was refuted, and by whom.
     package var reason: String
@@ -138,13 +138,13 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var version: String?
   package var finished: Bool?
   package var pretraining: Pretraining?
-  /// Before the first iteration: the student, the student without pictures, and the teacher.
+  /// Before the first iteration: the student, the student without images, and the teacher.
   package var firstEvaluations: [Evaluation]?
   package var iterations: [Iteration]
   package var jobs: Jobs?
   package var workers: [Worker]?
   /// Those that computed wrongly.
-  package var wrongWorkers: [WrongWorker]?
+  package var faultyWorkers: [FaultyWorker]?
   package var student: Student?
   /// Absent if all models are computed by workers.
   package var tokens: [ServerTokens]?
@@ -187,7 +187,7 @@ package struct SkippedRecords: Codable, Hashable, Sendable {
     }
   }
 
-  /// `instructions`, `pretraining`, `tuning-1`, ….
+  /// `instructions`, `pretraining`, `fineTuning-1`, ….
   package let phase: String
   package var count = 0
   /// How many there are for each reason.

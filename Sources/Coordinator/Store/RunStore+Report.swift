@@ -19,8 +19,8 @@ extension RunStore {
     report.phases = phases
     let costs = try read { try $0.costs(phases, now: now) }
     report.costs = costs.isEmpty ? nil : costs
-    report.wrongWorkers = events.filter { $0.kind == HistoryEvent.wrongWorker }.map {
-      RunReport.WrongWorker(name: $0.subject, reason: $0.words)
+    report.faultyWorkers = events.filter { $0.kind == HistoryEvent.faultyWorker }.map {
+      RunReport.FaultyWorker(name: $0.subject, reason: $0.words)
     }
     report.student = student.map {
       RunReport.Student(path: $0, iteration: $1.training.iteration, weightsSha256: $1.weights.hex)
@@ -100,12 +100,12 @@ extension Database {
       failed: try outcomes(ProposalColumns.failed))
     let pool = try counted("SELECT count(*) FROM instructions WHERE tuning = ?")
     let cache = try counted("SELECT count(*) FROM instructions WHERE tuning <= ? + 1")
-    let tuning = try RunReport.Tuning(
+    let fineTuning = try RunReport.FineTuning(
       instructions: pool, steps: training?.stepsCommitted ?? 0, lossFirst: loss(index, "ASC"),
       lossLast: loss(index, "DESC"), weightsSha256: training?.export?.weights.hex)
     return RunReport.Iteration(
-      index: index, tuning: tuning, assessment: assessment, augmentation: augmentation,
-      pools: RunReport.Pools(tuning: pool, cache: cache))
+      index: index, fineTuning: fineTuning, assessment: assessment, augmentation: augmentation,
+      pools: RunReport.Pools(fineTuning: pool, cache: cache))
   }
 
   private func jobCounts(finished: Bool) throws -> RunReport.Jobs {

@@ -256,13 +256,13 @@ public final class RunStore: Sendable {
   }
 
   /// What was found about workers that are revoked because they computed wrongly, by name.
-  public func wrongWorkers() throws(StoreError) -> [String: String] {
+  public func faultyWorkers() throws(StoreError) -> [String: String] {
     try read { db in
       let found = try db.rows(
         """
         SELECT subject, words FROM events WHERE kind = ? AND subject IN (
           SELECT j.value FROM facts f, json_each(f.value) j WHERE f.key = ?) ORDER BY id
-        """, [HistoryEvent.wrongWorker, revokedWorkersFact]
+        """, [HistoryEvent.faultyWorker, revokedWorkersFact]
       ) { (try $0.text(0), try $0.text(1)) }
       return Dictionary(found, uniquingKeysWith: { $1 })
     }

@@ -1,7 +1,7 @@
 public import Domain
 
 /// Everything that a run knows of one question.
-public struct QuestionStory: Hashable, Codable, Sendable {
+public struct InstructionHistory: Hashable, Codable, Sendable {
   public struct Ancestor: Hashable, Codable, Sendable {
     public var id: Int64
     public var question: String
@@ -14,7 +14,7 @@ public struct QuestionStory: Hashable, Codable, Sendable {
   public var id: Int64
   public var question: String
   public var task: String
-  public var pictures: [Digest]
+  public var images: [Digest]
   /// Its record in the file of instructions, if it came from there.
   public var record: String?
   /// The iteration in which it was written; nil for one from the file.
@@ -28,17 +28,17 @@ public struct QuestionStory: Hashable, Codable, Sendable {
 
 extension RunStore {
   /// Nil if there is no such question.
-  public func story(of id: Int64) throws(StoreError) -> QuestionStory? {
+  public func story(of id: Int64) throws(StoreError) -> InstructionHistory? {
     try read { try $0.story(of: id) }
   }
 }
 
 extension Database {
-  fileprivate func story(of id: Int64) throws -> QuestionStory? {
+  fileprivate func story(of id: Int64) throws -> InstructionHistory? {
     guard let instruction = try instruction(id) else { return nil }
     let answers = try answers(PurposeColumns.teacherAnswer, iteration: nil, among: "\(id)")
-    var story = QuestionStory(
-      id: id, question: instruction.text, task: instruction.task.name, pictures: instruction.images,
+    var story = InstructionHistory(
+      id: id, question: instruction.text, task: instruction.task.name, images: instruction.images,
       ancestors: [], teacher: answers[id], iterations: [])
     switch instruction.lineage {
     case .imported(let record, _): story.record = record
@@ -48,7 +48,7 @@ extension Database {
     while case .augmented(let parent, _) = next.lineage,
       let ancestor = try self.instruction(parent.number)
     {
-      story.ancestors.append(QuestionStory.Ancestor(id: parent.number, question: ancestor.text))
+      story.ancestors.append(InstructionHistory.Ancestor(id: parent.number, question: ancestor.text))
       next = ancestor
     }
     let iterations = try rows(
@@ -57,7 +57,7 @@ extension Database {
     for iteration in iterations {
       let choice = ExampleChoice(iteration: iteration, id: id)
       story.iterations += try examples(choice).examples.map {
-        QuestionStory.Iteration(iteration: iteration, judged: $0)
+        InstructionHistory.Iteration(iteration: iteration, judged: $0)
       }
     }
     return story

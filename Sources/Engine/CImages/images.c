@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-static comd_image_status read_picture(
+static comd_image_status read_image(
     comd_image_format format, const uint8_t *bytes, size_t count, comd_canvas *canvas,
     comd_image_info *info) {
   memset(info, 0, sizeof *info);
@@ -24,7 +24,7 @@ comd_image_status comd_image_size(
     comd_image_format format, const uint8_t *bytes, size_t count, uint64_t pixels_max,
     comd_image_info *info) {
   comd_canvas canvas = {.rgb = NULL};
-  comd_image_status status = read_picture(format, bytes, count, &canvas, info);
+  comd_image_status status = read_image(format, bytes, count, &canvas, info);
   if (status != COMD_IMAGE_OK) return status;
   if ((uint64_t)info->width * info->height > pixels_max) return COMD_IMAGE_OVER_LIMIT;
   return COMD_IMAGE_OK;
@@ -34,7 +34,7 @@ comd_image_status comd_image_decode(
     comd_image_format format, const uint8_t *bytes, size_t count, uint8_t *rgb, size_t rgb_count,
     comd_image_info *info) {
   comd_canvas canvas = {.rgb = rgb, .rgb_count = rgb_count};
-  return read_picture(format, bytes, count, &canvas, info);
+  return read_image(format, bytes, count, &canvas, info);
 }
 
 comd_image_status comd_canvas_begin(
@@ -53,7 +53,7 @@ comd_image_status comd_canvas_begin(
     comd_image_set_message(info, "the picture has another size than its header said");
     return COMD_IMAGE_DAMAGED;
   }
-  // Steps to the right and down in the upright picture; a mirrored axis begins at its far end.
+  // Steps to the right and down in the upright image; a mirrored axis begins at its far end.
   ptrdiff_t right = 3, below = 3 * (ptrdiff_t)info->width;
   canvas->first = 0;
   if (orientation == 2 || orientation == 3 || orientation == 6 || orientation == 7) {

@@ -3,7 +3,7 @@
 
 #include "CImages.h"
 
-// Where a picture's pixels are written. Rows come as the file stores them and are rotated on the
+// Where an image's pixels are written. Rows come as the file stores them and are rotated on the
 // way.
 typedef struct {
   uint8_t *rgb; // (height, width, 3), upright; NULL: only read the size
@@ -23,7 +23,7 @@ typedef struct {
 int comd_orientation(const comd_metadata *metadata);
 
 // Called once the header is read: sets the size in `info`, and prepares the canvas for stored rows
-// of `width` pixels. Fails if the picture has no pixels or another size than the canvas.
+// of `width` pixels. Fails if the image has no pixels or another size than the canvas.
 comd_image_status comd_canvas_begin(
     comd_canvas *canvas, uint32_t width, uint32_t height, const comd_metadata *metadata,
     comd_image_info *info);

@@ -8,7 +8,7 @@
 // Message codes, which jpeglib.h leaves out.
 #include <jerror.h>
 
-// A progressive file may have any number of scans over all pixels; real pictures have a dozen.
+// A progressive file may have any number of scans over all pixels; real images have a dozen.
 enum { scans_max = 200 };
 
 struct errors {

@@ -1,5 +1,5 @@
-// Reads how a picture is to be rotated, by the rules of Pillow's exif_transpose. Nothing here is an
-// error: a picture with damaged metadata is still used.
+// Reads how an image is to be rotated, by the rules of Pillow's exif_transpose. Nothing here is an
+// error: an image with damaged metadata is still used.
 #include "images.h"
 
 #include <string.h>

@@ -74,7 +74,7 @@ static void read_pixels(png_structp png, png_infop header, const comd_canvas *ca
   if ((channels != 3 && channels != 4) || row_bytes != width * channels)
     png_error(png, "rows of an unexpected length");
 
-  // Interlaced pictures need all rows in memory, as each pass goes over all of them; others need
+  // Interlaced images need all rows in memory, as each pass goes over all of them; others need
   // one.
   *rows = calloc(passes > 1 ? height : 1, row_bytes);
   if (*rows == NULL) {

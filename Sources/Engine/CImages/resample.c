@@ -1,4 +1,4 @@
-// Resamples pictures, and converts them into planes of floats. Sums are integers below 2³¹, so
+// Resamples images, and converts them into planes of floats. Sums are integers below 2³¹, so
 // vector instructions do not change results; on x86 the same code is also compiled for AVX2.
 #include "CImages.h"
 

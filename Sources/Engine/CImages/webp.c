@@ -39,7 +39,7 @@ static comd_image_status failure(VP8StatusCode code, comd_image_info *info) {
   }
 }
 
-// Decodes one still picture of the size in `features`, with its first pixel at (x, y).
+// Decodes one still image of the size in `features`, with its first pixel at (x, y).
 static comd_image_status read_still(
     part still, const WebPBitstreamFeatures *features, size_t x, size_t y,
     const comd_canvas *canvas, comd_image_info *info) {

@@ -157,7 +157,7 @@ static void bf16_line(
 }
 
 /// Multiplies the strips with the panels into C.
-static void bf16_product(const ck_bf16_matmul_args *work) {
+static void bf16_matmul_job(const ck_bf16_matmul_args *work) {
   const size_t first = work->strip * BF16_ROWS, last = work->strips_end * BF16_ROWS;
   const size_t end = last < work->args->m ? last : work->args->m;
   const size_t step = 2 * BF16_ROWS, even = first + (end - first) / step * step;

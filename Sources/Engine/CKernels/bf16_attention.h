@@ -68,7 +68,7 @@ static void bf16_across(
         .panels = (const uint8_t *)side.pages[key / side.rows] + side.place +
                   row * terms * sizeof(uint16_t),
         .panels_end = bf16_panels_in(count), .strip_terms = terms, .panel_terms = terms};
-    bf16_product(&half);
+    bf16_matmul_job(&half);
   }
 }
 
@@ -91,7 +91,7 @@ static void bf16_along(
         .panels = (const uint8_t *)side.pages[key / side.rows] + side.place,
         .panels_end = bf16_panels_in(s->size), .strip_terms = columns,
         .strip_term = key - begin, .panel_terms = side.rows, .panel_term = row};
-    bf16_product(&half);
+    bf16_matmul_job(&half);
     args.accumulate = true;
   }
 }
@@ -241,7 +241,7 @@ static void bf16_into_keys(
         .args = &args, .strips = strips, .strips_end = bf16_strips_of(run.count),
         .panels = panels, .panels_end = bf16_panels_in(s->size), .strip_terms = terms,
         .panel_terms = terms};
-    bf16_product(&half);
+    bf16_matmul_job(&half);
   }
 }
 

@@ -50,7 +50,7 @@ static void bf16_task(void *context, size_t index, ck_workspace *space) {
       .strip_terms = terms, .panel_terms = terms,
       .strip = strip, .strips_end = smaller(strip + strips->part, strips->count),
       .panel = panel, .panels_end = smaller(panel + panels->part, panels->count)};
-  tasks->kernels->bf16_product(&work);
+  tasks->kernels->bf16_matmul_job(&work);
 }
 
 /// The blocks of a bf16 matmul and their order.
@@ -136,7 +136,7 @@ static void code_task(void *context, size_t index, ck_workspace *space) {
         .args = &part, .strips = tasks->strips, .strips_end = tasks->strip_packing.count,
         .panels = panels, .panels_end = bf16_columns(columns) / CK_BF16_PANEL,
         .strip_terms = terms, .panel_terms = terms};
-    tasks->kernels->bf16_product(&work);
+    tasks->kernels->bf16_matmul_job(&work);
   }
 }
 

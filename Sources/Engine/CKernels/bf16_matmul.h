@@ -254,7 +254,7 @@ static void bf16_strip(
 }
 
 /// Multiplies the strips with the panels into C.
-static void bf16_product(const ck_bf16_matmul_args *work) {
+static void bf16_matmul_job(const ck_bf16_matmul_args *work) {
   const ck_matmul_args *args = work->args;
   const size_t terms = ck_bf16_terms(args->k), words = work->panel_terms / 2 * BF16_PANEL;
   const bool apart = work->strips_end - work->strip >= BF16_APART;

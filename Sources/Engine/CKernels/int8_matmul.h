@@ -271,7 +271,7 @@ static void round_rows(const ck_matmul_args *args, float *a, size_t begin, size_
 }
 
 /// Multiplies tiles [begin, end) of rows with all columns, panel by panel.
-static void int8_product(
+static void int8_matmul_job(
     ck_workspace *space, const ck_matmul_args *args, float *a, size_t begin, size_t end) {
   const ck_quantized *codes = args->codes;
   const size_t k = args->k, words = ck_int8_words(args);

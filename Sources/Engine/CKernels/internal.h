@@ -55,7 +55,7 @@ typedef struct {
   /// bf16 matmul (see bf16_matmul.h): packs strips of A, packs panels of B, multiplies them.
   void (*bf16_rows)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
   void (*bf16_panels)(const ck_matmul_args *args, void *panels, size_t begin, size_t end);
-  void (*bf16_product)(const ck_bf16_matmul_args *work);
+  void (*bf16_matmul_job)(const ck_bf16_matmul_args *work);
   size_t bf16_strip, bf16_bytes;  // rows of a strip, and bytes of each of its elements
   /// Dequantises weights into bf16 panels.
   void (*bf16_code_panels)(const ck_matmul_args *args, void *panels);

@@ -33,11 +33,11 @@
 const ck_kernels SET(ck_kernels) = {
     .matmul = matmul,
     .round_rows = round_rows,
-    .dots = int8_product,
+    .dots = int8_matmul_job,
     .int8_rows = DOT_ROWS,
     .bf16_rows = bf16_rows,
     .bf16_panels = bf16_panels,
-    .bf16_product = bf16_product,
+    .bf16_matmul_job = bf16_matmul_job,
     .bf16_code_panels = bf16_code_panels,
     .bf16_strip = BF16_ROWS,
     .bf16_bytes = BF16_BYTES,

@@ -39,8 +39,8 @@ actor ChatEngine {
   }
 
   private let model: Model
-  private let reader: PromptReader
-  private let template: ConversationTemplate
+  private let reader: PromptEncoder
+  private let template: ChatTemplate
   private let generator: Generator
   private var running: [Int: Running] = [:]
   private var nextID = 0
@@ -48,10 +48,10 @@ actor ChatEngine {
   private nonisolated let work = Signal()
 
   init(
-    _ model: sending Model, template: ConversationTemplate, compute: Compute,
+    _ model: sending Model, template: ChatTemplate, compute: Compute,
     limits: GenerationLimits
   ) throws {
-    reader = try PromptReader(model)
+    reader = try PromptEncoder(model)
     self.template = template
     self.model = model
     generator = Generator(model: model, compute: compute, limits: limits)
@@ -65,7 +65,7 @@ actor ChatEngine {
   }
 
   /// - Throws: `ChatProblem` if the request cannot be answered.
-  func ask(_ question: ChatQuestion) throws -> AsyncThrowingStream<ChatProgress, any Error> {
+  func ask(_ question: ChatRequest) throws -> AsyncThrowingStream<ChatProgress, any Error> {
     let input = try input(question)
     let id = nextID
     nextID += 1
@@ -148,16 +148,16 @@ actor ChatEngine {
     return progress
   }
 
-  private func input(_ question: ChatQuestion) throws -> GenerationInput {
-    let (prompt, pictures) = try question.prompt(in: template)
-    let read: (pieces: [Piece], images: [Digest])
+  private func input(_ question: ChatRequest) throws -> GenerationInput {
+    let (prompt, files) = try question.prompt(in: template)
+    let read: (segments: [Segment], images: [Digest])
     do {
       read = try reader.read(prompt)
     } catch {
       throw ChatProblem("\(error)")
     }
     let images = try read.images.map { digest in
-      guard let processor = model.imageProcessor, let bytes = pictures[digest] else {
+      guard let processor = model.imageProcessor, let bytes = files[digest] else {
         throw ChatProblem("the model cannot see")
       }
       return ModelImage(key: digest.hex) {
@@ -165,16 +165,16 @@ actor ChatEngine {
       }
     }
     var input = GenerationInput(
-      ModelInput(pieces: read.pieces, images: images),
+      ModelInput(segments: read.segments, images: images),
       sampling: SamplingParameters(
         temperature: question.temperature ?? 1, topP: question.topP ?? 1,
         seed: question.seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max)),
       maxTokens: question.answerTokens(atMost: generator.contextMax),
-      stops: model.endTokens + template.stops.compactMap(reader.tokenizer.controlToken))
-    if question.logprobs == true { input.likeliestCount = max(1, question.topLogprobs ?? 0) }
+      stops: model.endTokens + template.stops.compactMap(reader.tokenizer.specialToken))
+    if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }
 
   /// The text of a token by itself.
-  func text(of token: Int32) -> String { reader.tokenizer.decode([token], keepingControl: true) }
+  func text(of token: Int32) -> String { reader.tokenizer.decode([token], keepingSpecialTokens: true) }
 }

@@ -7,7 +7,7 @@ struct ChatReplyCoding: Sendable {
   let created = Int(Date().timeIntervalSince1970)
   let model: String
   /// How many of the likeliest tokens the client wants to see; nil: no probabilities.
-  let likeliest: Int?
+  let topLogprobs: Int?
 
   func completion(_ text: String, _ choices: [[String: Any]], _ end: ChatProgress.End) -> Data {
     json([
@@ -48,7 +48,7 @@ struct ChatReplyCoding: Sendable {
   }
 
   private func logprobs(_ choices: [[String: Any]]) -> Any {
-    likeliest == nil ? NSNull() : ["content": choices]
+    topLogprobs == nil ? NSNull() : ["content": choices]
   }
 
   private func usage(_ end: ChatProgress.End) -> [String: Any] {
@@ -59,7 +59,7 @@ struct ChatReplyCoding: Sendable {
   }
 
   func choices(_ choices: [TokenChoice], _ engine: ChatEngine) async -> [[String: Any]] {
-    guard let likeliest else { return [] }
+    guard let topLogprobs else { return [] }
     func candidate(_ candidate: TokenChoice.Candidate) async -> [String: Any] {
       let text = await engine.text(of: candidate.token)
       return [
@@ -70,7 +70,7 @@ struct ChatReplyCoding: Sendable {
     for choice in choices {
       var one = await candidate(choice.chosen)
       var others: [[String: Any]] = []
-      for other in choice.likeliest.prefix(likeliest) { others.append(await candidate(other)) }
+      for other in choice.topLogprobs.prefix(topLogprobs) { others.append(await candidate(other)) }
       one["top_logprobs"] = others
       all.append(one)
     }

@@ -18,7 +18,7 @@ public struct ChatServer: Sendable {
   ///   - name: of the model, for clients.
   ///   - host: an address of this machine; nil: all of them.
   public init(
-    _ model: sending Model, name: String, template: ConversationTemplate, compute: Compute,
+    _ model: sending Model, name: String, template: ChatTemplate, compute: Compute,
     limits: GenerationLimits, host: String?, port: UInt16
   ) throws {
     self.name = name
@@ -46,7 +46,7 @@ public struct ChatServer: Sendable {
       }
       switch (request.method, request.path) {
       case (.get, "/v1/models"): return models()
-      case (.post, "/v1/chat/completions"): return try await answer(ChatQuestion(request.body))
+      case (.post, "/v1/chat/completions"): return try await answer(ChatRequest(request.body))
       case (let method, let path):
         throw ChatProblem("there is no \(method.rawValue) \(path) here", status: 404)
       }
@@ -76,10 +76,10 @@ public struct ChatServer: Sendable {
       status: problem.status)
   }
 
-  private func answer(_ question: ChatQuestion) async throws -> HTTPResponse {
+  private func answer(_ question: ChatRequest) async throws -> HTTPResponse {
     let progress = try await engine.ask(question)
     let coding = ChatReplyCoding(
-      model: name, likeliest: question.logprobs == true ? question.topLogprobs ?? 0 : nil)
+      model: name, topLogprobs: question.logprobs == true ? question.topLogprobs ?? 0 : nil)
     if question.stream == true {
       let withUsage = question.streamOptions?.includeUsage ?? false
       return HTTPResponse(

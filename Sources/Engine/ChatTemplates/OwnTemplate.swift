@@ -19,18 +19,18 @@ public struct OwnTemplate {
 
   /// The conversation template that writes the same tokens; nil if the model has no chat template.
   /// - Parameter path: the model, for errors.
-  public func conversation(of path: String) throws(FormatError) -> ConversationTemplate? {
+  public func conversation(of path: String) throws(FormatError) -> ChatTemplate? {
     guard let source = tokenizer.chatTemplate else { return nil }
     do {
       let template = try JinjaTemplate(source)
-      let showsPictures = showsPictures(template)
+      let showsImages = showsImages(template)
       // A template drops content of the wrong kind without an error.
       let takesText =
         (try? render(template, [("user", "Who?")], asParts: false))?.contains("Who?") == true
-      return try TemplateProbe(showsPictures: showsPictures) {
-        try render(template, $0, asParts: showsPictures || !takesText)
+      return try TemplateProbe(showsImages: showsImages) {
+        try render(template, $0, asParts: showsImages || !takesText)
       } split: {
-        tokenizer.splitAtControls($0).map { $1 ? .control($0) : .text($0) }
+        tokenizer.splitAtSpecialTokens($0).map { $1 ? .special($0) : .text($0) }
       }.template()
     } catch TemplateProbe.Mismatch.noStop where vlm?.architecture == .llava {
       // That of LLaVA-1.5 lacks the end token with which the model was trained.
@@ -41,15 +41,15 @@ public struct OwnTemplate {
         expected: "one that writes a dialogue of questions and answers",
         remedy: "name a form, in the settings of a run by `conversation:`, elsewhere by "
           + "--conversation: "
-          + ConversationTemplate.names.joined(separator: ", "))
+          + ChatTemplate.names.joined(separator: ", "))
     }
   }
 
   /// The chat template for the model after it was tuned in this form, with this system text. Its
   /// own is kept if that was the form: it may know about tools and videos.
-  public func afterTuning(in form: ConversationTemplate, system: String) -> String {
-    if form.name == ConversationTemplate.ownName, let source = tokenizer.chatTemplate,
-      vlm == nil || (try? showsPictures(JinjaTemplate(source))) == true
+  public func afterFineTuning(in form: ChatTemplate, system: String) -> String {
+    if form.name == ChatTemplate.ownName, let source = tokenizer.chatTemplate,
+      vlm == nil || (try? showsImages(JinjaTemplate(source))) == true
     {
       return form.jinja(system: system, original: source)
     }
@@ -57,10 +57,10 @@ public struct OwnTemplate {
   }
 
   /// False for that of a language model to which a tower was added.
-  private func showsPictures(_ template: JinjaTemplate) -> Bool {
-    let counts = [TemplateProbe.picture, ""].map { picture in
-      try? render(template, [("user", picture + "Who?")], asParts: true).count {
-        String($0) == TemplateProbe.picture
+  private func showsImages(_ template: JinjaTemplate) -> Bool {
+    let counts = [TemplateProbe.image, ""].map { image in
+      try? render(template, [("user", image + "Who?")], asParts: true).count {
+        String($0) == TemplateProbe.image
       }
     }
     return counts == [1, 0]
@@ -84,8 +84,8 @@ public struct OwnTemplate {
     }
     var text = try template.render(variables)
     guard text.utf8.count <= 1 << 16 else { throw TemplateProbe.Mismatch.irregular }
-    if asParts, let placeholder, let around = vlm?.traits.textAroundPicture {
-      text.replace(placeholder, with: around + TemplateProbe.picture + around)
+    if asParts, let placeholder, let around = vlm?.traits.textAroundImage {
+      text.replace(placeholder, with: around + TemplateProbe.image + around)
     }
     // Some templates write the token that begins a text; others leave it to the tokenizer.
     let begin = tokenizer.prefixTokens.compactMap(tokenizer.name).joined()
@@ -94,7 +94,7 @@ public struct OwnTemplate {
 
   private func parts(_ content: String) -> JinjaValue {
     let texts = content.split(
-      separator: Character(TemplateProbe.picture), omittingEmptySubsequences: false
+      separator: Character(TemplateProbe.image), omittingEmptySubsequences: false
     ).map { text -> [JinjaValue] in
       text.isEmpty ? [] : [.mapping(["type": .string("text"), "text": .string(String(text))])]
     }

@@ -2,7 +2,7 @@ import Domain
 
 // Chat templates with which other programs ask a student as it was asked in its tuning.
 
-extension ConversationTemplate {
+extension ChatTemplate {
   /// The name of a template that is taken from the model's own chat template.
   public static let ownName = "own"
 
@@ -10,7 +10,7 @@ extension ConversationTemplate {
   ///
   /// - Parameters:
   ///   - text: the system text of dialogues that have none.
-  ///   - placeholder: what the model's processor replaces by a picture.
+  ///   - placeholder: what the model's processor replaces by an image.
   public func jinja(system text: String, placeholder: String) -> String {
     func code(_ parts: [PromptPart]) -> String { quoted(parts.spelled) }
     func shown(_ frame: Frame) -> String {
@@ -20,7 +20,7 @@ extension ConversationTemplate {
       "('' if ns.asked else \(code(textLead)))", trims ? "ns.text | trim" : "ns.text"
     )
     let framed = system.map { "\(code($0.before)) + ns.text + \(code($0.after))" }
-    let first = "\(shown(picturesFirst)) + \(said)"
+    let first = "\(shown(imagesFirst)) + \(said)"
     return """
       {{- \(code(opening)) }}
       {%- if messages[0]['role'] != 'system' %}{{ \(code(systemParts(text))) }}{% endif %}
@@ -49,7 +49,7 @@ extension ConversationTemplate {
           {%- if not ns.pictures %}
             {{- \(lead) + \(said) }}
           {%- elif message['content'][0]['type'] == 'text' %}
-            {{- \(picturesLast.map { "\(lead) + \(said) + \(shown($0))" } ?? first) }}
+            {{- \(imagesLast.map { "\(lead) + \(said) + \(shown($0))" } ?? first) }}
           {%- else %}
             {{- \(first) }}
           {%- endif %}

@@ -7,7 +7,7 @@ public import Domain
 public struct TemplateProbe {
   public typealias Message = (role: String, content: String)
 
-  /// The chat template writes something that a `ConversationTemplate` cannot.
+  /// The chat template writes something that a `ChatTemplate` cannot.
   public enum Mismatch: String, Error, CustomStringConvertible {
     case order = "it does not write each message once, in their order"
     case noStop = "it writes no control token after an answer"
@@ -16,30 +16,30 @@ public struct TemplateProbe {
     public var description: String { rawValue }
   }
 
-  /// Stands for a picture in messages and in what is rendered.
-  public static let picture = "\u{E000}"
+  /// Stands for an image in messages and in what is rendered.
+  public static let image = "\u{E000}"
   private let system = "\u{E001}"
   private let question = "\u{E002}"
   private let answer = "\u{E003}"
   private let next = "\u{E004}"
 
-  private let showsPictures: Bool
+  private let showsImages: Bool
   private let render: ([Message]) throws -> String
   private let split: (String) -> [PromptPart]
 
   /// - Parameters:
-  ///   - showsPictures: if false, a line end separates pictures from their question, as in LLaVA.
+  ///   - showsImages: if false, a line end separates images from their question, as in LLaVA.
   ///   - render: adds the generation prompt if the last message is the user's.
   ///   - split: cuts a text at control tokens.
   public init(
-    showsPictures: Bool, render: @escaping ([Message]) throws -> String,
+    showsImages: Bool, render: @escaping ([Message]) throws -> String,
     split: @escaping (String) -> [PromptPart]
   ) {
-    (self.showsPictures, self.render, self.split) = (showsPictures, render, split)
+    (self.showsImages, self.render, self.split) = (showsImages, render, split)
   }
 
   /// - Throws: `Mismatch`, and what `render` throws.
-  public func template() throws -> ConversationTemplate {
+  public func template() throws -> ChatTemplate {
     let asked = try gaps([question])
     let answered = try gaps([question, answer])
     let continued = try gaps([question, answer, next])
@@ -49,20 +49,20 @@ public struct TemplateProbe {
     guard answered[1] == asked[1] + lead, !split(lead).contains(where: \.isControl) else {
       throw Mismatch.irregular
     }
-    var form = ConversationTemplate(
-      name: ConversationTemplate.ownName, stop: [ending[place]].spelled, opening: [], question: [],
+    var form = ChatTemplate(
+      name: ChatTemplate.ownName, stop: [ending[place]].spelled, opening: [], question: [],
       questionEnd: split(asked[1]), earlierQuestionEnd: parts(continued[1].dropLast(lead.count)),
       answerLead: lead, answerTail: Array(ending[..<place]).spelled,
       nextTurn: Array(split(continued[2]).dropFirst(place + 1)),
       trims: try render(messages([" \(question) "])) == render(messages([question])))
     var common = asked[0].count
-    if showsPictures {
-      let pictures = Self.picture + Self.picture
-      let first = try gaps([pictures + question])
+    if showsImages {
+      let images = Self.image + Self.image
+      let first = try gaps([images + question])
       common = zip(asked[0], first[0]).prefix { $0 == $1 }.count
-      form.picturesFirst = .init(
+      form.imagesFirst = .init(
         before: parts(first[0].dropFirst(common)), between: split(first[1]), after: split(first[2]))
-      form.picturesLast = (try? gaps([question + pictures])).map {
+      form.imagesLast = (try? gaps([question + images])).map {
         .init(
           before: split($0[1]), between: split($0[2]), after: parts($0[3].dropLast(asked[1].count)))
       }
@@ -77,17 +77,17 @@ public struct TemplateProbe {
   }
 
   /// Compares with the chat template on longer dialogues than those that the parts are from.
-  private func check(_ form: ConversationTemplate) throws {
+  private func check(_ form: ChatTemplate) throws {
     let image = Digest(bytes: [UInt8](repeating: 0, count: 32)).map { [$0] } ?? []
     let openings: [(String, [Digest], ImagePlacement)] = [
-      ("Who?", [], .beforeQuestion), (Self.picture + "Who?", image, .beforeQuestion),
-      ("Who?" + Self.picture, image, .afterQuestion),
+      ("Who?", [], .beforeQuestion), (Self.image + "Who?", image, .beforeQuestion),
+      ("Who?" + Self.image, image, .afterQuestion),
     ]
     let turns = [
       Turn(question: "Who?", answer: "A dog."), Turn(question: "Where?", answer: "Here."),
     ]
     for system in form.system == nil ? [""] : ["", "Be brief."] {
-      for (first, images, placement) in openings.prefix(showsPictures ? 3 : 1) {
+      for (first, images, placement) in openings.prefix(showsImages ? 3 : 1) {
         let own = form.prompt(
           system: system, images: images, placement: placement, history: turns, question: "Why?")
         let expected = try render(
@@ -122,8 +122,8 @@ extension [PromptPart] {
   var spelled: String {
     map { part in
       switch part {
-      case .text(let text), .control(let text): text
-      case .image: TemplateProbe.picture
+      case .text(let text), .special(let text): text
+      case .image: TemplateProbe.image
       }
     }.joined()
   }

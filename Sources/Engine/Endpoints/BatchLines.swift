@@ -5,7 +5,7 @@ public import Foundation
 /// services take and give them.
 public struct BatchLines {
   private let endpoint: ChatEndpoint
-  private var pictures = PictureURLs()
+  private var images = ImageURLs()
 
   public init(_ endpoint: ChatEndpoint) { self.endpoint = endpoint }
 
@@ -13,11 +13,11 @@ public struct BatchLines {
   ///
   /// - Parameters:
   ///   - address: comes back with the reply.
-  ///   - picture: the content of a picture's file.
+  ///   - image: the content of an image's file.
   public mutating func line(
-    _ request: GenerationRequest, address: Digest, picture: (Digest) throws -> [UInt8]
+    _ request: GenerationRequest, address: Digest, image: (Digest) throws -> [UInt8]
   ) throws -> Data {
-    let body = try chatBody(request, to: endpoint, .plain) { try pictures.url(of: $0, picture) }
+    let body = try chatBody(request, to: endpoint, .plain) { try images.url(of: $0, image) }
     let line: [String: Any] = [
       "custom_id": address.hex, "method": "POST", "url": "/v1/chat/completions",
       "body": try JSONSerialization.jsonObject(with: body.json),

@@ -6,22 +6,22 @@ struct ChatMessage {
   enum Part {
     case text(String)
     /// A data URL.
-    case picture(String)
+    case image(String)
   }
   var role: String
   var parts: [Part] = []
 
   /// The dialogue in a prompt of the template `messages`, where control tokens name who speaks.
   static func dialogue(
-    _ prompt: Prompt, picture: (Digest) throws -> String
+    _ prompt: Prompt, image: (Digest) throws -> String
   ) rethrows -> [ChatMessage] {
     var messages: [ChatMessage] = []
     for part in prompt.parts {
       switch part {
-      case .control(let role): messages.append(ChatMessage(role: role))
+      case .special(let role): messages.append(ChatMessage(role: role))
       case .text(let text): messages[messages.count - 1].parts.append(.text(text))
       case .image(let digest):
-        messages[messages.count - 1].parts.append(.picture(try picture(digest)))
+        messages[messages.count - 1].parts.append(.image(try image(digest)))
       }
     }
     return messages
@@ -34,7 +34,7 @@ struct ChatMessage {
     let content = parts.map { part -> [String: Any] in
       switch part {
       case .text(let text): ["type": "text", "text": text]
-      case .picture(let url): ["type": "image_url", "image_url": ["url": url]]
+      case .image(let url): ["type": "image_url", "image_url": ["url": url]]
       }
     }
     return ["role": role, "content": content]
@@ -69,12 +69,12 @@ enum ScoreRequest: Int, Comparable {
 /// The body of `POST /chat/completions`, and the limit of tokens in it; nil if it has none.
 func chatBody(
   _ request: GenerationRequest, to endpoint: ChatEndpoint, _ scores: ScoreRequest,
-  picture: (Digest) throws -> String
+  image: (Digest) throws -> String
 ) throws -> (json: Data, maxTokens: Int?) {
   let sampling = request.sampling
   var body: [String: Any] = [
     "model": endpoint.model,
-    "messages": try ChatMessage.dialogue(request.prompt, picture: picture).map(\.json),
+    "messages": try ChatMessage.dialogue(request.prompt, image: image).map(\.json),
     "max_tokens": sampling.maxTokens, "temperature": sampling.temperature,
     "top_p": sampling.topP,
     // Several servers take 31 bits only.

@@ -9,8 +9,8 @@ import Foundation
 /// long as the server answers nothing, all requests wait.
 public actor ChatClient {
   private let endpoint: ChatEndpoint
-  private let picture: @Sendable (Digest) throws -> [UInt8]
-  private var pictures = PictureURLs()
+  private let image: @Sendable (Digest) throws -> [UInt8]
+  private var images = ImageURLs()
   private let start = ContinuousClock.now
   private var limit: ConcurrencyLimit
   /// A server that has just come back is sent one request, then two for each that it answers.
@@ -41,13 +41,13 @@ public actor ChatClient {
 
   /// - Parameters:
   ///   - requestsMax: at the same time.
-  ///   - picture: the content of a picture's file.
+  ///   - image: the content of an image's file.
   public init(
     _ endpoint: ChatEndpoint, requestsMax: Int = 512,
-    picture: @escaping @Sendable (Digest) throws -> [UInt8]
+    image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) {
     self.endpoint = endpoint
-    self.picture = picture
+    self.image = image
     limit = ConcurrencyLimit(first: min(8, requestsMax), most: requestsMax)
   }
 
@@ -151,14 +151,14 @@ public actor ChatClient {
   /// Sends a request of one token, to find out whether the server lets us in and has the model.
   ///
   /// - Parameters:
-  ///   - shown: a picture, to find out whether the model sees.
+  ///   - shown: an image, to find out whether the model sees.
   ///   - limit: some servers load a model when they are first asked.
   public func check(
     showing shown: Digest? = nil, within limit: Duration = .seconds(900)
   ) async -> ChatReply {
     let question = GenerationRequest(
       model: Digest(words: (0, 0, 0, 0)),
-      prompt: Prompt([.control("user")] + (shown.map { [.image($0)] } ?? []) + [.text("Hello")]),
+      prompt: Prompt([.special("user")] + (shown.map { [.image($0)] } ?? []) + [.text("Hello")]),
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
     return await send(question, .plain, within: limit)
   }
@@ -252,12 +252,12 @@ public actor ChatClient {
     }
   }
 
-  /// If a picture cannot be read, it is tried once more: its folder may be away for a moment.
+  /// If an image cannot be read, it is tried once more: its folder may be away for a moment.
   private func makeBody(
     _ request: GenerationRequest, _ scores: ScoreRequest
   ) async throws -> (json: Data, maxTokens: Int?) {
     func make() throws -> (json: Data, maxTokens: Int?) {
-      try chatBody(request, to: endpoint, scores) { try pictures.url(of: $0, picture) }
+      try chatBody(request, to: endpoint, scores) { try images.url(of: $0, image) }
     }
     if let body = try? make() { return body }
     try await Task.sleep(for: .seconds(15))

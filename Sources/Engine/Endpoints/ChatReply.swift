@@ -98,12 +98,12 @@ private func readAnswer(
   else { return .denied("no answer in the chat protocol's form, but \(beginning(of: data))") }
   let usage = reply.usage?.tokens ?? TokenUsage(requests: 1, uncounted: 1)
   // Some servers always say `stop`.
-  let isCutOff =
+  let isTruncated =
     choice.finishReason == "length" || usage.replyTokens >= maxTokens ?? .max
-  let spoken = withoutThoughts(choice.message.text)
+  let spoken = withoutReasoning(choice.message.text)
   guard let text = spoken, !(text.isEmpty && choice.message.hasReasoned) else {
     return .unusable(
-      isCutOff
+      isTruncated
         ? "all tokens went into thinking: raise tokens_max, or switch thinking off under `options`"
         : "the model thought and gave no answer", usage)
   }
@@ -113,7 +113,7 @@ private func readAnswer(
   let expected = expectedReply(choice.logprobs?.content ?? [], to: asked)
   let result = GenerationResult(
     text: expected ?? writtenPreference(text, asked.form) ?? text, tokens: [],
-    stop: isCutOff ? .maxTokens : .stopToken,
+    stop: isTruncated ? .maxTokens : .stopToken,
     promptTokens: usage.promptTokens)
   return .answer(result, usage, hasProbabilities: expected != nil)
 }

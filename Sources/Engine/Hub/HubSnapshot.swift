@@ -163,11 +163,11 @@ public struct HubSnapshot: Sendable {
     var written = Result<Void, any Error> {}
     let address = "\(hub.endpoint)/\(name.repository)/resolve/\(commit)/\(file.path)"
     let ending = Result {
-      status = try httpGet(address, key: hub.token, from: count) { code, piece in
+      status = try httpGet(address, key: hub.token, from: count) { code, chunk in
         status = code
         guard code == 200 || code == 206 else { return false }
-        let new = piece.dropFirst(code == 200 ? repeated : 0)
-        repeated -= piece.count - new.count
+        let new = chunk.dropFirst(code == 200 ? repeated : 0)
+        repeated -= chunk.count - new.count
         written = Result { try target.write(contentsOf: new) }
         count += new.count
         onBytes(new.count)

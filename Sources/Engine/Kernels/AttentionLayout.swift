@@ -36,7 +36,7 @@ public struct AttentionShape: Equatable, Sendable {
 /// The rows of all sequences follow each other without gaps: a sequence's prefix, then its branches
 /// in order. A row of the prefix sees the prefix; a row of a branch sees the whole prefix and its
 /// own branch. With `causal`, both see no rows after themselves and none before the shape's window.
-/// Several questions about one picture are branches after one visual prefix; a plain sequence is
+/// Several questions about one image are branches after one visual prefix; a plain sequence is
 /// only a prefix.
 public struct AttentionLayout: Equatable, Sendable {
   public struct Sequence: Equatable, Sendable {

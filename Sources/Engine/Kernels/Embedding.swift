@@ -29,9 +29,9 @@ public func scatterAddRows(
   }
 }
 
-/// Cuts a picture into patches, one per row, for a convolution whose stride is its kernel size.
+/// Cuts an image into patches, one per row, for a convolution whose stride is its kernel size.
 ///
-/// Patches are in row order of the picture; within a patch the order is channel, row, column, as in
+/// Patches are in row order of the image; within a patch the order is channel, row, column, as in
 /// the weight (out, channels, patch, patch) of the convolution.
 /// - Parameters:
 ///   - rows: (height/patch · width/patch, channels · patch · patch), overwritten.

@@ -7,26 +7,26 @@ import Transformer
 /// this has the control tokens of the run's conversation template.
 public struct CheckedModel: Sendable {
   private let files: ModelFiles
-  private let reader: PromptReader
-  /// Positions for a prompt and its answer; a picture takes `imageTokens` of them.
+  private let reader: PromptEncoder
+  /// Positions for a prompt and its answer; an image takes `imageTokens` of them.
   public let contextLength: Int
   private let imageTokens: Int
 
   /// - Parameter template: how the run formats the model's conversations.
   /// - Throws: `FormatError` for a file that is damaged, missing or not supported, or
-  ///   `PromptReader.Mismatch`.
-  public init(_ path: String, _ template: ConversationTemplate) throws {
+  ///   `PromptEncoder.Mismatch`.
+  public init(_ path: String, _ template: ChatTemplate) throws {
     files = try ModelFiles(path)
-    reader = try PromptReader(files)
+    reader = try PromptEncoder(files)
     (contextLength, imageTokens) = (files.contextLength, files.imageTokens)
     let size = files.vocabularySize
     if reader.tokenizer.textTokenCount > size {
-      throw PromptReader.Mismatch.otherTokenizer(
+      throw PromptEncoder.Mismatch.otherTokenizer(
         tokens: reader.tokenizer.textTokenCount, model: size)
     }
-    for name in template.controls {
-      guard let token = reader.tokenizer.controlToken(name), token < size else {
-        throw PromptReader.Mismatch.unknownControl(name)
+    for name in template.specialTokens {
+      guard let token = reader.tokenizer.specialToken(name), token < size else {
+        throw PromptEncoder.Mismatch.unknownSpecialToken(name)
       }
     }
   }
@@ -35,10 +35,10 @@ public struct CheckedModel: Sendable {
   /// The files that workers need.
   public var paths: [String] { files.paths }
   public var ownTemplate: OwnTemplate { OwnTemplate(reader.tokenizer, files.config) }
-  public var seesPictures: Bool { files.seesPictures }
+  public var seesImages: Bool { files.seesImages }
   /// Whether it has a vision tower, but not the image processor settings that it needs to see.
   public var lacksImageProcessor: Bool {
-    if case .visionLanguage = files.config { !files.seesPictures } else { false }
+    if case .visionLanguage = files.config { !files.seesImages } else { false }
   }
 
   /// Reads every weight once, and checks that each tensor exists in its shape and is finite.

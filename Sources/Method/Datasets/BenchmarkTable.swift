@@ -1,6 +1,6 @@
 import Domain
 
-/// Reads a benchmark in VLMEvalKit's format: a tab-separated table that contains the pictures.
+/// Reads a benchmark in VLMEvalKit's format: a tab-separated table that contains the images.
 ///
 /// Columns: `index`, `image` (base64, or the `index` of the row that has it), `question`, `answer`,
 /// and optionally `hint`, the choices `A`, `B` and so on, `category` and `l2-category`. The row
@@ -17,7 +17,7 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
     optional: ["image", "hint", "category", "l2-category"] + letters.map { $0.lowercased() },
     expected: "a table with the columns index, image, question and answer, separated by tabs",
     rowBytesMax: 64 << 20)
-  var pictures: [String: String] = [:]
+  var images: [String: String] = [:]
   var items: [EvaluationItem] = []
   for next in records {
     let row = try next.get()
@@ -28,14 +28,14 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
     let (index, question, answer) = (fields[0], fields[1], fields[2])
     if question.isEmpty { throw problem(.emptyQuestion(turn: 1)) }
     if answer.isEmpty { throw problem(.missing("answer")) }
-    var picture: String?
+    var image: String?
     if fields[3].utf8.count > 64 {
       // The decoder recognises the format by the first bytes, whatever the URL says.
-      picture = "data:image/jpeg;base64," + fields[3]
-      pictures[index] = picture
+      image = "data:image/jpeg;base64," + fields[3]
+      images[index] = image
     } else if !fields[3].isEmpty {
-      // A row that is not there leaves this question without its picture, but not the others.
-      picture = pictures[fields[3]] ?? "row \(fields[3])"
+      // A row that is not there leaves this question without its image, but not the others.
+      image = images[fields[3]] ?? "row \(fields[3])"
     }
     let choices = Array(fields[7...].prefix { !$0.isEmpty && $0 != "nan" })
     guard let expected = expected(answer, choices: choices) else {
@@ -44,7 +44,7 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
     let asked = (fields[4].isEmpty ? "" : fields[4] + "\n") + question
     items.append(
       EvaluationItem(
-        name: index, image: picture,
+        name: index, image: image,
         question: withChoices(asked, choices) + request(for: expected, after: asked),
         expected: expected,
         categories: [fields[6], fields[5]].filter { !$0.isEmpty }))

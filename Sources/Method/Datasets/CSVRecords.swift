@@ -34,7 +34,7 @@ struct CSVRecords: Sequence, IteratorProtocol {
   /// A longer row is reported as a quotation mark that is never closed.
   private let rowBytesMax: Int
 
-  /// - Parameter rowBytesMax: larger if rows contain pictures.
+  /// - Parameter rowBytesMax: larger if rows contain images.
   init(
     _ bytes: BufferedFile, columns: [[String]], optional: [String] = [], expected: String,
     rowBytesMax: Int = 1 << 20

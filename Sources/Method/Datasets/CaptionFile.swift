@@ -1,12 +1,12 @@
 import JSON
 public import Domain
 
-/// A picture's name and a sentence about it.
+/// An image's name and a sentence about it.
 public struct CaptionRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
-  /// Path below the picture folder, or the picture itself as a data URL (`inlinePicture`).
+  /// Path below the image folder, or the image itself as a data URL (`inlineImage`).
   public var image: String
   public var caption: String
 }
@@ -35,7 +35,7 @@ public struct CaptionFile: Sequence, IteratorProtocol {
 
   private let file: String
   private var source: Source
-  /// COCO refers to pictures by number; a list before the captions has their file names.
+  /// COCO refers to images by number; a list before the captions has their file names.
   private var cocoNames: [String: String] = [:]
 
   /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
@@ -88,15 +88,15 @@ public struct CaptionFile: Sequence, IteratorProtocol {
 
   private func pair(_ record: JSONValue) throws(DataProblem.Kind) -> (String, String) {
     if record["conversations"] != nil || record["messages"] != nil {
-      let dialogue = try Dialogue(record)
+      let dialogue = try MessageList(record)
       guard let image = dialogue.images.first else { throw .missing("image") }
-      if dialogue.images.count > 1 { throw .severalPictures(dialogue.images.count) }
+      if dialogue.images.count > 1 { throw .severalImages(dialogue.images.count) }
       guard let answer = dialogue.messages.first(where: { $0.role == .model }) else {
         throw .missing("caption")
       }
       return (image, answer.text)
     }
-    var image = try record.picture(in: Self.imageNames)
+    var image = try record.image(in: Self.imageNames)
     if image == nil, let number = record["image_id"]?.name {
       image = cocoNames[number]
       if image == nil {
@@ -114,7 +114,7 @@ public struct CaptionFile: Sequence, IteratorProtocol {
   }
 }
 
-/// File names by picture number, from COCO's list `images`.
+/// File names by image number, from COCO's list `images`.
 private func fileNames(_ header: JSONValue) -> [String: String] {
   var names: [String: String] = [:]
   for image in header["images"]?.list ?? [] {

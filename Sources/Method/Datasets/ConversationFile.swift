@@ -5,8 +5,8 @@ public struct ConversationRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
-  /// Each picture's path below the picture folder, or the picture itself as a data URL
-  /// (`inlinePicture`).
+  /// Each image's path below the image folder, or the image itself as a data URL
+  /// (`inlineImage`).
   public var images: [String]
   public var placement: ImagePlacement
   /// Never empty; no question or answer is blank.
@@ -18,7 +18,7 @@ public struct ConversationRecord: Hashable, Sendable {
 /// {"from": "gpt", …}, …]}`, or with `messages` of `{"role", "content"}`.
 ///
 /// Person and model must take turns, beginning with the person; `system` messages are ignored. The
-/// pictures keep their position before or after the first question.
+/// images keep their position before or after the first question.
 public struct ConversationFile: Sequence, IteratorProtocol {
   private static let expected =
     #"JSON such as {"image": "1.jpg", "conversations": "#
@@ -37,7 +37,7 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     guard let next = records.next() else { return nil }
     return next.flatMap { numbered in
       do throws(DataProblem.Kind) {
-        let dialogue = try Dialogue(numbered.value)
+        let dialogue = try MessageList(numbered.value)
         return .success(
           ConversationRecord(
             number: numbered.number, line: numbered.line, images: dialogue.images,
@@ -49,7 +49,7 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     }
   }
 
-  private func turns(of dialogue: Dialogue) throws(DataProblem.Kind) -> [Turn] {
+  private func turns(of dialogue: MessageList) throws(DataProblem.Kind) -> [Turn] {
     var turns: [Turn] = []
     var question: String?
     for message in dialogue.messages {

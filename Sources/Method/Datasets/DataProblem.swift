@@ -26,22 +26,22 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// The teacher's answer to this question is empty or white space only.
     case noAnswer(String)
     /// The teacher's answer to this question is longer than it may be.
-    case answerCutOff(String)
-    /// The text has a placeholder for a picture, but the record names none.
+    case answerTruncated(String)
+    /// The text has a placeholder for an image, but the record names none.
     case placeholderWithoutImage
-    /// The record names several pictures: how many.
-    case severalPictures(Int)
-    /// The picture's file is not in the picture folder.
+    /// The record names several images: how many.
+    case severalImages(Int)
+    /// The image's file is not in the image folder.
     case imageMissing(String)
-    /// The picture's file is not in the folder, but several whose names look the same.
+    /// The image's file is not in the folder, but several whose names look the same.
     case imageAmbiguous(String)
-    /// The picture's path leads out of the picture folder.
+    /// The image's path leads out of the image folder.
     case imageOutside(String)
-    /// The picture's name is a web URL.
+    /// The image's name is a web URL.
     case imageRemote(String)
-    /// The file exists, but cannot be decoded completely as a picture: its name, and why.
+    /// The file exists, but cannot be decoded completely as an image: its name, and why.
     case imageUnreadable(String, String)
-    /// The text with its picture takes more tokens than the model can read.
+    /// The text with its image takes more tokens than the model can read.
     case tooLong(tokens: Int, limit: Int)
     /// A row of comma-separated values has more or fewer fields than the header.
     case columns(Int, expected: Int)
@@ -64,7 +64,7 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     self.kind = kind
   }
 
-  /// The problem concerns one record or its picture; the file's other records can still be used.
+  /// The problem concerns one record or its image; the file's other records can still be used.
   public var isRecordProblem: Bool { record != nil }
 
   public var description: String {
@@ -81,9 +81,9 @@ extension DataProblem.Kind {
     case .imageMissing, .imageAmbiguous: "the picture is missing"
     case .imageOutside, .imageRemote: "the picture lies elsewhere"
     case .imageUnreadable: "the picture cannot be read"
-    case .severalPictures: "several pictures"
+    case .severalImages: "several pictures"
     case .placeholderWithoutImage: "no picture is named"
-    case .tooLong, .recordTooLarge, .answerCutOff: "too long"
+    case .tooLong, .recordTooLarge, .answerTruncated: "too long"
     case .notText: "not in the encoding of the file"
     case .emptyQuestion, .emptyAnswer, .emptyCaption, .noAnswer: "empty"
     case .missing, .unexpected, .unknownFormat: "a field is missing or odd"
@@ -116,11 +116,11 @@ extension DataProblem.Kind: CustomStringConvertible {
     case .emptyAnswer(let turn): "answers nothing in turn \(turn): remove the turn or fill it in"
     case .emptyCaption: "has an empty caption: remove the record"
     case .noAnswer(let question): "have nothing but white space to \"\(question)\""
-    case .answerCutOff(let question):
+    case .answerTruncated(let question):
       "have no end to \"\(question)\": raise `tokens_max.answer`"
     case .placeholderWithoutImage:
       "has <image> in its text but names no picture: add `image` or remove the placeholder"
-    case .severalPictures(let count):
+    case .severalImages(let count):
       "names \(count) pictures; the models here read one: keep one, or join them into one"
     case .imageMissing(let name):
       "names the picture \(shown(name)), which is not there: names begin at the folder "
@@ -146,7 +146,7 @@ extension DataProblem.Kind: CustomStringConvertible {
   }
 }
 
-/// A picture's name; of a data URL, only the beginning.
+/// An image's name; of a data URL, only the beginning.
 private func shown(_ name: String) -> String {
   name.utf8.count <= 300 ? name : name.prefix(40) + "…"
 }

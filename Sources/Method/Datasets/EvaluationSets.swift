@@ -23,7 +23,7 @@ public enum ExpectedAnswer: Hashable, Sendable {
 public struct EvaluationItem: Hashable, Sendable {
   /// The record's id, or its number if it has none.
   public var name: String
-  /// The picture's path below the set's picture folder; nil for a question without one.
+  /// The image's path below the set's image folder; nil for a question without one.
   public var image: String?
   /// The question exactly as the model is asked.
   public var question: String
@@ -45,7 +45,7 @@ public struct EvaluationItem: Hashable, Sendable {
 
 /// An evaluation set: its questions in the order of its file.
 public struct EvaluationSet: Hashable, Sendable {
-  /// The folder below which the items' pictures are found.
+  /// The folder below which the items' images are found.
   public var imageFolder: String
   public var items: [EvaluationItem]
 
@@ -81,7 +81,7 @@ extension EvaluationFormat {
 ///
 /// - Parameters:
 ///   - path: a file, or for `scienceQA`, `seedBench` and `llavaTest` the folder that holds it.
-///   - images: the picture folder; nil for the format's default, in or beside the file's folder.
+///   - images: the image folder; nil for the format's default, in or beside the file's folder.
 /// - Throws: the first problem found, with file and record.
 public func readEvaluation(
   _ form: EvaluationFormat, at path: String, images: String? = nil
@@ -109,7 +109,7 @@ public func readExactMatch(at file: String) throws(DataProblem) -> EvaluationSet
       let answer = try record.text("answer")
       guard !trimmed(answer).isEmpty else { throw .missing("answer") }
       return EvaluationItem(
-        name: record["id"]?.name ?? String(number), image: try record.picture(in: ["image"]),
+        name: record["id"]?.name ?? String(number), image: try record.image(in: ["image"]),
         question: question, expected: .exact(answer),
         categories: record["category"]?.text.map { [$0] } ?? [])
     })
@@ -138,7 +138,7 @@ public func readLLaVATest(at path: String) throws(DataProblem) -> EvaluationSet 
       }
       let category = try record.text("category")
       return EvaluationItem(
-        name: name, image: try record.picture(in: ["image"]),
+        name: name, image: try record.image(in: ["image"]),
         question: questionText(try record.text("text")),
         expected: .reference(reference), categories: [columns[category] ?? category])
     })

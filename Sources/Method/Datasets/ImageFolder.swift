@@ -1,15 +1,15 @@
 import Foundation
 
-/// The picture folder of a data set. Finds pictures by the names in the records.
+/// The image folder of a data set. Finds images by the names in the records.
 ///
-/// Symbolic links are followed. A name may also be a picture itself, as a data URL:
-/// `inlinePicture`.
+/// Symbolic links are followed. A name may also be an image itself, as a data URL:
+/// `inlineImage`.
 public struct ImageFolder: Sendable {
   public let path: String
   /// The folders in which files may lie, each as written and with symbolic links resolved.
   private let bases: [String]
 
-  /// - Parameter roots: further folders for pictures that are named by an absolute path.
+  /// - Parameter roots: further folders for images that are named by an absolute path.
   public init(_ path: String, roots: [String] = []) {
     self.path = path
     bases = ([path] + roots).flatMap { folder in
@@ -17,7 +17,7 @@ public struct ImageFolder: Sendable {
     }
   }
 
-  /// The path of the picture with this name, which is an existing regular file.
+  /// The path of the image with this name, which is an existing regular file.
   ///
   /// The name is a path below the folder, or an absolute path (or `file://` URL) in the folder or
   /// one of the roots. If no such file exists, the name is tried with slashes instead of

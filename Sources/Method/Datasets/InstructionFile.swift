@@ -9,11 +9,11 @@ public struct InstructionRecord: Hashable, Sendable {
   public var line: Int
   /// The record's own id, or its number where it has none.
   public var name: String
-  /// Each picture's path below the picture folder, or the picture itself as a data URL
-  /// (`inlinePicture`).
+  /// Each image's path below the image folder, or the image itself as a data URL
+  /// (`inlineImage`).
   public var images: [String]
   public var task: TaskType
-  /// One per turn, without the picture placeholder; never empty, none of them blank.
+  /// One per turn, without the image placeholder; never empty, none of them blank.
   public var questions: [String]
   /// One per question; nil if the file has none.
   public var answers: [String?]
@@ -24,7 +24,7 @@ public struct InstructionRecord: Hashable, Sendable {
 /// …}]}`, or with `messages` of `{"role",
 /// "content"}`, or with one `question` (`text`, `instruction`) in the record.
 ///
-/// Several turns become several single-turn questions, each about all pictures of the record. The
+/// Several turns become several single-turn questions, each about all images of the record. The
 /// placeholder `<image>` at the beginning or end of the first question is removed and its position
 /// forgotten, because a new one is drawn for every training. The task type is the record's `type`,
 /// `task` or `category`, else the beginning of its id, else conversation.
@@ -61,7 +61,7 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     _ numbered: JSONRecords.Numbered
   ) throws(DataProblem.Kind) -> InstructionRecord {
     let record = numbered.value
-    let dialogue = try Dialogue(record)
+    let dialogue = try MessageList(record)
     var questions: [String] = []
     var answers: [String?] = []
     for message in dialogue.messages {

@@ -1,8 +1,8 @@
-/// SEED-Bench's questions about pictures: `SEED-Bench.json`, dimensions 1 to 9.
+/// SEED-Bench's questions about images: `SEED-Bench.json`, dimensions 1 to 9.
 ///
 /// A question includes its four choices; the columns are those of the paper's Table 2.
 ///
-/// - Parameter path: the file, or the folder that contains it. Pictures are expected in the folder
+/// - Parameter path: the file, or the folder that contains it. Images are expected in the folder
 ///   `SEED-Bench-image` beside it.
 /// - Source: Li et al. 2023 (SEED-Bench), section 3.
 public func readSEEDBench(at path: String) throws(DataProblem) -> EvaluationSet {

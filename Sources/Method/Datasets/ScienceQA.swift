@@ -9,11 +9,11 @@ import Foundation
 ///   with its context before it and its choices, `A. …`, below it, and `answer` is the letter.
 ///   Subject and grade come from `meta` or from a `problems*.json` beside the file; a record
 ///   without them counts only in the columns of its context.
-/// - ScienceQA's own `problems.json`: the records of the split `test`, with pictures in
+/// - ScienceQA's own `problems.json`: the records of the split `test`, with images in
 ///   `images/test/ID/image.png` or `test/ID/image.png`.
 ///
 /// The columns are those of the paper's Table 1: NAT, SOC, LAN by subject; TXT with a text as
-/// context, IMG with a picture, NO with neither; G1-6 and G7-12 by grade.
+/// context, IMG with an image, NO with neither; G1-6 and G7-12 by grade.
 ///
 /// - Parameter path: the file, or the folder that contains it.
 /// - Source: Lu et al. 2022, section 5.1.
@@ -56,7 +56,7 @@ private func readLines(
     guard let place = letters.firstIndex(of: letter), place < max(choices.count, 1) else {
       throw .unexpected("answer \"\(letter)\"", "the letter of a choice")
     }
-    let image = try record.picture(in: ["image"])
+    let image = try record.image(in: ["image"])
     let about = [record["meta"], known[name]]
     let context = question.hasPrefix("Context:") && !question.hasPrefix("Context: N/A\n")
     return EvaluationItem(
@@ -94,7 +94,7 @@ private func item(
   }
   let context = trimmed(problem["hint"]?.text ?? "")
   let asked = withChoices(try problem.text("question"), choices)
-  let image = try problem.picture(in: ["image"])
+  let image = try problem.image(in: ["image"])
   return EvaluationItem(
     name: name, image: image.map { images + $0 },
     question: (context.isEmpty ? asked : "Context: \(context)\n\(asked)") + letterRequest,

@@ -1,6 +1,6 @@
 import Domain
 
-/// Removes the placeholder of the picture from a text, and returns its position, too.
+/// Removes the placeholder of the image from a text, and returns its position, too.
 ///
 /// Only one at the beginning or at the end counts; any other is ordinary text.
 /// - Parameter alone: only a placeholder on a line of its own counts.
@@ -24,5 +24,5 @@ func takeMark(
   return nil
 }
 
-/// A question without its picture placeholder.
+/// A question without its image placeholder.
 func questionText(_ text: String) -> String { takeMark(from: text)?.text ?? trimmed(text) }

@@ -39,14 +39,14 @@ final class TextConverter {
     if let conversion { iconv_close(conversion) }
   }
 
-  /// - Parameter piece: an empty one ends the text.
-  func convert(_ piece: [UInt8]) -> [UInt8] {
-    guard let conversion else { return piece.isEmpty ? [] : [Self.invalidByte] }
-    if piece.isEmpty {
+  /// - Parameter chunk: an empty one ends the text.
+  func convert(_ chunk: [UInt8]) -> [UInt8] {
+    guard let conversion else { return chunk.isEmpty ? [] : [Self.invalidByte] }
+    if chunk.isEmpty {
       defer { rest = [] }
       return rest.isEmpty ? [] : [Self.invalidByte]
     }
-    var source = rest + piece
+    var source = rest + chunk
     rest = []
     // No character takes more than three times its bytes in UTF-8.
     var text = [UInt8](repeating: 0, count: 3 * source.count + 16)

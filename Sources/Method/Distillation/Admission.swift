@@ -4,19 +4,19 @@ public import Domain
 public struct Proposal: Hashable, Sendable {
   /// The instruction that the augmentor was given.
   public var from: InstructionID
-  /// What the new instruction is about; nil: the source's pictures.
+  /// What the new instruction is about; nil: the source's images.
   public var images: [Digest]?
   /// The raw reply; nil if the job failed permanently.
   public var reply: String?
   /// The reply ended because no more tokens were allowed.
-  public var isCutOff: Bool
+  public var isTruncated: Bool
   public init(
-    from: InstructionID, images: [Digest]? = nil, reply: String?, isCutOff: Bool = false
+    from: InstructionID, images: [Digest]? = nil, reply: String?, isTruncated: Bool = false
   ) {
     self.from = from
     self.images = images
     self.reply = reply
-    self.isCutOff = isCutOff
+    self.isTruncated = isTruncated
   }
 }
 
@@ -34,9 +34,9 @@ public struct Decision: Hashable, Sendable {
 ///
 /// Proposals are processed in id order of their source instructions, so the result does not depend
 /// on the order of arrival. Each is cleaned, then compared with every instruction about the same
-/// picture, including those admitted earlier in the round. It is admitted only if every ROUGE-L
+/// image, including those admitted earlier in the round. It is admitted only if every ROUGE-L
 /// F-measure is below `method.rougeLMax`. It inherits the task type from its source, and the
-/// pictures, unless the proposal has its own.
+/// images, unless the proposal has its own.
 ///
 /// - Returns: one decision per proposal, in the order processed.
 /// - Precondition: every `from` is in the cache pool and occurs at most once.
@@ -53,14 +53,14 @@ public func admit(
     return source
   }
   var index = SimilarityIndex(
-    of: pools.cache, pictures: Set(sources.map(\.images)), limit: method.rougeLMax)
+    of: pools.cache, images: Set(sources.map(\.images)), limit: method.rougeLMax)
   var drafts: [InstructionDraft] = []
   var decisions: [Decision] = []
   for (proposal, source) in zip(ordered, sources) {
     let outcome: ProposalOutcome
     do throws(ProposalRejection) {
       guard let reply = proposal.reply else { throw .failed }
-      if proposal.isCutOff { throw .form("cut off") }
+      if proposal.isTruncated { throw .form("cut off") }
       let text = try cleanProposal(
         reply, like: source.text, charactersMax: method.instructionCharactersMax)
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
@@ -79,10 +79,10 @@ public func admit(
   return decisions
 }
 
-/// Finds the instruction that a new one about the same picture repeats.
+/// Finds the instruction that a new one about the same image repeats.
 ///
 /// Words are compared as integers, and lengths before words: `2 min(m, n) / (m + n)` bounds the
-/// F-measure. With a hundred instructions on a picture, a proposal costs some microseconds.
+/// F-measure. With a hundred instructions on an image, a proposal costs some microseconds.
 struct SimilarityIndex {
   private struct Entry {
     var id: InstructionID
@@ -95,16 +95,16 @@ struct SimilarityIndex {
   private var entries: [[Digest]: [Entry]] = [:]
   private var numbers: [String: UInt32] = [:]
 
-  /// - Parameter pictures: only instructions about these pictures are indexed; those without a
-  ///   picture are compared with one another.
-  init(of instructions: [Instruction], pictures: Set<[Digest]>, limit: Double) {
+  /// - Parameter images: only instructions about these images are indexed; those without a
+  ///   image are compared with one another.
+  init(of instructions: [Instruction], images: Set<[Digest]>, limit: Double) {
     self.limit = limit
-    for instruction in instructions where pictures.contains(instruction.images) {
+    for instruction in instructions where images.contains(instruction.images) {
       entries[instruction.images, default: []].append(entry(instruction.text, instruction.id))
     }
   }
 
-  /// Adds the text, unless it is too similar to an instruction about the same picture.
+  /// Adds the text, unless it is too similar to an instruction about the same image.
   ///
   /// A text without words, such as a row of symbols, is rejected only if it is identical to another
   /// one; the similarity is then 1.

@@ -39,14 +39,14 @@ public func difficulty(_ scores: ScorePair) -> Double {
 ///
 /// - Returns: multiples of 1/100.
 public func agreementScores(teacher: String, student: String) -> ScorePair {
-  let agreement = likeness(of: student, to: teacher)
+  let agreement = similarity(of: student, to: teacher)
   let (worst, best) = (scoreRange.lowerBound, scoreRange.upperBound)
   return ScorePair(
     teacher: best, student: (100 * worst + 100 * (best - worst) * agreement).rounded() / 100)
 }
 
 /// From 0 for answers without a word in common to 1 for equal ones: their ROUGE-L.
-public func likeness(of answer: String, to other: String) -> Double {
+public func similarity(of answer: String, to other: String) -> Double {
   trimmed(answer) == trimmed(other) ? 1 : rougeL(answer, other)
 }
 

@@ -5,11 +5,11 @@ public struct AnsweredInstruction: Hashable, Sendable {
   public var instruction: Instruction
   public var answer: String
   /// The teacher had more to say than it was allowed to.
-  public var isCutOff: Bool
-  public init(_ instruction: Instruction, answer: String, isCutOff: Bool = false) {
+  public var isTruncated: Bool
+  public init(_ instruction: Instruction, answer: String, isTruncated: Bool = false) {
     self.instruction = instruction
     self.answer = answer
-    self.isCutOff = isCutOff
+    self.isTruncated = isTruncated
   }
 
   /// The answer is empty or white space only.
@@ -18,23 +18,23 @@ public struct AnsweredInstruction: Hashable, Sendable {
   var turn: Turn {
     var text = trimmed(answer)
     // The last word may be half of one. Some scripts have no spaces between words.
-    if isCutOff, let space = text.lastIndex(where: \.isWhitespace), text[space...].count <= 40 {
+    if isTruncated, let space = text.lastIndex(where: \.isWhitespace), text[space...].count <= 40 {
       text = trimmed(text[..<space])
     }
-    return Turn(question: instruction.text, answer: text, isCutOff: isCutOff)
+    return Turn(question: instruction.text, answer: text, isTruncated: isTruncated)
   }
 }
 
-/// Groups single-turn answers into conversations as in eq. 1: all answers about one picture become
+/// Groups single-turn answers into conversations as in eq. 1: all answers about one image become
 /// the turns of one dialogue.
 ///
 /// The order of turns and conversations is drawn anew in each iteration, whatever that of
 /// `answered`: from questions that always come in the same order, a student learns the order. More
-/// than `turnsMax` turns are split into several conversations. A question without a picture stays
+/// than `turnsMax` turns are split into several conversations. A question without an image stays
 /// alone. Blank answers are dropped, so that the student does not learn to say nothing. White space
 /// around an answer comes from the tokenizer and is removed.
 ///
-/// - Parameter seeds: determine the order, and the position of each picture (eq. 2).
+/// - Parameter seeds: determine the order, and the position of each image (eq. 2).
 /// - Source: Li et al. 2024, section 3.3.1.
 public func groupIntoConversations(
   _ answered: [AnsweredInstruction], turnsMax: Int, iteration: Int, seeds: Seeds

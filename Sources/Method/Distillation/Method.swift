@@ -14,7 +14,7 @@ public enum ScoreSource: String, Hashable, Codable, Sendable, CaseIterable {
 }
 
 /// The questions that the student learns in a round. The raw value is the word in `cluster.yaml`.
-public enum TaughtQuestions: String, Hashable, Codable, Sendable, CaseIterable {
+public enum TrainingScope: String, Hashable, Codable, Sendable, CaseIterable {
   /// Those of all rounds so far: what is not asked again is forgotten.
   case all
   /// Those that are new in this round, as in the paper.
@@ -22,16 +22,16 @@ public enum TaughtQuestions: String, Hashable, Codable, Sendable, CaseIterable {
 }
 
 /// What the new questions of a round are about. The raw value is the word in `cluster.yaml`.
-public enum QuestionPictures: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Pictures of stage 1 that no question shows yet, as long as there are any.
+public enum ImageSource: String, Hashable, Codable, Sendable, CaseIterable {
+  /// Images of stage 1 that no question shows yet, as long as there are any.
   case fresh
-  /// The pictures of the questions that they are written from, as in the paper.
+  /// The images of the questions that they are written from, as in the paper.
   case same
 }
 
 /// What one sample of a tuning is. The raw value is the word in `cluster.yaml`.
-public enum SampleForm: String, Hashable, Codable, Sendable, CaseIterable {
-  /// The questions about one picture, each as it will be asked: none sees the others.
+public enum SampleFormat: String, Hashable, Codable, Sendable, CaseIterable {
+  /// The questions about one image, each as it will be asked: none sees the others.
   case questions
   /// All of them as the turns of one dialogue, as in the paper.
   case dialogues
@@ -56,8 +56,8 @@ public struct Method: Hashable, Codable, Sendable {
   public var threshold: Double
   /// The least number of new instructions that a round asks for; nil: as many as the run began
   /// with. With 0, only difficult ones are varied, and as many easy ones: so does the paper.
-  public var newQuestions: Int?
-  /// A new instruction is rejected if its ROUGE-L with one about the same picture reaches this.
+  public var minNewInstructions: Int?
+  /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
   public var rougeLMax: Double
   /// Sampling temperature of teacher, judge and augmentor.
   public var temperature: Double
@@ -65,19 +65,19 @@ public struct Method: Hashable, Codable, Sendable {
   public var judgeAttempts: Int
   /// The seed from which all random draws of the run are derived; see `Seeds`.
   public var seed: UInt64
-  /// Maximum turns of one conversation when a picture's answers are grouped.
+  /// Maximum turns of one conversation when an image's answers are grouped.
   public var turnsMax: Int
   /// Maximum characters of a new instruction.
   public var instructionCharactersMax: Int
 
   public init(
-    iterations: Int = 4, threshold: Double = 0.33, newQuestions: Int? = nil,
+    iterations: Int = 4, threshold: Double = 0.33, minNewInstructions: Int? = nil,
     rougeLMax: Double = 0.7, temperature: Double = 0.5, judgeAttempts: Int = 3, seed: UInt64 = 1,
     turnsMax: Int = 8, instructionCharactersMax: Int = 500
   ) {
     self.iterations = iterations
     self.threshold = threshold
-    self.newQuestions = newQuestions
+    self.minNewInstructions = minNewInstructions
     self.rougeLMax = rougeLMax
     self.temperature = temperature
     self.judgeAttempts = judgeAttempts
@@ -94,10 +94,10 @@ extension Method {
 
   /// How many instructions each round has in all, if it gets as many new ones as it asks for at
   /// least. It asks for one from each earlier instruction at most.
-  public func instructionsByRound(first: Int) -> [Int] {
+  public func instructionsByIteration(first: Int) -> [Int] {
     var counts: [Int] = []
     for _ in 0..<iterations {
-      counts.append(counts.last.map { $0 + min($0, newQuestions ?? first) } ?? first)
+      counts.append(counts.last.map { $0 + min($0, minNewInstructions ?? first) } ?? first)
     }
     return counts
   }

@@ -40,19 +40,19 @@ public struct PromptSet: Hashable, Codable, Sendable {
 extension PromptSet {
   /// Asks a model to answer: `T(V_k, X_k)` and `S(V_k, X_k)` of eq. 5.
   public func answer(
-    _ question: String, images: [Digest], in template: ConversationTemplate
+    _ question: String, images: [Digest], in template: ChatTemplate
   ) -> Prompt {
     template.prompt(system: system, images: images, question: question)
   }
 
   /// Asks the judge for both scores, in one order of the answers (eq. 5), or for the better answer.
   ///
-  /// The built-in text for scores has its fixed part first, then picture and question, and the
+  /// The built-in text for scores has its fixed part first, then image and question, and the
   /// answers last, so that prompts have the longest possible prefix in common.
   public func judgement(
     of question: String, images: [Digest], teacher: String, student: String,
     order: PresentationOrder, scores: ScoreSource = .expected,
-    in template: ConversationTemplate
+    in template: ChatTemplate
   ) -> Prompt {
     let asked = scores == .preference ? preference : judge
     let answers = order == .teacherFirst ? [teacher, student] : [student, teacher]
@@ -62,11 +62,11 @@ extension PromptSet {
     return template.prompt(system: system, preamble: preamble, images: images, question: rest)
   }
 
-  /// Asks the augmentor for one new instruction about the pictures: same task type, other content.
+  /// Asks the augmentor for one new instruction about the images: same task type, other content.
   ///
   /// - Source: Li et al. 2024, section 3.3.3.
   public func newInstruction(
-    from instruction: Instruction, in template: ConversationTemplate
+    from instruction: Instruction, in template: ChatTemplate
   ) -> Prompt {
     let (preamble, rest) = augmentor.filled([
       .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
@@ -78,7 +78,7 @@ extension PromptSet {
   /// Turns a caption pair of stage 1 into a conversation of one turn: a randomly chosen request for
   /// a caption, and the caption as its answer.
   ///
-  /// - Parameter seed: `Seeds.captionInstruction` of the pair; also determines the picture's
+  /// - Parameter seed: `Seeds.captionInstruction` of the pair; also determines the image's
   ///   position.
   /// - Source: Li et al. 2024, section 3.2, in the form of eq. 1 and 2.
   public func conversation(captioned pair: CaptionPair, seed: UInt64) -> Conversation {

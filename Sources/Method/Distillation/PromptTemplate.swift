@@ -28,7 +28,7 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   }
 
   /// The placeholders that the text must contain, and those that it may.
-  var allowedPlaceholders: [Placeholder] { placeholders.isEmpty ? [] : placeholders + [.picture] }
+  var allowedPlaceholders: [Placeholder] { placeholders.isEmpty ? [] : placeholders + [.image] }
 }
 
 /// A place in a prompt text that is filled in, written `{name}`.
@@ -37,9 +37,9 @@ public enum Placeholder: String, Hashable, Codable, Sendable, CaseIterable {
   case firstAnswer = "answer_1"
   case secondAnswer = "answer_2"
   case task
-  /// Without it, pictures come before the text. What precedes both it and `question` is the same in
+  /// Without it, images come before the text. What precedes both it and `question` is the same in
   /// many prompts, so that a model reads it once.
-  case picture
+  case image
 }
 
 /// What is wrong with a user's prompt text.
@@ -138,7 +138,7 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
   /// Fills in the placeholders. Values are inserted unchanged: braces in them are plain text.
   ///
   /// - Parameter values: for all that the role needs.
-  /// - Returns: the texts before and after the pictures, without the white space next to these.
+  /// - Returns: the texts before and after the images, without the white space next to these.
   func filled(_ values: [Placeholder: String]) -> (preamble: String, rest: String) {
     func text(_ segments: ArraySlice<Segment>) -> String {
       segments.map { segment in
@@ -150,9 +150,9 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
         }
       }.joined()
     }
-    guard let picture = segments.firstIndex(of: .placeholder(.picture)) else {
+    guard let image = segments.firstIndex(of: .placeholder(.image)) else {
       return ("", text(segments[...]))
     }
-    return (trimmed(text(segments[..<picture])), trimmed(text(segments[(picture + 1)...])))
+    return (trimmed(text(segments[..<image])), trimmed(text(segments[(image + 1)...])))
   }
 }

@@ -35,16 +35,16 @@ public struct Seeds: Hashable, Sendable {
       return draw("new instruction", iteration: iteration, item: instruction.number)
     case .evaluation(_, let set, let item, let iteration):
       return draw("evaluation", iteration: iteration, item: Int64(set) << 40 | Int64(item))
-    case .tuning(let iteration): return training(TrainingID(iteration: iteration))
+    case .fineTuning(let iteration): return training(TrainingID(iteration: iteration))
     }
   }
 
-  /// For the picture's position in the conversation that begins with this instruction (eq. 2).
+  /// For the image's position in the conversation that begins with this instruction (eq. 2).
   public func placement(_ instruction: InstructionID, iteration: Int) -> UInt64 {
     draw("placement", iteration: iteration, item: instruction.number)
   }
 
-  /// For the order in which questions about the same picture become turns of a dialogue.
+  /// For the order in which questions about the same image become turns of a dialogue.
   public func turnOrder(iteration: Int) -> UInt64 { draw("turn order", iteration: iteration) }
 
   /// For the sample of easy instructions that are augmented together with the difficult ones.
@@ -53,15 +53,15 @@ public struct Seeds: Hashable, Sendable {
   /// For the sample of instructions that are judged after the last round.
   public var lastAssessed: UInt64 { draw("last assessed") }
 
-  /// For the pictures that new instructions are about.
-  public func freshPictures(iteration: Int) -> UInt64 {
+  /// For the images that new instructions are about.
+  public func freshImages(iteration: Int) -> UInt64 {
     draw("fresh pictures", iteration: iteration)
   }
 
   /// For the subsets of 100 that the caption filter draws.
   public var captionSubset: UInt64 { draw("caption subset") }
 
-  /// For the request and the picture's position in the conversation of caption pair `pair`, from 0.
+  /// For the request and the image's position in the conversation of caption pair `pair`, from 0.
   public func captionInstruction(pair: Int) -> UInt64 {
     draw("caption instruction", item: Int64(pair))
   }

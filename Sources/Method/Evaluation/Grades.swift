@@ -13,7 +13,7 @@ public enum Grade: Hashable, Sendable {
 ///
 /// - Returns: nil if only a judge can grade it.
 public func grade(_ reply: String, for expected: ExpectedAnswer) -> Grade? {
-  if case .like(let other) = expected { return .credit(likeness(of: reply, to: other)) }
+  if case .like(let other) = expected { return .credit(similarity(of: reply, to: other)) }
   let reply = answerText(of: reply)
   let short = reply.split(whereSeparator: \.isNewline).lazy.compactMap { statedText(in: $0) }.last
   return switch expected {
@@ -124,22 +124,22 @@ public struct YesNoScores: Hashable, Sendable {
   public var f1: Double
   /// The share of replies that say yes.
   public var yes: Double
-  /// The share of pictures with right answers to both questions: MME's accuracy+ (Fu et al. 2023);
-  /// nil if pictures do not come in pairs.
+  /// The share of images with right answers to both questions: MME's accuracy+ (Fu et al. 2023);
+  /// nil if images do not come in pairs.
   public var pairs: Double?
 
   /// - Returns: nil unless every item asks for yes or no.
   public init?(_ replies: [String?], to items: [EvaluationItem]) {
     var (right, said, asked) = (0, 0, 0)
-    var byPicture: [FileName: [Bool]] = [:]
+    var byImage: [FileName: [Bool]] = [:]
     for (item, reply) in zip(items, replies) {
       guard case .yesNo(let isYes) = item.expected else { return nil }
       let answer = saysYes(reply ?? "")
       asked += isYes ? 1 : 0
       said += answer == true ? 1 : 0
       right += isYes && answer == true ? 1 : 0
-      let picture = (item.categories.first ?? "") + "\n" + (item.image ?? item.name)
-      byPicture[FileName(picture), default: []].append(answer == isYes)
+      let image = (item.categories.first ?? "") + "\n" + (item.image ?? item.name)
+      byImage[FileName(image), default: []].append(answer == isYes)
     }
     if items.isEmpty { return nil }
     func share(_ part: Int, _ all: Int) -> Double { all == 0 ? 0 : Double(part) / Double(all) }
@@ -147,9 +147,9 @@ public struct YesNoScores: Hashable, Sendable {
     recall = share(right, asked)
     f1 = share(2 * right, said + asked)
     yes = share(said, items.count)
-    let isPaired = byPicture.values.allSatisfy { $0.count == 2 }
+    let isPaired = byImage.values.allSatisfy { $0.count == 2 }
     pairs =
       isPaired
-      ? share(byPicture.values.count { $0.allSatisfy(\.self) }, byPicture.count) : nil
+      ? share(byImage.values.count { $0.allSatisfy(\.self) }, byImage.count) : nil
   }
 }

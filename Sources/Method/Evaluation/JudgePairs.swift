@@ -5,7 +5,7 @@ import Domain
 /// A question with a right and a wrong answer, to test a judge with.
 public struct JudgePair: Hashable, Sendable {
   public var question: String
-  /// The picture's name, as in the evaluation item.
+  /// The image's name, as in the evaluation item.
   public var image: String?
   public var right: String
   public var wrong: String

@@ -163,8 +163,8 @@ private func withRequest(
 /// Gets a small document; blocks for a minute at most. The key is not in it; see `KeyFilter`.
 package func httpGet(_ address: String, key: String?) throws -> (status: Int, data: Data) {
   var data = Data()
-  let status = try httpGet(address, key: key, from: 0, within: .seconds(60)) { _, piece in
-    data += piece
+  let status = try httpGet(address, key: key, from: 0, within: .seconds(60)) { _, chunk in
+    data += chunk
     return data.count <= replyBytesMax
   }
   return (status, KeyFilter(key).cleaned(data))
@@ -178,7 +178,7 @@ package func httpGet(_ address: String, key: String?) throws -> (status: Int, da
 /// - Returns: the status.
 package func httpGet(
   _ address: String, key: String?, from offset: Int, within limit: Duration = .zero,
-  receive: @escaping (_ status: Int, _ piece: Data) -> Bool
+  receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
 ) throws -> Int {
   var reply = unsafe comd_http_reply()
   var receive = receive

@@ -4,9 +4,9 @@ import Foundation
 /// or the store: as it is, percent-encoded, in base64 at any place, and pieces of each.
 struct KeyFilter {
   /// Shorter pieces are found in other texts, too.
-  private static let pieceBytes = 12
+  private static let chunkBytes = 12
   /// What is looked for, by its number of bytes, each piece as one number.
-  private var pieces: [Int: Set<UInt128>] = [:]
+  private var chunks: [Int: Set<UInt128>] = [:]
 
   init(_ key: String?) {
     var secrets = [key ?? ""]
@@ -23,26 +23,26 @@ struct KeyFilter {
 
   /// Where a server asks for no key, people write a word such as `EMPTY`, and answers may have it.
   private static func isSecret(_ text: String) -> Bool {
-    text.utf8.count >= pieceBytes || (text.utf8.count >= 6 && text.contains(where: \.isNumber))
+    text.utf8.count >= chunkBytes || (text.utf8.count >= 6 && text.contains(where: \.isNumber))
   }
 
   private mutating func add(_ form: String) {
     let bytes = Array(form.utf8)
-    let length = min(bytes.count, Self.pieceBytes)
+    let length = min(bytes.count, Self.chunkBytes)
     for start in 0...(bytes.count - length) {
-      let piece = bytes[start..<start + length].reduce(UInt128(0)) { $0 << 8 | UInt128($1) }
-      pieces[length, default: []].insert(piece)
+      let chunk = bytes[start..<start + length].reduce(UInt128(0)) { $0 << 8 | UInt128($1) }
+      chunks[length, default: []].insert(chunk)
     }
   }
 
   func cleaned(_ text: String) -> String {
     var isHidden: [Bool] = []
-    for (length, pieces) in pieces {
+    for (length, chunks) in chunks {
       let mask = UInt128.max >> (128 - 8 * length)
       var last: UInt128 = 0
       for (place, byte) in text.utf8.enumerated() {
         last = (last << 8 | UInt128(byte)) & mask
-        guard place + 1 >= length, pieces.contains(last) else { continue }
+        guard place + 1 >= length, chunks.contains(last) else { continue }
         if isHidden.isEmpty { isHidden = Array(repeating: false, count: text.utf8.count) }
         for hidden in (place + 1 - length)...place { isHidden[hidden] = true }
       }
@@ -61,7 +61,7 @@ struct KeyFilter {
 
   /// In JSON, each text by itself: there, a key may be written with escapes.
   func cleaned(_ data: Data) -> Data {
-    if pieces.isEmpty { return data }
+    if chunks.isEmpty { return data }
     guard let object = try? JSONSerialization.jsonObject(with: data, options: .fragmentsAllowed)
     else {
       let text = String(decoding: data, as: UTF8.self)

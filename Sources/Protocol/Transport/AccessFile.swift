@@ -82,20 +82,20 @@ private func words(_ error: DecodingError) -> String {
 }
 
 private func writeSecret(_ value: some Encodable, _ path: String) throws(TransportError) {
-  let aside = path + ".new"
+  let temporary = path + ".new"
   do {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     let data = try encoder.encode(value) + Data("\n".utf8)
-    try? FileManager.default.removeItem(atPath: aside)
+    try? FileManager.default.removeItem(atPath: temporary)
     // The mode is set at creation, so the file is never readable by others.
     guard
       FileManager.default.createFile(
-        atPath: aside, contents: nil, attributes: [.posixPermissions: 0o600])
+        atPath: temporary, contents: nil, attributes: [.posixPermissions: 0o600])
     else {
       throw TransportError.accessFile(path: path, reason: "cannot be made; is the folder there?")
     }
-    let handle = try FileHandle(forWritingTo: URL(fileURLWithPath: aside))
+    let handle = try FileHandle(forWritingTo: URL(fileURLWithPath: temporary))
     try handle.write(contentsOf: data)
     try handle.synchronize()
     try handle.close()
@@ -104,7 +104,7 @@ private func writeSecret(_ value: some Encodable, _ path: String) throws(Transpo
   } catch {
     throw .accessFile(path: path, reason: error.localizedDescription)
   }
-  guard unsafe rename(aside, path) == 0 else {
+  guard unsafe rename(temporary, path) == 0 else {
     throw .accessFile(path: path, reason: "cannot be put in its place")
   }
 }

@@ -34,8 +34,8 @@ public func decodeBulkReply(
       throw ProtocolError.outOfRange(
         field: "BulkChunk", found: "\(length) bytes from \(offset)", allowed: "\(size) in all")
     // Whole digests.
-    case .found: return min(payloadBytes, WireLimits.pieceListBytesMax) / 32 * 32
-    case .holding: return min(payloadBytes, WireLimits.pieceListBytesMax)
+    case .found: return min(payloadBytes, WireLimits.chunkListBytesMax) / 32 * 32
+    case .holding: return min(payloadBytes, WireLimits.chunkListBytesMax)
     case .wanted, .stored, .refused, .allowPeer, .revokePeer: return 0
     }
   }
@@ -84,9 +84,9 @@ extension Wire {
     let announce = kind(
       "announce", BulkRequest.announce, with: inner("endpoint", endpoint),
       inner("public_key", curveKey), inner("blobs", list(digest, max: WireLimits.announcedMax)))
-    let reportCorruptPiece = kind(
-      "report_corrupt_piece", BulkRequest.reportCorruptPiece, with: blob,
-      inner("piece", index(of: WireLimits.piecesMax)), inner("source", name))
+    let reportCorruptChunk = kind(
+      "report_corrupt_piece", BulkRequest.reportCorruptChunk, with: blob,
+      inner("piece", index(of: WireLimits.chunksMax)), inner("source", name))
     return {
       switch $0 {
       case .fetch(let number, let blob, let offset, let length): fetch(number, blob, offset, length)
@@ -95,8 +95,8 @@ extension Wire {
       case .find(let number, let blob): find(number, blob)
       case .survey(let number, let blob): survey(number, blob)
       case .announce(let endpoint, let key, let blobs): announce(endpoint, key, blobs)
-      case .reportCorruptPiece(let blob, let piece, let source):
-        reportCorruptPiece(blob, piece, source)
+      case .reportCorruptChunk(let blob, let chunk, let source):
+        reportCorruptChunk(blob, chunk, source)
       }
     }
   }

@@ -23,7 +23,7 @@ public enum BulkRequest: Hashable, Sendable {
   case survey(request: UInt64, blob: Digest)
   /// Reports that the worker named `source` has sent a corrupt piece. Only to the coordinator; not
   /// answered.
-  case reportCorruptPiece(blob: Digest, piece: Int, source: String)
+  case reportCorruptChunk(blob: Digest, chunk: Int, source: String)
 }
 
 /// A worker that others may fetch blobs from.
@@ -49,7 +49,7 @@ public enum BulkReply: Hashable, Sendable {
   case stored(request: UInt64, blob: Digest)
   case refused(request: UInt64, blob: Digest, BulkRefusal)
   /// Workers that have this blob or are fetching it, and may fetch it from the receiver. Raw: the
-  /// SHA-256 of each of its pieces, in order (`PieceList`); none for a blob of one piece.
+  /// SHA-256 of each of its pieces, in order (`ChunkList`); none for a blob of one piece.
   case found(request: UInt64, blob: Digest, size: Int64, sources: [BlobSource])
   /// Raw: one bit per piece, lowest bit first; 1 if the sender has the piece.
   case holding(request: UInt64, blob: Digest)
@@ -88,7 +88,7 @@ public enum CellKind: Hashable, Sendable {
 public struct VectorCell: Hashable, Sendable {
   public var training: TrainingID
   /// With sums: the epoch of the step's attempt.
-  public var epoch: UInt64
+  public var attempt: UInt64
   public var step: Int
   public var kind: CellKind
   /// The cell's index, then the number and the format of the elements in the raw frame.
@@ -99,11 +99,11 @@ public struct VectorCell: Hashable, Sendable {
   public var ranks: [RankStatistics]
 
   public init(
-    training: TrainingID, epoch: UInt64, step: Int, kind: CellKind, cell: Int, count: Int,
+    training: TrainingID, attempt: UInt64, step: Int, kind: CellKind, cell: Int, count: Int,
     precision: FloatFormat = .f32, ranks: [RankStatistics]
   ) {
     self.training = training
-    self.epoch = epoch
+    self.attempt = attempt
     self.step = step
     self.kind = kind
     self.cell = cell

@@ -93,8 +93,8 @@ extension Wire {
     throw field.refusal("another address", allowed: "tcp://host:port")
   }
 
-  static func pieces(of count: Int) -> FieldCoding<PieceSet> {
-    bytes("a bit for each piece", { PieceSet($0, of: count) }, \.bytes)
+  static func chunks(of count: Int) -> FieldCoding<ChunkSet> {
+    bytes("a bit for each piece", { ChunkSet($0, of: count) }, \.bytes)
   }
 
   private static func utf8(bytes range: ClosedRange<Int>) -> FieldCoding<String> {

@@ -21,12 +21,12 @@ extension Wire {
 
   static let part = oneOf(PromptPart.self) { kind in
     let text = kind("text", PromptPart.text, Wire.text)
-    let control = kind("control", PromptPart.control, name)
+    let control = kind("control", PromptPart.special, name)
     let image = kind("image", PromptPart.image, digest)
     return {
       switch $0 {
       case .text(let value): text(value)
-      case .control(let value): control(value)
+      case .special(let value): control(value)
       case .image(let value): image(value)
       }
     }
@@ -65,8 +65,8 @@ extension Wire {
     cost.tokensRead = try field("tokens_read", \.tokensRead, count)
     cost.tokensCached = try field("tokens_cached", \.tokensCached, count)
     cost.tokensWritten = try field("tokens_written", \.tokensWritten, count)
-    cost.pictures = try field("pictures", \.pictures, count)
-    cost.picturesCached = try field("pictures_cached", \.picturesCached, count)
+    cost.images = try field("pictures", \.images, count)
+    cost.imagesCached = try field("pictures_cached", \.imagesCached, count)
     cost.prefillSeconds = try field("prefill_seconds", \.prefillSeconds, amount)
     cost.decodeSeconds = try field("decode_seconds", \.decodeSeconds, amount)
     cost.headSeconds = try field("head_seconds", \.headSeconds, amount)

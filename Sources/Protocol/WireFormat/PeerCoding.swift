@@ -34,7 +34,7 @@ extension Wire {
     let node = try field("node", \.kind.value.node, index(of: 2 * WireLimits.ranksMax))
     return try VectorCell(
       training: field("training", \.training, trainingID),
-      epoch: field("epoch", \.epoch, counter),
+      attempt: field("epoch", \.attempt, counter),
       step: field("step", \.step, integer(.steps)),
       kind: field("kind", \.kind, cellKind(node: node)),
       cell: field("cell", \.cell, integer(.elements)),

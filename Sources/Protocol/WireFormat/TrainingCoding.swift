@@ -23,7 +23,7 @@ extension Wire {
       beta1: field("beta1", \.beta1, real(0...1)),
       beta2: field("beta2", \.beta2, real(0...1)),
       epsilon: field("epsilon", \.epsilon, real(0...1e6)),
-      clipNorm: field("clip_norm", \.clipNorm, real(0...1e30)),
+      maxGradNorm: field("clip_norm", \.maxGradNorm, real(0...1e30)),
       trained: field("trained", \.trained, enumeration(from: 1)),
       virtualRanks: field("virtual_ranks", \.virtualRanks, integer(.virtualRanks)),
       checkpointEvery: field("checkpoint_every", \.checkpointEvery, integer(.steps)),
@@ -39,9 +39,9 @@ extension Wire {
     return recipe
   }
 
-  private static let adapters = message(LowRankAdapters.self) { field in
+  private static let adapters = message(LoRAConfig.self) { field in
     let layers = AdaptedLayer.allCases.count
-    return try LowRankAdapters(
+    return try LoRAConfig(
       rank: field("rank", \.rank, integer(1...WireLimits.adapterRankMax)),
       alpha: field("alpha", \.alpha, real(0...1e6)),
       targets: Set(
@@ -84,18 +84,18 @@ extension Wire {
   }
 
   static let progress = message(TrainingProgress.self) { field in
-    let shards = try field("shards", \.kept.pieceCount, integer(0...WireLimits.shardsMax))
+    let shards = try field("shards", \.kept.chunkCount, integer(0...WireLimits.shardsMax))
     let summed = message(SummedShards.self) { field in
       try SummedShards(
-        epoch: field("epoch", \.epoch, counter),
-        shards: field("shards", \.shards, pieces(of: shards)))
+        attempt: field("epoch", \.attempt, counter),
+        shards: field("shards", \.shards, chunks(of: shards)))
     }
     return try TrainingProgress(
       rollbackGeneration: field("rollback_generation", \.rollbackGeneration, counter),
       elements: field("elements", \.elements, integer(.elements)),
       step: field("step", \.step, integer(.steps)),
       isWhole: field("whole", \.isWhole, flag),
-      kept: field("kept", \.kept, pieces(of: shards)),
+      kept: field("kept", \.kept, chunks(of: shards)),
       summed: field("summed", \.summed, optional(summed)))
   }
 
@@ -110,7 +110,7 @@ extension Wire {
     }
     var plan = try StepPlan(
       training: field("training", \.training, trainingID),
-      epoch: field("epoch", \.epoch, counter),
+      attempt: field("epoch", \.attempt, counter),
       step: field("step", \.step, integer(.steps)),
       members: members,
       rankOwners: field("rank_owners", \.rankOwners, list(owner, max: WireLimits.ranksMax)),
@@ -137,13 +137,13 @@ extension Wire {
       loss: field("loss", \.loss, real(.finite)),
       tokens: field("tokens", \.tokens, integer(.tokens)),
       sumOfSquares: field("sum_of_squares", \.sumOfSquares, real(.finite)),
-      epoch: field("epoch", \.epoch, counter))
+      attempt: field("epoch", \.attempt, counter))
   }
 
   static let stepVote = message(StepVote.self) { field in
     try StepVote(
       training: field("training", \.training, trainingID),
-      epoch: field("epoch", \.epoch, counter),
+      attempt: field("epoch", \.attempt, counter),
       step: field("step", \.step, integer(.steps)),
       // Infinite or NaN when a training diverges, which the coordinator has to hear.
       loss: field("loss", \.loss, anyReal),

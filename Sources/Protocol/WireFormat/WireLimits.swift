@@ -30,9 +30,9 @@ public enum WireLimits {
   /// Workers named as sources of one blob.
   public static let sourcesMax = 16
   /// Bytes for the digests of a blob's pieces, or for the bits that say which pieces are present.
-  public static let pieceListBytesMax = messageBytesMax
+  public static let chunkListBytesMax = messageBytesMax
   /// Pieces of one blob: as many as there may be digests.
-  public static let piecesMax = pieceListBytesMax / 32
+  public static let chunksMax = chunkListBytesMax / 32
   public static let membersMax = 4096
   public static let ranksMax = 65_536
   public static let shardsMax = 65_536

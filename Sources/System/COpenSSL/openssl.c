@@ -67,14 +67,14 @@ bool co_hkdf(uint8_t key[32], const uint8_t *secret, size_t secret_count, const 
 }
 
 /// libcrypto counts in `int`.
-static const size_t piece_bytes = 1 << 30;
+static const size_t chunk_bytes = 1 << 30;
 
 static bool pass(EVP_CIPHER_CTX *context, uint8_t *out, const uint8_t *in, size_t count) {
-  for (size_t place = 0; place < count; place += piece_bytes) {
+  for (size_t place = 0; place < count; place += chunk_bytes) {
     const size_t rest = count - place;
     int written;
     if (EVP_CipherUpdate(context, out + place, &written, in + place,
-                         (int)(rest < piece_bytes ? rest : piece_bytes)) != 1)
+                         (int)(rest < chunk_bytes ? rest : chunk_bytes)) != 1)
       return false;
   }
   return true;

@@ -108,7 +108,7 @@ extension ExchangeStateMachine {
     ]
     let words = found.filter { $0.0 > 0 }.map { "\($0.1) of \($0.0) cells" }
     let ranks = silent.isEmpty ? [] : ["ranks " + silent.map(String.init).joined(separator: ", ")]
-    return "\(round.plan.training) step \(step), epoch \(round.plan.epoch): waits for "
+    return "\(round.plan.training) step \(step), epoch \(round.plan.attempt): waits for "
       + (words + ranks).joined(separator: "; ")
   }
 

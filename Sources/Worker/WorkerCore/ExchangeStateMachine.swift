@@ -152,13 +152,13 @@ public final class ExchangeStateMachine<Value> {
 
   public var progress: TrainingProgress {
     let shards = grid.cellsOfShard.count
-    var kept = PieceSet(none: shards)
+    var kept = ChunkSet(none: shards)
     for shard in 0..<shards where hasAll(of: shard) { kept.insert(shard) }
     var summed: SummedShards?
     if let round, let voted = round.voted, round.plan.step == step {
-      var sums = PieceSet(none: shards)
+      var sums = ChunkSet(none: shards)
       for shard in voted { sums.insert(shard) }
-      summed = SummedShards(epoch: round.plan.epoch, shards: sums)
+      summed = SummedShards(attempt: round.plan.attempt, shards: sums)
     }
     return TrainingProgress(
       rollbackGeneration: rollbackGeneration, elements: grid.count, step: step, isWhole: isWhole,
@@ -305,11 +305,11 @@ public final class ExchangeStateMachine<Value> {
   /// The step is durable. The worker updates the returned cells in order, then calls `updated`. It
   /// must not send older state that is still queued.
   ///
-  /// - Parameter epoch: the committed attempt. Sums of another one are void: this member was not
+  /// - Parameter attempt: the committed attempt. Sums of another one are void: this member was not
   ///   told, because it was left out of the attempts that followed.
-  public func commit(step committed: Int, epoch: UInt64) -> [Int] {
+  public func commit(step committed: Int, attempt: UInt64) -> [Int] {
     guard committed == step else { return [] }
-    if let present = round?.plan, present.step == step, present.epoch != epoch {
+    if let present = round?.plan, present.step == step, present.attempt != attempt {
       sums = Array(repeating: nil, count: sums.count)
     }
     let cells = grid.cells.indices.filter(canUpdate)

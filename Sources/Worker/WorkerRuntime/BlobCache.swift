@@ -58,8 +58,8 @@ final class BlobCache: Sendable {
   func largest(_ most: Int) -> [Digest] { state.withLock { $0.ledger.large(most) } }
 
   /// The pieces of a blob that other workers can fetch here; nil if there are none.
-  func survey(_ blob: Digest) -> PieceSet? {
-    if let size = folder.size(blob) { return PieceSet(all: PieceList.count(ofSize: size)) }
+  func survey(_ blob: Digest) -> ChunkSet? {
+    if let size = folder.size(blob) { return ChunkSet(all: ChunkList.count(ofSize: size)) }
     return state.withLock { $0.arriving[blob] }?.here
   }
 
@@ -74,7 +74,7 @@ final class BlobCache: Sendable {
     guard let arriving = state.withLock({ $0.arriving[blob] }),
       let bytes = try arriving.read(offset: offset, length: length)
     else { return nil }
-    return (arriving.pieces.size, bytes)
+    return (arriving.chunks.size, bytes)
   }
 
   /// Stores bytes under their digest.
@@ -108,11 +108,11 @@ final class BlobCache: Sendable {
 
   /// Starts or resumes receiving a blob of several pieces, which is pinned until `finish` or
   /// `abandon`.
-  func begin(_ blob: Digest, _ pieces: PieceList) throws -> PartialBlob {
+  func begin(_ blob: Digest, _ chunks: ChunkList) throws -> PartialBlob {
     state.withLock { $0.ledger.pin(blob) }
     do {
-      try evictUnused(for: blob, bytes: pieces.size)
-      let partial = try folder.receive(blob, in: pieces)
+      try evictUnused(for: blob, bytes: chunks.size)
+      let partial = try folder.receive(blob, in: chunks)
       state.withLock { $0.arriving[blob] = partial }
       return partial
     } catch {

@@ -42,51 +42,51 @@ extension BlobClient {
   }
 
   private func begin(_ blob: Digest, size: Int64, _ list: [UInt8]) throws {
-    let pieces: PieceList
-    if PieceList.count(ofSize: size) == 1 {
-      pieces = PieceList(only: blob, size: size)
-    } else if let known = PieceList(size: size, bytes: list) {
-      pieces = known
+    let chunks: ChunkList
+    if ChunkList.count(ofSize: size) == 1 {
+      chunks = ChunkList(only: blob, size: size)
+    } else if let known = ChunkList(size: size, bytes: list) {
+      chunks = known
     } else {
       throw BlobTransferError.refused(blob, .storage("its list of pieces does not fit its size"))
     }
-    let partial = pieces.count > 1 ? try cache.begin(blob, pieces) : nil
+    let partial = chunks.count > 1 ? try cache.begin(blob, chunks) : nil
     let course = BlobDownload.Course(
-      blob: blob, pieces: pieces, partial: partial, worker: peering.name, at: now)
+      blob: blob, chunks: chunks, partial: partial, worker: peering.name, at: now)
     downloads[blob]?.course = course
     if course.isLarge {
-      log.info("blob \(blob): fetching \(pieces.count) MiB, \(course.hereBefore) are here")
+      log.info("blob \(blob): fetching \(chunks.count) MiB, \(course.hereBefore) are here")
     }
     if course.schedule.isComplete { try finish(blob, course) }
   }
 
   func take(
     _ bytes: [UInt8], of blob: Digest, size: Int64, offset: Int64,
-    from source: PieceSchedule.Source
+    from source: ChunkSchedule.Source
   ) {
     guard downloads[blob] != nil else { return }
     do {
       if downloads[blob]?.course == nil {
         // The coordinator answers the search for a small blob with the blob itself.
-        guard source == .coordinator, PieceList.count(ofSize: size) == 1 else { return }
+        guard source == .coordinator, ChunkList.count(ofSize: size) == 1 else { return }
         try begin(blob, size: size, [])
       }
-      let piece = Int(offset / Int64(pieceBytes))
-      guard let course = downloads[blob]?.course, course.schedule.wants(piece) else { return }
+      let chunk = Int(offset / Int64(chunkBytes))
+      guard let course = downloads[blob]?.course, course.schedule.wants(chunk) else { return }
       if let partial = course.partial {
-        try partial.put(bytes, as: piece)
+        try partial.put(bytes, as: chunk)
       } else {
         try cache.put(bytes, as: blob)
       }
-      downloads[blob]?.course?.schedule.take(piece, from: source, at: now)
+      downloads[blob]?.course?.schedule.take(chunk, from: source, at: now)
       downloads[blob]?.course?.sent[source, default: 0] += 1
       if let course = downloads[blob]?.course, course.schedule.isComplete {
         try finish(blob, course)
       } else {
         pump(blob)
       }
-    } catch BlobError.piece(_, let piece) {
-      broken(blob, piece, from: source)
+    } catch BlobError.chunk(_, let chunk) {
+      broken(blob, chunk, from: source)
     } catch BlobError.mismatch {
       broken(blob, 0, from: source)
     } catch {
@@ -95,17 +95,17 @@ extension BlobClient {
   }
 
   /// A source has sent corrupt bytes: reports it and stops using it.
-  private func broken(_ blob: Digest, _ piece: Int, from source: PieceSchedule.Source) {
-    log.warning("blob \(blob): piece \(piece) as \(source) sent it is broken")
+  private func broken(_ blob: Digest, _ chunk: Int, from source: ChunkSchedule.Source) {
+    log.warning("blob \(blob): piece \(chunk) as \(source) sent it is broken")
     if case .member(let name) = source {
-      send(.reportCorruptPiece(blob: blob, piece: piece, source: name))
+      send(.reportCorruptChunk(blob: blob, chunk: chunk, source: name))
     }
-    goOn(without: source, blob, BlobError.piece(blob, index: piece))
+    proceed(without: source, blob, BlobError.chunk(blob, index: chunk))
   }
 
   /// Stops using a source. Without the coordinator, the download fails if no member has the missing
   /// pieces.
-  func goOn(without source: PieceSchedule.Source, _ blob: Digest, _ error: any Error) {
+  func proceed(without source: ChunkSchedule.Source, _ blob: Digest, _ error: any Error) {
     guard downloads[blob]?.course != nil else { return fail(blob, error) }
     downloads[blob]?.course?.schedule.ban(source)
     if source == .coordinator { downloads[blob]?.course?.trouble = error }
@@ -125,7 +125,7 @@ extension BlobClient {
   func pump(_ blob: Digest) {
     guard var course = downloads[blob]?.course else { return }
     let now = now
-    if let trouble = course.trouble, !course.schedule.canGoOn(at: now) {
+    if let trouble = course.trouble, !course.schedule.canContinue(at: now) {
       return fail(blob, trouble)
     }
     // Removed from the dictionary while it changes, so that its collections are not copied.
@@ -135,7 +135,7 @@ extension BlobClient {
       if !members.send(survey, to: name, at: now) { course.schedule.lost(.member(name)) }
     }
     for ask in course.schedule.asks(at: now) {
-      let (offset, length) = course.pieces.range(ask.piece)
+      let (offset, length) = course.chunks.range(ask.chunk)
       // An empty blob is requested as one byte; the reply contains none.
       let request = BulkRequest.fetch(
         request: nextRequest(), blob: blob, offset: offset, length: max(1, length))

@@ -83,7 +83,7 @@ actor BlobClient {
       }
       group.addTask { await self.keepTime() }
       group.addTask {
-        for await (offer, offset) in self.wanted { await self.sendPiece(of: offer, at: offset) }
+        for await (offer, offset) in self.wanted { await self.sendChunk(of: offer, at: offset) }
       }
       for await link in newLinks { group.addTask { await self.follow(link) } }
       group.cancelAll()
@@ -190,7 +190,7 @@ actor BlobClient {
     }
   }
 
-  private func receive(_ frames: [Frame], from source: PieceSchedule.Source) {
+  private func receive(_ frames: [Frame], from source: ChunkSchedule.Source) {
     let payload = frames.count > 1 ? frames[1] : nil
     guard let head = frames.first,
       let reply = try? decodeBulkReply(head.bytes, payloadBytes: payload?.count ?? 0)
@@ -204,7 +204,7 @@ actor BlobClient {
       take(bytes, of: blob, size: size, offset: offset, from: source)
     case (.holding(_, let blob), .member(let name)):
       guard let course = downloads[blob]?.course else { return }
-      if let has = PieceSet(bytes, of: course.pieces.count) {
+      if let has = ChunkSet(bytes, of: course.chunks.count) {
         downloads[blob]?.course?.schedule.surveyed(name, has: has)
       }
       pump(blob)
@@ -224,7 +224,7 @@ actor BlobClient {
       if refused.insert(blob).inserted {
         log.warning("blob \(blob): the coordinator refuses it: \(reason)")
       }
-      goOn(without: .coordinator, blob, BlobTransferError.refused(blob, reason))
+      proceed(without: .coordinator, blob, BlobTransferError.refused(blob, reason))
     case (.allowPeer(let guest, let blob), .coordinator): meet([guest], over: blob)
     case (.revokePeer(let name), .coordinator): peering.guests.revoke(name: name)
     case (.found, .member), (.wanted, .member), (.stored, .member), (.allowPeer, .member),
@@ -242,13 +242,13 @@ actor BlobClient {
     send(.offer(request: request, blob: upload.blob, size: upload.content.size))
   }
 
-  private func sendPiece(of offer: UInt64, at offset: Int64) async {
+  private func sendChunk(of offer: UInt64, at offset: Int64) async {
     guard let upload = uploads.first, upload.request == offer else { return }
     do {
-      let piece = try upload.content.piece(at: offset)
+      let chunk = try upload.content.chunk(at: offset)
       let request = BulkRequest.chunk(
-        request: offer, blob: upload.blob, offset: offset, length: piece.count)
-      try await client.sendWaiting([Frame(encode(request)), Frame(piece)])
+        request: offer, blob: upload.blob, offset: offset, length: chunk.count)
+      try await client.sendWaiting([Frame(encode(request)), Frame(chunk)])
     } catch let error as BlobError {
       end(offer, .failure(error))
     } catch {
@@ -326,10 +326,10 @@ extension BlobClient.UploadContent {
   }
 
   /// The piece that begins at this offset; shorter at the end.
-  func piece(at offset: Int64) throws(BlobError) -> [UInt8] {
+  func chunk(at offset: Int64) throws(BlobError) -> [UInt8] {
     switch self {
-    case .bytes(let bytes): Array(bytes.dropFirst(Int(offset)).prefix(pieceBytes))
-    case .file(let path, _): try readFile(path, offset: offset, length: pieceBytes)
+    case .bytes(let bytes): Array(bytes.dropFirst(Int(offset)).prefix(chunkBytes))
+    case .file(let path, _): try readFile(path, offset: offset, length: chunkBytes)
     }
   }
 }

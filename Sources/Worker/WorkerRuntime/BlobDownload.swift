@@ -27,13 +27,13 @@ struct BlobDownload {
   }
 
   struct Course {
-    let pieces: PieceList
+    let chunks: ChunkList
     /// Where the pieces are stored; nil for a blob of one piece, which is written directly to the
     /// cache.
     let partial: PartialBlob?
-    var schedule: PieceSchedule
+    var schedule: ChunkSchedule
     /// Number of pieces received, by source.
-    var sent: [PieceSchedule.Source: Int] = [:]
+    var sent: [ChunkSchedule.Source: Int] = [:]
     let begunAt: Moment
     /// Number of pieces that were here at the start.
     let hereBefore: Int
@@ -45,26 +45,26 @@ struct BlobDownload {
 
 extension BlobDownload.Course {
   init(
-    blob: Digest, pieces: PieceList, partial: PartialBlob?, worker: String, at now: Moment
+    blob: Digest, chunks: ChunkList, partial: PartialBlob?, worker: String, at now: Moment
   ) {
-    let here = partial?.here ?? PieceSet(none: pieces.count)
-    self.pieces = pieces
+    let here = partial?.here ?? ChunkSet(none: chunks.count)
+    self.chunks = chunks
     self.partial = partial
     let seed = Digest(hashing: blob.bytes + Array(worker.utf8)).words.0
-    schedule = PieceSchedule(here: here, seed: seed, at: now)
+    schedule = ChunkSchedule(here: here, seed: seed, at: now)
     begunAt = now
     hereBefore = here.count
     toldAt = now
   }
 
   /// Large enough for its progress to be logged.
-  var isLarge: Bool { pieces.count >= 32 }
+  var isLarge: Bool { chunks.count >= 32 }
 
   func progress(at now: Moment) -> String {
     let (here, seconds) = (schedule.here.count, max((now - begunAt).inSeconds, 0.001))
-    let rate = Double(here - hereBefore) * Double(pieceBytes) / 1_048_576 / seconds
-    let left = Double(pieces.count - here) * Double(pieceBytes) / 1_048_576
-    let size = "\(here) of \(pieces.count) MiB, \(Int(rate)) MiB/s"
+    let rate = Double(here - hereBefore) * Double(chunkBytes) / 1_048_576 / seconds
+    let left = Double(chunks.count - here) * Double(chunkBytes) / 1_048_576
+    let size = "\(here) of \(chunks.count) MiB, \(Int(rate)) MiB/s"
     return rate > 0 && left > 0 ? size + ", \(Int(left / rate)) s left" : size
   }
 

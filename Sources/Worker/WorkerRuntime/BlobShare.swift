@@ -74,7 +74,7 @@ actor BlobShare {
         return [Frame(encode(BulkReply.refused(request: number, blob: blob, .unknownBlob)))]
       }
       return [Frame(encode(BulkReply.holding(request: number, blob: blob))), Frame(here.bytes)]
-    case .offer, .chunk, .find, .announce, .reportCorruptPiece: return nil
+    case .offer, .chunk, .find, .announce, .reportCorruptChunk: return nil
     }
   }
 }

@@ -30,7 +30,7 @@ struct CacheLedger {
 
   /// Blobs of more than one piece, the most recently used first.
   func large(_ most: Int) -> [Digest] {
-    entries.filter { $0.value.bytes > pieceBytes }.sorted { $0.value.used > $1.value.used }
+    entries.filter { $0.value.bytes > chunkBytes }.sorted { $0.value.used > $1.value.used }
       .prefix(most).map(\.key)
   }
 

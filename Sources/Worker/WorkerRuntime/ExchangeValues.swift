@@ -158,7 +158,7 @@ extension VectorCell {
     case .change(let version): (kind, step) = (.change, version)
     }
     self.init(
-      training: plan.training, epoch: plan.epoch, step: step, kind: kind, cell: cell,
+      training: plan.training, attempt: plan.attempt, step: step, kind: kind, cell: cell,
       count: member.grid.cells[cell].count, precision: kind.precision(member.gradientFormat),
       ranks: ranks)
   }

@@ -9,7 +9,7 @@ import Transformer
 /// The outputs of frozen vision towers on a worker's disk, for as long as the process lives.
 ///
 /// Each tower has a file without a name, so nothing is left after a crash. When the limit is
-/// reached, nothing more is added: a run goes through its pictures again and again, so evicting the
+/// reached, nothing more is added: a run goes through its images again and again, so evicting the
 /// oldest would remove each one just before it is needed. Whatever cannot be read or written is
 /// computed.
 final class FeatureFiles: TowerCache {
@@ -49,9 +49,9 @@ final class FeatureFiles: TowerCache {
     return hash.finish().bytes
   }
 
-  func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void) {
+  func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void) {
     let key = Digest(
-      hashing: digest(of: picture.values) + "\(picture.height) \(picture.width)".utf8)
+      hashing: digest(of: image.values) + "\(image.height) \(image.width)".utf8)
     if (try? read(key, of: tower, into: output)) == true { return }
     compute()
     try? keep(output, key, of: tower)

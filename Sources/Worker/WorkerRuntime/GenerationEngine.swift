@@ -7,7 +7,7 @@ import WireFormat
 import Transformer
 
 /// Generates the answers to assignments that share a model, on its own thread. Assignments join and
-/// leave the batch between tokens; while pictures of a new one are fetched, the others continue.
+/// leave the batch between tokens; while images of a new one are fetched, the others continue.
 actor GenerationEngine: JobEngine {
   private let executor = ThreadExecutor(label: "generation")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -18,7 +18,7 @@ actor GenerationEngine: JobEngine {
     var served: ServedModel
     var model: Model
     var generator: Generator
-    var reader: PromptReader
+    var reader: PromptEncoder
   }
 
   private let library: ModelLibrary
@@ -57,7 +57,7 @@ actor GenerationEngine: JobEngine {
       current = Current(
         served: served, model: loaded,
         generator: Generator(model: loaded, compute: compute, limits: fitting),
-        reader: try PromptReader(loaded))
+        reader: try PromptEncoder(loaded))
       return nil
     } catch {
       return JobFailure(error, model: served.digest)
@@ -74,7 +74,7 @@ actor GenerationEngine: JobEngine {
       failed.append(
         JobReport(assignment, .failure(JobFailure(error, model: assignment.request.model))))
     }
-    await library.fetchPictures(taken.flatMap(\.request.prompt.pictures))
+    await library.fetchImages(taken.flatMap(\.request.prompt.images))
     for assignment in taken {
       do {
         read.append((assignment, try await input(assignment.request)))
@@ -100,7 +100,7 @@ actor GenerationEngine: JobEngine {
 
   /// Generates the next token of each assignment.
   /// - Returns: the reports of assignments that ended, and whether others are still running.
-  func step() -> (reports: [JobReport], goesOn: Bool) {
+  func step() -> (reports: [JobReport], continues: Bool) {
     guard let current else { return ([], false) }
     let reports = current.generator.step().compactMap { id, result, cost -> JobReport? in
       guard let assignment = assignments.removeValue(forKey: id) else { return nil }
@@ -137,17 +137,17 @@ actor GenerationEngine: JobEngine {
     guard let (reader, model) = current.map({ ($0.reader, $0.model) }) else {
       preconditionFailure("a model is in use while its assignments are read")
     }
-    let (pieces, images) = try reader.read(request.prompt)
+    let (segments, images) = try reader.read(request.prompt)
     let sampling = request.sampling
     let stops = try sampling.stops.map { name in
-      guard let token = reader.tokenizer.controlToken(name) else {
-        throw PromptReader.Mismatch.unknownControl(name)
+      guard let token = reader.tokenizer.specialToken(name) else {
+        throw PromptEncoder.Mismatch.unknownSpecialToken(name)
       }
       return token
     }
     var shown: [ModelImage] = []
     for image in images { shown.append(try await self.image(image, of: model)) }
-    let input = ModelInput(pieces: pieces, images: shown)
+    let input = ModelInput(segments: segments, images: shown)
     if let allowed = try reader.read(request.form) {
       return GenerationInput(input, allowed: allowed, temperature: sampling.temperature)
     }
@@ -158,23 +158,23 @@ actor GenerationEngine: JobEngine {
       maxTokens: sampling.maxTokens, stops: stops)
   }
 
-  /// A picture that is decoded only if its features are not known yet.
+  /// An image that is decoded only if its features are not known yet.
   private func image(_ digest: Digest, of model: Model) async throws -> ModelImage {
-    guard let processor = model.imageProcessor else { throw PromptReader.Mismatch.noVision }
+    guard let processor = model.imageProcessor else { throw PromptEncoder.Mismatch.noVision }
     let bytes: [UInt8]
     do {
-      bytes = try await library.picture(digest)
+      bytes = try await library.image(digest)
     } catch BlobTransferError.refused(_, .unknownBlob) {
       // No worker can get it: its file was changed or removed.
-      throw PictureError.unreadable(digest, "its file is no longer what it was")
+      throw ImageError.unreadable(digest, "its file is no longer what it was")
     } catch {
-      throw PictureError.unavailable(digest, "\(error)")
+      throw ImageError.unavailable(digest, "\(error)")
     }
     return ModelImage(key: digest.hex) {
       do {
         return try processor.pixelValues(bytes, name: digest.hex)
       } catch {
-        throw PictureError.unreadable(digest, "\(error)")
+        throw ImageError.unreadable(digest, "\(error)")
       }
     }
   }

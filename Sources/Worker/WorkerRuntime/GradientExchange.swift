@@ -30,7 +30,7 @@ package actor GradientExchange {
   private let me: WorkerID
   /// The endpoint at which this worker reaches the coordinator now.
   private let coordinator: @Sendable () -> String
-  private let fence: EpochFence
+  private let fence: AttemptFence
   private let compute: Compute
   /// For benchmarks: only sums vectors, and neither loads nor updates a state.
   private let sumsOnly: Bool
@@ -50,7 +50,7 @@ package actor GradientExchange {
 
   /// - Parameter tell: called on the mesh's thread.
   package init(
-    me: WorkerID, mesh: Mesh, coordinator: @escaping @Sendable () -> String, fence: EpochFence,
+    me: WorkerID, mesh: Mesh, coordinator: @escaping @Sendable () -> String, fence: AttemptFence,
     sumsOnly: Bool = false,
     log: Logger,
     tell: @escaping @Sendable (ExchangeEvent) -> Void
@@ -143,9 +143,9 @@ package actor GradientExchange {
     early = waiting.filter { message in
       let cell = message.cell
       return cell.training == plan.training
-        ? cell.epoch > plan.epoch : plan.training < cell.training
+        ? cell.attempt > plan.attempt : plan.training < cell.training
     }
-    for message in waiting where message.cell.epoch == plan.epoch {
+    for message in waiting where message.cell.attempt == plan.attempt {
       take(message.cell, message.payload, from: message.peer)
     }
   }
@@ -154,9 +154,9 @@ package actor GradientExchange {
   /// ranks below `node`. The cells of `sum` must not change until the step is over.
   package func computed(
     _ node: TreeNode, _ sum: FloatBuffer, ranks: [RankStatistics], cells: [Int]? = nil,
-    epoch: UInt64
+    attempt: UInt64
   ) {
-    guard let member, member.plan?.epoch == epoch else { return }
+    guard let member, member.plan?.attempt == attempt else { return }
     let grid = member.grid
     decide { member in
       member.computed(node, ranks: ranks, cells: cells) {
@@ -167,8 +167,8 @@ package actor GradientExchange {
 
   /// The step is durable.
   /// - Returns: the updates to make here. Report them by `updated`, then call `settled`.
-  func commit(step: Int, epoch: UInt64) -> [CellUpdate] {
-    guard let cells = member?.commit(step: step, epoch: epoch), let member else { return [] }
+  func commit(step: Int, attempt: UInt64) -> [CellUpdate] {
+    guard let cells = member?.commit(step: step, attempt: attempt), let member else { return [] }
     preserve(snapshot?.left.sorted() ?? [])
     mesh.dropUnsent()
     return cells.compactMap { cell in
@@ -191,8 +191,8 @@ package actor GradientExchange {
   }
 
   /// The moments of a shard have been loaded from the plan's base.
-  func loaded(shard: Int, _ loaded: ReplicaState, epoch: UInt64) {
-    guard let member, member.plan?.epoch == epoch else { return }
+  func loaded(shard: Int, _ loaded: ReplicaState, attempt: UInt64) {
+    guard let member, member.plan?.attempt == attempt else { return }
     preserve([shard])
     replicas[shard] = loaded
     decide { $0.loaded(shard: shard) }
@@ -245,8 +245,8 @@ package actor GradientExchange {
       return
     case .partial, .sum: break
     }
-    if fence.isVoid(cell.training, epoch: cell.epoch) { return }
-    if cell.training == training, cell.epoch == member?.plan?.epoch {
+    if fence.isVoid(cell.training, attempt: cell.attempt) { return }
+    if cell.training == training, cell.attempt == member?.plan?.attempt {
       take(cell, payload, from: peer)
     } else if early.count < Self.earlyMax {
       early.append(Early(cell: cell, payload: payload, peer: peer))
@@ -383,7 +383,7 @@ package actor GradientExchange {
     tell(
       .vote(
         StepVote(
-          training: plan.training, epoch: plan.epoch, step: plan.step,
+          training: plan.training, attempt: plan.attempt, step: plan.step,
           loss: treeSum(known.map(\.lossSum)) / Double(max(tokens, 1)), tokens: tokens,
           sums: sums, computing: .zero)))
   }

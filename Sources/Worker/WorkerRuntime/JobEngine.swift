@@ -10,7 +10,7 @@ protocol JobEngine: Actor {
   func take(_ taken: [Assignment]) async -> [JobReport]
   /// Works for a moment.
   /// - Returns: the reports of assignments that ended, and whether others are still running.
-  func step() async -> (reports: [JobReport], goesOn: Bool)
+  func step() async -> (reports: [JobReport], continues: Bool)
   /// Cancels jobs that are no longer wanted. Unknown jobs are ignored.
   func drop(_ jobs: [JobID]) async
 }

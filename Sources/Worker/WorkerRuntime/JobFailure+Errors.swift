@@ -4,8 +4,8 @@ import BlobStore
 import PromptEncoding
 import Transformer
 
-/// Why a picture could not be shown to a model.
-enum PictureError: Error {
+/// Why an image could not be shown to a model.
+enum ImageError: Error {
   case unavailable(Digest, String)
   case unreadable(Digest, String)
 }
@@ -17,8 +17,8 @@ extension JobFailure {
   /// - Parameter model: the model that the job or the training uses.
   init(_ error: any Error, model: Digest) {
     switch error {
-    case PictureError.unavailable(let digest, let reason): self = .blobUnavailable(digest, reason)
-    case PictureError.unreadable(let digest, let reason): self = .imageUnreadable(digest, reason)
+    case ImageError.unavailable(let digest, let reason): self = .blobUnavailable(digest, reason)
+    case ImageError.unreadable(let digest, let reason): self = .imageUnreadable(digest, reason)
     case InputError.tooLong(let positions, let limit):
       self = .promptTooLong(tokens: positions, limit: limit)
     case InputError.overMemory, is MemoryShortage: self = .outOfMemory("\(error)")
@@ -32,7 +32,7 @@ extension JobFailure {
       } else {
         self = .modelUnusable(model, "\(error)")
       }
-    case is InputError, is PromptReader.Mismatch, is NotFinite, is TrainingStateError,
+    case is InputError, is PromptEncoder.Mismatch, is NotFinite, is TrainingStateError,
       is ManifestError:
       self = .modelUnusable(model, "\(error)")
     default: self = .machineFault("\(error)")

@@ -104,14 +104,14 @@ actor ModelLibrary {
     }
   }
 
-  /// The bytes of a picture's file, fetched if it is not here.
-  func picture(_ digest: Digest) async throws -> [UInt8] { try await blobs.bytes(of: digest) }
+  /// The bytes of an image's file, fetched if it is not here.
+  func image(_ digest: Digest) async throws -> [UInt8] { try await blobs.bytes(of: digest) }
 
-  /// Fetches all missing pictures at once. Errors are ignored here: `picture` reports them.
-  func fetchPictures(_ pictures: [Digest]) async {
+  /// Fetches all missing images at once. Errors are ignored here: `image` reports them.
+  func fetchImages(_ images: [Digest]) async {
     await withTaskGroup { group in
-      for picture in Set(pictures).sorted() where !cache.has(picture) {
-        group.addTask { try? await self.blobs.fetch(picture) }
+      for image in Set(images).sorted() where !cache.has(image) {
+        group.addTask { try? await self.blobs.fetch(image) }
       }
     }
   }

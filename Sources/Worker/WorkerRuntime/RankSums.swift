@@ -109,7 +109,7 @@ struct RankSums {
   }
 
   /// The attempt was aborted: keeps its unfinished sums for the next one.
-  mutating func setAside(virtualRanks: Int) {
+  mutating func quarantined(virtualRanks: Int) {
     for sum in stack where !isKnown(sum.values) {
       guard let first = sum.ranks.first?.rank else { continue }
       var node = TreeNode(rank: first)

@@ -115,15 +115,15 @@ struct Spool {
 
   /// Writes the pending results to a new file, which then replaces the old one.
   private mutating func compact() throws {
-    let aside = path + ".new"
+    let temporary = path + ".new"
     var records: [UInt8] = []
     for (attempt, payload) in pending { records += Self.record(.kept, attempt, payload) }
     do {
-      try Data(records).write(to: URL(filePath: aside))
-      let fresh = try FileHandle(forUpdating: URL(filePath: aside))
+      try Data(records).write(to: URL(filePath: temporary))
+      let fresh = try FileHandle(forUpdating: URL(filePath: temporary))
       try fresh.synchronize()
       try fresh.seekToEnd()
-      guard rename(aside, path) == 0 else { throw CocoaError(.fileWriteUnknown) }
+      guard rename(temporary, path) == 0 else { throw CocoaError(.fileWriteUnknown) }
       try file.close()
       file = fresh
     } catch {

@@ -5,26 +5,26 @@ import Locks
 /// is void, and a rank that is being computed for it may stop.
 ///
 /// Epochs rise within a training, trainings within a run.
-package final class EpochFence: Sendable {
+package final class AttemptFence: Sendable {
   private struct StepAttempt: Comparable {
     var training: TrainingID
-    var epoch: UInt64
+    var attempt: UInt64
 
     static func < (a: StepAttempt, b: StepAttempt) -> Bool {
-      a.training == b.training ? a.epoch < b.epoch : a.training < b.training
+      a.training == b.training ? a.attempt < b.attempt : a.training < b.training
     }
   }
 
-  private let newest = Mutex(StepAttempt(training: .pretraining, epoch: 0))
+  private let newest = Mutex(StepAttempt(training: .pretraining, attempt: 0))
 
   package init() {}
 
-  func advance(to training: TrainingID, epoch: UInt64) {
-    newest.withLock { $0 = max($0, StepAttempt(training: training, epoch: epoch)) }
+  func advance(to training: TrainingID, attempt: UInt64) {
+    newest.withLock { $0 = max($0, StepAttempt(training: training, attempt: attempt)) }
   }
 
-  func isVoid(_ training: TrainingID, epoch: UInt64) -> Bool {
-    newest.withLock { StepAttempt(training: training, epoch: epoch) < $0 }
+  func isVoid(_ training: TrainingID, attempt: UInt64) -> Bool {
+    newest.withLock { StepAttempt(training: training, attempt: attempt) < $0 }
   }
 }
 

@@ -7,7 +7,7 @@ import PromptEncoding
 import WireFormat
 import Transformer
 
-/// Fetches everything that a training needs: the student, the samples, their pictures, the latest
+/// Fetches everything that a training needs: the student, the samples, their images, the latest
 /// checkpoint.
 struct TrainingLoader: Sendable {
   let library: ModelLibrary
@@ -21,11 +21,11 @@ struct TrainingLoader: Sendable {
     let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
     let student = try await library.student(plan.model, plan.recipe)
     let model = student.endingGeneration(asIn: samples)
-    let reader = try PromptReader(model)
+    let reader = try PromptEncoder(model)
     var inputs: [TrainingInput] = []
     inputs.reserveCapacity(samples.count)
     let shown = Set(samples.flatMap(\.images))
-    // Pictures are read when their sample is used, so they must stay until the training is over.
+    // Images are read when their sample is used, so they must stay until the training is over.
     let pin = cache.pin(shown)
     for sample in samples {
       let (prefix, branches, images) = try reader.read(sample)
@@ -65,25 +65,25 @@ struct TrainingLoader: Sendable {
     let cache = cache
     let processor = model.imageProcessor
     return ModelImage(key: digest.hex) {
-      guard let processor else { throw PromptReader.Mismatch.noVision }
+      guard let processor else { throw PromptEncoder.Mismatch.noVision }
       defer { withExtendedLifetime(pin) {} }
       let bytes: [UInt8]
       do {
         bytes = try cache.read(digest)
       } catch {
-        throw PictureError.unavailable(digest, "\(error)")
+        throw ImageError.unavailable(digest, "\(error)")
       }
       do {
         return try processor.pixelValues(bytes, name: digest.hex)
       } catch {
-        throw PictureError.unreadable(digest, "\(error)")
+        throw ImageError.unreadable(digest, "\(error)")
       }
     }
   }
 }
 
 extension TrainingSample {
-  /// The pictures in the sample.
+  /// The images in the sample.
   var images: [Digest] {
     allParts.compactMap { if case .image(let digest) = $0.part { digest } else { nil } }
   }
@@ -96,9 +96,9 @@ extension Model {
     var ends: Set<String> = []
     for sample in samples {
       for part in sample.allParts where part.trained {
-        if case .control(let name) = part.part { ends.insert(name) }
+        if case .special(let name) = part.part { ends.insert(name) }
       }
     }
-    return endingGeneration(at: ends.sorted().compactMap { tokenizer?.controlToken($0) })
+    return endingGeneration(at: ends.sorted().compactMap { tokenizer?.specialToken($0) })
   }
 }

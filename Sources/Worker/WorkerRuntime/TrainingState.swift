@@ -37,7 +37,7 @@ struct TrainingState {
       base: recipe.learningRate, warmupRatio: recipe.warmupRatio, stepsTotal: plan.stepsTotal)
     optimizer = Optimizer(
       recipe.optimizer, betas: (recipe.beta1, recipe.beta2), epsilon: recipe.epsilon,
-      weightDecay: recipe.weightDecay, clipNorm: recipe.clipNorm)
+      weightDecay: recipe.weightDecay, maxGradNorm: recipe.maxGradNorm)
   }
 
   /// SHA-256 of the trained weights: equal on every worker after the same step.

@@ -26,7 +26,7 @@ actor TrainingWorker {
   }
 
   nonisolated let me: WorkerID
-  nonisolated let latestEpoch: EpochFence
+  nonisolated let latestAttempt: AttemptFence
   nonisolated let trainingStatus = TrainingStatusBox()
   private let loader: TrainingLoader
   private let mesh: Mesh
@@ -43,7 +43,7 @@ actor TrainingWorker {
   /// Number of committed steps that are applied here.
   private var step = 0
   /// Epoch of the open step.
-  private var epoch: UInt64 = 0
+  private var attempt: UInt64 = 0
   private var isComputedAnew = false
   private var lastVote: StepVote?
   private var sums = RankSums(count: 0, .f32)
@@ -56,7 +56,7 @@ actor TrainingWorker {
 
   init(
     me: WorkerID, loader: TrainingLoader, mesh: Mesh, members: AllowList,
-    fence: EpochFence, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
+    fence: AttemptFence, control: MessageClient, compute: Compute, outbox: UploadQueue, log: Logger
   ) throws {
     (self.me, self.loader) = (me, loader)
     self.mesh = mesh
@@ -68,7 +68,7 @@ actor TrainingWorker {
     ) {
       inbox.yield(.exchange($0))
     }
-    latestEpoch = fence
+    latestAttempt = fence
     self.control = control
     self.compute = compute
     self.outbox = outbox
@@ -78,7 +78,7 @@ actor TrainingWorker {
   /// Queues a command from the coordinator; see `CoordinatorMessage`.
   nonisolated func put(_ command: CoordinatorMessage) {
     if case .openStep(let plan) = command {
-      latestEpoch.advance(to: plan.training, epoch: plan.epoch)
+      latestAttempt.advance(to: plan.training, attempt: plan.attempt)
       // Peers may connect while this worker is still busy.
       members.replace(
         with: Dictionary(
@@ -123,7 +123,7 @@ actor TrainingWorker {
     case .prepareTraining(let plan): await prepare(plan)
     case .openStep(let plan): await open(plan)
     case .commitStep(let training, let step, let totals, let isSaved):
-      guard let state, state.plan.training == training, state.plan.isCurrent(epoch: totals.epoch),
+      guard let state, state.plan.training == training, state.plan.isCurrent(attempt: totals.attempt),
         step == self.step
       else { return }
       let plan = await exchange.plan
@@ -146,7 +146,7 @@ actor TrainingWorker {
   private func handle(_ event: ExchangeEvent) async {
     switch event {
     case .compute(let plan, let place):
-      guard plan.epoch == epoch, plan.training == state?.plan.training else { return }
+      guard plan.attempt == attempt, plan.training == state?.plan.training else { return }
       do {
         try await compute(plan, place: place)
       } catch {
@@ -155,12 +155,12 @@ actor TrainingWorker {
       }
     case .load(let shard, let plan): await load(shard, plan)
     case .vote(var vote):
-      guard vote.epoch == epoch, vote.training == state?.plan.training else { return }
+      guard vote.attempt == attempt, vote.training == state?.plan.training else { return }
       (vote.computing, vote.cost) = (times.ofAll, state?.takeCost(threads: compute.threads))
       vote.ranks = sums.checks.sorted { $0.key < $1.key }
         .map { RankCheck(rank: $0.key, check: $0.value) }
       if isComputedAnew, let state { vote.weightsCheck = state.weightsCheck }
-      log.debug("\(vote.training) step \(vote.step), epoch \(vote.epoch): loss \(vote.loss)")
+      log.debug("\(vote.training) step \(vote.step), epoch \(vote.attempt): loss \(vote.loss)")
       lastVote = vote
       send(.vote(vote))
     case .progressed(let training, let progress):
@@ -203,21 +203,21 @@ actor TrainingWorker {
   }
 
   private func open(_ plan: StepPlan) async {
-    guard !latestEpoch.isVoid(plan.training, epoch: plan.epoch), let state,
-      state.plan.training == plan.training, state.plan.isCurrent(epoch: plan.epoch)
+    guard !latestAttempt.isVoid(plan.training, attempt: plan.attempt), let state,
+      state.plan.training == plan.training, state.plan.isCurrent(attempt: plan.attempt)
     else { return }
-    if epoch == plan.epoch {
+    if attempt == plan.attempt {
       if let lastVote { send(.vote(lastVote)) }
       return
     }
     if let before = plan.before, step == plan.step - 1 { await apply(before) }
     if step != plan.step || plan.isComputedAnew { sums.recycle() }
-    epoch = plan.epoch
+    attempt = plan.attempt
     step = plan.step
     isComputedAnew = plan.isComputedAnew
     lastVote = nil
     times = RankTimes()
-    log.debug("\(plan.training) step \(plan.step), epoch \(plan.epoch): begun")
+    log.debug("\(plan.training) step \(plan.step), epoch \(plan.attempt): begun")
     do {
       try await exchange.open(plan)
     } catch {
@@ -244,8 +244,8 @@ actor TrainingWorker {
     times.ranks = plan.rankOwners.count { $0 == place }
     var rest = program[...]
     while let instruction = rest.popFirst() {
-      if latestEpoch.isVoid(plan.training, epoch: plan.epoch) {
-        return sums.setAside(virtualRanks: plan.rankOwners.count)
+      if latestAttempt.isVoid(plan.training, attempt: plan.attempt) {
+        return sums.quarantined(virtualRanks: plan.rankOwners.count)
       }
       switch instruction {
       case .push(let rank):
@@ -261,7 +261,7 @@ actor TrainingWorker {
       case .add: sums.add(on: compute)
       case .emit(let node):
         let sum = sums.finish(node)
-        await exchange.computed(node, sum.values, ranks: sum.ranks, epoch: plan.epoch)
+        await exchange.computed(node, sum.values, ranks: sum.ranks, attempt: plan.attempt)
       }
     }
   }
@@ -285,7 +285,7 @@ actor TrainingWorker {
       // Do not wait: the cells of a step may arrive in any order.
       Task {
         await exchange.computed(
-          node, sum.result, ranks: ranks, cells: finished, epoch: plan.epoch)
+          node, sum.result, ranks: ranks, cells: finished, attempt: plan.attempt)
       }
     }
     sums.push(sum, found, check: check)
@@ -302,7 +302,7 @@ actor TrainingWorker {
       step: plan.step, rank: rank, into: gradient, finished: finished)
     let taken = clock.now - begun
     times.took(taken)
-    log.debug("\(plan.training) step \(plan.step), epoch \(plan.epoch): rank \(rank) in \(taken)")
+    log.debug("\(plan.training) step \(plan.step), epoch \(plan.attempt): rank \(rank) in \(taken)")
     return RankStatistics(rank: rank, loss ?? LossSum(loss: 0, tokens: 0))
   }
 
@@ -310,7 +310,7 @@ actor TrainingWorker {
   /// while the rest is computed.
   private func apply(_ totals: StepTotals) async {
     guard let state else { return }
-    let updates = await exchange.commit(step: step, epoch: totals.epoch)
+    let updates = await exchange.commit(step: step, attempt: totals.attempt)
     for start in stride(from: 0, to: updates.count, by: Self.cellsAtOnce) {
       let some = updates[start..<min(start + Self.cellsAtOnce, updates.count)]
       var changes: [Int: FloatBuffer] = [:]
@@ -341,11 +341,11 @@ actor TrainingWorker {
   }
 
   private func load(_ shard: Int, _ plan: StepPlan) async {
-    guard plan.epoch == epoch, let state, let base = plan.base else { return }
+    guard plan.attempt == attempt, let state, let base = plan.base else { return }
     do {
       let loaded = try await loader.replicaState(
         of: shard, shards: plan.shards.count, weights: state.weights, base, state.plan.recipe)
-      await exchange.loaded(shard: shard, loaded, epoch: plan.epoch)
+      await exchange.loaded(shard: shard, loaded, attempt: plan.attempt)
     } catch {
       fail(error)
     }
@@ -355,7 +355,7 @@ actor TrainingWorker {
     await exchange.end()
     state = nil
     // Epochs of the next training start from 1 again.
-    epoch = 0
+    attempt = 0
     lastVote = nil
     sums = RankSums(count: 0, .f32)
     trainingStatus.set(nil)

@@ -39,8 +39,8 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
     student = try generation(settings.models.student)
     let outline = try ModelOutline(settings.models.student.path)
     let recipes =
-      (settings.data.hasStage1 ? [settings.pretrain] : [])
-      + (settings.method.iterations > 0 ? [settings.tune] : [])
+      (settings.data.hasPretraining ? [settings.pretrain] : [])
+      + (settings.method.iterations > 0 ? [settings.finetune] : [])
     let needs = recipes.map { recipe in
       outline.trainingMemory(
         TrainedParts(recipe), rows: max(rows, Trainer.standardRowsPerPass),

@@ -20,7 +20,7 @@ public struct WorkerOptions: Sendable {
   public var memoryBytes: Int64?
   /// Limit of the disk cache. Nil: most of the free disk space.
   public var cacheBytes: Int64?
-  /// Limit of the features of pictures on disk. Nil: a tenth of the free disk space.
+  /// Limit of the features of images on disk. Nil: a tenth of the free disk space.
   public var featureBytes: Int64?
   /// The first two free ones are for connections of other workers.
   public var ports: ClosedRange<Int>
@@ -89,8 +89,8 @@ public enum WorkerError: Error, CustomStringConvertible {
       "the coordinator speaks version \(ours) of the protocol, this worker version \(yours): "
         + "install the same version of comd on both"
     case .refused(.kernelSet(let ours, let yours))
-    where ours.hasPrefix(outsideAnswers) != yours.hasPrefix(outsideAnswers):
-      yours.hasPrefix(outsideAnswers)
+    where ours.hasPrefix(externalAnswers) != yours.hasPrefix(externalAnswers):
+      yours.hasPrefix(externalAnswers)
         ? "the run's settings have no `engine.serve`: start the worker without --engine"
         : "the run's settings have `engine.serve`: start the worker with --engine, and a file with "
           + "the commands of this machine"
@@ -172,7 +172,7 @@ public struct WorkerService: Sendable {
       features: FeatureFiles(folder: folder, bytesMax: options.featureBytes))
     let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
     let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
-    let fence = EpochFence()
+    let fence = AttemptFence()
     let uploads = UploadQueue(
       library: library, blobs: blobs, folder: folder, control: control, log: log)
     let rank = try TrainingWorker(
@@ -184,7 +184,7 @@ public struct WorkerService: Sendable {
       library: library, compute: compute, memoryBytes: options.memoryBytes.map { Int($0) })
     let activity = Activity()
     let outside = try options.engine.map {
-      try OutsideEngine(
+      try ExternalEngine(
         $0, own: own, library: library, blobs: blobs, cache: cache, folder: folder + "/engine",
         activity: activity, log: log)
     }
@@ -192,9 +192,9 @@ public struct WorkerService: Sendable {
       identity: WorkerSession.Identity(
         worker: me, threads: options.threads,
         memoryBytes: options.memoryBytes ?? Int64(ProcessInfo.processInfo.physicalMemory),
-        kernelSet: (options.engine?.serve == nil ? "" : outsideAnswers) + compute.kernelSet,
+        kernelSet: (options.engine?.serve == nil ? "" : externalAnswers) + compute.kernelSet,
         peerEndpoint: announced(mesh.endpoint, host: options.advertised),
-        peerPublicKey: peerKeys.publicKey, canTune: options.engine?.train != nil),
+        peerPublicKey: peerKeys.publicKey, canFineTune: options.engine?.train != nil),
       control: control, spool: spool, library: library,
       generation: outside ?? own, rank: rank, links: links, activity: activity,
       awayMax: options.awayMax, log: log)

@@ -20,7 +20,7 @@ actor WorkerSession {
     var peerEndpoint: String
     var peerPublicKey: String
     /// By a command of this machine.
-    var canTune: Bool
+    var canFineTune: Bool
   }
 
   /// Maximum jobs computed at once by this project's own engine.
@@ -193,10 +193,10 @@ actor WorkerSession {
     let clock = ContinuousClock()
     while !Task.isCancelled {
       let begun = clock.now
-      let (reports, goesOn) = await generation.step()
+      let (reports, continues) = await generation.step()
       heartbeats.worked(clock.now - begun)
       if !reports.isEmpty { finish(reports) }
-      if !goesOn { await steps.wait() }
+      if !continues { await steps.wait() }
     }
   }
 
@@ -291,7 +291,7 @@ actor WorkerSession {
           protocolVersion: protocolVersion, worker: identity.worker, threads: identity.threads,
           memoryBytes: identity.memoryBytes, kernelSet: identity.kernelSet,
           peerEndpoint: identity.peerEndpoint, peerPublicKey: identity.peerPublicKey,
-          models: await library.onDisk + (identity.canTune ? [OutsideTuning.model] : []))))
+          models: await library.onDisk + (identity.canFineTune ? [ExternalFineTuning.model] : []))))
   }
 
   private func updateHeartbeat() {

@@ -67,7 +67,7 @@ struct BlobTests {
   }
 
   @Test("whose writing was cut off is not there, and its rest is removed at the next start")
-  func cutOff() throws {
+  func truncated() throws {
     try withFolder { folder in
       let rest = folder.path + "/incoming/half"
       try Data(large).write(to: URL(filePath: rest))
@@ -158,12 +158,12 @@ struct ModelManifestTests {
       // Of the same size: a model that was tuned further.
       let config = other.path("config.json")
       let size = try #require(FileManager.default.contents(atPath: config)).count
-      let tuned = Data(repeating: 7, count: size)
-      try tuned.write(to: URL(filePath: config), options: .atomic)
+      let fineTuned = Data(repeating: 7, count: size)
+      try fineTuned.write(to: URL(filePath: config), options: .atomic)
       #expect(throws: BlobError.taken(path: config)) {
         try folder.materialize(manifest, at: other.path)
       }
-      #expect(FileManager.default.contents(atPath: config) == tuned)
+      #expect(FileManager.default.contents(atPath: config) == fineTuned)
     }
   }
 }

@@ -11,7 +11,7 @@ struct SHA256Tests {
   }
 
   @Test("does not depend on how the bytes come in pieces")
-  func pieces() {
+  func chunks() {
     let bytes = (0..<1000).map { UInt8(truncatingIfNeeded: $0 * 31) }
     for cut in [0, 1, 63, 64, 65, 999, 1000] {
       var hash = IncrementalHash()
@@ -36,11 +36,11 @@ struct RequestAddressTests {
 
   @Test("differs whenever anything differs that the result depends on")
   func differs() {
-    let picture = Digest(hashing: "picture".utf8)
+    let image = Digest(hashing: "picture".utf8)
     let requests = [
       Self.request([.text("ab")]), Self.request([.text("a"), .text("b")]),
-      Self.request([.control("ab")]), Self.request([.text("ab"), .image(picture)]),
-      Self.request([.image(picture), .text("ab")]), Self.request([.text("ab")], seed: 2),
+      Self.request([.special("ab")]), Self.request([.text("ab"), .image(image)]),
+      Self.request([.image(image), .text("ab")]), Self.request([.text("ab")], seed: 2),
       Self.request([.text("ab")], stops: ["</s>"]),
       Self.request([.text("ab")], stops: ["</s", ">"]),
     ]

@@ -5,42 +5,42 @@ import TestSupport
 import Testing
 
 /// Three pieces and a bit.
-private let content = randomBytes(3 * pieceBytes + 5)
+private let content = randomBytes(3 * chunkBytes + 5)
 private let blob = Digest(hashing: content)
 
-private func list() throws -> PieceList {
+private func list() throws -> ChunkList {
   try withTemporaryFolder { folder in
     try Data(content).write(to: URL(filePath: folder + "/file"))
-    let (pieces, whole) = try PieceList.reading(folder + "/file")
+    let (chunks, whole) = try ChunkList.reading(folder + "/file")
     #expect(whole == blob)
-    return pieces
+    return chunks
   }
 }
 
-private func piece(_ index: Int) -> [UInt8] {
-  Array(content[(index * pieceBytes)..<min(content.count, (index + 1) * pieceBytes)])
+private func chunk(_ index: Int) -> [UInt8] {
+  Array(content[(index * chunkBytes)..<min(content.count, (index + 1) * chunkBytes)])
 }
 
 @Suite("The list of a blob's pieces")
-struct PieceListTests {
+struct ChunkListTests {
   @Test("has a digest for each, and comes back from its bytes")
   func bytes() throws {
     let list = try list()
     #expect(list.count == 4 && list.size == Int64(content.count))
     #expect(list.digests[3] == Digest(hashing: content.suffix(5)))
-    #expect(PieceList(size: list.size, bytes: list.bytes) == list)
-    #expect(PieceList(size: list.size, bytes: list.bytes.dropLast(32)) == nil)
-    #expect(PieceList(size: Int64(pieceBytes), bytes: list.bytes) == nil)
-    #expect(list.range(3) == (Int64(3 * pieceBytes), 5))
+    #expect(ChunkList(size: list.size, bytes: list.bytes) == list)
+    #expect(ChunkList(size: list.size, bytes: list.bytes.dropLast(32)) == nil)
+    #expect(ChunkList(size: Int64(chunkBytes), bytes: list.bytes) == nil)
+    #expect(list.range(3) == (Int64(3 * chunkBytes), 5))
   }
 
   @Test("of an empty blob has one empty piece")
   func empty() throws {
     try withTemporaryFolder { folder in
       try Data().write(to: URL(filePath: folder + "/file"))
-      let (pieces, whole) = try PieceList.reading(folder + "/file")
-      #expect(pieces == PieceList(only: whole, size: 0))
-      #expect(pieces.range(0) == (0, 0))
+      let (chunks, whole) = try ChunkList.reading(folder + "/file")
+      #expect(chunks == ChunkList(only: whole, size: 0))
+      #expect(chunks.range(0) == (0, 0))
     }
   }
 }
@@ -52,13 +52,13 @@ struct PartialBlobTests {
     try withTemporaryFolder { path in
       let folder = try BlobFolder(path: path)
       let partial = try folder.receive(blob, in: try list())
-      for index in [2, 0, 3] { try partial.put(piece(index), as: index) }
+      for index in [2, 0, 3] { try partial.put(chunk(index), as: index) }
       #expect(partial.here.count == 3 && !folder.has(blob))
-      let middle = Int64(2 * pieceBytes + 7)
-      #expect(try partial.read(offset: middle, length: 9) == Array(piece(2)[7..<16]))
-      #expect(try partial.read(offset: Int64(pieceBytes), length: 9) == nil)
+      let middle = Int64(2 * chunkBytes + 7)
+      #expect(try partial.read(offset: middle, length: 9) == Array(chunk(2)[7..<16]))
+      #expect(try partial.read(offset: Int64(chunkBytes), length: 9) == nil)
       #expect(try partial.read(offset: Int64(content.count), length: 9) == nil)
-      try partial.put(piece(1), as: 1)
+      try partial.put(chunk(1), as: 1)
       try partial.publish()
       #expect(try folder.read(blob) == content)
     }
@@ -68,11 +68,11 @@ struct PartialBlobTests {
   func broken() throws {
     try withTemporaryFolder { path in
       let partial = try BlobFolder(path: path).receive(blob, in: try list())
-      var wrong = piece(1)
+      var wrong = chunk(1)
       wrong[77] ^= 1
-      #expect(throws: BlobError.piece(blob, index: 1)) { try partial.put(wrong, as: 1) }
-      #expect(throws: BlobError.piece(blob, index: 1)) { try partial.put(piece(0), as: 1) }
-      #expect(throws: BlobError.piece(blob, index: 3)) { try partial.put(piece(3) + [0], as: 3) }
+      #expect(throws: BlobError.chunk(blob, index: 1)) { try partial.put(wrong, as: 1) }
+      #expect(throws: BlobError.chunk(blob, index: 1)) { try partial.put(chunk(0), as: 1) }
+      #expect(throws: BlobError.chunk(blob, index: 3)) { try partial.put(chunk(3) + [0], as: 3) }
       #expect(partial.here.count == 0)
     }
   }
@@ -83,12 +83,12 @@ struct PartialBlobTests {
       let list = try list()
       do {
         let partial = try BlobFolder(path: path).receive(blob, in: list)
-        for index in [0, 2] { try partial.put(piece(index), as: index) }
+        for index in [0, 2] { try partial.put(chunk(index), as: index) }
       }
       let file = path + "/incoming/\(blob.hex).part"
       let handle = try FileHandle(forUpdating: URL(filePath: file))
-      try handle.seek(toOffset: UInt64(2 * pieceBytes + 5))
-      try handle.write(contentsOf: Data([piece(2)[5] ^ 1]))
+      try handle.seek(toOffset: UInt64(2 * chunkBytes + 5))
+      try handle.write(contentsOf: Data([chunk(2)[5] ^ 1]))
       try handle.close()
       let partial = try BlobFolder(path: path).receive(blob, in: list)
       #expect(partial.here.contains(0) && partial.here.count == 1)

@@ -4,7 +4,7 @@ import BlobStore
 import TestSupport
 import Testing
 
-private let content = randomBytes(2 * pieceBytes + 5)
+private let content = randomBytes(2 * chunkBytes + 5)
 private let blob = Digest(hashing: content)
 
 /// The uploads of workers, and the run's own blobs.
@@ -74,7 +74,7 @@ struct BlobWriterTests {
   @Test("goes on after a restart with what the disk has kept")
   func restart() throws {
     let folder = try TemporaryFolder()
-    let half = Array(content.prefix(pieceBytes + 9))
+    let half = Array(content.prefix(chunkBytes + 9))
     try Folders(in: folder).begin().append(half)
     let folders = try Folders(in: folder)
     let writer = try folders.begin()

@@ -23,7 +23,7 @@ struct GenerationRequestTests {
     otherModel.model = Digest(words: (1, 2, 3, 5))
     let requests = [
       request([.text("ab")]), otherModel, request([.text("a"), .text("b")]),
-      request([.control("ab")]), request([.text("ab"), .image(digest)]),
+      request([.special("ab")]), request([.text("ab"), .image(digest)]),
       request([.image(digest), .text("ab")]), request([]), request([.text("")]),
       request([.text("ab")], temperature: 0), request([.text("ab")], topP: 0.9),
       request([.text("ab")], maxTokens: 9), request([.text("ab")], seed: 2),
@@ -41,7 +41,7 @@ struct GenerationRequestTests {
 
   @Test("has the same byte string from version to version, so that results are found again")
   func pinned() {
-    let bytes = request([.text("é"), .control("</s>"), .image(digest)], stops: ["</s>"])
+    let bytes = request([.text("é"), .special("</s>"), .image(digest)], stops: ["</s>"])
       .canonicalBytes
     #expect(bytes.count == 14 + 32 + 8 + (9 + 2) + (9 + 4) + (9 + 32) + 5 * 8 + (9 + 4))
     #expect(bytes.starts(with: Array("comd-request-1".utf8) + digest.bytes))

@@ -10,8 +10,8 @@ struct TrainingPlanTests {
       training: .pretraining, model: digest, dataset: digest,
       recipe: TrainingRecipe(learningRate: 1, trained: .all, seed: 1), stepsTotal: 5,
       checkpoint: nil)
-    #expect(plan.isCurrent(epoch: 1))
+    #expect(plan.isCurrent(attempt: 1))
     plan.rollbackGeneration = 7
-    #expect([6, 7, 8].map { plan.isCurrent(epoch: $0) } == [false, false, true])
+    #expect([6, 7, 8].map { plan.isCurrent(attempt: $0) } == [false, false, true])
   }
 }

@@ -23,7 +23,7 @@ struct Conductor {
   var scores: [Int]
 
   init(
-    instructions: Int, pictures: Int = 1, input: RunInput = testInput(),
+    instructions: Int, images: Int = 1, input: RunInput = testInput(),
     scores: [Int] = [], change: (inout RunSettings) -> Void = { _ in },
     reply: @escaping (Job) -> String?
   ) {
@@ -32,14 +32,14 @@ struct Conductor {
     var settings = testSettings()
     settings.reuse = false
     // No training has anything to do.
-    settings.tune.epochs = 0
+    settings.finetune.epochs = 0
     change(&settings)
     driver = Driver(instructions: 0)
     driver.machine = RunMachine(
       settings: settings, restored: RestoredRun(), address: testAddress, at: .zero)
-    perform(driver.handle(.prepared(input, pool: testPool(instructions, pictures))))
+    perform(driver.handle(.prepared(input, pool: testPool(instructions, images))))
     var hello = testHello(alice)
-    hello.models = [OutsideTuning.model]
+    hello.models = [ExternalFineTuning.model]
     perform(driver.say(.hello(hello), alice))
     for _ in 0..<1000 where !isFinished { perform(driver.beat(alice, credit: 4, busy: 40)) }
   }

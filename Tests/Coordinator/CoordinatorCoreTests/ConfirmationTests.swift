@@ -190,7 +190,7 @@ struct ConfirmationTests {
     }
     let question = JobKind.teacherAnswer(InstructionID(1))
     #expect(notes.contains(.quarantined(JobID(1), question, .disputed(["alice", "bob"]))))
-    #expect(!notes.contains { if case .computesWrongly = $0 { true } else { false } })
+    #expect(!notes.contains { if case .corruptsResults = $0 { true } else { false } })
   }
 
   @Test("is still to be confirmed after a restart")
@@ -227,7 +227,7 @@ struct ConfirmationTests {
   func servers() throws {
     var driver = Driver(instructions: 1) {
       $0.verification = all
-      $0.hasOutsideAnswers = true
+      $0.hasExternalEngine = true
     }
     _ = driver.join(alice, kernelSet: "server+k")
     _ = driver.join(bob, kernelSet: "server+k")

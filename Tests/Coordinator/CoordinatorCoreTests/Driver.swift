@@ -11,7 +11,7 @@ struct Driver {
   private var stored = StoredResults()
 
   init(
-    instructions: Int = 3, pictures: Int = 2, restored: RestoredRun = RestoredRun(),
+    instructions: Int = 3, imageCount: Int = 2, restored: RestoredRun = RestoredRun(),
     input: RunInput = testInput(), reuse: Bool = false,
     change: (inout RunSettings) -> Void = { _ in }
   ) {
@@ -20,7 +20,7 @@ struct Driver {
     change(&settings)
     machine = RunMachine(
       settings: settings, restored: restored, address: testAddress, at: .zero)
-    _ = machine.handle(.prepared(input, pool: testPool(instructions, pictures)), at: .zero)
+    _ = machine.handle(.prepared(input, pool: testPool(instructions, imageCount)), at: .zero)
   }
 
   /// What follows; what the machine asks of the store about results is answered at once.
@@ -139,10 +139,10 @@ func testInput(captions: Bool = false, items: Int = 0) -> RunInput {
       ])
 }
 
-func testPool(_ count: Int, _ pictures: Int) -> [Instruction] {
+func testPool(_ count: Int, _ imageCount: Int) -> [Instruction] {
   (0..<count).map { place in
     Instruction(
-      id: InstructionID(Int64(place + 1)), images: [digest(UInt64(place % pictures))],
+      id: InstructionID(Int64(place + 1)), images: [digest(UInt64(place % imageCount))],
       text: "question \(place)", task: .conversation,
       lineage: .imported(record: "r", turn: place))
   }
@@ -155,7 +155,7 @@ func testSettings() -> RunSettings {
     return RunSettings(
       run: "test", method: Method(iterations: 1), prompts: try PromptSet(),
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role,
-      judge: role, augmentor: role, pretrain: recipe, tune: recipe)
+      judge: role, augmentor: role, pretrain: recipe, finetune: recipe)
   } catch {
     preconditionFailure("the default prompts are sound: \(error)")
   }

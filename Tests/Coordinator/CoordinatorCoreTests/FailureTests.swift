@@ -241,7 +241,7 @@ struct JobFailureTests {
     #expect(failed > 0 && failed < 30)
     #expect(all.failure == nil)
     #expect(!all.persisted.contains { if case .quarantined = $0 { true } else { false } })
-    #expect(driver.machine.phase == .tuning(iteration: 1))
+    #expect(driver.machine.phase == .fineTuning(iteration: 1))
   }
 
   @Test(
@@ -268,19 +268,19 @@ struct JobFailureTests {
   }
 
   @Test("or not, a judge without scores ends the run with a remedy", arguments: 0...3)
-  func unjudged(givenUp: Int) {
-    let failure = RunFailure.nothingLearned(
-      .assessing(iteration: 1), jobs: 3, givenUp: givenUp, first: [])
-    #expect(failure.description.contains("`method.scores: agreement`") == (givenUp < 3))
+  func unjudged(quarantined: Int) {
+    let failure = RunFailure.noUsableResults(
+      .assessing(iteration: 1), jobs: 3, quarantined: quarantined, first: [])
+    #expect(failure.description.contains("`method.scores: agreement`") == (quarantined < 3))
   }
 
   @Test("all of them, in a phase as small as can be, end the run: nothing was learned")
-  func nothingLearned() {
+  func noUsableResults() {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
     var effects = driver.beat(alice, credit: 1)
     while let next = effects.assignments(to: alice).first { effects = driver.fail(next, on: alice) }
-    guard case .nothingLearned(.answering(iteration: 1), jobs: 1, givenUp: 1, _) = effects.failure
+    guard case .noUsableResults(.answering(iteration: 1), jobs: 1, quarantined: 1, _) = effects.failure
     else {
       Issue.record("\(effects)")
       return

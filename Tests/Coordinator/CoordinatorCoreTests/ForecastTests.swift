@@ -21,8 +21,8 @@ struct ForecastTests {
 
   @Test("needs each kind of phase that is still to come to have been there once")
   func unknown() {
-    let (forecast, now) = forecast(until: .tuning(iteration: 1))
-    #expect(forecast.remaining(in: .tuning(iteration: 1), left: 5, iterations: 3, at: now) == nil)
+    let (forecast, now) = forecast(until: .fineTuning(iteration: 1))
+    #expect(forecast.remaining(in: .fineTuning(iteration: 1), left: 5, iterations: 3, at: now) == nil)
   }
 
   @Test("adds up the phases that follow, each as long as it was before")

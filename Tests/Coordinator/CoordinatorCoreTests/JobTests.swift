@@ -36,7 +36,7 @@ struct JobTests {
   }
 
   @Test("whose answer is cut off is no news, until one in ten is")
-  func cutOff() throws {
+  func truncated() throws {
     var driver = Driver(instructions: 40)
     _ = driver.join(alice)
     var notes: [Note] = []
@@ -48,8 +48,8 @@ struct JobTests {
       effects = driver.say(.reports([JobReport(assignment, .success(result))]), alice)
       notes += effects.notes
     }
-    let said = notes.filter { if case .answersCutOff = $0 { true } else { false } }
-    #expect(said == [.answersCutOff(10, of: 30)])
+    let said = notes.filter { if case .answersTruncated = $0 { true } else { false } }
+    #expect(said == [.answersTruncated(10, of: 30)])
   }
 
   @Test("goes to nobody else while its worker says that it holds it")
@@ -194,7 +194,7 @@ struct JobTests {
 
   @Test("that asks the same as another follows it and is computed once")
   func following() throws {
-    // Without a picture the blind student is asked exactly what the student is asked.
+    // Without an image the blind student is asked exactly what the student is asked.
     var driver = Driver(instructions: 0, input: testInput(items: 1))
     _ = driver.join(alice)
     let assignments = driver.beat(alice, credit: 9).assignments(to: alice)
@@ -262,8 +262,8 @@ struct JobTests {
 struct PlacementTests {
   @Test("keeps the jobs of a picture on one worker")
   func affinity() {
-    // Three jobs about each of four pictures, in turns: the pool's own order mixes them.
-    var driver = Driver(instructions: 12, pictures: 4)
+    // Three jobs about each of four images, in turns: the pool's own order mixes them.
+    var driver = Driver(instructions: 12, images: 4)
     _ = driver.join(alice)
     _ = driver.join(bob)
     var queues = [alice, bob].map { driver.beat($0, credit: 1).assignments(to: $0) }
@@ -277,13 +277,13 @@ struct PlacementTests {
     }
     #expect(shown.map(\.count) == [6, 6])
     #expect(Set(shown[0]).isDisjoint(with: shown[1]))
-    // And one picture after the other.
-    for pictures in shown { #expect(zip(pictures, pictures.dropFirst()).count { $0 != $1 } == 1) }
+    // And one image after the other.
+    for images in shown { #expect(zip(images, images.dropFirst()).count { $0 != $1 } == 1) }
   }
 
   @Test("gives an idle worker a whole picture of a busy one")
   func stealing() throws {
-    var driver = Driver(instructions: 8, pictures: 1) { $0.limits.heldJobsMax = 2 }
+    var driver = Driver(instructions: 8, images: 1) { $0.limits.heldJobsMax = 2 }
     _ = driver.join(alice)
     #expect(driver.beat(alice, credit: 2).assignments(to: alice).count == 2)
     _ = driver.join(bob)
@@ -294,7 +294,7 @@ struct PlacementTests {
 
   @Test("never gives more than the worker wants, nor than the limit allows")
   func credits() {
-    var driver = Driver(instructions: 50, pictures: 9) { $0.limits.heldJobsMax = 5 }
+    var driver = Driver(instructions: 50, images: 9) { $0.limits.heldJobsMax = 5 }
     _ = driver.join(alice)
     #expect(driver.beat(alice, credit: 3).assignments(to: alice).count == 3)
     _ = driver.join(bob)
@@ -305,7 +305,7 @@ struct PlacementTests {
 
   @Test("shares the last jobs instead of giving them all to whoever asks first")
   func fairness() {
-    var driver = Driver(instructions: 4, pictures: 4)
+    var driver = Driver(instructions: 4, images: 4)
     _ = driver.join(alice)
     _ = driver.join(bob)
     #expect(driver.beat(alice, credit: 9).assignments(to: alice).count == 2)
@@ -315,7 +315,7 @@ struct PlacementTests {
   /// What reports taken in and jobs handed out cost, until `count` jobs are done: nanoseconds of
   /// this thread's own time for each, so that it does not matter what else the machine does.
   private func nanosecondsPerDecision(jobs count: Int) -> Double {
-    var driver = Driver(instructions: count, pictures: count / 5)
+    var driver = Driver(instructions: count, images: count / 5)
     let workers = (0..<8).map { WorkerID(name: "w\($0)", incarnation: 1) }
     var queues: [[Assignment]] = []
     let start = threadNanoseconds()
@@ -332,7 +332,7 @@ struct PlacementTests {
       }
     }
     let time = threadNanoseconds() - start
-    #expect(driver.machine.phase == .tuning(iteration: 1))
+    #expect(driver.machine.phase == .fineTuning(iteration: 1))
     return Double(time) / Double(count)
   }
 

@@ -8,7 +8,7 @@ struct LateJobTests {
   /// Alice was given all of eight jobs, ended some of them after a second, and holds the last one;
   /// Bob has nothing to do.
   private func aliceIsLate(ended: Int) throws -> (Driver, late: Assignment, others: [Assignment]) {
-    var driver = Driver(instructions: 8, pictures: 1)
+    var driver = Driver(instructions: 8, images: 1)
     _ = driver.join(alice)
     let all = driver.beat(alice, credit: 8).assignments(to: alice)
     #expect(all.count == 8)
@@ -41,7 +41,7 @@ struct LateJobTests {
 
   @Test("is tried by an idle worker also while its worker has another one's result to confirm")
   func besideConfirmations() throws {
-    var driver = Driver(instructions: 9, pictures: 1) {
+    var driver = Driver(instructions: 9, images: 1) {
       $0.verification = Verification(share: 1, seed: 1)
     }
     _ = driver.join(alice)
@@ -118,7 +118,7 @@ struct LateJobTests {
 struct DeadlyJobTests {
   @Test("is done alone after two losses, and set aside when three workers were lost with it alone")
   func isolated() throws {
-    var driver = Driver(instructions: 6, pictures: 1)
+    var driver = Driver(instructions: 6, images: 1)
     var incarnation: UInt64 = 0
     /// A process starts, takes what it is given, says that it holds it, and is gone.
     func die(_ driver: inout Driver) -> (jobs: [JobID], effects: [Effect]) {
@@ -143,10 +143,10 @@ struct DeadlyJobTests {
       }
       let (jobs, effects) = die(&driver)
       #expect(jobs == [JobID(1)])
-      let isSetAside = effects.notes.contains {
+      let isQuarantined = effects.notes.contains {
         if case .quarantined(JobID(1), _, .lostWorkers(3)) = $0 { true } else { false }
       }
-      #expect(isSetAside == (round == 3))
+      #expect(isQuarantined == (round == 3))
     }
     // The innocent ones are done, one by one, and then the others together.
     incarnation += 1
@@ -162,7 +162,7 @@ struct DeadlyJobTests {
 
   @Test("is not one whose worker said goodbye, or never said that it has the job")
   func innocent() throws {
-    var driver = Driver(instructions: 2, pictures: 1)
+    var driver = Driver(instructions: 2, images: 1)
     for incarnation: UInt64 in 1...6 {
       let worker = WorkerID(name: "alice", incarnation: incarnation)
       _ = driver.join(worker)

@@ -65,7 +65,7 @@ import Testing
     #expect(effects.steps(to: alice).map { $0.members.map(\.worker) } == [[alice, bob]])
   }
 
-  @Test("are members together again when they have shown that they can") func mended() throws {
+  @Test("are members together again when they have shown that they can") func fixed() throws {
     var group = try group([alice, bob])
     let alone = try #require(group.driver.say(unreachable(bob), alice).steps(to: alice).last)
     let next = try group.step(alone)

@@ -82,7 +82,7 @@ struct MembershipTests {
 
   @Test("without a connection gets nothing new; within a second its work goes to others")
   func disconnected() throws {
-    var driver = Driver(instructions: 2, pictures: 1)
+    var driver = Driver(instructions: 2, images: 1)
     _ = driver.join(alice)
     let job = try #require(driver.beat(alice, credit: 1).assignments(to: alice).first).job
     #expect(driver.handle(.disconnected(alice)).notes == [.disconnected(alice)])

@@ -71,7 +71,7 @@ struct MovingTests {
     _ = group.vote(alice, plan)
     let late = pass(.seconds(400), &group, step: plan.step, [alice, bob])
     var again = try #require(late.steps(to: alice).last)
-    #expect(again.step == plan.step && again.epoch > plan.epoch)
+    #expect(again.step == plan.step && again.attempt > plan.attempt)
     #expect(again.acquired(by: bob).isEmpty)
     var counts: [Int] = []
     for _ in 0..<4 {

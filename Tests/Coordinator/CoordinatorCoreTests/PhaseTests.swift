@@ -9,7 +9,7 @@ struct PhaseTests {
   /// Difficult, with a fresh proposal for everything.
   private func replies(_ job: Job) -> String? {
     switch job.purpose {
-    case .teacherAnswer, .evaluation, .tuning: "an answer"
+    case .teacherAnswer, .evaluation, .fineTuning: "an answer"
     case .studentAnswer: "something else"
     case .judgement(_, _, .teacherFirst, _): "9 2"
     case .judgement(_, _, .studentFirst, _): "2 9"
@@ -21,12 +21,12 @@ struct PhaseTests {
   @Test("goes through its phases in order, and augments after every iteration but the last")
   func phases() {
     let run = Conductor(
-      instructions: 2, pictures: 2, change: { $0.method.iterations = 2 }, reply: replies)
+      instructions: 2, images: 2, change: { $0.method.iterations = 2 }, reply: replies)
     #expect(
       run.phases == [
         .pretraining, .evaluating(iteration: 0), .answering(iteration: 1),
-        .tuning(iteration: 1), .evaluating(iteration: 1), .assessing(iteration: 1),
-        .augmenting(iteration: 1), .answering(iteration: 2), .tuning(iteration: 2),
+        .fineTuning(iteration: 1), .evaluating(iteration: 1), .assessing(iteration: 1),
+        .augmenting(iteration: 1), .answering(iteration: 2), .fineTuning(iteration: 2),
         .evaluating(iteration: 2), .assessing(iteration: 2), .finished,
       ])
     #expect(run.requests.last == .finish(.allIterations))
@@ -36,7 +36,7 @@ struct PhaseTests {
   @Test("asks the teacher once for each instruction, whatever the number of iterations")
   func teacherOnce() {
     let run = Conductor(
-      instructions: 3, pictures: 3, change: { $0.method.iterations = 3 }, reply: replies)
+      instructions: 3, images: 3, change: { $0.method.iterations = 3 }, reply: replies)
     var asked: [InstructionID] = []
     for job in run.jobs {
       if case .teacherAnswer(let id) = job.purpose { asked.append(id) }
@@ -97,21 +97,21 @@ struct PhaseTests {
   }
 
   @Test("has a worker's command tune the student, if the settings name one, and asks the new one")
-  func tunedOutside() throws {
+  func fineTunedExternally() throws {
     let run = Conductor(
       instructions: 2,
       change: {
-        $0.tune.epochs = 3
-        $0.tuningCommand = "train.sh"
+        $0.finetune.epochs = 3
+        $0.fineTuningCommand = "train.sh"
       }
     ) { job in
-      guard case .tuning(let iteration) = job.purpose else { return replies(job) }
+      guard case .fineTuning(let iteration) = job.purpose else { return replies(job) }
       return digest(UInt64(60 + iteration)).hex
     }
-    let tunings = run.jobs.filter { if case .tuning = $0.purpose { true } else { false } }
-    let tuning = try #require(tunings.first.flatMap { OutsideTuning($0.request.prompt) })
-    #expect(tuning.student == testInput().student && tuning.samples == digest(5))
-    #expect(tuning.options["epochs"] == "3" && tuning.options["command"] == "train.sh")
+    let fineTunings = run.jobs.filter { if case .fineTuning = $0.purpose { true } else { false } }
+    let fineTuning = try #require(fineTunings.first.flatMap { ExternalFineTuning($0.request.prompt) })
+    #expect(fineTuning.student == testInput().student && fineTuning.samples == digest(5))
+    #expect(fineTuning.options["epochs"] == "3" && fineTuning.options["command"] == "train.sh")
     let answering = run.jobs.first { if case .studentAnswer = $0.purpose { true } else { false } }
     #expect(answering?.request.model == digest(61))
     #expect(run.isFinished)
@@ -123,7 +123,7 @@ struct PhaseTests {
       switch job.purpose {
       case .teacherAnswer: "what the teacher says"
       case .studentAnswer: "what the student says"
-      case .judgement, .evaluation, .tuning, .newInstruction: replies(job)
+      case .judgement, .evaluation, .fineTuning, .newInstruction: replies(job)
       }
     }
     var shown: [PresentationOrder: GenerationRequest] = [:]
@@ -154,7 +154,7 @@ struct PhaseTests {
       case .judgement(_, _, .teacherFirst, let attempt): attempt < 3 ? "hm" : "8 4"
       case .judgement(_, _, .studentFirst, _): "3 9"
       case .teacherAnswer: "what the teacher says"
-      case .studentAnswer, .evaluation, .tuning, .newInstruction: "text"
+      case .studentAnswer, .evaluation, .fineTuning, .newInstruction: "text"
       }
     }
     let judgements = run.jobs.filter {
@@ -208,12 +208,12 @@ struct PhaseTests {
       switch job.purpose {
       case .judgement(let id, _, .teacherFirst, _): id.number <= 2 ? "9 1" : "9 9"
       case .judgement(let id, _, .studentFirst, _): id.number <= 2 ? "1 9" : "9 9"
-      case .teacherAnswer, .studentAnswer, .evaluation, .tuning, .newInstruction: replies(job)
+      case .teacherAnswer, .studentAnswer, .evaluation, .fineTuning, .newInstruction: replies(job)
       }
     }
     let run = Conductor(
-      instructions: 6, pictures: 6,
-      change: { ($0.method.iterations, $0.method.newQuestions) = (2, 0) }, reply: twoDifficult)
+      instructions: 6, images: 6,
+      change: { ($0.method.iterations, $0.method.minNewInstructions) = (2, 0) }, reply: twoDifficult)
     let proposals = run.count { if case .newInstruction = $0 { true } else { false } }
     #expect(proposals == 4)
     let pools = run.driver.machine.state.pools
@@ -225,10 +225,10 @@ struct PhaseTests {
   @Test(
     "asks for as many new instructions as it began with, unless the settings say otherwise",
     arguments: [(nil, [6, 6]), (5, [5, 5]), (100, [6, 12])])
-  func newQuestions(least: Int?, expected: [Int]) {
+  func minNewInstructions(least: Int?, expected: [Int]) {
     let run = Conductor(
-      instructions: 6, pictures: 6,
-      change: { ($0.method.iterations, $0.method.newQuestions) = (3, least) },
+      instructions: 6, images: 6,
+      change: { ($0.method.iterations, $0.method.minNewInstructions) = (3, least) },
       reply: { job in
         if case .studentAnswer = job.purpose { "an answer" } else { replies(job) }
       })
@@ -244,8 +244,8 @@ struct PhaseTests {
   @Test("judges all instructions before it chooses from them, and a sample after the last round")
   func lastAssessment() {
     let run = Conductor(
-      instructions: 501, pictures: 501,
-      change: { ($0.method.iterations, $0.method.newQuestions) = (2, 0) }, reply: replies)
+      instructions: 501, images: 501,
+      change: { ($0.method.iterations, $0.method.minNewInstructions) = (2, 0) }, reply: replies)
     let judged = (1...2).map { round in
       Set(
         run.changes.compactMap { change in
@@ -285,39 +285,39 @@ struct PhaseTests {
       #expect(created <= done + 1 + 8 + 2)
     }
     #expect(created == 100)
-    #expect(driver.machine.phase == .tuning(iteration: 1))
+    #expect(driver.machine.phase == .fineTuning(iteration: 1))
   }
 
   @Test("ends with the round that brings nothing, if questions are held out to tell")
   func noGain() {
-    func end(heldOut: Int?, _ scores: [Int]) -> (last: RunPhase?, Request?) {
+    func end(validation: Int?, _ scores: [Int]) -> (last: RunPhase?, Request?) {
       var input = testInput(items: 1)
-      input.heldOut = heldOut
+      input.validation = validation
       let run = Conductor(
-        instructions: 2, pictures: 2, input: input, scores: scores,
+        instructions: 2, images: 2, input: input, scores: scores,
         change: { ($0.method.iterations, $0.method.rougeLMax) = (4, 1) }, reply: replies)
       return (run.phases.dropLast().last, run.requests.last)
     }
     #expect(
-      end(heldOut: 0, [90, 40, 60, 60, 99])
+      end(validation: 0, [90, 40, 60, 60, 99])
         == (.evaluating(iteration: 3), .finish(.noGain(inIteration: 3))))
     #expect(
-      end(heldOut: 0, [0, 40, 41, 42, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
+      end(validation: 0, [0, 40, 41, 42, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
     #expect(
-      end(heldOut: nil, [0, 40, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
+      end(validation: nil, [0, 40, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
   }
 
   @Test("scores what is compared with the teacher's answers when these are there")
   func scoredTogether() {
-    for heldOut in [0, nil] {
+    for validation in [0, nil] {
       var input = testInput(items: 2)
-      input.heldOut = heldOut
+      input.validation = validation
       let run = Conductor(instructions: 1, input: input, reply: replies)
       let ended = zip(run.requests, run.endedBefore).compactMap { request, ended in
         if case .scoreEvaluation(_, _, iteration: 0) = request { ended } else { nil }
       }
-      // The teacher's two answers, and the student's: it is not asked again without pictures.
-      #expect(ended == (heldOut == 0 ? [4, 4, 4] : [2, 4, 4]))
+      // The teacher's two answers, and the student's: it is not asked again without images.
+      #expect(ended == (validation == 0 ? [4, 4, 4] : [2, 4, 4]))
     }
   }
 

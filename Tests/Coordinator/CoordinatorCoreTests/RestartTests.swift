@@ -72,12 +72,12 @@ struct RestartTests {
   }
 
   @Test("goes on to the next phase when all jobs had ended, with new job numbers")
-  func goesOn() {
+  func continues() {
     var run = restored(.open)
     run.ended = run.jobs.map { EndedJob(id: $0.job.id, purpose: $0.job.purpose, text: "a") }
     run.jobs = []
-    var driver = Driver(restored: run) { $0.tune.epochs = 0 }
-    #expect(driver.machine.phase == .tuning(iteration: 1))
+    var driver = Driver(restored: run) { $0.finetune.epochs = 0 }
+    #expect(driver.machine.phase == .fineTuning(iteration: 1))
     let effects = driver.handle(
       .datasetBuilt(TrainingID(iteration: 1), dataset: digest(1), samples: 1))
     let created = effects.persisted.compactMap {

@@ -31,7 +31,7 @@ import Testing
   }
 
   @Test("is left out by the training for a while, which says so, and is then taken back")
-  func leftOut() throws {
+  func excluded() throws {
     var group = Group([alice, bob], samples: 400)
     _ = group.ready(alice)
     var plan = try #require(group.ready(bob).steps(to: alice).first)

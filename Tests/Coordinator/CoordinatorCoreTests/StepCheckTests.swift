@@ -22,7 +22,7 @@ private struct Claims {
       (
         name: name,
         vote: StepVote(
-          training: .pretraining, epoch: 1, step: 0, loss: 1, tokens: 4, sums: [],
+          training: .pretraining, attempt: 1, step: 0, loss: 1, tokens: 4, sums: [],
           computing: .zero, ranks: said.filter { $0.0 == name }.map(\.1),
           weightsCheck: weights[name] ?? 1)
       )
@@ -30,7 +30,7 @@ private struct Claims {
     let sum = said.reduce(0) { $0 &+ $1.1.check }
     check.add(
       ranks: owners, shards: [nil],
-      totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, epoch: 1),
+      totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, attempt: 1),
       sums: [ShardSum(shard: 0, sumOfSquares: 1, check: sum)], votes: votes)
   }
 
@@ -92,7 +92,7 @@ struct StepCheckTests {
       #expect(!check.isUnsettled)
       check.add(
         ranks: ["ann", "bob"], shards: [nil],
-        totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, epoch: 1),
+        totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, attempt: 1),
         sums: [ShardSum(shard: 0, sumOfSquares: 1, check: sum)], votes: [])
     }
     #expect(check.isUnsettled && check.opponents.isEmpty && check.hasDiffered)
@@ -105,7 +105,7 @@ struct StepCheckTests {
       for (rank, shard) in attempts {
         check.add(
           ranks: [rank], shards: [shard],
-          totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, epoch: 1), sums: [], votes: [])
+          totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, attempt: 1), sums: [], votes: [])
       }
       return check
     }
@@ -125,7 +125,7 @@ struct StepCheckTests {
       for (rank, owner) in zip(["ann", "bob"], owners) {
         check.add(
           ranks: [rank], shards: [owner],
-          totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, epoch: 1),
+          totals: StepTotals(loss: 1, tokens: 4, sumOfSquares: 1, attempt: 1),
           sums: [], votes: [])
       }
       #expect(check.isConfirmed == isConfirmed)
@@ -155,11 +155,11 @@ struct CheckedTrainingTests {
       return group.driver.say(
         .vote(
           StepVote(
-            training: group.training, epoch: plan.epoch, step: plan.step, loss: loss, tokens: 7,
+            training: group.training, attempt: plan.attempt, step: plan.step, loss: loss, tokens: 7,
             sums: plan.kept(by: worker).map {
-              ShardSum(shard: $0, sumOfSquares: 2, check: isWrong ? plan.epoch : 1)
+              ShardSum(shard: $0, sumOfSquares: 2, check: isWrong ? plan.attempt : 1)
             }, computing: .seconds(1),
-            ranks: ranks.map { RankCheck(rank: $0, check: worker == wrong ? plan.epoch : 1) },
+            ranks: ranks.map { RankCheck(rank: $0, check: worker == wrong ? plan.attempt : 1) },
             weightsCheck: plan.isComputedAnew ? 5 : 0)),
         worker)
     }
@@ -218,8 +218,8 @@ struct CheckedTrainingTests {
         training: .pretraining, model: digest(200), dataset: digest(4),
         recipe: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
       var training = RestoredTraining(
-        plan: plan, epoch: 12, stepsCommitted: 5,
-        lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, epoch: 12), export: nil)
+        plan: plan, attempt: 12, stepsCommitted: 5,
+        lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12), export: nil)
       training.firstUnconfirmed = 0
       training.workers = isNew ? ["alice", "bob"] : ["alice", "bob", "carol"]
       var group = Group([])

@@ -26,21 +26,21 @@ struct Group {
     _ = driver.handle(.datasetBuilt(training, dataset: digest(4), samples: samples))
   }
 
-  static func set(_ shards: [Int]) -> PieceSet {
-    var set = PieceSet(none: 8)
+  static func set(_ shards: [Int]) -> ChunkSet {
+    var set = ChunkSet(none: 8)
     for shard in shards { set.insert(shard) }
     return set
   }
 
   static func progress(
     _ step: Int, isWhole: Bool = true, kept: [Int] = [], summed: [Int]? = nil,
-    epoch: UInt64 = 1, rollbackGeneration: UInt64 = 0
+    attempt: UInt64 = 1, rollbackGeneration: UInt64 = 0
   ) -> TrainingStatus {
     .following(
       TrainingProgress(
         rollbackGeneration: rollbackGeneration, elements: elements, step: step, isWhole: isWhole,
         kept: set(kept),
-        summed: summed.map { SummedShards(epoch: epoch, shards: set($0)) }))
+        summed: summed.map { SummedShards(attempt: attempt, shards: set($0)) }))
   }
 
   mutating func ready(
@@ -63,7 +63,7 @@ struct Group {
     return driver.say(
       .vote(
         StepVote(
-          training: training, epoch: plan.epoch, step: plan.step, loss: loss, tokens: 7,
+          training: training, attempt: plan.attempt, step: plan.step, loss: loss, tokens: 7,
           sums: kept.map { sum?($0) ?? ShardSum(shard: $0, sumOfSquares: 2, check: check) },
           computing: computing,
           ranks: plan.rankOwners.indices.filter { plan.rankOwners[$0] == place }

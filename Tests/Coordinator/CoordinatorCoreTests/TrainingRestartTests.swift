@@ -14,8 +14,8 @@ struct TrainingRestartTests {
       training: .pretraining, model: digest(200), dataset: digest(4),
       recipe: testSettings().pretrain, stepsTotal: 9, checkpoint: checkpoint)
     let training = RestoredTraining(
-      plan: plan, epoch: 12, stepsCommitted: committed,
-      lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, epoch: 12), export: nil)
+      plan: plan, attempt: 12, stepsCommitted: committed,
+      lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12), export: nil)
     return Driver(
       restored: RestoredRun(
         phase: .pretraining, instructions: testPool(1, 1), tuningIteration: [1],
@@ -39,7 +39,7 @@ struct TrainingRestartTests {
   }
 
   /// Alice has the newest state of some shards, and Bob the sums of the others.
-  private func goOn(withSumsOf epoch: UInt64) -> [Effect] {
+  private func proceed(withSumsOf attempt: UInt64) -> [Effect] {
     var driver = driver(committed: 5, checkpoint: nil)
     _ = driver.join(alice)
     _ = driver.join(bob)
@@ -47,23 +47,23 @@ struct TrainingRestartTests {
       &driver, .seconds(4),
       [
         alice: Group.progress(5, kept: Array(0..<4)),
-        bob: Group.progress(4, kept: Array(0..<8), summed: Array(3..<8), epoch: epoch),
+        bob: Group.progress(4, kept: Array(0..<8), summed: Array(3..<8), attempt: attempt),
       ])
   }
 
   @Test("goes on with those who hold the committed state between them, or its sums")
-  func goesOn() throws {
-    let effects = goOn(withSumsOf: 12)
+  func continues() throws {
+    let effects = proceed(withSumsOf: 12)
     let plan = try #require(effects.steps(to: alice).first)
-    #expect(plan.members.map(\.worker) == [alice, bob] && plan.step == 5 && plan.epoch == 13)
-    #expect(plan.before == StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, epoch: 12))
+    #expect(plan.members.map(\.worker) == [alice, bob] && plan.step == 5 && plan.attempt == 13)
+    #expect(plan.before == StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12))
     #expect(plan.kept(by: alice) == Array(0..<4) && plan.kept(by: bob) == Array(3..<8))
     #expect(effects.steps(to: bob).first == plan)
   }
 
   @Test("does not go on with sums of an attempt that was void: they may be wrong")
   func voidSums() {
-    #expect(goOn(withSumsOf: 11).steps(to: alice).isEmpty)
+    #expect(proceed(withSumsOf: 11).steps(to: alice).isEmpty)
   }
 
   @Test("goes back to the stored state when some of the newest stays away long enough")

@@ -39,7 +39,7 @@ struct TrainingTests {
     for worker in [alice, bob, carol] {
       #expect((5...6).contains(plan.kept(by: worker).count))
     }
-    #expect(effects.persisted == [.epochOpened(group.training, epoch: 1)])
+    #expect(effects.persisted == [.attemptOpened(group.training, attempt: 1)])
   }
 
   @Test("has as many replicas of each shard as the recipe asks for", arguments: [(1, 1), (0, 3)])
@@ -74,11 +74,11 @@ struct TrainingTests {
       "\(group.driver.machine.explain(.phase, at: group.driver.now))"
         == "pretraining: step 0, epoch 1; waits for the vote of bob, 300.0 s at most")
     let effects = group.vote(bob, plan)
-    let totals = StepTotals(loss: 1.5, tokens: 7, sumOfSquares: 16, epoch: 1)
+    let totals = StepTotals(loss: 1.5, tokens: 7, sumOfSquares: 16, attempt: 1)
     #expect(
       effects.persisted == [
         .stepCommitted(group.training, step: 0, totals),
-        .epochOpened(group.training, epoch: 2),
+        .attemptOpened(group.training, attempt: 2),
       ])
     #expect(effects.commits(to: alice) == [0])
     #expect(effects.commits(to: bob) == [0])
@@ -97,7 +97,7 @@ struct TrainingTests {
     _ = group.vote(alice, plan)
     let effects = group.driver.say(.goodbye, bob)
     let again = try #require(effects.steps(to: alice).first)
-    #expect(again.step == 0 && again.epoch == 2 && again.rankOwners == [0, 0, 0, 0])
+    #expect(again.step == 0 && again.attempt == 2 && again.rankOwners == [0, 0, 0, 0])
     #expect(group.vote(alice, plan).persisted.isEmpty)
     #expect(group.vote(alice, again).committed == [0])
     #expect(

@@ -11,7 +11,7 @@ struct UnreliableWorkerTests {
       training: .pretraining, model: digest(200), dataset: digest(4),
       recipe: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
     return TrainingMachine(
-      RestoredTraining(plan: plan, epoch: 0, stepsCommitted: 0, lastTotals: nil, export: nil),
+      RestoredTraining(plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil),
       records: records, isNew: true, timing: Timing(), at: .zero)
   }
 
@@ -61,7 +61,7 @@ struct UnreliableWorkerTests {
 
   @Test("by holding a job for ever does so for two minutes: then an idle one tries it, too")
   func heldForEver() throws {
-    var driver = Driver(instructions: 4, pictures: 1)
+    var driver = Driver(instructions: 4, images: 1)
     _ = driver.join(alice)
     let held = driver.beat(alice, credit: 4).assignments(to: alice).map(\.job)
     _ = driver.join(bob)
@@ -87,7 +87,7 @@ struct LyingWorkerTests {
       .following(
         TrainingProgress(
           rollbackGeneration: generation, elements: elements, step: step, isWhole: true,
-          kept: PieceSet(none: shards)))
+          kept: ChunkSet(none: shards)))
     }
     _ = group.ready(alice)
     for lie in [
@@ -109,7 +109,7 @@ struct LyingWorkerTests {
         group.training,
         .following(
           TrainingProgress(
-            rollbackGeneration: 0, elements: 9, step: 0, isWhole: true, kept: PieceSet(none: 8)))),
+            rollbackGeneration: 0, elements: 9, step: 0, isWhole: true, kept: ChunkSet(none: 8)))),
       alice)
     _ = group.ready(bob)
     let effects = group.ready(carol)
@@ -142,7 +142,7 @@ struct LyingWorkerTests {
     let plan = try #require(group.ready(bob).steps(to: alice).first)
     _ = group.vote(alice, plan)
     let vote = StepVote(
-      training: group.training, epoch: plan.epoch, step: 0, loss: 1.5, tokens: 7, sums: [],
+      training: group.training, attempt: plan.attempt, step: 0, loss: 1.5, tokens: 7, sums: [],
       computing: .seconds(1))
     #expect(isDropped(group.driver.say(.vote(vote), bob)))
     #expect(group.vote(bob, plan).committed == [0])

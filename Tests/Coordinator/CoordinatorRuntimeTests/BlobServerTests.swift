@@ -34,7 +34,7 @@ private struct Served {
       server: socket, blobs: blobs,
       uploads: store, uploadBytesMax: { uploadBytesMax },
       fileDigests: FileDigestCache(path: self.folder.path("fileDigests.tsv"), blobs: blobs),
-      pieceLists: PieceLists(folder: self.folder.path("pieces")),
+      chunkLists: ChunkLists(folder: self.folder.path("pieces")),
       log: Logger(label: "test") { _ in handler })
   }
 
@@ -73,7 +73,7 @@ private struct Uploader {
     return try await reply()
   }
 
-  func piece(_ blob: Digest, _ bytes: [UInt8], at offset: Int = 0, request: UInt64 = 1) async throws
+  func chunk(_ blob: Digest, _ bytes: [UInt8], at offset: Int = 0, request: UInt64 = 1) async throws
   {
     let head = BulkRequest.chunk(
       request: request, blob: blob, offset: Int64(offset), length: bytes.count)
@@ -106,9 +106,9 @@ struct BlobServerTests {
       #expect(try await silent.offer(blob, size: 7) == wanted)
       #expect(try await liar.offer(blob, size: 6) == wanted)
       #expect(try await honest.offer(blob, size: 6) == wanted)
-      try await liar.piece(blob, Array("abcxyz".utf8))
+      try await liar.chunk(blob, Array("abcxyz".utf8))
       #expect(try await liar.reply() == .refused(request: 1, blob: blob, .mismatch))
-      try await honest.piece(blob, bytes)
+      try await honest.chunk(blob, bytes)
       #expect(try await honest.reply() == .stored(request: 1, blob: blob))
       try served.store.take([blob], from: "honest")
       #expect(try served.blobs.read(blob) == bytes)
@@ -126,12 +126,12 @@ struct BlobUploadTests {
   private let blob: Digest
 
   init() {
-    bytes = randomBytes(9 * pieceBytes + 17)
+    bytes = randomBytes(9 * chunkBytes + 17)
     blob = Digest(hashing: bytes)
   }
 
-  private func piece(at offset: Int) -> [UInt8] {
-    Array(bytes[offset..<min(bytes.count, offset + pieceBytes)])
+  private func chunk(at offset: Int) -> [UInt8] {
+    Array(bytes[offset..<min(bytes.count, offset + chunkBytes)])
   }
 
   @Test("is asked for a few pieces ahead, and goes on where it was after a lost connection")
@@ -141,19 +141,19 @@ struct BlobUploadTests {
       let first = try await Uploader(to: served)
       #expect(
         try await first.offer(blob, size: bytes.count) == .wanted(request: 1, blob: blob, from: 0))
-      for number in 1..<IncomingUploads.piecesAhead {
+      for number in 1..<IncomingUploads.chunksAhead {
         #expect(
           try await first.reply()
-            == .wanted(request: 1, blob: blob, from: Int64(number * pieceBytes)))
+            == .wanted(request: 1, blob: blob, from: Int64(number * chunkBytes)))
       }
-      try await first.piece(blob, piece(at: 0))
+      try await first.chunk(blob, chunk(at: 0))
       #expect(
         try await first.reply()
           == .wanted(
-            request: 1, blob: blob, from: Int64(IncomingUploads.piecesAhead * pieceBytes)))
+            request: 1, blob: blob, from: Int64(IncomingUploads.chunksAhead * chunkBytes)))
       await first.client.close()
       let second = try await Uploader(to: served)
-      try await finish(second, request: 2, from: pieceBytes)
+      try await finish(second, request: 2, from: chunkBytes)
       try served.store.take([blob], from: "w1")
       #expect(try served.blobs.read(blob) == bytes)
     }
@@ -166,14 +166,14 @@ struct BlobUploadTests {
     try await before.run {
       let worker = try await Uploader(to: before)
       _ = try await worker.offer(blob, size: bytes.count)
-      for offset in [0, pieceBytes] { try await worker.piece(blob, piece(at: offset), at: offset) }
+      for offset in [0, chunkBytes] { try await worker.chunk(blob, chunk(at: offset), at: offset) }
       // After as many requests as there are pieces ahead comes one for each that has arrived.
-      for _ in 0..<IncomingUploads.piecesAhead + 1 { _ = try await worker.reply() }
+      for _ in 0..<IncomingUploads.chunksAhead + 1 { _ = try await worker.reply() }
       await worker.client.close()
     }
     let after = try Served(in: folder)
     try await after.run {
-      try await finish(try await Uploader(to: after), request: 1, from: 2 * pieceBytes)
+      try await finish(try await Uploader(to: after), request: 1, from: 2 * chunkBytes)
     }
   }
 
@@ -182,7 +182,7 @@ struct BlobUploadTests {
     var reply = try await worker.offer(blob, size: bytes.count, request: request)
     #expect(reply == .wanted(request: request, blob: blob, from: Int64(start)))
     while case .wanted(request, blob, let offset) = reply {
-      try await worker.piece(blob, piece(at: Int(offset)), at: Int(offset), request: request)
+      try await worker.chunk(blob, chunk(at: Int(offset)), at: Int(offset), request: request)
       reply = try await worker.reply()
     }
     #expect(reply == .stored(request: request, blob: blob))

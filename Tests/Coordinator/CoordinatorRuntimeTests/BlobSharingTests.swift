@@ -34,7 +34,7 @@ private final class Origin: Sendable {
       server: socket, blobs: blobs,
       uploads: Uploads(into: blobs), uploadBytesMax: { 1 << 30 },
       fileDigests: FileDigestCache(path: folder.path("fileDigests.tsv"), blobs: blobs),
-      pieceLists: PieceLists(folder: folder.path("pieces")), log: silent,
+      chunkLists: ChunkLists(folder: folder.path("pieces")), log: silent,
       onComplaint: { words, name in
         complaints.said.withLock { $0.append("\(name): \(words)") }
       })
@@ -156,9 +156,9 @@ struct BlobSharingTests {
       try await peers[0].client.fetch(blob)
       let file = try FileHandle(
         forUpdating: URL(filePath: peers[0].cache.folder.path(blob)))
-      for piece in 0..<PieceList.count(ofSize: Int64(content.count)) {
-        try file.seek(toOffset: UInt64(piece * pieceBytes + 5))
-        try file.write(contentsOf: Data([content[piece * pieceBytes + 5] ^ 1]))
+      for chunk in 0..<ChunkList.count(ofSize: Int64(content.count)) {
+        try file.seek(toOffset: UInt64(chunk * chunkBytes + 5))
+        try file.write(contentsOf: Data([content[chunk * chunkBytes + 5] ^ 1]))
       }
       try file.close()
       try await peers[1].client.fetch(blob)
@@ -176,13 +176,13 @@ struct BlobSharingTests {
     let blob = try origin.blobs.put(content)
     let folder = try TemporaryFolder()
     let first = try Peer("w1", of: origin, in: folder)
-    let list = try PieceList.reading(origin.blobs.path(blob)).pieces
+    let list = try ChunkList.reading(origin.blobs.path(blob)).chunks
     do {
       // As much as a worker had that was killed.
       let partial = try first.cache.begin(blob, list)
-      for piece in 0..<4 {
-        let (offset, length) = list.range(piece)
-        try partial.put(Array(content[Int(offset)..<(Int(offset) + length)]), as: piece)
+      for chunk in 0..<4 {
+        let (offset, length) = list.range(chunk)
+        try partial.put(Array(content[Int(offset)..<(Int(offset) + length)]), as: chunk)
       }
     }
     await first.socket.close()
@@ -196,7 +196,7 @@ struct BlobSharingTests {
       await taker.stop()
       await running
       let file = try FileHandle(forUpdating: URL(filePath: origin.blobs.path(blob)))
-      try file.write(contentsOf: Data(repeating: 0, count: 4 * pieceBytes))
+      try file.write(contentsOf: Data(repeating: 0, count: 4 * chunkBytes))
       try file.close()
       try await second.client.fetch(blob)
       #expect(try second.cache.read(blob) == content)
@@ -257,8 +257,8 @@ struct BlobSharingTests {
       await taker.stop()
       await running
       let file = try FileHandle(forUpdating: URL(filePath: origin.blobs.path(blob)))
-      try file.seek(toOffset: UInt64(2 * pieceBytes))
-      try file.write(contentsOf: Data(repeating: 0, count: pieceBytes))
+      try file.seek(toOffset: UInt64(2 * chunkBytes))
+      try file.write(contentsOf: Data(repeating: 0, count: chunkBytes))
       try file.close()
       await withTaskGroup { group in
         for peer in peers {

@@ -13,7 +13,7 @@ import Testing
 
 @Suite("The pairs of stage 1")
 struct CaptionReaderTests {
-  /// Five captions; the picture of the fourth is not there.
+  /// Five captions; the image of the fourth is not there.
   private static let captions = [
     "a red dog", "the red dog", "one red dog", "another red dog", "a green cat",
   ]
@@ -30,7 +30,7 @@ struct CaptionReaderTests {
     for (number, caption) in captions.enumerated() {
       records.append(["image": "\(number).png", "caption": caption])
       if number == 3 { continue }
-      try Data(Self.picture(number)).write(to: URL(filePath: "\(folder)/images/\(number).png"))
+      try Data(Self.image(number)).write(to: URL(filePath: "\(folder)/images/\(number).png"))
     }
     try JSONEncoder().encode(records).write(to: URL(filePath: folder + "/captions.json"))
     var data = DataSettings(instructions: folder + "/none.json", images: folder + "/images")
@@ -53,14 +53,14 @@ struct CaptionReaderTests {
     return (pairs, skipped.records, said.lines)
   }
 
-  /// A picture of one pixel, another one for each number.
-  private static func picture(_ number: Int) -> [UInt8] {
-    Picture(width: 1, height: 1, pixels: [UInt8(number), 0, 0]).png()
+  /// An image of one pixel, another one for each number.
+  private static func image(_ number: Int) -> [UInt8] {
+    Image(width: 1, height: 1, pixels: [UInt8(number), 0, 0]).png()
   }
 
   private func expected(_ numbers: [Int]) -> [CaptionPair] {
     numbers.map {
-      CaptionPair(image: Digest(hashing: Self.picture($0)), caption: Self.captions[$0])
+      CaptionPair(image: Digest(hashing: Self.image($0)), caption: Self.captions[$0])
     }
   }
 

@@ -31,7 +31,7 @@ private struct Control {
     let settings = RunSettings(
       run: "loop", method: Method(iterations: 1), prompts: try PromptSet(),
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
-      augmentor: role, pretrain: recipe, tune: recipe)
+      augmentor: role, pretrain: recipe, finetune: recipe)
     loop = ClusterLoop(
       machine: RunMachine(
         settings: settings, restored: RestoredRun(), address: { Digest(of: $0) }, at: .zero),
@@ -234,7 +234,7 @@ struct ClusterLoopTests {
     let (client, _) = try await control.join(worker)
     func isReady(at step: Int) async throws {
       let progress = TrainingProgress(
-        rollbackGeneration: 0, elements: 100, step: step, isWhole: true, kept: PieceSet(none: 8),
+        rollbackGeneration: 0, elements: 100, step: step, isWhole: true, kept: ChunkSet(none: 8),
         summed: nil)
       try await control.say(.trainingStatus(training, .following(progress)), by: client)
     }
@@ -243,7 +243,7 @@ struct ClusterLoopTests {
       guard case .openStep(let plan) = message else { continue }
       let sums = plan.shards.indices.map { ShardSum(shard: $0, sumOfSquares: 2, check: 1) }
       let vote = StepVote(
-        training: training, epoch: plan.epoch, step: plan.step, loss: 1, tokens: 7, sums: sums,
+        training: training, attempt: plan.attempt, step: plan.step, loss: 1, tokens: 7, sums: sums,
         computing: .seconds(1))
       try await control.say(.vote(vote), by: client)
       break

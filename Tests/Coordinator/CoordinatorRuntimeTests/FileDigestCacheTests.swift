@@ -39,18 +39,18 @@ struct InventoryTests {
   }
 
   @Test("come with a list of pieces for a large file, which is then not read again")
-  func pieces() async throws {
+  func chunks() async throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let (file, lists) = (folder + "/weights", folder + "/pieces")
-    let pieces = [[UInt8](repeating: 1, count: pieceBytes), [2, 3]]
-    try Data(pieces.joined()).write(to: URL(filePath: file))
-    let blob = try PieceLists.digest(ofFile: file, keepingListIn: lists)
-    #expect(blob == Digest(hashing: pieces.joined()))
+    let chunks = [[UInt8](repeating: 1, count: chunkBytes), [2, 3]]
+    try Data(chunks.joined()).write(to: URL(filePath: file))
+    let blob = try ChunkLists.digest(ofFile: file, keepingListIn: lists)
+    #expect(blob == Digest(hashing: chunks.joined()))
     try FileManager.default.removeItem(atPath: file)
-    let size = Int64(pieceBytes + 2)
-    let list = try await PieceLists(folder: lists).list(of: blob, size: size, at: file)
-    #expect(list.digests == pieces.map { Digest(hashing: $0) })
+    let size = Int64(chunkBytes + 2)
+    let list = try await ChunkLists(folder: lists).list(of: blob, size: size, at: file)
+    #expect(list.digests == chunks.map { Digest(hashing: $0) })
   }
 
   @Test("finds the pictures again when their folder has moved, and leaves others where they are")
@@ -60,21 +60,21 @@ struct InventoryTests {
       atPath: before + "/sub", withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
-    // A picture of one pixel.
+    // An image of one pixel.
     let encoded =
       "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGA"
       + "WjR9awAAAABJRU5ErkJggg=="
-    let picture = try #require(Data(base64Encoded: encoded))
-    try picture.write(to: URL(filePath: before + "/a deleted one.png"))
-    _ = try fileDigests.digest(ofPicture: "a deleted one.png", in: ImageFolder(before))
+    let image = try #require(Data(base64Encoded: encoded))
+    try image.write(to: URL(filePath: before + "/a deleted one.png"))
+    _ = try fileDigests.digest(ofImage: "a deleted one.png", in: ImageFolder(before))
     for name in ["a deleted damaged one.png", "a.png", "sub/b.png"] {
       try Data(name.utf8).write(to: URL(filePath: "\(before)/\(name)"))
-      // No picture, but remembered as one that cannot be decoded.
-      _ = try? fileDigests.digest(ofPicture: name, in: ImageFolder(before))
+      // No image, but remembered as one that cannot be decoded.
+      _ = try? fileDigests.digest(ofImage: name, in: ImageFolder(before))
     }
     let apart = folder + "/one apart.png"
     try Data("apart".utf8).write(to: URL(filePath: apart))
-    _ = try? fileDigests.digest(ofPicture: "one apart.png", in: ImageFolder(folder))
+    _ = try? fileDigests.digest(ofImage: "one apart.png", in: ImageFolder(folder))
     try fileDigests.save()
     for name in ["a deleted one.png", "a deleted damaged one.png"] {
       try FileManager.default.removeItem(atPath: before + "/" + name)

@@ -44,14 +44,14 @@ struct InputCheckTests {
       """, to: cluster.folder + "/instructions.json")
     let (report, trial) = try read(cluster)
     #expect(report.problems == [] && trial != nil)
-    #expect(report.questions == 8 && report.pictures > 4 && report.contextLength == 256)
+    #expect(report.questions == 8 && report.images > 4 && report.contextLength == 256)
     let instructions = try #require(report.sources.first)
     #expect(instructions.skipped == 2)
     #expect(instructions.reasons == ["the picture is missing": 1, "too long": 1])
     #expect(instructions.examples.contains { $0.contains("lost.png") })
     #expect(report.trainings.map(\.name) == ["stage 1", "iteration 1"])
     #expect(report.trainings.last?.samples == 4 && report.trainings.last?.steps == 1)
-    #expect(report.pictureEdges?.most == 48)
+    #expect(report.imageEdges?.most == 48)
     #expect(try #require(report.questionTokens).least > 9)
   }
 
@@ -68,12 +68,12 @@ struct InputCheckTests {
   }
 
   @Test("refuses to hold out more than half of the questions")
-  func heldOut() throws {
+  func validation() throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }
-    let (half, _) = try read(cluster) { $0.data.heldOut = 6 }
-    #expect(half.problems.isEmpty && half.questions == 6 && half.heldOut == 6)
-    let (more, _) = try read(cluster) { $0.data.heldOut = 7 }
+    let (half, _) = try read(cluster) { $0.data.validation = 6 }
+    #expect(half.problems.isEmpty && half.questions == 6 && half.validation == 6)
+    let (more, _) = try read(cluster) { $0.data.validation = 7 }
     #expect(more.problems.contains { $0.contains("data.held_out: 7 of 12 questions") })
   }
 
@@ -188,7 +188,7 @@ struct InputCheckTests {
       settings.reading.badRecords = 1
       settings.evaluate = [EvaluationSettings(name: .scienceQA, path: data + "/scienceqa")]
     }.report
-    #expect(questions.problems == [] && questions.pictures == 2_017)
+    #expect(questions.problems == [] && questions.images == 2_017)
     // The tiny models read 256 tokens.
     #expect(questions.sources.flatMap(\.reasons.keys).allSatisfy { $0 == "too long" })
     let other = try TinyCluster(instructions: 2)
@@ -201,6 +201,6 @@ struct InputCheckTests {
       settings.evaluate = []
     }.report
     #expect(captions.problems == [] && captions.sources.allSatisfy { $0.skipped == 0 })
-    #expect(captions.pictures > 900)
+    #expect(captions.images > 900)
   }
 }

@@ -69,10 +69,10 @@ struct PinnedInputsTests {
   }
 
   @Test("may be a picture, about which no question is asked any more; but not most of them")
-  func pictures() throws {
+  func images() throws {
     defer { cluster.remove() }
     _ = try start(begins: true)
-    let first = cluster.picture
+    let first = cluster.image
     let bytes = try Data(contentsOf: URL(filePath: first))
     try bytes.write(to: URL(filePath: first))
     #expect(try !start().said.contains { $0.contains("changed") })
@@ -90,13 +90,13 @@ struct PinnedInputsTests {
     defer { cluster.remove() }
     let whole = try start().run
     let items = try #require(whole.evaluationSets.first?.items)
-    let picture = try #require(items[1].image)
-    let path = "\(cluster.folder)/\(picture)"
+    let image = try #require(items[1].image)
+    let path = "\(cluster.folder)/\(image)"
     let bytes = try Data(contentsOf: URL(filePath: path))
     try bytes.prefix(60).write(to: URL(filePath: path))
     let (begun, said) = try start(begins: true)
-    #expect(said.contains { $0.contains(picture) })
-    let kept = items.filter { $0.image != picture }
+    #expect(said.contains { $0.contains(image) })
+    let kept = items.filter { $0.image != image }
     #expect(!kept.isEmpty && begun.evaluationSets.first?.items == kept)
     #expect(begun.input.evaluationSets.first?.items.map(\.text) == kept.map(\.question))
     // Mended while the run was stopped.
@@ -112,16 +112,16 @@ struct PinnedInputsTests {
       .replacing("captions: captions.json", with: "captions: captions.json, held_out: 6")
       .replacing("iterations: 1", with: "iterations: 2")
     try write(settings, "cluster.yaml")
-    // Captions for every picture that there is, also those that a student must not see.
+    // Captions for every image that there is, also those that a student must not see.
     let names = try FileManager.default.contentsOfDirectory(atPath: cluster.folder + "/images")
     let captions = names.sorted().map { #"{"image": "\#($0)", "caption": "a red circle"}"# }
     try write("[" + captions.joined(separator: ",") + "]", "captions.json")
 
     let run = try start(begins: true).run
-    let heldOut = run.input.evaluationSets[try #require(run.input.heldOut)].items
-    #expect(heldOut.count == 6 && run.pool.count == 18)
-    #expect(Set(heldOut.map(\.image)).isDisjoint(with: run.pool.flatMap(\.images)))
-    let fresh = try #require(run.input.freshPictures)
+    let validation = run.input.evaluationSets[try #require(run.input.validation)].items
+    #expect(validation.count == 6 && run.pool.count == 18)
+    #expect(Set(validation.map(\.image)).isDisjoint(with: run.pool.flatMap(\.images)))
+    let fresh = try #require(run.input.freshImages)
     let examined = Set(run.input.evaluationSets.flatMap(\.items).compactMap(\.image))
     #expect(fresh.count == names.count - examined.count && examined.isDisjoint(with: fresh))
     #expect(try start().run.input == run.input)

@@ -8,7 +8,7 @@ import Testing
 @Suite("The settings that a resumed run is compared by")
 struct PinnedSettingsTests {
   private func digests(_ targets: Set<AdaptedLayer>) -> [String: String] {
-    digests { $0.tune.adapters = LowRankAdapters(targets: targets) }
+    digests { $0.finetune.adapters = LoRAConfig(targets: targets) }
   }
 
   private func digests(after change: (inout ClusterSettings) -> Void) -> [String: String] {
@@ -32,9 +32,9 @@ struct PinnedSettingsTests {
     func changed(by change: (inout ClusterSettings) -> Void) -> [String] {
       digests(after: change).filter { before[$0] != nil && before[$0] != $1 }.map(\.key)
     }
-    #expect(changed { $0.tune.batch += 1 } == ["tune/batch"])
-    #expect(changed { $0.tune.adapters = LowRankAdapters() } == ["tune/adapters"])
-    #expect(changed { $0.models.teacher.conversation = .chatML } == ["models/teacher/conversation"])
+    #expect(changed { $0.finetune.batch += 1 } == ["tune/batch"])
+    #expect(changed { $0.finetune.adapters = LoRAConfig() } == ["tune/adapters"])
+    #expect(changed { $0.models.teacher.chatTemplate = .chatML } == ["models/teacher/conversation"])
     let set = EvaluationSettings(name: .exactMatch, path: "e")
     #expect(changed { $0.evaluate = [set] } == ["evaluate"])
     #expect(

@@ -57,7 +57,7 @@ private struct Life {
     var settings = RunSettings(
       run: "lives", method: Method(iterations: 1), prompts: try PromptSet(),
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
-      augmentor: role, pretrain: recipe, tune: recipe, kernelSet: kernelSet)
+      augmentor: role, pretrain: recipe, finetune: recipe, kernelSet: kernelSet)
     settings.limits.heldJobsMax = credit
     // These workers send no heartbeats by themselves. However slowly the test runs, none of them
     // may be lost for its silence.
@@ -272,7 +272,7 @@ struct RunReplayTests {
   }
 
   @Test("says that its end is missing if only the store has the run as finished")
-  func cutOff() async throws {
+  func truncated() async throws {
     try await removing {
       let life = try await Life(folder)
       try life.store.commit([.phase(.finished)])

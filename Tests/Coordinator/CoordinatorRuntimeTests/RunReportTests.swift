@@ -32,11 +32,11 @@ struct RunReportTests {
     }
     try round(1, correct: 3)
     try round(2, correct: 2)
-    #expect(try store.savedStudent(heldOut: 0)?.training == TrainingID(iteration: 1))
-    #expect(try store.savedStudent(heldOut: nil)?.training == TrainingID(iteration: 2))
-    #expect(try store.savedStudent(heldOut: 1)?.training == TrainingID(iteration: 2))
+    #expect(try store.savedStudent(validation: 0)?.training == TrainingID(iteration: 1))
+    #expect(try store.savedStudent(validation: nil)?.training == TrainingID(iteration: 2))
+    #expect(try store.savedStudent(validation: 1)?.training == TrainingID(iteration: 2))
     try round(2, correct: 4)
-    #expect(try store.savedStudent(heldOut: 0)?.training == TrainingID(iteration: 2))
+    #expect(try store.savedStudent(validation: 0)?.training == TrainingID(iteration: 2))
   }
 
   /// The file is what outsiders rely on, and what `ReportTests` reads. `ReportCountingTests`

@@ -77,11 +77,11 @@ struct SampleBuilderTests {
 }
 
 @Suite("The samples of a tuning")
-struct TuningSamplesTests {
+struct FineTuningSamplesTests {
   /// What the student learns of these replies of the teacher.
-  private func learnt(
+  private func trainedOn(
     _ replies: [(String, StopReason)], by engine: EngineSettings? = nil
-  ) throws -> (answers: [String], said: [String], cutOff: String?) {
+  ) throws -> (answers: [String], said: [String], truncated: String?) {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     var settings = try ClusterSettings.load(file: cluster.config)
@@ -100,7 +100,7 @@ struct TuningSamplesTests {
         if case .text(let text) = part.part { text } else { "." }
       }.joined()
     }
-    return (answers, said.lines, try store.fact(Fact.answersCutOff(iteration: 1)))
+    return (answers, said.lines, try store.fact(Fact.answersTruncated(iteration: 1)))
   }
 
   @Test("are the questions of all rounds so far, each as it will be asked, or as in the paper")
@@ -110,13 +110,13 @@ struct TuningSamplesTests {
     var settings = try ClusterSettings.load(file: cluster.config)
     let store = try RunStore(folder: cluster.folder + "/run")
     defer { store.close() }
-    func samples(_ taught: TaughtQuestions, _ form: SampleForm) throws -> [TrainingSample] {
-      (settings.taught, settings.samples) = (taught, form)
+    func samples(_ trainOn: TrainingScope, _ form: SampleFormat) throws -> [TrainingSample] {
+      (settings.trainOn, settings.samples) = (trainOn, form)
       let builder = try samplesBuilder(settings, in: cluster.folder + "/run", store, SaidLines())
-      let picture = try builder.reader.fileDigests.digest(ofFile: cluster.picture)
+      let image = try builder.reader.fileDigests.digest(ofFile: cluster.image)
       if try store.tuningPool(iteration: 1).isEmpty {
         for (place, iteration) in [1, 1, 2].enumerated() {
-          try store.answer(place + 1, "two", .stopToken, about: [picture], iteration: iteration)
+          try store.answer(place + 1, "two", .stopToken, about: [image], iteration: iteration)
         }
       }
       return try builder.samples(of: TrainingID(iteration: 2))
@@ -134,17 +134,17 @@ struct TuningSamplesTests {
 
   @Test("are answers without thoughts; what was cut off has no end, and is counted")
   func ends() throws {
-    let (answers, said, cutOff) = try learnt(replies)
+    let (answers, said, truncated) = try trainedOn(replies)
     #expect(answers.sorted() == ["two blue", "two.", "two."])
     #expect(said.contains { $0.hasPrefix("1 of the teacher's 3 answers were cut off") })
-    #expect(said.contains { $0.contains("2 of 5 records skipped") } && cutOff == "1")
+    #expect(said.contains { $0.contains("2 of 5 records skipped") } && truncated == "1")
   }
 
   @Test("are whole answers only, if a command of a worker's machine tunes the student")
   func outside() throws {
     let engine = EngineSettings(train: "train")
-    let (answers, said, cutOff) = try learnt(replies, by: engine)
-    #expect(answers == ["two.", "two."] && cutOff == nil)
+    let (answers, said, truncated) = try trainedOn(replies, by: engine)
+    #expect(answers == ["two.", "two."] && truncated == nil)
     #expect(said.contains { $0.contains("3 of 5 records skipped") })
   }
 }

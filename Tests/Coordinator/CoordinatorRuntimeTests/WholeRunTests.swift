@@ -143,9 +143,9 @@ struct WholeRunTests {
         try TinyCluster.tensorsThatDiffer(run.folder + "/student", runs[0].folder + "/student")
           .isEmpty)
       let iteration = try #require(report.iterations.first)
-      let tuning = try #require(iteration["tuning"] as? [String: Any])
-      #expect(tuning["instructions"] as? Int == 48)
-      #expect(tuning["steps"] as? Int == 6)
+      let fineTuning = try #require(iteration["tuning"] as? [String: Any])
+      #expect(fineTuning["instructions"] as? Int == 48)
+      #expect(fineTuning["steps"] as? Int == 6)
       #expect(run.history.stepCount(of: "tuning 1") == 6)
       let assessment = try #require(iteration["assessment"] as? [String: Any])
       #expect(assessment["instructions"] as? Int == 48)
@@ -169,8 +169,8 @@ struct WholeRunTests {
     let all = try find { $0.count = 48 }
     let one = try #require(all.last)
     #expect(one.teacher != nil && one.student != nil)
-    let picture = try #require(one.pictures.first)
-    #expect(try run.picture(picture.hex)?.starts(with: [0x89]) == true)
+    let image = try #require(one.images.first)
+    #expect(try run.image(image.hex)?.starts(with: [0x89]) == true)
     #expect(try find { $0.id = one.id } == [one])
     #expect(try find { $0.text = one.question.uppercased() }.contains(one))
     #expect(try find { $0.difficultOnly = true }.allSatisfy(\.isDifficult))
@@ -197,7 +197,7 @@ struct WholeRunTests {
   @Test("with adapters changes what they stand beside, with 1 worker as with 2")
   func adapters() async throws {
     let cluster = try TinyCluster(
-      tune:
+      finetune:
         "gradient_checkpointing: true, lora: { rank: 3, alpha: 6, targets: [q_proj, down_proj] },")
     defer { cluster.remove() }
     let one = try await run(cluster, workers: 1, name: "with-1")
@@ -218,7 +218,7 @@ struct WholeRunTests {
     "has one student with 1 worker as with 3, and another one than AdamW's in f32",
     arguments: ["gradient_dtype: bf16", "optimizer: lion"])
   func otherExchange(setting: String) async throws {
-    let cluster = try TinyCluster(tune: setting + ",")
+    let cluster = try TinyCluster(finetune: setting + ",")
     defer { cluster.remove() }
     let one = try await run(cluster, workers: 1, name: "with-1")
     let three = try await run(cluster, workers: 3, name: "with-3")
@@ -229,7 +229,7 @@ struct WholeRunTests {
   }
 
   @Test("asks and learns about several pictures of one record")
-  func severalPictures() async throws {
+  func severalImages() async throws {
     let cluster = try TinyCluster(instructions: 4)
     defer { cluster.remove() }
     let records = """
@@ -292,7 +292,7 @@ struct WholeRunTests {
   @Test(
     "names a worker that computes wrongly, and has the student that it has without it",
     arguments: [(every: 50, share: "100 %"), (every: 2, share: "50 %")])
-  func wrongWorker(every: Int, share: String) async throws {
+  func faultyWorker(every: Int, share: String) async throws {
     let cluster = try TinyCluster(instructions: 48, extra: "verify: \(share)")
     defer { cluster.remove() }
     let right = try await run(cluster, workers: 1, name: "right")
@@ -309,7 +309,7 @@ struct WholeRunTests {
   }
 
   @Test("pays for each answer of a server once, also while a worker is found that computes wrongly")
-  func wrongWorkerBesideServer() async throws {
+  func faultyWorkerBesideEndpoint() async throws {
     // Many are on their way when the run goes back.
     let server = try ScriptedServer { _, _ in .late(.milliseconds(300), .json(completion("3"))) }
     defer { server.close() }

@@ -60,13 +60,13 @@ struct RecordTests {
   private func start() throws -> CoordinatorStart {
     let role = RoleSampling(temperature: 0.1, maxTokens: 4)
     var recipe = TrainingRecipe(learningRate: 2e-5, trained: .all, seed: UInt64.max)
-    recipe.adapters = LowRankAdapters()
+    recipe.adapters = LoRAConfig()
     return CoordinatorStart(
       startedAt: 1_700_000_000_123,
       settings: RunSettings(
         run: "recorded", prompts: try PromptSet(), teacherTemplate: .vicunaV1,
         studentTemplate: .plain, teacher: role, student: role, judge: role, augmentor: role,
-        pretrain: recipe, tune: recipe, kernelSet: "k"),
+        pretrain: recipe, finetune: recipe, kernelSet: "k"),
       revoked: ["w7"], version: "1")
   }
 

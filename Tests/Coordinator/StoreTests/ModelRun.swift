@@ -92,21 +92,21 @@ struct ModelRun {
     case .trainingPlanned(let plan):
       if trainings[plan.training] == nil {
         trainings[plan.training] = RestoredTraining(
-          plan: plan, epoch: 0, stepsCommitted: 0, lastTotals: nil, export: nil)
+          plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil)
       }
-    case .epochOpened(let id, let epoch):
-      update(id) { $0.epoch = max($0.epoch, epoch) }
-    case .rolledBack(let id, let epoch, let toBeginning):
+    case .attemptOpened(let id, let attempt):
+      update(id) { $0.attempt = max($0.attempt, attempt) }
+    case .rolledBack(let id, let attempt, let toBeginning):
       update(id) {
-        $0.epoch = max($0.epoch, epoch)
-        $0.plan.rollbackGeneration = max($0.plan.rollbackGeneration, epoch)
+        $0.attempt = max($0.attempt, attempt)
+        $0.plan.rollbackGeneration = max($0.plan.rollbackGeneration, attempt)
         if toBeginning { $0.plan.checkpoint = nil }
       }
     case .stepConfirmed(let id, let step):
       steps[id]?[step]?.isConfirmed = true
       update(id) { _ in }
     case .stepCommitted(let id, let step, let totals):
-      if totals.epoch >= steps[id]?[step]?.totals.epoch ?? 0 {
+      if totals.attempt >= steps[id]?[step]?.totals.attempt ?? 0 {
         steps[id, default: [:]][step] = ModelStep(totals: totals)
       }
       update(id) { _ in }
@@ -124,7 +124,7 @@ struct ModelRun {
       joined.insert(worker.name)
     case .workerLeft(let worker, _):
       if present[worker.name] == worker { present[worker.name] = nil }
-    // Compared with the simulation's store, by `WrongWorkerTests`.
+    // Compared with the simulation's store, by `FaultyWorkerTests`.
     case .workerBusy, .stepCost, .distrusted: return
     }
   }
@@ -142,7 +142,7 @@ struct ModelRun {
     training.stepsCommitted = steps.keys.max().map { $0 + 1 } ?? 0
     training.firstUnconfirmed = steps.filter { !$1.isConfirmed }.keys.min()
     let rollback = training.plan.rollbackGeneration
-    let last = steps.filter { rollback == 0 || $1.totals.epoch > rollback }.keys.max()
+    let last = steps.filter { rollback == 0 || $1.totals.attempt > rollback }.keys.max()
     training.position = rollback == 0 ? nil : last.map { $0 + 1 } ?? training.plan.baseStep
     training.lastTotals = last.flatMap { steps[$0]?.totals }
     trainings[id] = training
@@ -160,7 +160,7 @@ struct ModelRun {
     let iteration: Int =
       switch phase {
       case .preparing, .pretraining: 0
-      case .answering(let iteration), .tuning(let iteration), .evaluating(let iteration),
+      case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
         .assessing(let iteration), .augmenting(let iteration):
         iteration
       case .finished: Int.max
@@ -174,7 +174,7 @@ struct ModelRun {
         guard case .done(let result) = job.state else { return nil }
         return EndedJob(
           id: job.job.id, purpose: job.job.purpose, text: result.text,
-          isCutOff: result.stop.isCutOff)
+          isTruncated: result.stop.isTruncated)
       },
       jobsCreated: jobs.keys.max()?.number ?? 0,
       assessments: assessments.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value),
@@ -211,7 +211,7 @@ struct ModelRun {
     switch job.job.purpose {
     case .teacherAnswer: return true
     case .studentAnswer(_, let own), .judgement(_, let own, _, _), .newInstruction(_, let own),
-      .evaluation(_, _, _, let own), .tuning(let own):
+      .evaluation(_, _, _, let own), .fineTuning(let own):
       return own >= iteration
     }
   }

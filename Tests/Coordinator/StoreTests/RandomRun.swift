@@ -15,7 +15,7 @@ struct RandomRun: RandomValues {
     GenerationRequest(
       model: Digest(hashing: [UInt8(random.below(2))]),
       prompt: Prompt([
-        .control("<s>"), .text(pick(["why?", "what\0?"])),
+        .special("<s>"), .text(pick(["why?", "what\0?"])),
         .image(Digest(hashing: [UInt8(random.below(8))])),
       ]),
       sampling: Sampling(
@@ -136,7 +136,7 @@ struct RandomRun: RandomValues {
     case 0:
       return .phase(
         pick([
-          .pretraining, .answering(iteration: iteration), .tuning(iteration: iteration),
+          .pretraining, .answering(iteration: iteration), .fineTuning(iteration: iteration),
           .evaluating(iteration: iteration), .assessing(iteration: iteration),
           .augmenting(iteration: iteration), .finished,
         ]))
@@ -190,8 +190,8 @@ struct RandomRun: RandomValues {
       recipe.gradientFormat = pick(FloatFormat.allCases)
       recipe.optimizer = pick(OptimizerKind.allCases)
       recipe.adapters = pick([
-        nil, LowRankAdapters(),
-        LowRankAdapters(rank: 3, alpha: 0.5, targets: [pick(AdaptedLayer.allCases), .up]),
+        nil, LoRAConfig(),
+        LoRAConfig(rank: 3, alpha: 0.5, targets: [pick(AdaptedLayer.allCases), .up]),
       ])
       return .trainingPlanned(
         TrainingPlan(
@@ -207,13 +207,13 @@ struct RandomRun: RandomValues {
         SavedShard(shard: random.below(8), weights: digest(), moments: digest()))
     case 0:
       random.below(4) == 0
-        ? .rolledBack(training, epoch: known.epoch + 1, toBeginning: random.below(2) == 0)
-        : .epochOpened(training, epoch: known.epoch + 1)
+        ? .rolledBack(training, attempt: known.attempt + 1, toBeginning: random.below(2) == 0)
+        : .attemptOpened(training, attempt: known.attempt + 1)
     case 1:
       .stepCommitted(
         training, step: max(0, known.stepsCommitted - random.below(2)),
         StepTotals(
-          loss: random.unit(), tokens: 5, sumOfSquares: random.unit(), epoch: known.epoch))
+          loss: random.unit(), tokens: 5, sumOfSquares: random.unit(), attempt: known.attempt))
     case 2:
       .checkpointed(
         training, TrainingCheckpoint(step: known.stepsCommitted, state: digest(of: known)))

@@ -39,9 +39,9 @@ struct ReportCountingTests {
             job: job.id, attempt: 1, address: job.address, outcome: .success(answer(job)),
             cost: cost), from: workerA)
       }
-      let steps = [1, 2, 2].map { Change.stepCost(TrainingID(iteration: 1), epoch: $0, cost) }
+      let steps = [1, 2, 2].map { Change.stepCost(TrainingID(iteration: 1), attempt: $0, cost) }
       try store.commit([.workerJoined(workerA, kernelSet: "x")], at: start)
-      try begin(.tuning(iteration: 1), after: 10)
+      try begin(.fineTuning(iteration: 1), after: 10)
       try store.commit(steps + [.workerJoined(workerB, kernelSet: "x")], at: start + 25)
       try begin(.assessing(iteration: 1), after: 30)
       try store.commit([.jobsCreated(jobs)] + results + results)
@@ -144,9 +144,9 @@ struct ReportCountingTests {
             training: training, model: Digest(hashing: [3]), dataset: Digest(hashing: [4]),
             recipe: TrainingRecipe(learningRate: 1e-5, trained: .all, seed: 1), stepsTotal: 3,
             checkpoint: nil)),
-        .stepCommitted(training, step: 0, totals(2, epoch: 1)),
-        .stepCommitted(training, step: 1, totals(1.5, epoch: 2)),
-        .stepCommitted(training, step: 2, totals(1, epoch: 3)), .trainingFinished(export),
+        .stepCommitted(training, step: 0, totals(2, attempt: 1)),
+        .stepCommitted(training, step: 1, totals(1.5, attempt: 2)),
+        .stepCommitted(training, step: 2, totals(1, attempt: 3)), .trainingFinished(export),
         .evaluated(score),
       ])
       let facts = try store.report(run: "", sets: ["shapes"])
@@ -163,10 +163,10 @@ struct ReportCountingTests {
           == RunReport.Augmentation(
             asked: 3, accepted: 1, rejectedRougeL: 1, rejectedEmpty: 1, rejectedForm: 0, failed: 0
           ))
-      #expect(iteration.pools == RunReport.Pools(tuning: 4, cache: 5))
+      #expect(iteration.pools == RunReport.Pools(fineTuning: 4, cache: 5))
       #expect(
-        iteration.tuning
-          == RunReport.Tuning(
+        iteration.fineTuning
+          == RunReport.FineTuning(
             instructions: 4, steps: 3, lossFirst: 2, lossLast: 1, weightsSha256: export.weights.hex)
       )
       let share = RunReport.Evaluation(
@@ -284,6 +284,6 @@ struct ResultTests {
   }
 }
 
-private func totals(_ loss: Double, epoch: UInt64) -> StepTotals {
-  StepTotals(loss: loss, tokens: 1, sumOfSquares: 1, epoch: epoch)
+private func totals(_ loss: Double, attempt: UInt64) -> StepTotals {
+  StepTotals(loss: loss, tokens: 1, sumOfSquares: 1, attempt: attempt)
 }

@@ -42,13 +42,13 @@ struct ChatServerTests {
   private static func native(_ texts: [String], _ model: String, seed: UInt64) throws -> [String] {
     let compute = try Compute(threads: 1)
     let loaded = try Model.load(model, for: .generation(.f32, on: compute))
-    let reader = try PromptReader(loaded)
+    let reader = try PromptEncoder(loaded)
     let inputs = try texts.map { text in
-      let prompt = ConversationTemplate.plain.prompt(system: "", images: [], question: text)
+      let prompt = ChatTemplate.plain.prompt(system: "", images: [], question: text)
       return GenerationInput(
-        ModelInput(pieces: try reader.read(prompt).pieces, images: []),
+        ModelInput(segments: try reader.read(prompt).segments, images: []),
         sampling: SamplingParameters(temperature: 1, seed: seed), maxTokens: 12,
-        stops: loaded.endTokens + [reader.tokenizer.controlToken("</s>")].compactMap(\.self))
+        stops: loaded.endTokens + [reader.tokenizer.specialToken("</s>")].compactMap(\.self))
     }
     return try Generator(model: loaded, compute: compute).run(inputs)
       .map { reader.tokenizer.decode($0.tokens) }
@@ -59,11 +59,11 @@ struct ChatServerTests {
     try await serving { url, model in
       let texts = ["how many red", "how many blue", "what is left of red", "how many red circles"]
       let expected = try Self.native(texts, model, seed: 7)
-      let client = ChatClient(ChatEndpoint(url: url, model: "tiny"), picture: { _ in [] })
+      let client = ChatClient(ChatEndpoint(url: url, model: "tiny"), image: { _ in [] })
       try await withThrowingTaskGroup(of: (Int, JobOutcome).self) { group in
         for (place, text) in texts.enumerated() {
           let request = GenerationRequest(
-            model: Digest(words: (0, 0, 0, 0)), prompt: Prompt([.control("user"), .text(text)]),
+            model: Digest(words: (0, 0, 0, 0)), prompt: Prompt([.special("user"), .text(text)]),
             sampling: Sampling(temperature: 1, maxTokens: 12, seed: 7))
           group.addTask { (place, try await client.answer(request).outcome) }
         }
@@ -152,7 +152,7 @@ struct ChatServerTests {
     ]
     for (body, words) in cases {
       let problem = #expect(throws: ChatProblem.self) {
-        try ChatQuestion(Data(body.utf8)).prompt(in: .plain)
+        try ChatRequest(Data(body.utf8)).prompt(in: .plain)
       }
       #expect(problem?.message.contains(words) == true, "\(problem?.message ?? "-")")
     }
@@ -166,13 +166,13 @@ struct ChatServerTests {
           {"url": "data:image/png;base64,AAEC"}}, {"type": "text", "text": "a"}]},
         {"role": "assistant", "content": "b"}, {"role": "user", "content": "c"}]}
       """
-    let (prompt, pictures) = try ChatQuestion(Data(body.utf8)).prompt(in: .chatML)
-    let picture = try #require(pictures.keys.first)
-    #expect(pictures[picture] == [0, 1, 2])
+    let (prompt, images) = try ChatRequest(Data(body.utf8)).prompt(in: .chatML)
+    let image = try #require(images.keys.first)
+    #expect(images[image] == [0, 1, 2])
     #expect(
       prompt
-        == ConversationTemplate.chatML.prompt(
-          system: "be brief", images: [picture], history: [Turn(question: "a", answer: "b")],
+        == ChatTemplate.chatML.prompt(
+          system: "be brief", images: [image], history: [Turn(question: "a", answer: "b")],
           question: "c"))
   }
 
@@ -183,8 +183,8 @@ struct ChatServerTests {
         {"type": "image_url", "image_url": {"url": "data:image/png;base64,AAEC"}}
         \(isBetween ? #", {"type": "text", "text": "b"}"# : "")]}]}
       """
-    let (prompt, pictures) = try ChatQuestion(Data(body.utf8)).prompt(in: .plain)
-    let picture = PromptPart.image(try #require(pictures.keys.first))
-    #expect(prompt.parts.dropLast() == [.text("a"), picture] + (isBetween ? [.text("b")] : []))
+    let (prompt, images) = try ChatRequest(Data(body.utf8)).prompt(in: .plain)
+    let image = PromptPart.image(try #require(images.keys.first))
+    #expect(prompt.parts.dropLast() == [.text("a"), image] + (isBetween ? [.text("b")] : []))
   }
 }

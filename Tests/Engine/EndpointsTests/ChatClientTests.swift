@@ -8,7 +8,7 @@ import Testing
 private func question(_ text: String = "how many?", form: ReplyForm = .text) -> GenerationRequest {
   GenerationRequest(
     model: Digest(words: (1, 2, 3, 4)),
-    prompt: Prompt([.control("system"), .text("be brief"), .control("user"), .text(text)]),
+    prompt: Prompt([.special("system"), .text("be brief"), .special("user"), .text(text)]),
     sampling: Sampling(temperature: 0.5, maxTokens: 16, seed: 1 << 40 + 5), form: form)
 }
 
@@ -18,7 +18,7 @@ private func client(
   let url = "http://127.0.0.1:\(server.port)\(path)"
   return ChatClient(
     ChatEndpoint(url: url, model: "m", key: key, options: options),
-    picture: { _ in [0xff, 0xd8, 0xff] })
+    image: { _ in [0xff, 0xd8, 0xff] })
 }
 
 /// The reply `3`, compressed with gzip.

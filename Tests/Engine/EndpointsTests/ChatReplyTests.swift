@@ -64,7 +64,7 @@ struct ChatReplyTests {
   }
 
   @Test("that was cut off at the token limit says so")
-  func cutOff() {
+  func truncated() {
     guard case .answer(let result, _, _) = read(completion("A dog and", finish: "length")) else {
       Issue.record("no answer")
       return
@@ -73,7 +73,7 @@ struct ChatReplyTests {
   }
 
   @Test("was cut off, too, if it has all tokens that it may have, whatever the server calls that")
-  func cutOffByCount() {
+  func truncatedByCount() {
     for (tokens, stop) in [(15, StopReason.stopToken), (16, .maxTokens)] {
       let body = usage(#"{"prompt_tokens": 7, "completion_tokens": \#(tokens)}"#)
       guard case .answer(let result, _, _) = read(body) else {
@@ -167,8 +167,8 @@ struct ChatReplyTests {
 
   @Test("in JSON gives expected scores, too, whatever else is likely there")
   func expectedInJSON() {
-    func token(_ text: String, _ likeliest: [(String, Double)] = []) -> String {
-      let others = likeliest.map { #"{"token": "\#($0)", "logprob": \#(log($1))}"# }
+    func token(_ text: String, _ topLogprobs: [(String, Double)] = []) -> String {
+      let others = topLogprobs.map { #"{"token": "\#($0)", "logprob": \#(log($1))}"# }
       return
         #"{"token": "\#(text)", "logprob": 0, "top_logprobs": [\#(others.joined(separator: ","))]}"#
     }

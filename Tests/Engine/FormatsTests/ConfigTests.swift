@@ -235,7 +235,7 @@ struct ConfigTests {
       ImageProcessor.Size(height: $0.0, width: $0.1)
     }
     #expect(next.resolutions == sizes && next.imageTokenCount == 4)
-    // The whole picture's 4 patches, and of three tiles 6 lines of 2 patches and a newline.
+    // The whole image's 4 patches, and of three tiles 6 lines of 2 patches and a newline.
     #expect(next.imageTokensMax(nil) == 4 + 6 * 3)
     let text = #"{"model_type": "llava_next", "text_config": {"vocab_size": 32001}"#
     guard case .visionLanguage(let usual) = try parse(text + "}") else {

@@ -4,22 +4,22 @@ import Testing
 
 @testable import Formats
 
-private func levels(_ picture: Picture) -> [Float] { picture.pixels.map { Float($0) } }
+private func levels(_ image: Image) -> [Float] { image.pixels.map { Float($0) } }
 
-private func decode(_ name: String) throws -> Picture {
-  try Picture.decode(fixtureBytes("images/\(name)"), name: name)
+private func decode(_ name: String) throws -> Image {
+  try Image.decode(fixtureBytes("images/\(name)"), name: name)
 }
 
 @Suite("A picture")
-struct PictureTests {
+struct ImageTests {
   @Test("of every kind is decoded to Pillow's pixels")
   func decoded() throws {
     let expected = try TensorStore(safetensors: fixture("images/decoded.safetensors"))
     #expect(expected.names.count == 90)
     for name in expected.names {
-      let picture = try decode(name)
-      #expect(try expected.shape(of: name) == [picture.height, picture.width, 3])
-      #expect(try levels(picture) == expected.floats(name), "\(name)")
+      let image = try decode(name)
+      #expect(try expected.shape(of: name) == [image.height, image.width, 3])
+      #expect(try levels(image) == expected.floats(name), "\(name)")
     }
   }
 
@@ -61,7 +61,7 @@ struct PictureTests {
       (64, 8, 64, 3), (65, 31, 33, 47), (43, 90, 86, 7), (129, 6, 100, 13),
     ]
     for (width, height, newWidth, newHeight) in sizes {
-      let source = Picture(
+      let source = Image(
         width: width, height: height, pixels: (0..<3 * width * height).map { _ in random() })
       for filter in [ResampleFilter.bilinear, .bicubic] {
         let result = source.resized(width: newWidth, height: newHeight, filter)
@@ -73,7 +73,7 @@ struct PictureTests {
 
   @Test("gives any part of itself, black where there is none")
   func region() {
-    let source = Picture(width: 5, height: 4, pixels: (0..<60).map { UInt8($0 + 1) })
+    let source = Image(width: 5, height: 4, pixels: (0..<60).map { UInt8($0 + 1) })
     for (top, left, height, width) in [(1, 2, 2, 3), (-2, -1, 9, 8), (3, 4, 2, 2), (0, 7, 2, 2)] {
       let part = source.region(
         top: top, left: left, ImageProcessor.Size(height: height, width: width))
@@ -93,10 +93,10 @@ struct PictureTests {
     ])
   func truncated(_ name: String) throws {
     let whole = try fixtureBytes("images/\(name)")
-    let picture = try Picture.decode(whole, name: name)
+    let image = try Image.decode(whole, name: name)
     for count in 0..<whole.count {
-      let cut = try? Picture.decode(Array(whole[..<count]), name: name)
-      #expect(cut == nil || cut == picture && count >= whole.count - 12, "\(name) cut to \(count)")
+      let cut = try? Image.decode(Array(whole[..<count]), name: name)
+      #expect(cut == nil || cut == image && count >= whole.count - 12, "\(name) cut to \(count)")
     }
   }
 
@@ -111,8 +111,8 @@ struct PictureTests {
         var bytes = whole
         bytes[index] ^= 0xFF
         do {
-          let picture = try Picture.decode(bytes, name: name)
-          #expect(picture.pixels.count == 3 * picture.width * picture.height)
+          let image = try Image.decode(bytes, name: name)
+          #expect(image.pixels.count == 3 * image.width * image.height)
         } catch { #expect(error.file == name) }
       }
     }
@@ -129,7 +129,7 @@ struct PictureTests {
       ("", "an empty file"), ("abc", "no picture"),
     ])
   func otherFormat(start: String, name: String) {
-    let error = formatError { _ = try Picture.decode(Array(start.utf8), name: "x.jpg") }
+    let error = formatError { _ = try Image.decode(Array(start.utf8), name: "x.jpg") }
     #expect(error?.problem == .unsupported(found: name) && error?.file == "x.jpg")
   }
 
@@ -140,8 +140,8 @@ struct PictureTests {
       bytes.indices.first { bytes[$0] == 0xFF && bytes[$0 + 1] == 0xC0 })
     bytes.replaceSubrange(frame + 5..<frame + 9, with: [0xFF, 0xDC, 0xFF, 0xDC])
     #expect(
-      formatError { _ = try Picture.decode(bytes, name: "x.jpg") }?.problem
-        == .overLimit(found: 65_500 * 65_500, limit: UInt64(Picture.pixelsMax)))
+      formatError { _ = try Image.decode(bytes, name: "x.jpg") }?.problem
+        == .overLimit(found: 65_500 * 65_500, limit: UInt64(Image.pixelsMax)))
   }
 }
 
@@ -156,7 +156,7 @@ struct ImageProcessorTests {
     for file in ["wide.png", "tall.png", "tiny.png"] {
       let values = try processor.pixelValues(fixtureBytes("images/\(file)"), name: file)
       let key = "\(name) \(file)"
-      let tiles = values.pictureSize == nil ? [] : [values.tileCount]
+      let tiles = values.imageSize == nil ? [] : [values.tileCount]
       #expect(try expected.shape(of: key) == tiles + [3, values.height, values.width])
       #expect(try relativeDifference(values.values, expected.floats(key)) == 0, "\(key)")
     }
@@ -181,7 +181,7 @@ struct ImageProcessorTests {
     for row in stride(from: 0, to: numbers.count, by: 8) {
       let size = ImageProcessor.Size(height: numbers[row], width: numbers[row + 1])
       let best = size.best(of: ImageProcessor.usualResolutions)
-      let kept = TiledFeatures(picture: size, resolution: best, tile: 336, side: 24)
+      let kept = TiledFeatures(image: size, resolution: best, tile: 336, side: 24)
       let found = [
         best.height, best.width, kept.lines.lowerBound, kept.lines.upperBound,
         kept.columns.lowerBound, kept.columns.upperBound,
@@ -210,9 +210,9 @@ struct ImageProcessorTests {
   }
 
   @Test("refuses a picture so long that resizing would burst the limit")
-  func longPicture() {
+  func longImage() {
     let processor = ImageProcessor(resize: .shortestEdge(336), crop: nil)
-    let line = Picture(
+    let line = Image(
       width: 30_000, height: 1, pixels: [UInt8](repeating: 9, count: 90_000))
     guard case .overLimit = formatError({ _ = try processor.pixelValues(of: line) })?.problem else {
       Issue.record("3.4 thousand million pixels were made")

@@ -1,10 +1,10 @@
 @testable import Formats
 
 /// Naive twins of the resampling kernels.
-extension Picture {
+extension Image {
   /// As `resized`, but one pixel and one tap at a time.
   func resizedNaively(width newWidth: Int, height newHeight: Int, _ filter: ResampleFilter)
-    -> Picture
+    -> Image
   {
     let across = ResampleTaps(from: width, to: newWidth, filter)
     let down = ResampleTaps(from: height, to: newHeight, filter)
@@ -13,14 +13,14 @@ extension Picture {
       ? weighed(down: down).weighed(across: across) : weighed(across: across).weighed(down: down)
   }
 
-  private func weighed(across taps: ResampleTaps) -> Picture {
+  private func weighed(across taps: ResampleTaps) -> Image {
     if taps.starts.count == width { return self }
     return drawn(width: taps.starts.count, height: height) { x, y, channel in
       taps.sum(at: x) { Int32(pixels[3 * (y * width + $0) + channel]) }
     }
   }
 
-  private func weighed(down taps: ResampleTaps) -> Picture {
+  private func weighed(down taps: ResampleTaps) -> Image {
     if taps.starts.count == height { return self }
     return drawn(width: width, height: taps.starts.count) { x, y, channel in
       taps.sum(at: y) { Int32(pixels[3 * ($0 * width + x) + channel]) }
@@ -29,9 +29,9 @@ extension Picture {
 
   private func drawn(
     width: Int, height: Int, _ level: (_ x: Int, _ y: Int, _ channel: Int) -> UInt8
-  ) -> Picture {
+  ) -> Image {
     let places = 0..<3 * width * height
-    return Picture(
+    return Image(
       width: width, height: height,
       pixels: places.map { level($0 / 3 % width, $0 / 3 / width, $0 % 3) })
   }

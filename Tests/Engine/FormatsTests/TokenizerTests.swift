@@ -31,12 +31,12 @@ private func check(_ tokenizer: Tokenizer, _ rows: [Golden]) {
     // A WordLevel of `tokenizers` finds control tokens in plain text; ours never does.
     let plain = row.plain.map { tokenizer.added.special.contains($0) ? 0 : $0 }
     #expect(tokenizer.encode(row.text) == plain, "\(row.text.debugDescription)")
-    #expect(tokenizer.encodeWithControl(row.text) == row.control, "\(row.text.debugDescription)")
+    #expect(tokenizer.encodeWithSpecialTokens(row.text) == row.control, "\(row.text.debugDescription)")
     #expect(
       scalars(tokenizer.decode(row.control)) == scalars(row.decoded),
       "\(row.text.debugDescription)")
     #expect(
-      scalars(tokenizer.decode(row.control, keepingControl: true)) == scalars(row.decodedAll),
+      scalars(tokenizer.decode(row.control, keepingSpecialTokens: true)) == scalars(row.decodedAll),
       "\(row.text.debugDescription)")
   }
 }
@@ -82,7 +82,7 @@ struct TokenizerTests {
   func realModels(_ name: String, _ file: String, _ end: String) throws {
     let first = try GGUFFile(path: try Provision.models.path(file)).tokenizer()
     check(first, try goldenRows(name))
-    #expect(first.endToken == first.controlToken(end))
+    #expect(first.endToken == first.specialToken(end))
     #expect(first.chatTemplate?.contains("<|im_start|>") == true)
     try withTemporaryFolder { folder in
       try first.save(folder: folder)
@@ -98,10 +98,10 @@ struct TokenizerTests {
     for control in tokenizer.added.tokens where control.isSpecial && control.content != "<unk>" {
       for text in [control.content, " \(control.content) ", "x\(control.content)y"] {
         #expect(!tokenizer.encode(text).contains(control.id), "\(text)")
-        #expect(tokenizer.encodeWithControl(text).contains(control.id), "\(text)")
+        #expect(tokenizer.encodeWithSpecialTokens(text).contains(control.id), "\(text)")
       }
     }
-    #expect(tokenizer.controlToken("no such token") == nil)
+    #expect(tokenizer.specialToken("no such token") == nil)
   }
 
   @Test("marks the beginning of a text only where one begins")

@@ -169,9 +169,9 @@ struct AttentionTests {
   func lookahead(matmulFormat: FloatFormat) throws {
     var layout = AttentionLayout(
       [.init(prefix: 3), .init(prefix: 560, branches: [4, 9])], causal: true)
-    let pictures = [5..<14, 430..<563, 569..<574]
+    let images = [5..<14, 430..<563, 569..<574]
     layout.lookahead = (0..<layout.rows).map { row in
-      Int32((pictures.first { $0.contains(row) }?.last ?? row) - row)
+      Int32((images.first { $0.contains(row) }?.last ?? row) - row)
     }
     try compare([layout], [Self.shapes[0], Self.shapes[4]], matmulFormat)
   }

@@ -44,7 +44,7 @@ struct FloatsTests {
   @Test(
     "lie in huge pages that the machine has set aside, and are zeros",
     .enabled(if: hugePagesFree() > 64, "vm.nr_hugepages sets none aside here"))
-  func pagesSetAside() throws {
+  func pagesReserved() throws {
     for _ in 0..<3 {
       let vector = FloatBuffer(zeros: 2 << 20)
       #expect(vector.array.allSatisfy { $0 == 0 })

@@ -17,12 +17,12 @@ struct CheckedModelTests {
     let path = cluster.folder + "/teacher"
     let checked = try CheckedModel(path, .plain)
     let prompt = Prompt([
-      .control("<s>"), .image(Digest(hashing: "a".utf8)), .text("how many red\nare there"),
+      .special("<s>"), .image(Digest(hashing: "a".utf8)), .text("how many red\nare there"),
     ])
-    let read = try PromptReader(try Model.load(path)).read(prompt).pieces
-    // A picture is one piece, and takes 9 positions.
+    let read = try PromptEncoder(try Model.load(path)).read(prompt).segments
+    // An image is one piece, and takes 9 positions.
     #expect(checked.length(of: prompt) == read.count - 1 + 9)
-    #expect(checked.contextLength == 256 && checked.seesPictures)
+    #expect(checked.contextLength == 256 && checked.seesImages)
     #expect(checked.fits(prompt))
     let words = Prompt([.text(String(repeating: "red ", count: 250))])
     #expect(checked.length(of: words) >= 250)
@@ -35,11 +35,11 @@ struct CheckedModelTests {
   }
 
   @Test("must know what its conversation template writes")
-  func controls() throws {
+  func specialTokens() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
-    let template = try #require(ConversationTemplate.named("chatml"))
-    #expect(throws: PromptReader.Mismatch.self) {
+    let template = try #require(ChatTemplate.named("chatml"))
+    #expect(throws: PromptEncoder.Mismatch.self) {
       try CheckedModel(cluster.folder + "/teacher", template)
     }
   }

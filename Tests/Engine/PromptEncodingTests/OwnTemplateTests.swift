@@ -16,10 +16,10 @@ struct OwnTemplateTests {
 
   /// See `processors.py`.
   private struct Golden: Decodable {
-    struct Dialogue: Decodable {
+    struct MessageList: Decodable {
       var system: String
       var texts: [String]
-      var pictures: [[Int]]
+      var images: [[Int]]
       var last: Bool
       var ids: [Int32]
     }
@@ -28,7 +28,7 @@ struct OwnTemplateTests {
       var count: Int
       var squares: Double
     }
-    var dialogues: [Dialogue]
+    var dialogues: [MessageList]
     var pixels: [Pixels]
   }
 
@@ -41,7 +41,7 @@ struct OwnTemplateTests {
   private func pixels(_ size: [Int], _ model: Model) throws -> PixelValues {
     let values = (0..<3 * size[0] * size[1]).map { (index: Int) in UInt8(index * index / 7 % 251) }
     return try #require(model.imageProcessor).pixelValues(
-      of: Picture(width: size[1], height: size[0], pixels: values))
+      of: Image(width: size[1], height: size[0], pixels: values))
   }
 
   private func own(_ model: Model, template: String? = nil) throws -> OwnTemplate {
@@ -50,11 +50,11 @@ struct OwnTemplateTests {
     return OwnTemplate(tokenizer, model.config)
   }
 
-  private func pieces(_ dialogue: Golden.Dialogue, in form: ConversationTemplate, _ model: Model)
-    throws -> [TrainingPiece]
+  private func segments(_ dialogue: Golden.MessageList, in form: ChatTemplate, _ model: Model)
+    throws -> [TrainingSegment]
   {
-    let (texts, reader) = (dialogue.texts, try PromptReader(model))
-    let images = dialogue.pictures.map { Digest(hashing: "\($0)".utf8) }
+    let (texts, reader) = (dialogue.texts, try PromptEncoder(model))
+    let images = dialogue.images.map { Digest(hashing: "\($0)".utf8) }
     let placement: ImagePlacement = dialogue.last ? .afterQuestion : .beforeQuestion
     let turns = (0..<texts.count / 2).map {
       Turn(question: texts[2 * $0], answer: texts[2 * $0 + 1])
@@ -66,17 +66,17 @@ struct OwnTemplateTests {
     let prompt = form.prompt(
       system: dialogue.system, images: images, placement: placement, history: turns,
       question: texts[texts.count - 1])
-    return try reader.read(prompt).pieces.map { TrainingPiece($0, trained: false) }
+    return try reader.read(prompt).segments.map { TrainingSegment($0, trained: false) }
   }
 
-  private func ids(_ pieces: [TrainingPiece], _ dialogue: Golden.Dialogue, _ model: Model) throws
+  private func ids(_ segments: [TrainingSegment], _ dialogue: Golden.MessageList, _ model: Model) throws
     -> [Int32]
   {
-    try pieces.flatMap { piece -> [Int32] in
-      switch piece.piece {
+    try segments.flatMap { segment -> [Int32] in
+      switch segment.segment {
       case .token(let token): return [token]
       case .image(let index):
-        return try model.arrange(pixels(dialogue.pictures[index], model)).layout.runs.flatMap {
+        return try model.arrange(pixels(dialogue.images[index], model)).layout.runs.flatMap {
           run -> [Int32] in
           if case .token(let token) = run { return [token] }
           return Array(repeating: model.imageToken ?? -1, count: run.rows)
@@ -92,14 +92,14 @@ struct OwnTemplateTests {
     let (model, golden) = try load(name)
     let form = try #require(try own(model).conversation(of: name))
     for dialogue in golden.dialogues {
-      let pieces = try pieces(dialogue, in: form, model)
+      let segments = try segments(dialogue, in: form, model)
       // A sample ends with its end token, and not with the line end after it.
       let isSample = dialogue.texts.count % 2 == 0
-      #expect(try ids(pieces, dialogue, model) == dialogue.ids.dropLast(isSample ? 1 : 0))
+      #expect(try ids(segments, dialogue, model) == dialogue.ids.dropLast(isSample ? 1 : 0))
       guard isSample else { continue }
-      let learnt = model.tokenizer?.decode(
-        try ids(pieces.filter(\.trained), dialogue, model), keepingControl: true)
-      #expect(learnt == (name == "smolvlm" ? " " : "") + "A dog." + form.stop)
+      let trainedOn = model.tokenizer?.decode(
+        try ids(segments.filter(\.trained), dialogue, model), keepingSpecialTokens: true)
+      #expect(trainedOn == (name == "smolvlm" ? " " : "") + "A dog." + form.stop)
     }
   }
 
@@ -128,17 +128,17 @@ struct OwnTemplateTests {
   @Test(
     "after a tuning ask as the tuning did, with its system text",
     arguments: (["qwen3"] + seeing).map { ($0, "own") } + [("internvl", "chatml")])
-  func afterTuning(name: String, formName: String) throws {
+  func afterFineTuning(name: String, formName: String) throws {
     let (model, golden) = try load(name)
     let form = try #require(
-      try ConversationTemplate.named(formName) ?? own(model).conversation(of: name))
+      try ChatTemplate.named(formName) ?? own(model).conversation(of: name))
     let system = "It's {{ a }} \\ test.\n%} Go."
-    let template = try own(model).afterTuning(in: form, system: system)
+    let template = try own(model).afterFineTuning(in: form, system: system)
     let after = try #require(try own(model, template: template).conversation(of: name))
     for dialogue in golden.dialogues {
-      var tuned = dialogue
-      if tuned.system.isEmpty { tuned.system = system }
-      #expect(try pieces(dialogue, in: after, model) == pieces(tuned, in: form, model))
+      var fineTuned = dialogue
+      if fineTuned.system.isEmpty { fineTuned.system = system }
+      #expect(try segments(dialogue, in: after, model) == segments(fineTuned, in: form, model))
     }
   }
 
@@ -146,12 +146,12 @@ struct OwnTemplateTests {
     "after a tuning in a built-in form begin with the tokenizer's first token, as the tuning did")
   func begin() throws {
     let (model, golden) = try load("qwen3")
-    let form = ConversationTemplate.chatML.beginning(with: ["<think>"])
-    let template = try own(model).afterTuning(in: form, system: "")
+    let form = ChatTemplate.chatML.beginning(with: ["<think>"])
+    let template = try own(model).afterFineTuning(in: form, system: "")
     let after = try #require(try own(model, template: template).conversation(of: ""))
-    let tuned = try pieces(golden.dialogues[0], in: form, model)
-    #expect(try pieces(golden.dialogues[0], in: after, model) == tuned)
-    #expect(tuned.first?.piece == model.tokenizer?.controlToken("<think>").map(Piece.token))
+    let fineTuned = try segments(golden.dialogues[0], in: form, model)
+    #expect(try segments(golden.dialogues[0], in: after, model) == fineTuned)
+    #expect(fineTuned.first?.segment == model.tokenizer?.specialToken("<think>").map(Segment.token))
   }
 
   @Test(
@@ -165,7 +165,7 @@ struct OwnTemplateTests {
         "messages": .list([.mapping(["role": .string("user"), "content": content])])
       ])
     }
-    let (marker, around) = ("<__media_7__>", vlm.traits.textAroundPicture)
+    let (marker, around) = ("<__media_7__>", vlm.traits.textAroundImage)
     let placeholder = try #require(vlm.traits.placeholder ?? tokenizer.name(of: vlm.imageToken))
     let (question, forLlama) = (["type": "text", "text": "Who?"], vlm.ggufChatTemplate(tokenizer))
     let own = try rendered(tokenizer.chatTemplate, [["type": "image"], question])
@@ -183,10 +183,10 @@ struct OwnTemplateTests {
       """
     let form = try #require(try own(model, template: template).conversation(of: ""))
     for dialogue in golden.dialogues {
-      #expect(try pieces(dialogue, in: form, model) == pieces(dialogue, in: .chatML, model))
+      #expect(try segments(dialogue, in: form, model) == segments(dialogue, in: .chatML, model))
     }
     #expect(
-      try own(model, template: template).afterTuning(in: form, system: "").contains("<IMG_CONTEXT>")
+      try own(model, template: template).afterFineTuning(in: form, system: "").contains("<IMG_CONTEXT>")
     )
   }
 

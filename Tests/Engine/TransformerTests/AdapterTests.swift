@@ -10,11 +10,11 @@ import Testing
 struct AdapterTests {
   static let names = ["llava-clip", "llama-bias", "gemma3", "qwen3"] + Golden.withProcessors
 
-  static func shape(_ name: String) -> LowRankAdapters {
+  static func shape(_ name: String) -> LoRAConfig {
     switch name {
-    case "llava-clip": LowRankAdapters(rank: 3, alpha: 5)
-    case "llama-bias": LowRankAdapters(rank: 5, alpha: 4)
-    default: LowRankAdapters(rank: 2, alpha: 3, targets: [.query, .value, .down])
+    case "llava-clip": LoRAConfig(rank: 3, alpha: 5)
+    case "llama-bias": LoRAConfig(rank: 5, alpha: 4)
+    default: LoRAConfig(rank: 2, alpha: 3, targets: [.query, .value, .down])
     }
   }
 
@@ -38,17 +38,17 @@ struct AdapterTests {
     }
   }
 
-  /// The samples with branches behind a picture where the model sees.
+  /// The samples with branches behind an image where the model sees.
   func samples(_ golden: Golden) throws -> [TrainingInput] {
     let images = try golden.images
-    let picture = images.isEmpty ? [] : [TrainingPiece(.image(0), trained: false)]
-    func text(_ tokens: ClosedRange<Int32>) -> [TrainingPiece] {
-      tokens.map { TrainingPiece(.token($0), trained: true) }
+    let image = images.isEmpty ? [] : [TrainingSegment(.image(0), trained: false)]
+    func text(_ tokens: ClosedRange<Int32>) -> [TrainingSegment] {
+      tokens.map { TrainingSegment(.token($0), trained: true) }
     }
     return [
       try golden.sample,
       TrainingInput(
-        images: images, prefix: text(7...9) + picture, branches: [text(11...13), text(14...18)]),
+        images: images, prefix: text(7...9) + image, branches: [text(11...13), text(14...18)]),
     ]
   }
 
@@ -96,7 +96,7 @@ struct AdapterTests {
     let before = model.copy()
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     var optimizer = OptimizerState(
-      Optimizer(weightDecay: 0.01, clipNorm: 1), count: gradient.count)
+      Optimizer(weightDecay: 0.01, maxGradNorm: 1), count: gradient.count)
     let (curve, rates) = (try store.floats("curve"), try store.floats("rates"))
     for step in 0..<20 {
       let sum = try trainer.gradient(of: [golden.sample], into: gradient)
@@ -134,7 +134,7 @@ struct AdapterTests {
   @Test("that are new change nothing, and are drawn as peft draws them")
   func new() throws {
     let golden = try Golden("llava-clip")
-    let shape = LowRankAdapters(rank: 16, alpha: 32)
+    let shape = LoRAConfig(rank: 16, alpha: 32)
     let model = try Model.load(golden.path, adapters: shape, seed: 5)
     let compute = try Compute()
     #expect(
@@ -212,7 +212,7 @@ struct AdapterTests {
     var text = try Golden("llama-bias").model.text
     text.vocabularySize = 1 << 23
     let plan = ModelOutline(.decoder(text)).trainingMemory(
-      .projectorAndAdapters, rows: 10, adapters: LowRankAdapters(rank: 2), on: try Compute())
+      .projectorAndAdapters, rows: 10, adapters: LoRAConfig(rank: 2), on: try Compute())
     #expect(plan.weights > 1 << 30 && plan.packed == 0)
   }
 }

@@ -8,13 +8,13 @@ import Testing
 
 @Suite("A model with tiles, merged patches or positions in three axes")
 struct ArchitectureTests {
-  /// Beginnings of the golden sample, which has two pictures.
+  /// Beginnings of the golden sample, which has two images.
   private func requests(_ golden: Golden) throws -> [GenerationInput] {
     let sample = try golden.sample
     return [0, 9, 30].flatMap { cut in
       [sample.images, sample.images.reversed()].map { images in
         GenerationInput(
-          ModelInput(pieces: sample.prefix.dropLast(cut).map(\.piece), images: images), maxTokens: 8
+          ModelInput(segments: sample.prefix.dropLast(cut).map(\.segment), images: images), maxTokens: 8
         )
       }
     }
@@ -26,11 +26,11 @@ struct ArchitectureTests {
   func cached(name: String) throws {
     let (golden, compute) = (try Golden(name), try Compute())
     var request = try requests(golden)[0]
-    request.likeliestCount = 1
+    request.topLogprobsCount = 1
     let answer = try Generator(model: golden.model, compute: compute).run([request])[0]
     var sample = try golden.sample
     for index in sample.prefix.indices { sample.prefix[index].trained = false }
-    sample.prefix += answer.tokens.map { TrainingPiece(.token($0), trained: true) }
+    sample.prefix += answer.tokens.map { TrainingSegment(.token($0), trained: true) }
     let sum = try Trainer(model: golden.model, trained: .projector, compute: compute).loss(of: [
       sample
     ])
@@ -45,7 +45,7 @@ struct ArchitectureTests {
     let (golden, compute) = (try Golden(name), try Compute(threads: 2))
     let model = try golden.served(precision)
     var requests = try requests(golden)
-    for index in requests.indices { requests[index].likeliestCount = 2 }
+    for index in requests.indices { requests[index].topLogprobsCount = 2 }
     let alone = try requests.map { try Generator(model: model, compute: compute).run([$0])[0] }
     for rows in [4, 7, 19] {
       let generator = Generator(
@@ -61,9 +61,9 @@ struct ArchitectureTests {
   func branches(name: String) throws {
     let (golden, compute) = (try Golden(name), try Compute())
     let images = try golden.images
-    let prefix = [Piece.token(30), .image(0)].map { TrainingPiece($0, trained: false) }
-    let branches = [[Piece.token(31), .image(1), .token(32)], [.token(40), .token(41)]].map {
-      $0.map { TrainingPiece($0, trained: true) }
+    let prefix = [Segment.token(30), .image(0)].map { TrainingSegment($0, trained: false) }
+    let branches = [[Segment.token(31), .image(1), .token(32)], [.token(40), .token(41)]].map {
+      $0.map { TrainingSegment($0, trained: true) }
     }
     let gradients = try [
       [TrainingInput(images: images, prefix: prefix, branches: branches)],
@@ -78,7 +78,7 @@ struct ArchitectureTests {
   @Test(
     "has PyTorch's gradient for its projector alone, also from cached features",
     arguments: Golden.withProcessors)
-  func stage1(name: String) throws {
+  func pretraining(name: String) throws {
     let golden = try Golden(name)
     let expected = try golden.model.layout.parameters.filter { $0.part == .projector }.flatMap {
       try golden.store.floats("gradient/" + $0.name)
@@ -122,10 +122,10 @@ struct ArchitectureTests {
     let golden = try Golden("qwen3-vl")
     let tower = try #require(
       VisionTower(golden.model, isPacked: true, compute: Compute(), arena: Arena()))
-    let pictures = try golden.images.flatMap { Array(repeating: try $0.load(), count: 50) }
-    let grids = try pictures.map(tower.vlm.grid)
+    let images = try golden.images.flatMap { Array(repeating: try $0.load(), count: 50) }
+    let grids = try images.map(tower.vlm.grid)
     let outputs = [true, false].map {
-      tower.forward(pictures, grids: grids, keepsLayers: $0).output.array
+      tower.forward(images, grids: grids, keepsLayers: $0).output.array
     }
     #expect(outputs[0] == outputs[1])
   }
@@ -148,7 +148,7 @@ struct ArchitectureTests {
     try model.save(gguf: folder.path("a.gguf"), mmproj: folder.path("b.gguf"), precision: .f32)
     let again = try Model.load(folder.path("a.gguf"))
     let logits = try [model, again].map { model in
-      let tokens = try #require(model.tokenizer).encodeWithControl("Where? A dog.\n\nHere.")
+      let tokens = try #require(model.tokenizer).encodeWithSpecialTokens("Where? A dog.\n\nHere.")
       return try model.logits(of: model.trainingInput(tokens: tokens), on: Compute()).array
     }
     #expect(relativeDifference(logits[0], logits[1]) < 1e-5)

@@ -20,7 +20,7 @@ struct CurveTests {
       let range = start..<start + Int(length)
       start = range.upperBound
       return TrainingInput(
-        prefix: range.map { TrainingPiece(.token(tokens[$0]), trained: masks[$0]) })
+        prefix: range.map { TrainingSegment(.token(tokens[$0]), trained: masks[$0]) })
     }
   }
 
@@ -32,7 +32,7 @@ struct CurveTests {
     let trainer = Trainer(model: model, trained: .all, compute: compute)
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     var optimizer = OptimizerState(
-      Optimizer(weightDecay: 0.01, clipNorm: 1), count: gradient.count)
+      Optimizer(weightDecay: 0.01, maxGradNorm: 1), count: gradient.count)
     let schedule = LearningRateSchedule(base: 2e-3, warmupRatio: 0.1, stepsTotal: Self.steps)
     return try (0..<Self.steps).map { step in
       let chosen = (0..<Self.batch).map { samples[(Self.batch * step + $0) % samples.count] }

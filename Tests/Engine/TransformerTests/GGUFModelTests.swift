@@ -18,7 +18,7 @@ struct GGUFModelTests {
     let tokens = try golden.floats("input_ids").map { Int32($0) }
     let greedy = try golden.floats("greedy").map { Int32($0) }
     let tokenizer = try #require(model.tokenizer)
-    #expect(tokenizer.encodeWithControl("the cat<|sep|> that the hat") == tokens)
+    #expect(tokenizer.encodeWithSpecialTokens("the cat<|sep|> that the hat") == tokens)
     #expect(model.endTokens == [0] && tokenizer.endToken == 0)
 
     let sample = try model.trainingInput(tokens: tokens + greedy)
@@ -29,8 +29,8 @@ struct GGUFModelTests {
     for (place, token) in greedy.enumerated() {
       let row = logits[((tokens.count - 1 + place) * columns)...].prefix(columns)
       // llama.cpp was told not to end.
-      let likeliest = row.indices.dropFirst().max { row[$0] < row[$1] }
-      #expect(likeliest.map { Int32($0 - row.startIndex) } == token)
+      let topLogprobs = row.indices.dropFirst().max { row[$0] < row[$1] }
+      #expect(topLogprobs.map { Int32($0 - row.startIndex) } == token)
     }
   }
 
@@ -64,7 +64,7 @@ struct GGUFModelTests {
       #expect(again.parameters.array == model.parameters.array)
       let text = "the cat<|sep|> that"
       #expect(
-        again.tokenizer?.encodeWithControl(text) == model.tokenizer?.encodeWithControl(text))
+        again.tokenizer?.encodeWithSpecialTokens(text) == model.tokenizer?.encodeWithSpecialTokens(text))
     }
   }
 }

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A generator")
 struct GeneratorTests {
-  /// Requests of all kinds: short and long, with and without pictures, with common beginnings.
+  /// Requests of all kinds: short and long, with and without images, with common beginnings.
   func mixture(_ golden: Golden, count: Int, seed: UInt64) throws -> [GenerationInput] {
     var random = SeededRandom(seed: seed)
     func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
@@ -18,18 +18,18 @@ struct GeneratorTests {
       }
     let common: [Int32] = (0..<50).map { 6 + ($0 * 7) % 50 }
     return (0..<count).map { _ in
-      let picture = Piece.image(below(images.count))
-      var pieces: [Piece] = below(4) == 0 ? [picture] : []
-      pieces += common.prefix(below(3) == 0 ? 50 : below(51)).map { .token($0) }
-      if below(2) == 0 { pieces.append(picture) }
-      pieces += (0...below(below(3) == 0 ? 40 : 9)).map { _ in .token(Int32(6 + below(50))) }
+      let imageSegment = Segment.image(below(images.count))
+      var segments: [Segment] = below(4) == 0 ? [imageSegment] : []
+      segments += common.prefix(below(3) == 0 ? 50 : below(51)).map { .token($0) }
+      if below(2) == 0 { segments.append(imageSegment) }
+      segments += (0...below(below(3) == 0 ? 40 : 9)).map { _ in .token(Int32(6 + below(50))) }
       if below(6) == 0 {
         let replies = (0...below(6)).map { _ in (0...below(3)).map { _ in Int32(6 + below(4)) } }
         guard let tree = TokenTree(replies) else { preconditionFailure("all have tokens") }
-        return GenerationInput(ModelInput(pieces: pieces, images: images), allowed: tree)
+        return GenerationInput(ModelInput(segments: segments, images: images), allowed: tree)
       }
       return GenerationInput(
-        ModelInput(pieces: pieces, images: images),
+        ModelInput(segments: segments, images: images),
         sampling: SamplingParameters(
           temperature: below(2) == 0 ? 0 : 1.5, topP: below(2) == 0 ? 1 : 0.9,
           seed: random.next()),
@@ -123,11 +123,11 @@ struct GeneratorTests {
   @Test("computes the beginning that prompts share once, and a picture once")
   func sharing() throws {
     let golden = try Golden("llava-clip")
-    let common: [Piece] = [.token(6), .image(0)] + (0..<64).map { .token(7 + $0 % 40) }
+    let common: [Segment] = [.token(6), .image(0)] + (0..<64).map { .token(7 + $0 % 40) }
     let images = try golden.images
     let requests = (0..<6).map { index in
       GenerationInput(
-        ModelInput(pieces: common + [.token(Int32(10 + index)), .token(9)], images: images),
+        ModelInput(segments: common + [.token(Int32(10 + index)), .token(9)], images: images),
         maxTokens: 3)
     }
     func counts(_ limits: GenerationLimits) throws -> WorkCost {
@@ -138,11 +138,11 @@ struct GeneratorTests {
     let limits = GenerationLimits(stepRowsMax: 40, pageRows: 16)
     let (with, without) = (try counts(limits), try counts(limits.withoutCaches))
     let rows = without.tokensRead
-    #expect(without.tokensCached == 0 && without.pictures == 6 && without.picturesCached == 0)
+    #expect(without.tokensCached == 0 && without.images == 6 && without.imagesCached == 0)
     // The first computes all, the others their own last two rows, though those lie in one page
     // with the last common ones.
     #expect(with.tokensRead == rows && with.tokensCached == 5 * (rows / 6 - 2))
-    #expect(with.pictures == 6 && with.picturesCached == 5 && with.tokensWritten == 6 * 3)
+    #expect(with.images == 6 && with.imagesCached == 5 && with.tokensWritten == 6 * 3)
     #expect(with.operations < without.operations / 2)
     #expect(
       [with.prefillSeconds, with.decodeSeconds, with.headSeconds, with.towerSeconds].allSatisfy {
@@ -201,9 +201,9 @@ struct GeneratorTests {
     var sample = TrainingInput(
       images: images,
       prefix: [.token(6), .image(0), .token(9), .image(1), .token(12)].map {
-        TrainingPiece($0, trained: false)
+        TrainingSegment($0, trained: false)
       })
-    let input = ModelInput(pieces: sample.prefix.map(\.piece), images: images)
+    let input = ModelInput(segments: sample.prefix.map(\.segment), images: images)
     let answer = try Generator(model: golden.model, compute: Compute())
       .run([GenerationInput(input, maxTokens: 8)])[0]
     let imageTokens = try golden.tokens.filter { $0 == golden.model.imageToken }
@@ -214,7 +214,7 @@ struct GeneratorTests {
       #expect(
         argmaxReference(FloatBuffer(Array(logits.suffix(golden.model.text.vocabularySize))))
           == token)
-      sample.prefix.append(TrainingPiece(.token(token), trained: false))
+      sample.prefix.append(TrainingSegment(.token(token), trained: false))
     }
   }
 
@@ -224,9 +224,9 @@ struct GeneratorTests {
     let golden = try Golden("llava-next")
     let images = try golden.images
     let requests = [[0], [1], [0, 1], [1, 0]].map { order in
-      let pieces = order.flatMap { [Piece.image($0), .token(Int32(9 + $0))] }
+      let segments = order.flatMap { [Segment.image($0), .token(Int32(9 + $0))] }
       return GenerationInput(
-        ModelInput(pieces: pieces, images: images),
+        ModelInput(segments: segments, images: images),
         sampling: SamplingParameters(temperature: 0.9, topP: 1, seed: UInt64(order[0])),
         maxTokens: 6)
     }
@@ -245,15 +245,15 @@ struct GeneratorTests {
       try next.images[0].load(),
       PixelValues(channels: 3, height: 15, width: 15, values: values(675))
     )
-    func refusal(_ golden: Golden, _ picture: PixelValues) throws -> InputError? {
-      let input = ModelInput(pieces: [.image(0)], images: [ModelImage(picture)])
+    func refusal(_ golden: Golden, _ imageSegment: PixelValues) throws -> InputError? {
+      let input = ModelInput(segments: [.image(0)], images: [ModelImage(imageSegment)])
       let generator = Generator(model: golden.model, compute: try Compute())
       return #expect(throws: InputError.self) {
         try generator.admit(GenerationInput(input, maxTokens: 1), id: 0)
       }
     }
-    #expect(try refusal(next, one) == .pictureTiles(found: 1, expected: nil))
-    #expect(try refusal(Golden("llava-clip"), tiled) == .pictureTiles(found: 4, expected: 1))
+    #expect(try refusal(next, one) == .imageTiles(found: 1, expected: nil))
+    #expect(try refusal(Golden("llava-clip"), tiled) == .imageTiles(found: 4, expected: 1))
   }
 
   @Test(
@@ -269,13 +269,13 @@ struct GeneratorTests {
     let answers = try Generator(model: model, compute: compute).run(requests)
     for (request, answer) in zip(requests, answers) {
       var sample = TrainingInput(
-        prefix: request.input.pieces.map { TrainingPiece($0, trained: false) })
+        prefix: request.input.segments.map { TrainingSegment($0, trained: false) })
       #expect(answer.tokens.count == 20)
       for token in answer.tokens {
         let logits = try model.logits(of: sample, on: compute)
         let last = logits[logits.count - model.text.vocabularySize..<logits.count]
         #expect(argmaxReference(last) == token)
-        sample.prefix.append(TrainingPiece(.token(token), trained: false))
+        sample.prefix.append(TrainingSegment(.token(token), trained: false))
       }
       #expect(try Generator(model: model, compute: compute).run([request]) == [answer])
     }
@@ -342,7 +342,7 @@ struct GeneratorTests {
     }
     refuse(GenerationInput(tokens(61), maxTokens: 1), .tooLong(positions: 61, limit: 60))
     refuse(GenerationInput(tokens(0), maxTokens: 1), .empty)
-    refuse(GenerationInput(ModelInput(pieces: [.image(0)]), maxTokens: 1), .cannotSee)
+    refuse(GenerationInput(ModelInput(segments: [.image(0)]), maxTokens: 1), .cannotSee)
     // 2 layers, keys and values of 16 columns, 4 bytes: 256 a position; 64 positions are 4 pages.
     refuse(GenerationInput(tokens(59), maxTokens: 40), .overMemory(bytes: 16_384, limit: 15_000))
     #expect(try generator.run([GenerationInput(tokens(3), maxTokens: 4)])[0].tokens.count == 4)

@@ -34,7 +34,7 @@ struct Golden {
     ("smolvlm", .all), ("gemma3-vision", .all), ("internvl", .all), ("qwen3-vl", .all),
   ]
 
-  /// Those whose pictures are files, which their own processors read.
+  /// Those whose images are files, which their own processors read.
   static let withProcessors = ["smolvlm", "gemma3-vision", "internvl", "qwen3-vl"]
 
   /// The model as generation loads it.
@@ -69,7 +69,7 @@ struct Golden {
     }
   }
 
-  /// The tiles that a picture has, without those that only fill the batch.
+  /// The tiles that an image has, without those that only fill the batch.
   private func tiles(_ values: [Float], of index: Int, edge: Int) throws -> PixelValues {
     let sizes = try store.floats("image_sizes")
     let size = ImageProcessor.Size(
@@ -78,7 +78,7 @@ struct Golden {
     let count = 1 + (best.height / edge) * (best.width / edge)
     return PixelValues(
       channels: 3, height: edge, width: edge, values: Array(values.prefix(count * 3 * edge * edge)),
-      tileCount: count, pictureSize: size)
+      tileCount: count, imageSize: size)
   }
 
   /// The sample with the image token once per patch, as in the golden file.

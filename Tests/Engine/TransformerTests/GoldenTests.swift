@@ -47,7 +47,7 @@ struct GoldenTests {
     let trainer = Trainer(model: golden.model, trained: trained, compute: compute)
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     var optimizer = OptimizerState(
-      Optimizer(weightDecay: 0.01, clipNorm: 1), count: gradient.count)
+      Optimizer(weightDecay: 0.01, maxGradNorm: 1), count: gradient.count)
     let schedule = LearningRateSchedule(base: 5e-3, warmupRatio: 0.15, stepsTotal: 20)
     let curve = try golden.store.floats("curve")
     let rates = try golden.store.floats("rates")
@@ -78,7 +78,7 @@ struct GoldenTests {
     let short = try golden.model.trainingInput(tokens: once, images: golden.images)
     let long = try golden.model.trainingInput(tokens: tokens, images: golden.images)
     #expect(short.prefix == long.prefix)
-    #expect(throws: InputError.imageTokens(found: 3, pictures: 2, patches: 32)) {
+    #expect(throws: InputError.imageTokens(found: 3, images: 2, patches: 32)) {
       try golden.model.trainingInput(tokens: once + [imageToken], images: golden.images)
     }
   }

@@ -32,8 +32,8 @@ struct LoadingTests {
       let model = try Model.load("\(fixtures)/\(name)", for: .generation(.f32, on: compute))
       #expect(!model.isTrainable && model.parameters.count < golden.model.parameters.count / 2)
       let images = try golden.images
-      let pieces = [Piece.token(6)] + images.indices.map { .image($0) } + [.token(9), .token(7)]
-      let request = GenerationInput(ModelInput(pieces: pieces, images: images), maxTokens: 6)
+      let segments = [Segment.token(6)] + images.indices.map { .image($0) } + [.token(9), .token(7)]
+      let request = GenerationInput(ModelInput(segments: segments, images: images), maxTokens: 6)
       let answers = try [golden.model, model].map {
         try Generator(model: $0, compute: compute).run([request])
       }
@@ -227,10 +227,10 @@ struct LoadingTests {
     #expect(model.vlm?.featureSelection == .all && model.vlm?.imageTokenCount == 16)
     let name = "vision_tower.embeddings.position_embedding.weight"
     #expect(model.tensor(name)?.array == golden.model.tensor(name)?.array)
-    let picture = PixelValues(
+    let image = PixelValues(
       channels: 3, height: edge, width: edge, values: values(3 * edge * edge))
     let sample = try model.trainingInput(
-      tokens: [4, try #require(model.imageToken), 7], images: [ModelImage(picture)])
+      tokens: [4, try #require(model.imageToken), 7], images: [ModelImage(image)])
     let logits = try model.logits(of: sample, on: Compute())
     #expect(logits.count == (2 + 16) * model.text.vocabularySize)
   }

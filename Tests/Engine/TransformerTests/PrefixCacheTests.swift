@@ -181,15 +181,15 @@ private struct ListedBeginnings {
 struct PromptKeyTests {
   @Test("are equal for equal tokens and for pictures of one key, and for no others")
   func keys() {
-    var numbers = PictureNumbers()
+    var numbers = ImageNumbers()
     func prompt(_ key: String?) -> PreparedPrompt {
       var prompt = PreparedPrompt()
       prompt.append(7)
-      var layout = PictureLayout()
+      var layout = ImageLayout()
       layout.append(features: 3)
-      let picture = PreparedPrompt.Picture(
+      let image = PreparedPrompt.Image(
         key: key, layout: layout, source: .projected(FloatBuffer(zeros: 3)))
-      prompt.append(picture, number: numbers.number(of: key))
+      prompt.append(image, number: numbers.number(of: key))
       return prompt
     }
     let a = prompt("a")

@@ -40,7 +40,7 @@ struct RealModelTests {
     #expect(golden.cases.count == 5)
     let requests = golden.cases.map { example in
       GenerationInput(
-        ModelInput(tokens: tokenizer.encodeWithControl(example.prompt)), maxTokens: 64,
+        ModelInput(tokens: tokenizer.encodeWithSpecialTokens(example.prompt)), maxTokens: 64,
         stops: model.endTokens)
     }
     let answers = try Generator(model: model, compute: compute).run(requests)

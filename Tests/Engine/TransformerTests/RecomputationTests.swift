@@ -7,18 +7,18 @@ import Testing
 
 @Suite("Layers that are run forward again")
 struct RecomputationTests {
-  func text(_ tokens: ClosedRange<Int32>) -> [TrainingPiece] {
-    tokens.map { TrainingPiece(.token($0), trained: true) }
+  func text(_ tokens: ClosedRange<Int32>) -> [TrainingSegment] {
+    tokens.map { TrainingSegment(.token($0), trained: true) }
   }
 
-  /// The golden sample, one with branches behind a picture where the model sees, and one of words.
+  /// The golden sample, one with branches behind an image where the model sees, and one of words.
   func samples(_ golden: Golden) throws -> [TrainingInput] {
     let images = try golden.images
-    let picture = images.isEmpty ? [] : [TrainingPiece(.image(0), trained: false)]
+    let image = images.isEmpty ? [] : [TrainingSegment(.image(0), trained: false)]
     return [
       try golden.sample,
       TrainingInput(
-        images: images.isEmpty ? [] : [images[0]], prefix: text(7...9) + picture + text(8...8),
+        images: images.isEmpty ? [] : [images[0]], prefix: text(7...9) + image + text(8...8),
         branches: [text(11...13), text(14...14), text(15...19)]),
       TrainingInput(prefix: text(20...36)),
     ]

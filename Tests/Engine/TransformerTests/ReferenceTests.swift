@@ -48,7 +48,7 @@ struct ReferenceTests {
     }
   }
 
-  private typealias Case = (name: String, model: Model, picture: PixelValues?)
+  private typealias Case = (name: String, model: Model, image: PixelValues?)
 
   private func readers() throws -> [Case] {
     let folders = try ["llama3", "mistral", "qwen2-window", "gemma3"].map { name -> Case in
@@ -60,7 +60,7 @@ struct ReferenceTests {
       }
   }
 
-  /// Towers around decoders that stand together in no golden file, with a real picture.
+  /// Towers around decoders that stand together in no golden file, with a real image.
   private func seers() throws -> [Case] {
     let wide = try Data(contentsOf: URL(fileURLWithPath: fixture("Formats/images/wide.png")))
     return try [
@@ -91,11 +91,11 @@ struct ReferenceTests {
     let text = (0..<30).map { Int32(6 + ($0 * 11) % 40) }
     try withTemporaryFolder { root in
       var arguments: [String] = []
-      for (name, model, picture) in try readers() + seers() {
+      for (name, model, image) in try readers() + seers() {
         let folder = root + "/" + name
         try model.save(folder: folder)
         let tokens = (model.imageToken.map { [$0] } ?? []) + text
-        let images = picture.map { [ModelImage($0)] } ?? []
+        let images = image.map { [ModelImage($0)] } ?? []
         let logits = try model.logits(
           of: model.trainingInput(tokens: tokens, images: images), on: Compute())
         let columns = model.text.vocabularySize
@@ -105,12 +105,12 @@ struct ReferenceTests {
         arguments += [
           folder, folder + "/logits.safetensors", tokens.map { "\($0)" }.joined(separator: ","),
         ]
-        if let picture {
+        if let image {
           let path = folder + "/pixels.safetensors"
-          let tiles = picture.pictureSize == nil ? [1] : [1, picture.tileCount]
-          let size = picture.pictureSize.map { [Float($0.height), Float($0.width)] }
+          let tiles = image.imageSize == nil ? [1] : [1, image.tileCount]
+          let size = image.imageSize.map { [Float($0.height), Float($0.width)] }
           try write(
-            [("pixel_values", tiles + [3, picture.height, picture.width], picture.values)]
+            [("pixel_values", tiles + [3, image.height, image.width], image.values)]
               + (size.map { [("image_sizes", [1, 2], $0)] } ?? []), path)
           arguments.append(path)
         }

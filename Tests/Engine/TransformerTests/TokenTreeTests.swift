@@ -90,8 +90,8 @@ struct TokenTreeTests {
 
     /// The probabilities of all tokens behind these.
     func following(_ tokens: [Int32]) throws -> [Double] {
-      let pieces = (prompt + tokens).map { TrainingPiece(.token($0), trained: false) }
-      let logits = try golden.model.logits(of: TrainingInput(prefix: pieces), on: compute).array
+      let segments = (prompt + tokens).map { TrainingSegment(.token($0), trained: false) }
+      let logits = try golden.model.logits(of: TrainingInput(prefix: segments), on: compute).array
       let weights = logits.suffix(golden.model.text.vocabularySize).map { exp(Double($0)) }
       let sum = weights.reduce(0, +)
       return weights.map { $0 / sum }
@@ -103,8 +103,8 @@ struct TokenTreeTests {
         first[Int(reply[0])] / (first[10] + first[13])
         * (second[Int(reply[1])] / (second[11] + second[12]))
       if reply.prefix(2) == [13, 12] {
-        let goesOn = try following([13, 12])[40]
-        expected *= reply.count == 3 ? goesOn : 1 - goesOn
+        let continues = try following([13, 12])[40]
+        expected *= reply.count == 3 ? continues : 1 - continues
       }
       #expect(abs(answer.probabilities[place] - expected) < 1e-5)
     }

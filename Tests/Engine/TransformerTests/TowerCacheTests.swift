@@ -14,12 +14,12 @@ private final class MemoryCache: TowerCache {
 
   func digest(of weights: [Float]) -> [UInt8] { Array("\(weights.hashValue)".utf8) }
 
-  func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void) {
-    if let kept = outputs.withLock({ $0[tower]?[picture] }) {
+  func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void) {
+    if let kept = outputs.withLock({ $0[tower]?[image] }) {
       return output.copy(from: FloatBuffer(kept))
     }
     compute()
-    outputs.withLock { $0[tower, default: [:]][picture] = output.array }
+    outputs.withLock { $0[tower, default: [:]][image] = output.array }
   }
 }
 
@@ -29,7 +29,7 @@ struct TowerCacheTests {
   private let folder: TemporaryFolder
   private let golden: Golden
 
-  /// A model with pictures of different sizes and several levels of features, and with a tower that
+  /// A model with images of different sizes and several levels of features, and with a tower that
   /// is large enough to be cached.
   init() throws {
     (folder, golden) = (try TemporaryFolder(), try Golden("qwen3-vl"))
@@ -56,7 +56,7 @@ struct TowerCacheTests {
     let compute = try Compute()
     let generator = Generator(
       model: try load(name, for: .generation(precision, on: compute)), compute: compute)
-    let input = ModelInput(pieces: [.image(0), .image(1), .token(7)], images: try golden.images)
+    let input = ModelInput(segments: [.image(0), .image(1), .token(7)], images: try golden.images)
     _ = try generator.run([GenerationInput(input, maxTokens: 1)])
     return generator.cost
   }
@@ -66,7 +66,7 @@ struct TowerCacheTests {
     let plain = try gradient(Model.load(folder.path("first")))
     let (first, second) = (try gradient(load("first")), try gradient(load("first")))
     #expect(first.values == plain.values && second.values == plain.values)
-    #expect([plain, first, second].map(\.cost.picturesCached) == [0, 0, 2])
+    #expect([plain, first, second].map(\.cost.imagesCached) == [0, 0, 2])
     #expect(first.cost.operations == plain.cost.operations)
     #expect(second.cost.operations < first.cost.operations)
   }
@@ -74,18 +74,18 @@ struct TowerCacheTests {
   @Test(
     "serve a tuned student when it answers, unless its tower was changed",
     arguments: [ParameterLayout.Part.language, .projector, .vision])
-  func tuned(changed: ParameterLayout.Part) throws {
+  func fineTuned(changed: ParameterLayout.Part) throws {
     let model = try load("first")
     _ = try gradient(model)
     model.parameters[model.layout.range(of: changed).upperBound - 1] += 1
     try model.save(folder: folder.path("tuned"))
-    #expect(try generationCost("tuned", .f32).picturesCached == (changed == .vision ? 0 : 2))
+    #expect(try generationCost("tuned", .f32).imagesCached == (changed == .vision ? 0 : 2))
   }
 
   @Test("of one precision do not serve another")
   func precisions() throws {
     for precision in Precision.allCases {
-      #expect(try generationCost("first", precision).picturesCached == 0)
+      #expect(try generationCost("first", precision).imagesCached == 0)
     }
     #expect(cache.towerCount == 3)
   }

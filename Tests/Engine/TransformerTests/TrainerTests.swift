@@ -19,15 +19,15 @@ struct TrainerTests {
     return (sum, gradient.array)
   }
 
-  func text(_ tokens: [Int32]) -> [TrainingPiece] {
-    tokens.map { TrainingPiece(.token($0), trained: true) }
+  func text(_ tokens: [Int32]) -> [TrainingSegment] {
+    tokens.map { TrainingSegment(.token($0), trained: true) }
   }
 
   @Test("computes branches behind one prefix as it computes the sequences apart")
   func branches() throws {
     let golden = try Golden("llava-clip")
     let images = try golden.images
-    let prefix = text([7]) + [TrainingPiece(.image(0), trained: false)] + text([9, 8])
+    let prefix = text([7]) + [TrainingSegment(.image(0), trained: false)] + text([9, 8])
     let branches = [text([11, 12, 13]), text([14]), text([15, 16, 17, 18, 19])]
     let packed = TrainingInput(images: images, prefix: prefix, branches: branches)
     var frozenPrefix = prefix
@@ -66,7 +66,7 @@ struct TrainerTests {
       model: golden.model, trained: .projectorAndLanguage, compute: try Compute())
     let first = FloatBuffer(zeros: trainer.trainedRange.count)
     let second = FloatBuffer(zeros: trainer.trainedRange.count)
-    // The second call takes the pictures' features from the cache.
+    // The second call takes the images' features from the cache.
     _ = try trainer.gradient(of: samples, into: first)
     _ = try trainer.gradient(of: samples, into: second)
     #expect(first.array == second.array)
@@ -140,7 +140,7 @@ struct TrainerTests {
   }
 
   @Test("of a projector asks nothing of a sample without a picture")
-  func nothingToLearn() throws {
+  func noTrainingData() throws {
     let golden = try Golden("llava-clip")
     let (sum, gradient) = try gradient(
       golden, [TrainingInput(prefix: text([6, 7, 8]))], .projector)
@@ -149,16 +149,16 @@ struct TrainerTests {
   }
 
   @Test("loads a picture once when its features are kept by key")
-  func pictureCache() throws {
+  func imageCache() throws {
     let golden = try Golden("llava-clip")
     let loads = Counter()
-    let picture = try golden.images[0]
+    let image = try golden.images[0]
     let counted = ModelImage(key: "k") {
       loads.increment()
-      return try picture.load()
+      return try image.load()
     }
     let sample = TrainingInput(
-      images: [counted], prefix: [TrainingPiece(.image(0), trained: false)] + text([6, 7]))
+      images: [counted], prefix: [TrainingSegment(.image(0), trained: false)] + text([6, 7]))
     let trainer = Trainer(model: golden.model, trained: .projector, compute: try Compute())
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     for _ in 0..<3 { _ = try trainer.gradient(of: [sample], into: gradient) }
@@ -170,7 +170,7 @@ struct TrainerTests {
     let golden = try Golden("llava-dinov2")
     let sample = TrainingInput(
       images: try golden.images,
-      prefix: [TrainingPiece(.image(0), trained: false), TrainingPiece(.image(1), trained: false)])
+      prefix: [TrainingSegment(.image(0), trained: false), TrainingSegment(.image(1), trained: false)])
     let trainer = Trainer(model: golden.model, trained: .all, compute: try Compute())
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     var total = 0.0
@@ -251,27 +251,27 @@ struct TrainerTests {
     refuse(TrainingInput(prefix: []), .empty)
     refuse(TrainingInput(prefix: text([67])), .tokenOutsideVocabulary(67, vocabulary: 67))
     refuse(TrainingInput(prefix: text([-1])), .tokenOutsideVocabulary(-1, vocabulary: 67))
-    refuse(TrainingInput(prefix: [TrainingPiece(.image(0), trained: false)]), .cannotSee)
+    refuse(TrainingInput(prefix: [TrainingSegment(.image(0), trained: false)]), .cannotSee)
     refuse(
       TrainingInput(
         prefix: text(Array(repeating: 6, count: 100)),
         branches: [text(Array(repeating: 7, count: 29))]), .tooLong(positions: 129, limit: 128))
     let seeing = try Golden("llava-clip")
-    #expect(throws: InputError.pictureMissing(index: 1, given: 1)) {
+    #expect(throws: InputError.imageMissing(index: 1, given: 1)) {
       try gradient(
         seeing,
         [
           TrainingInput(
-            images: seeing.images, prefix: [TrainingPiece(.image(1), trained: false)])
+            images: seeing.images, prefix: [TrainingSegment(.image(1), trained: false)])
         ])
     }
     let small = ModelImage(
       PixelValues(channels: 3, height: 10, width: 15, values: values(3 * 10 * 15)))
-    #expect(throws: InputError.pictureSize(channels: 3, height: 10, width: 15, expected: 15)) {
+    #expect(throws: InputError.imageSize(channels: 3, height: 10, width: 15, expected: 15)) {
       try gradient(
         seeing,
         [
-          TrainingInput(images: [small], prefix: [TrainingPiece(.image(0), trained: false)])
+          TrainingInput(images: [small], prefix: [TrainingSegment(.image(0), trained: false)])
         ])
     }
   }

@@ -7,7 +7,7 @@ import Testing
 @Suite("A benchmark's table")
 struct BenchmarkTableTests {
   let folder: TemporaryFolder
-  let picture = Data(repeating: 7, count: 60).base64EncodedString()
+  let image = Data(repeating: 7, count: 60).base64EncodedString()
 
   init() throws { folder = try TemporaryFolder() }
 
@@ -17,7 +17,7 @@ struct BenchmarkTableTests {
       "MMStar.tsv",
       """
       index\timage\tquestion\thint\tA\tB\tC\tanswer\tcategory\tl2-category
-      0\t\(picture)\tWhich?\tLook.\tdog\tcat\t\tB\tcoarse\tscene
+      0\t\(image)\tWhich?\tLook.\tdog\tcat\t\tB\tcoarse\tscene
       1\t0\tIs it red? Please answer yes or no.\t\t\t\t\tYes\tcolour\t
       2\t0\t"What is
       ""written""?"\t\t\t\t\t['nokia', "it's"]\tocr\t
@@ -38,15 +38,15 @@ struct BenchmarkTableTests {
         .near("3.5"),
       ])
     #expect(items.map(\.categories) == [["scene", "coarse"], ["colour"], ["ocr"], []])
-    #expect(items[0].image == "data:image/jpeg;base64," + picture)
+    #expect(items[0].image == "data:image/jpeg;base64," + image)
     #expect(items[1].image == items[0].image && items[3].image == nil)
   }
 
   @Test("names the row whose picture a question lacks, and is refused where a choice is not there")
   func refused() throws {
-    let noPicture = try folder.write(
+    let noImage = try folder.write(
       "a.tsv", "index\timage\tquestion\tanswer\n0\t5\tWhich?\tyes\n")
-    #expect(try readBenchmarkTable(at: noPicture).items.map(\.image) == ["row 5"])
+    #expect(try readBenchmarkTable(at: noImage).items.map(\.image) == ["row 5"])
     let noChoice = try folder.write(
       "b.tsv", "index\tquestion\tA\tB\tanswer\n0\tWhich?\tx\ty\tC\n")
     let error = #expect(throws: DataProblem.self) { try readBenchmarkTable(at: noChoice) }

@@ -81,11 +81,11 @@ struct ImageNameTests {
   @Test("may be the picture itself, as a data URL")
   func inline() throws {
     let name = "data:image/jpeg;base64," + jpegStart.base64EncodedString()
-    #expect(try inlinePicture(name) == Array(jpegStart))
+    #expect(try inlineImage(name) == Array(jpegStart))
     #expect(images.problem(with: name) == nil)
-    #expect(try inlinePicture("a.jpg") == nil)
+    #expect(try inlineImage("a.jpg") == nil)
     for broken in ["data:image/png;base64,a", "data:image/png;base64", "data:,a", "data:"] {
-      #expect(throws: DataProblem.Kind.self) { try inlinePicture(broken) }
+      #expect(throws: DataProblem.Kind.self) { try inlineImage(broken) }
       #expect(images.problem(with: broken) != nil)
     }
     let long = "data:image/png;base64," + String(repeating: "*", count: 100_000)

@@ -12,7 +12,7 @@ struct AdmissionTests {
   func tooSimilar() {
     var pools = Pools(imported: [
       draft("What is the man doing here?"), draft("What is the man holding?"),
-      draft("Where is the cat?", of: picture(2)),
+      draft("Where is the cat?", of: imageDigest(2)),
     ])
     let decisions = admit(
       [
@@ -27,7 +27,7 @@ struct AdmissionTests {
     ]
     #expect(outcomes(decisions) == expected)
     #expect(pools.tuning.map(\.text) == ["Where is the cat?", "What is the man doing?"])
-    #expect(pools.tuning.map(\.images) == [[picture(1)], [picture(2)]])
+    #expect(pools.tuning.map(\.images) == [[imageDigest(1)], [imageDigest(2)]])
   }
 
   @Test("takes proposals in id order, and compares with those admitted in the same round")
@@ -76,7 +76,7 @@ struct AdmissionTests {
         Proposal(from: InstructionID(2), reply: nil),
         Proposal(from: InstructionID(3), reply: " "),
         Proposal(from: InstructionID(4), reply: "six?\nseven?"),
-        Proposal(from: InstructionID(5), reply: "what is the", isCutOff: true),
+        Proposal(from: InstructionID(5), reply: "what is the", isTruncated: true),
       ], to: &pools, iteration: 3, method: method)
     #expect(
       outcomes(decisions) == [
@@ -86,7 +86,7 @@ struct AdmissionTests {
     #expect(
       Array(pools.tuning) == [
         Instruction(
-          id: InstructionID(6), images: [picture(1)], text: "nine?", task: .detail,
+          id: InstructionID(6), images: [imageDigest(1)], text: "nine?", task: .detail,
           lineage: .augmented(from: InstructionID(1), iteration: 3))
       ])
   }
@@ -113,7 +113,7 @@ struct AdmissionTests {
       (0...random.below(9)).map { _ in words[random.below(words.count)] }.joined(separator: " ")
     }
     var pools = Pools(
-      imported: (0..<60).map { draft("unlike\($0)", of: picture(UInt64($0 % 3))) })
+      imported: (0..<60).map { draft("unlike\($0)", of: imageDigest(UInt64($0 % 3))) })
     for iteration in 1...4 {
       let decisions = admit(
         pools.cache.map { Proposal(from: $0.id, reply: text()) }, to: &pools,

@@ -18,16 +18,16 @@ struct GroupingTests {
   }
 
   @Test("makes a picture's answers the turns of one dialogue")
-  func onePicture() {
+  func oneImage() {
     let items = [
-      answered(4, of: picture(2)), answered(3, of: picture(1)), answered(1, of: picture(1)),
-      answered(2, of: picture(2)),
+      answered(4, of: imageDigest(2)), answered(3, of: imageDigest(1)), answered(1, of: imageDigest(1)),
+      answered(2, of: imageDigest(2)),
     ]
     let conversations = groupIntoConversations(items, turnsMax: 8, iteration: 1, seeds: seeds)
     #expect(Set(questions(conversations).map(Set.init)) == [["Q1", "Q3"], ["Q2", "Q4"]])
     for conversation in conversations {
       let isFirst = ["Q1", "Q3"].contains(conversation.turns[0].question)
-      #expect(conversation.images == [picture(isFirst ? 1 : 2)])
+      #expect(conversation.images == [imageDigest(isFirst ? 1 : 2)])
     }
     #expect(
       groupIntoConversations(items.reversed(), turnsMax: 8, iteration: 1, seeds: seeds)
@@ -36,7 +36,7 @@ struct GroupingTests {
 
   @Test("draws the order of a dialogue's turns anew in each iteration")
   func order() {
-    let items = (0..<900).map { answered($0, of: picture(UInt64($0 / 3))) }
+    let items = (0..<900).map { answered($0, of: imageDigest(UInt64($0 / 3))) }
     let orders = (1...2).map { iteration in
       groupIntoConversations(items, turnsMax: 8, iteration: iteration, seeds: seeds)
         .sorted { $0.images[0].hex < $1.images[0].hex }.map { $0.turns.map(\.question) }
@@ -48,7 +48,7 @@ struct GroupingTests {
 
   @Test("cuts a dialogue at the most turns allowed")
   func cut() {
-    let items = (1...5).map { answered($0, of: picture(1)) }
+    let items = (1...5).map { answered($0, of: imageDigest(1)) }
     let cut = questions(groupIntoConversations(items, turnsMax: 2, iteration: 1, seeds: seeds))
     #expect(cut.map(\.count) == [2, 2, 1])
     #expect(Set(cut.joined()) == ["Q1", "Q2", "Q3", "Q4", "Q5"])
@@ -59,8 +59,8 @@ struct GroupingTests {
   @Test("leaves questions without a picture alone, and blank answers out")
   func alone() {
     let items = [
-      answered(1, of: nil), answered(2, of: nil), answered(3, of: picture(1), " \n"),
-      answered(4, of: picture(1), " A4\n"),
+      answered(1, of: nil), answered(2, of: nil), answered(3, of: imageDigest(1), " \n"),
+      answered(4, of: imageDigest(1), " A4\n"),
     ]
     let conversations = groupIntoConversations(items, turnsMax: 8, iteration: 1, seeds: seeds)
     #expect(Set(questions(conversations)) == [["Q1"], ["Q2"], ["Q4"]])
@@ -68,22 +68,22 @@ struct GroupingTests {
   }
 
   @Test("keeps the whole words of an answer that was cut off, and that it has no end")
-  func cutOff() {
-    func taught(_ answer: String) -> Turn {
+  func truncated() {
+    func trainOn(_ answer: String) -> Turn {
       var item = answered(1, of: nil, answer)
-      item.isCutOff = true
+      item.isTruncated = true
       return groupIntoConversations([item], turnsMax: 8, iteration: 1, seeds: seeds)[0].turns[0]
     }
     #expect(
-      taught("the sea at the le") == Turn(question: "Q1", answer: "the sea at the", isCutOff: true))
-    #expect(taught("unbeliev").answer == "unbeliev")
+      trainOn("the sea at the le") == Turn(question: "Q1", answer: "the sea at the", isTruncated: true))
+    #expect(trainOn("unbeliev").answer == "unbeliev")
     let chinese = "图 " + String(repeating: "海", count: 60)
-    #expect(taught(chinese).answer == chinese)
+    #expect(trainOn(chinese).answer == chinese)
   }
 
   @Test("draws the picture's place for each dialogue anew, about half of the time after")
   func placement() {
-    let items = (1...1000).map { answered(Int64($0), of: picture(UInt64($0))) }
+    let items = (1...1000).map { answered(Int64($0), of: imageDigest(UInt64($0))) }
     let first = groupIntoConversations(items, turnsMax: 8, iteration: 1, seeds: seeds)
     let after = first.filter { $0.placement == .afterQuestion }.count
     #expect((440...560).contains(after))

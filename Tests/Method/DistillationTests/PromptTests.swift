@@ -24,7 +24,7 @@ struct PromptTemplateTests {
     #expect(reason(.augmentor, "{question}") == .missing(.task, .augmentor))
     #expect(
       reason(.augmentor, "{picture} {question} {task} {picture}")
-        == .repeated(.picture, .augmentor))
+        == .repeated(.image, .augmentor))
     #expect(reason(.augmentor, " \n") == .empty(.augmentor))
     #expect(reason(.captions, "\n \n") == .empty(.captions))
     #expect(reason(.tasks, "detail: in detail\nno colon") == .taskLine(2, "no colon"))
@@ -51,7 +51,7 @@ struct PromptTemplateTests {
       in: .plain)
     #expect(
       prompt.parts == [
-        .text("{} {A} { {answer_1}? {question} / { {\"a\": 1}"), .control("</s>"),
+        .text("{} {A} { {answer_1}? {question} / { {\"a\": 1}"), .special("</s>"),
       ])
   }
 }
@@ -59,7 +59,7 @@ struct PromptTemplateTests {
 @Suite("The prompts of the four roles")
 struct PromptSetTests {
   let prompts: PromptSet
-  let image = picture(3)
+  let image = imageDigest(3)
 
   init() throws { prompts = try PromptSet() }
 
@@ -87,7 +87,7 @@ struct PromptSetTests {
       scores: .preference,
       in: .plain)
     #expect(text(asked) == "Q A S B T")
-    #expect(ConversationTemplate.plain.judgement(.preference).allowedTexts?.count == 2)
+    #expect(ChatTemplate.plain.judgement(.preference).allowedTexts?.count == 2)
   }
 
   @Test("ask the judge for usefulness, relevance, accuracy and level of detail, and for two scores")
@@ -100,7 +100,7 @@ struct PromptSetTests {
 
   @Test("begin with the task, which is the same for all pictures and questions; answers come last")
   func sharedBeginning() throws {
-    for template in ConversationTemplate.all {
+    for template in ChatTemplate.all {
       func asked(_ question: String, _ image: Digest) -> [[PromptPart]] {
         let judgements = PresentationOrder.allCases.map {
           prompts.judgement(
@@ -109,7 +109,7 @@ struct PromptSetTests {
         let new = prompts.newInstruction(from: instruction(1, of: image, question), in: template)
         return (judgements + [new]).map(\.parts)
       }
-      let (some, others) = (asked("Who runs?", image), asked("Why?", picture(4)))
+      let (some, others) = (asked("Who runs?", image), asked("Why?", imageDigest(4)))
       for (parts, other) in zip(some, others) {
         let place = try #require(parts.firstIndex(of: .image(image)))
         #expect(parts[..<place] == other[..<place])
@@ -121,9 +121,9 @@ struct PromptSetTests {
   }
 
   @Test("show the picture where they say, or first if they do not or the model's form needs that")
-  func pictures() throws {
+  func images() throws {
     func asked(
-      _ text: String, _ images: [Digest], _ template: ConversationTemplate = .chatML
+      _ text: String, _ images: [Digest], _ template: ChatTemplate = .chatML
     ) throws -> String {
       let prompts = try PromptSet(replacing: [.system: "", .augmentor: text, .tasks: "k: K"])
       var instruction = instruction(1, "Q", task: TaskType("k"))
@@ -138,13 +138,13 @@ struct PromptSetTests {
       return String(parts.joined().split(separator: "|")[0].dropFirst("user\n".count))
     }
     let between = "{task}\n\n{picture} {question}"
-    #expect(try asked(between, [image, picture(4)]) == "K\n##\nQ")
+    #expect(try asked(between, [image, imageDigest(4)]) == "K\n##\nQ")
     #expect(try asked(between, []) == "K\n\nQ")
     #expect(try asked("{task} {question}", [image]) == "#\nK Q")
     #expect(try asked("{picture}\n{task} {question}", [image]) == "#\nK Q")
     #expect(try asked("{task} {question} {picture}", [image]) == "K Q\n#")
-    var strict = ConversationTemplate.chatML
-    strict.picturesLast = nil
+    var strict = ChatTemplate.chatML
+    strict.imagesLast = nil
     #expect(try asked(between, [image], strict) == "#\nK\n\nQ")
   }
 

@@ -1,11 +1,11 @@
 import Distillation
 import Domain
 
-/// A picture's digest that is told apart by its number.
-func picture(_ number: UInt64) -> Digest { Digest(words: (number, 0, 0, 0)) }
+/// An image's digest that is told apart by its number.
+func imageDigest(_ number: UInt64) -> Digest { Digest(words: (number, 0, 0, 0)) }
 
 func instruction(
-  _ number: Int64, of image: Digest? = picture(1), _ text: String = "What is it?",
+  _ number: Int64, of image: Digest? = imageDigest(1), _ text: String = "What is it?",
   task: TaskType = .conversation
 ) -> Instruction {
   Instruction(
@@ -14,7 +14,7 @@ func instruction(
 }
 
 func draft(
-  _ text: String, of image: Digest? = picture(1), task: TaskType = .conversation
+  _ text: String, of image: Digest? = imageDigest(1), task: TaskType = .conversation
 ) -> InstructionDraft {
   InstructionDraft(
     images: [image].compactMap(\.self), text: text, task: task,

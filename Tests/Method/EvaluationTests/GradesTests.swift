@@ -78,9 +78,9 @@ struct GradesTests {
 
 @Suite("The score of an evaluation set")
 struct TallyTests {
-  private func item(_ name: String, _ picture: String, _ isYes: Bool) -> EvaluationItem {
+  private func item(_ name: String, _ image: String, _ isYes: Bool) -> EvaluationItem {
     EvaluationItem(
-      name: name, image: picture, question: "?", expected: .yesNo(isYes), categories: ["c"])
+      name: name, image: image, question: "?", expected: .yesNo(isYes), categories: ["c"])
   }
 
   @Test("of yes and no is worked by hand: accuracy, F1, share of yes, both of a picture")

@@ -8,7 +8,7 @@ struct RequestReaderTests {
   private static let rules = HTTPRules(bodyBytesMax: 100)
 
   /// The paths and bodies of all requests in some bytes that arrive in pieces.
-  private func read(_ text: String, pieces size: Int) throws(HTTPProblem) -> [String] {
+  private func read(_ text: String, chunks size: Int) throws(HTTPProblem) -> [String] {
     var reader = RequestReader(Self.rules)
     var found: [String] = []
     var rest = Array(text.utf8)[...]
@@ -24,7 +24,7 @@ struct RequestReaderTests {
   }
 
   @Test("are the same requests in whatever pieces they arrive", arguments: [1, 2, 7, 10_000])
-  func pieces(size: Int) throws {
+  func chunks(size: Int) throws {
     let text = """
       GET /a?b=c HTTP/1.1\r\nHost: x\r\n\r\n\
       POST /b HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello\
@@ -32,7 +32,7 @@ struct RequestReaderTests {
       3\r\nhow\r\nA\r\n are\r\nyou?\r\n0\r\n\r\n\
       GET /d HTTP/1.1\r\nHost: x\r\n\r\n
       """
-    #expect(try read(text, pieces: size) == ["/a ", "/b hello", "/c how are\r\nyou?", "/d "])
+    #expect(try read(text, chunks: size) == ["/a ", "/b hello", "/c how are\r\nyou?", "/d "])
   }
 
   @Test("are put together in time that grows with their number, not with its square")
@@ -71,7 +71,7 @@ struct RequestReaderTests {
   func ambiguous(fields: String) {
     for size in [1, 10_000] {
       let problem = #expect(throws: HTTPProblem.self) {
-        try read("POST / HTTP/1.1\r\nHost: x\r\n\(fields)\r\n\r\nhello", pieces: size)
+        try read("POST / HTTP/1.1\r\nHost: x\r\n\(fields)\r\n\r\nhello", chunks: size)
       }
       #expect(problem?.status == 400)
     }
@@ -100,7 +100,7 @@ struct RequestReaderTests {
       ("GET / HTTP/1.1\r\n" + String(repeating: "A: b\r\n", count: 100) + "\r\n", 431),
     ])
   func refused(text: String, status: Int) {
-    let problem = #expect(throws: HTTPProblem.self) { try read(text, pieces: 1000) }
+    let problem = #expect(throws: HTTPProblem.self) { try read(text, chunks: 1000) }
     #expect(problem?.status == status, "\(problem?.message ?? "")")
   }
 }

@@ -230,7 +230,7 @@ struct HostileBytesTests {
       try decodeBulkReply(encode(beyond), payloadBytes: 2)
     }
     let found = BulkReply.found(request: 1, blob: blob, size: 9, sources: [])
-    for bytes in [31, 33, WireLimits.pieceListBytesMax + 32] {
+    for bytes in [31, 33, WireLimits.chunkListBytesMax + 32] {
       #expect(throws: ProtocolError.self) {
         try decodeBulkReply(encode(found), payloadBytes: bytes)
       }

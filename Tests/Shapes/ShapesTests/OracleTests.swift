@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The oracle")
 struct OracleTests {
-  /// A 3 by 3 grid of what a cell shows, made from the picture's code alone.
+  /// A 3 by 3 grid of what a cell shows, made from the image's code alone.
   private func grid(_ scene: Scene) -> [[String]] {
     var cells = [[String]](repeating: [], count: 9)
     for field in scene.contentCode.split(separator: " ").dropFirst() where field.first != "~" {

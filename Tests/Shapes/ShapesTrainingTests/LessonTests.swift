@@ -12,7 +12,7 @@ struct LessonTests {
   @Test("are functions of their seed and number")
   func deterministic() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
-    let mix = TeacherMix(answers: 4, judgements: 3, newQuestions: 2, captions: 1)
+    let mix = TeacherMix(answers: 4, judgements: 3, minNewInstructions: 2, captions: 1)
     for index in 0..<UInt64(8) {
       #expect(
         writer.teacherLesson(index, items: 6, mix: mix)
@@ -35,7 +35,7 @@ struct LessonTests {
   }
 
   @Test("never ask a student's base about what it is to learn in a run")
-  func heldOut() throws {
+  func validation() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
     let captions = Set(writer.prompts.captions)
     var asked = 0
@@ -44,20 +44,20 @@ struct LessonTests {
       // Of each lesson one item asks for the caption.
       for item in items where !captions.contains(item.question) {
         let question = try #require(Question(parsing: item.question), "\(item.question)")
-        #expect(!QuestionKind.heldOut.contains(question.query.kind), "\(item.question)")
+        #expect(!QuestionKind.validation.contains(question.query.kind), "\(item.question)")
         asked += 1
       }
       #expect(items.count { captions.contains($0.question) } == 1)
     }
     #expect(asked > 600)
-    let left = Set(QuestionKind.heldOut.map(\.dimension))
+    let left = Set(QuestionKind.validation.map(\.dimension))
     #expect(left == Set(Dimension.allCases), "every dimension has something to teach")
   }
 
   @Test("show a judge answers with the oracle's scores, in the form in which a run reads them")
   func judging() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
-    let mix = TeacherMix(answers: 0, judgements: 1, newQuestions: 0, captions: 0)
+    let mix = TeacherMix(answers: 0, judgements: 1, minNewInstructions: 0, captions: 0)
     var wins = 0
     for index in 0..<UInt64(40) {
       let lesson = writer.teacherLesson(index, items: 4, mix: mix)
@@ -87,9 +87,9 @@ struct LessonTests {
   func vocabulary() throws {
     let texts = try worldPrompts()
     let tokenizer = try worldTokenizer(prompts: texts)
-    let unknown = try #require(tokenizer.controlToken("<unk>"))
+    let unknown = try #require(tokenizer.specialToken("<unk>"))
     let writer = LessonWriter(prompts: try PromptSet(replacing: texts), seed: 9)
-    let mix = TeacherMix(answers: 3, judgements: 3, newQuestions: 3, captions: 1)
+    let mix = TeacherMix(answers: 3, judgements: 3, minNewInstructions: 3, captions: 1)
     for index in 0..<UInt64(300) {
       for item in writer.teacherLesson(index, items: 10, mix: mix).items {
         for text in [item.question, item.answer] {

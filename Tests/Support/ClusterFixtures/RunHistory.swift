@@ -3,7 +3,7 @@
 public struct RunHistory: Sendable {
   public private(set) var accepted: [Substring: Int] = [:]
   public private(set) var leased: [Substring: Int] = [:]
-  /// Like `tuning 1 step 3`, in no order.
+  /// Like `fineTuning 1 step 3`, in no order.
   public private(set) var steps: [Substring: Int] = [:]
   public private(set) var phases: Set<Substring> = []
   /// Names of the workers whose sums make up each committed step.
@@ -12,7 +12,7 @@ public struct RunHistory: Sendable {
 
   private struct Attempt: Hashable {
     var step: Substring
-    var epoch: Substring
+    var attempt: Substring
   }
 
   public init(_ lines: [String] = []) { add(lines) }
@@ -27,17 +27,17 @@ public struct RunHistory: Sendable {
       } else if let found = line.firstMatch(of: /durable: phase (.*)/) {
         phases.insert(found.1)
       } else if let found = line.firstMatch(
-        of: /(tuning \d+ step \d+|pretraining step \d+), epoch (\d+) opened for (\w+)#/)
+        of: /(fineTuning \d+ step \d+|pretraining step \d+), attempt (\d+) opened for (\w+)#/)
       {
-        opened[Attempt(step: found.1, epoch: found.2), default: []].insert(found.3)
-      } else if let found = line.firstMatch(of: /durable: (.* step \d+) committed, epoch (\d+)/) {
+        opened[Attempt(step: found.1, attempt: found.2), default: []].insert(found.3)
+      } else if let found = line.firstMatch(of: /durable: (.* step \d+) committed, attempt (\d+)/) {
         steps[found.1, default: 0] += 1
-        members[found.1] = opened[Attempt(step: found.1, epoch: found.2)]
+        members[found.1] = opened[Attempt(step: found.1, attempt: found.2)]
       }
     }
   }
 
-  /// How many steps of a training, like `tuning 1`, were committed.
+  /// How many steps of a training, like `fineTuning 1`, were committed.
   public func stepCount(of training: String) -> Int {
     steps.keys.count { $0.hasPrefix(training + " step ") }
   }

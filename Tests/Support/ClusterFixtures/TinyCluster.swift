@@ -6,31 +6,31 @@ import Shapes
 import ShapesTraining
 import Transformer
 
-/// Everything a cluster needs to run, in a folder of its own and as small as it gets: pictures and
+/// Everything a cluster needs to run, in a folder of its own and as small as it gets: images and
 /// questions of the embedded world, and models with random weights that have learned nothing.
 ///
 /// What such models say is noise, but deterministic noise: enough to test everything but learning.
 public struct TinyCluster: Sendable {
   public let folder: String
   public var config: String { folder + "/cluster.yaml" }
-  /// The first of the pictures.
-  public var picture: String { folder + "/images/run-00000.png" }
+  /// The first of the images.
+  public var image: String { folder + "/images/run-00000.png" }
 
   /// - Parameters:
-  ///   - instructions: in the tuning pool; two about each picture, so an even number.
+  ///   - instructions: in the tuning pool; two about each image, so an even number.
   ///   - precision: of both models.
-  ///   - tune: further keys of that section, each with a comma behind it.
+  ///   - finetune: further keys of that section, each with a comma behind it.
   ///   - extra: lines of YAML that go below the defaults of the fixture, whole sections.
   public init(
-    instructions: Int = 12, iterations: Int = 1, precision: String = "f32", tune: String = "",
+    instructions: Int = 12, iterations: Int = 1, precision: String = "f32", finetune: String = "",
     extra: String = ""
   ) throws {
     folder = NSTemporaryDirectory() + "tiny-cluster-\(UUID().uuidString)"
     try FileManager.default.createDirectory(
       atPath: folder, withIntermediateDirectories: true)
-    let pictures = instructions / 2
+    let images = instructions / 2
     try writeWorldData(
-      folder: folder, split: .run, scenes: pictures, captions: 3 * pictures, evaluation: 1,
+      folder: folder, split: .run, scenes: images, captions: 3 * images, evaluation: 1,
       questions: 2, seed: 1)
     try Self.judge(seed: 1).save(folder: made("teacher"))
     try Self.model(seed: 2, layers: 1).save(folder: made("student"))
@@ -47,8 +47,8 @@ public struct TinyCluster: Sendable {
       method: { iterations: \(iterations), judge_attempts: 2, seed: 7 }
       tokens_max: { answer: 6, judge: 2, instruction: 6 }
       pretrain: { batch: 8, learning_rate: 1e-2, virtual_ranks: 6, checkpoint_every: 2 }
-      tune: { \(tune) batch: 4, learning_rate: 1e-2, virtual_ranks: 6, checkpoint_every: 2 }
-      evaluate: [ { name: exact-match, path: evaluation.jsonl, limit: \(pictures) } ]
+      tune: { \(finetune) batch: 4, learning_rate: 1e-2, virtual_ranks: 6, checkpoint_every: 2 }
+      evaluate: [ { name: exact-match, path: evaluation.jsonl, limit: \(images) } ]
       \(extra)
       """
     try Data(text.utf8).write(to: URL(filePath: config))

@@ -136,7 +136,7 @@ private actor Peer {
   private func lie() -> WorkerMessage? {
     guard let plan else { return nil }
     let training = plan.training
-    let epoch = step?.epoch ?? messages.counter()
+    let attempt = step?.attempt ?? messages.counter()
     let number = messages.pick([step?.step ?? 0, 0, plan.stepsTotal, 1 << 46])
     switch messages.upTo(4) {
     case 0:
@@ -148,7 +148,7 @@ private actor Peer {
       let shards = step?.shards.count ?? 1
       return .vote(
         StepVote(
-          training: training, epoch: epoch, step: number, loss: messages.pick([.nan, -1, 1e308]),
+          training: training, attempt: attempt, step: number, loss: messages.pick([.nan, -1, 1e308]),
           tokens: Int64(messages.number(.tokens)),
           sums: (0..<shards).map { ShardSum(shard: $0, sumOfSquares: .infinity, check: 7) },
           computing: .nanoseconds(1)))

@@ -70,7 +70,7 @@ package struct RandomMessages: RandomValues {
   package mutating func part() -> PromptPart {
     switch upTo(2) {
     case 0: .text(text())
-    case 1: .control(name())
+    case 1: .special(name())
     default: .image(digest())
     }
   }
@@ -106,19 +106,19 @@ package struct RandomMessages: RandomValues {
       rollbackGeneration: counter(), elements: number(.elements), step: number(.steps),
       isWhole: upTo(1) == 0,
       kept: set(of: shards),
-      summed: isSummed ? SummedShards(epoch: counter(), shards: set(of: shards)) : nil)
+      summed: isSummed ? SummedShards(attempt: counter(), shards: set(of: shards)) : nil)
   }
 
-  package mutating func set(of count: Int) -> PieceSet {
-    var set = PieceSet(none: count)
-    for piece in 0..<count where upTo(1) == 0 { set.insert(piece) }
+  package mutating func set(of count: Int) -> ChunkSet {
+    var set = ChunkSet(none: count)
+    for chunk in 0..<count where upTo(1) == 0 { set.insert(chunk) }
     return set
   }
 
   package mutating func totals() -> StepTotals {
     StepTotals(
       loss: pick([0, 0.693, -0.0]), tokens: Int64(number(.tokens)),
-      sumOfSquares: pick([0, 1e300]), epoch: counter())
+      sumOfSquares: pick([0, 1e300]), attempt: counter())
   }
 
   package mutating func saved() -> SavedShard {
@@ -129,15 +129,15 @@ package struct RandomMessages: RandomValues {
     var recipe = TrainingRecipe(
       batch: number(.batches), learningRate: pick([0, 2e-5]),
       warmupRatio: pick([0, 0.03, 1]), epochs: 1, weightDecay: 0.1, beta1: 0.9, beta2: 0.999,
-      epsilon: 1e-8, clipNorm: pick([0, 1]), trained: pick(TrainedPart.allCases),
+      epsilon: 1e-8, maxGradNorm: pick([0, 1]), trained: pick(TrainedPart.allCases),
       virtualRanks: pick([1, 16, 65_536]), checkpointEvery: count(), seed: word(),
       precision: pick([.f32, .bf16]))
     recipe.gradientCheckpointing = pick([false, true])
     recipe.gradientFormat = pick(FloatFormat.allCases)
     recipe.optimizer = pick(OptimizerKind.allCases)
     recipe.adapters = pick([
-      nil, LowRankAdapters(rank: pick([1, 65_536]), alpha: pick([0.5, 32])),
-      LowRankAdapters(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
+      nil, LoRAConfig(rank: pick([1, 65_536]), alpha: pick([0.5, 32])),
+      LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
     ])
     return TrainingPlan(
       training: training(), model: digest(), dataset: digest(), recipe: recipe,
@@ -151,7 +151,7 @@ package struct RandomMessages: RandomValues {
       StepMember(worker: worker(), endpoint: endpoint(), publicKey: key())
     }
     return StepPlan(
-      training: training(), epoch: counter(), step: number(.steps), members: members,
+      training: training(), attempt: counter(), step: number(.steps), members: members,
       rankOwners: several(16) { $0.upTo(members.count - 1) },
       shards: several(16) { messages in
         let first = messages.upTo(members.count - 1)
@@ -184,7 +184,7 @@ package struct RandomMessages: RandomValues {
     case 4:
       .vote(
         StepVote(
-          training: training(), epoch: counter(), step: number(.steps),
+          training: training(), attempt: counter(), step: number(.steps),
           loss: pick([0, 0.693, .infinity, -0.0]), tokens: Int64(number(.tokens)),
           sums: several(16) {
             ShardSum(
@@ -245,7 +245,7 @@ package struct RandomMessages: RandomValues {
       (
         .announce(endpoint: endpoint(), publicKey: key(), blobs: several(4) { $0.digest() }), 0
       )
-    case 5: (.reportCorruptPiece(blob: digest(), piece: upTo(262_143), source: name()), 0)
+    case 5: (.reportCorruptChunk(blob: digest(), chunk: upTo(262_143), source: name()), 0)
     default:
       (.chunk(request: word(), blob: digest(), offset: bytes(), length: length), length)
     }
@@ -305,7 +305,7 @@ package struct RandomMessages: RandomValues {
       let kinds: [CellKind] = [.partial(node: upTo(99)), .sum, .state(part), .change]
       let precision = pick(FloatFormat.allCases)
       let cell = VectorCell(
-        training: training(), epoch: counter(), step: number(.steps), kind: pick(kinds),
+        training: training(), attempt: counter(), step: number(.steps), kind: pick(kinds),
         cell: upTo(1 << 30),
         count: elements, precision: precision,
         ranks: several(4) {

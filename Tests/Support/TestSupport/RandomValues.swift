@@ -17,8 +17,8 @@ extension RandomValues {
   /// Up to 8 pieces, awkward ones among them: empty, U+0000, characters of four bytes, turned
   /// writing.
   public mutating func text() -> String {
-    let pieces = ["", "a", "\0", "é", "🦆", "?\n", "wörter ", "</s>", "\u{202e}", "  "]
-    return (0..<random.below(9)).map { _ in pick(pieces) }.joined()
+    let chunks = ["", "a", "\0", "é", "🦆", "?\n", "wörter ", "</s>", "\u{202e}", "  "]
+    return (0..<random.below(9)).map { _ in pick(chunks) }.joined()
   }
 }
 

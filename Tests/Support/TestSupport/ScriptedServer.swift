@@ -96,9 +96,9 @@ public final class ScriptedServer: Sendable {
         state.mostAtOnce = max(state.mostAtOnce, state.atOnce)
         return state.requests.count
       }
-      let goesOn = answer(script(number, body), connection)
+      let continues = answer(script(number, body), connection)
       state.withLock { $0.atOnce -= 1 }
-      if !goesOn { return }
+      if !continues { return }
     }
   }
 

@@ -20,7 +20,7 @@ struct MemberMachineTests {
   /// Alice keeps all; Bob computes the second rank.
   private func plan(_ step: Int, ranks: [Int] = [0, 1]) -> StepPlan {
     StepPlan(
-      training: .pretraining, epoch: UInt64(step + 1), step: step,
+      training: .pretraining, attempt: UInt64(step + 1), step: step,
       members: [alice, bob].map { StepMember(worker: $0, endpoint: "", publicKey: "") },
       rankOwners: ranks, shards: [ShardReplicas([0])], base: step == 0 ? .beginning : nil)
   }
@@ -61,7 +61,7 @@ struct MemberMachineTests {
       _ = replica.computed(
         TreeNode(rank: 0), ranks: [RankStatistics(rank: 0, lossSum: 1, tokens: 1)]
       ) { _ in 1 }
-      let cells = replica.commit(step: 0, epoch: 1)
+      let cells = replica.commit(step: 0, attempt: 1)
       #expect(cells == [0, 1])
       let changes = gradientFormat == .f32 ? [:] : [0: 10, 1: 11]
       let sent = replica.updated(cells, changes: changes).compactMap { action -> String? in
@@ -81,7 +81,7 @@ struct MemberMachineTests {
 
   @Test("is no part of the state if it was left out of the attempt that was committed")
   func voidSums() {
-    for epoch: UInt64 in [1, 2] {
+    for attempt: UInt64 in [1, 2] {
       let replica = member(.f32)
       _ = replica.open(plan(0), me: alice)
       _ = replica.loaded(shard: 0)
@@ -91,12 +91,12 @@ struct MemberMachineTests {
           .partial(TreeNode(rank: 1)), cell: cell, 1, ranks: [ranks[1]], from: bob)
       }
       #expect(votes(replica.computed(TreeNode(rank: 0), ranks: [ranks[0]]) { _ in 1 }))
-      #expect(replica.progress.summed?.epoch == 1)
+      #expect(replica.progress.summed?.attempt == 1)
       // The second attempt is one that it has not heard of.
-      let cells = replica.commit(step: 0, epoch: epoch)
-      #expect(cells == (epoch == 1 ? [0, 1] : []))
+      let cells = replica.commit(step: 0, attempt: attempt)
+      #expect(cells == (attempt == 1 ? [0, 1] : []))
       _ = replica.updated(cells) + replica.settled()
-      #expect(replica.isWhole == (epoch == 1))
+      #expect(replica.isWhole == (attempt == 1))
     }
   }
 
@@ -104,7 +104,7 @@ struct MemberMachineTests {
   func weightsLast() {
     let machine = member(.f32)
     _ = machine.open(plan(0), me: bob)
-    _ = machine.commit(step: 0, epoch: 1)
+    _ = machine.commit(step: 0, attempt: 1)
     _ = machine.settled()
     // Bob computes nothing and is to keep the shard, too.
     var next = plan(1, ranks: [0, 0])
@@ -131,7 +131,7 @@ struct MemberMachineTests {
   func owners() {
     let machine = member(.f32)
     _ = machine.open(plan(0), me: bob)
-    _ = machine.commit(step: 0, epoch: 1)
+    _ = machine.commit(step: 0, attempt: 1)
     _ = machine.settled()
     for version in [1, 1 << 40] {
       let what = PeerCell.state(.weights, step: version)
@@ -147,7 +147,7 @@ struct MemberMachineTests {
     _ = machine.open(plan(0), me: bob)
     // Before it has heard of the commit itself.
     #expect(added(machine.received(.change(step: 1), cell: 0, 5, ranks: [], from: alice)).isEmpty)
-    #expect(machine.commit(step: 0, epoch: 1).isEmpty)
+    #expect(machine.commit(step: 0, attempt: 1).isEmpty)
     #expect(added(machine.settled()) == [0])
     #expect(added(machine.received(.change(step: 1), cell: 0, 5, ranks: [], from: alice)).isEmpty)
     var last = machine.open(plan(1), me: bob)
@@ -162,7 +162,7 @@ struct MemberMachineTests {
     // In f32 there are none.
     let plain = member(.f32)
     _ = plain.open(plan(0), me: bob)
-    _ = plain.commit(step: 0, epoch: 1)
+    _ = plain.commit(step: 0, attempt: 1)
     _ = plain.settled()
     #expect(added(plain.received(.change(step: 1), cell: 0, 5, ranks: [], from: alice)).isEmpty)
   }
@@ -178,7 +178,7 @@ struct MemberMachineTests {
     // Weights that come after the commit are good for the change that follows them.
     let machine = member(.bf16)
     _ = machine.open(plan(3, ranks: [0, 0]), me: bob)
-    _ = machine.commit(step: 3, epoch: 4)
+    _ = machine.commit(step: 3, attempt: 4)
     _ = machine.settled()
     let state = PeerCell.state(.weights, step: 3)
     #expect(written(machine.received(state, cell: 0, 7, ranks: [], from: alice)) == [0])
@@ -196,9 +196,9 @@ struct MemberMachineTests {
         let state = PeerCell.state(.weights, step: step)
         #expect(machine.received(state, cell: 0, step, ranks: [], from: alice).isEmpty)
       }
-      _ = machine.commit(step: 0, epoch: 1)
+      _ = machine.commit(step: 0, attempt: 1)
       #expect(written(machine.settled()).isEmpty)
-      _ = machine.commit(step: 1, epoch: 2)
+      _ = machine.commit(step: 1, attempt: 2)
       #expect(written(machine.settled()) == [0])
     }
   }

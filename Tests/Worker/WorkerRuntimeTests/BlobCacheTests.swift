@@ -74,23 +74,23 @@ struct BlobCacheTests {
   @Test("counts a blob that is on its way, and lets others have its pieces")
   func arriving() throws {
     let folder = try TemporaryFolder()
-    let cache = try BlobCache(path: folder.path, bytesMax: Int64(3 * pieceBytes), log: silent)
+    let cache = try BlobCache(path: folder.path, bytesMax: Int64(3 * chunkBytes), log: silent)
     let other = try cache.put(bytes(1))
-    let content = [UInt8](repeating: 7, count: 2 * pieceBytes + 3)
+    let content = [UInt8](repeating: 7, count: 2 * chunkBytes + 3)
     let blob = Digest(hashing: content)
     let file = try folder.write("elsewhere/file", content)
-    let partial = try cache.begin(blob, try PieceList.reading(file).pieces)
+    let partial = try cache.begin(blob, try ChunkList.reading(file).chunks)
     #expect(cache.survey(blob)?.count == 0 && cache.has(other))
-    try partial.put(Array(content[..<pieceBytes]), as: 0)
+    try partial.put(Array(content[..<chunkBytes]), as: 0)
     #expect(cache.survey(blob)?.count == 1)
     #expect(try cache.read(blob, offset: 5, length: 2)?.bytes == [7, 7])
-    #expect(try cache.read(blob, offset: Int64(pieceBytes), length: 2) == nil)
+    #expect(try cache.read(blob, offset: Int64(chunkBytes), length: 2) == nil)
     // There is no room for as much again while it arrives; the other one goes.
-    _ = try cache.put([UInt8](repeating: 8, count: pieceBytes))
+    _ = try cache.put([UInt8](repeating: 8, count: chunkBytes))
     #expect(!cache.has(other))
-    for piece in 1...2 {
-      let (offset, length) = partial.pieces.range(piece)
-      try partial.put(Array(content[Int(offset)..<(Int(offset) + length)]), as: piece)
+    for chunk in 1...2 {
+      let (offset, length) = partial.chunks.range(chunk)
+      try partial.put(Array(content[Int(offset)..<(Int(offset) + length)]), as: chunk)
     }
     try cache.finish(partial)
     #expect(cache.survey(blob)?.isWhole == true && cache.largest(9) == [blob])

@@ -65,7 +65,7 @@ struct BlobClientTests {
         isStored = true
       case .announce(let endpoint, let key, let blobs):
         #expect(endpoint == peering.endpoint && key == peering.keys.publicKey && blobs == [])
-      case .offer, .chunk, .fetch, .find, .survey, .reportCorruptPiece: Issue.record("\(request)")
+      case .offer, .chunk, .fetch, .find, .survey, .reportCorruptChunk: Issue.record("\(request)")
       }
     }
     try await upload
@@ -87,9 +87,9 @@ struct BlobFetchTests {
   func told() async throws {
     let folder = try TemporaryFolder()
     let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-    let content = randomBytes(2 * pieceBytes + 5)
+    let content = randomBytes(2 * chunkBytes + 5)
     let file = try folder.write("file", content)
-    let (list, blob) = try PieceList.reading(file)
+    let (list, blob) = try ChunkList.reading(file)
     let keys = try CurveKeyPair.generate()
     let peering = BlobPeering(
       name: "w0", endpoint: "tcp://127.0.0.1:1", coordinator: { "" }, keys: keys,

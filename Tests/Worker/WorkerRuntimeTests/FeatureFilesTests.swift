@@ -9,12 +9,12 @@ import Testing
 @Suite("Features of pictures on a worker's disk")
 struct FeatureFilesTests {
   /// Whether the output of 100 values was found; it has to be right either way.
-  private func isFound(_ picture: Float, tower: String = "a", in files: FeatureFiles) -> Bool {
-    let expected = (0..<100).map { picture + Float($0 * tower.count) }
+  private func isFound(_ image: Float, tower: String = "a", in files: FeatureFiles) -> Bool {
+    let expected = (0..<100).map { image + Float($0 * tower.count) }
     let output = FloatBuffer(zeros: expected.count)
     var isFound = true
-    let pixels = PixelValues(channels: 1, height: 1, width: 1, values: [picture])
-    files.fill(output, tower: tower, picture: pixels) {
+    let pixels = PixelValues(channels: 1, height: 1, width: 1, values: [image])
+    files.fill(output, tower: tower, image: pixels) {
       output.copy(from: FloatBuffer(expected))
       isFound = false
     }
@@ -36,7 +36,7 @@ struct FeatureFilesTests {
   func full() throws {
     let folder = try TemporaryFolder()
     let files = FeatureFiles(folder: folder.path, bytesMax: 2 * 400)
-    for picture: Float in [1, 2, 3] { #expect(!isFound(picture, in: files)) }
+    for image: Float in [1, 2, 3] { #expect(!isFound(image, in: files)) }
     #expect([1, 2, 3].map { isFound($0, in: files) } == [true, true, false])
   }
 

@@ -10,14 +10,14 @@ import Transport
 
 @testable import WorkerRuntime
 
-/// A worker's library whose cache has a small model and two pictures, one of which is none.
+/// A worker's library whose cache has a small model and two images, one of which is none.
 private struct Workshop {
   let cluster: TinyCluster
   let cache: BlobCache
   let library: ModelLibrary
   let model: Digest
-  let picture: Digest
-  let noPicture: Digest
+  let image: Digest
+  let noImage: Digest
 
   init(cacheBytes: Int64? = nil) throws {
     cluster = try TinyCluster(instructions: 2)
@@ -34,8 +34,8 @@ private struct Workshop {
       blobs: BlobClient(client: nobody, cache: cache, peering: peering, log: log), cache: cache,
       folder: models, loadedMax: 1)
     model = try Self.keep(cluster.folder + "/teacher", in: cache)
-    picture = try cache.put(file: cluster.picture)
-    noPicture = try cache.put(Array("not a picture".utf8))
+    image = try cache.put(file: cluster.image)
+    noImage = try cache.put(Array("not a picture".utf8))
   }
 
   /// Puts a model's folder into the cache.
@@ -74,9 +74,9 @@ private struct Workshop {
       }
     }
     while true {
-      let (ended, goesOn) = await engine.step()
+      let (ended, continues) = await engine.step()
       reports += ended
-      if !goesOn { break }
+      if !continues { break }
     }
     #expect(reports.count == requests.count)
     #expect(reports.allSatisfy { $0.attempt == 2 })
@@ -92,14 +92,14 @@ struct GenerationEngineTests {
   func oneBad() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
-    let seen = workshop.request([.control("<s>"), .image(workshop.picture), .text("red circle")])
-    let blind = workshop.request([.control("<s>"), .text("how many")], stops: ["</s>"])
+    let seen = workshop.request([.special("<s>"), .image(workshop.image), .text("red circle")])
+    let blind = workshop.request([.special("<s>"), .text("how many")], stops: ["</s>"])
     let long = String(repeating: "red ", count: 300)
     let outcomes = try await workshop.outcomes([
       seen,
-      workshop.request([.image(workshop.noPicture), .text("red")]),
+      workshop.request([.image(workshop.noImage), .text("red")]),
       workshop.request([.text(long)]),
-      workshop.request([.control("<nowhere>"), .text("red")]),
+      workshop.request([.special("<nowhere>"), .text("red")]),
       workshop.request([.text("red")], stops: ["<nowhere>"]),
       blind,
     ])
@@ -111,7 +111,7 @@ struct GenerationEngineTests {
       #expect((1...5).contains(result.tokens.count))
       #expect(try await workshop.outcomes([request]) == [outcomes[place]])
     }
-    guard case .failure(.imageUnreadable(workshop.noPicture, _)) = outcomes[1] else {
+    guard case .failure(.imageUnreadable(workshop.noImage, _)) = outcomes[1] else {
       Issue.record("\(String(describing: outcomes[1]))")
       return
     }
@@ -132,9 +132,9 @@ struct GenerationEngineTests {
     let engine = try workshop.engine()
     var requests: [GenerationRequest] = []
     for text in ["red", "how many", "red circle", "how many red", "circle", "many red"] {
-      var request = workshop.request([.control("<s>"), .image(workshop.picture), .text(text)])
+      var request = workshop.request([.special("<s>"), .image(workshop.image), .text(text)])
       request.sampling.maxTokens = 1
-      // Without a picture they share no beginning that one would wait for.
+      // Without an image they share no beginning that one would wait for.
       request.prompt.parts.remove(at: 1)
       requests.append(request)
     }
@@ -160,7 +160,7 @@ struct GenerationEngineTests {
     defer { workshop.cluster.remove() }
     let engine = try workshop.engine()
     func request(_ text: String, maxTokens: Int) -> GenerationRequest {
-      var request = workshop.request([.control("<s>"), .image(workshop.picture), .text(text)])
+      var request = workshop.request([.special("<s>"), .image(workshop.image), .text(text)])
       request.sampling.maxTokens = maxTokens
       return request
     }
@@ -183,10 +183,10 @@ struct GenerationEngineTests {
         #expect(await engine.take([workshop.assignment(3, requests[3])]).isEmpty)
         #expect(await engine.take([workshop.assignment(2, requests[2])]).isEmpty)
       }
-      let (reports, goesOn) = await engine.step()
+      let (reports, continues) = await engine.step()
       for report in reports { ended[report.job.number] = report.outcome }
       if step == 5 { #expect(ended.keys.sorted() == [1]) }
-      if !goesOn { break }
+      if !continues { break }
     }
     #expect((0..<4).map { ended[$0] } == alone)
     // What is dropped computes no further.
@@ -223,7 +223,7 @@ struct GenerationEngineTests {
     try Data("{}".utf8).write(to: URL(filePath: broken + "/config.json"))
     for (model, reason) in [
       (try Workshop.keep(broken, in: workshop.cache), "config.json"),
-      (workshop.noPicture, "no model manifest"),
+      (workshop.noImage, "no model manifest"),
     ] {
       let request = workshop.request([.text("red")], model: model)
       for outcome in try await workshop.outcomes([request, request]) {

@@ -12,7 +12,7 @@ import Transport
 private final class Party: Sendable {
   let keys: CurveKeyPair
   let list = AllowList()
-  let fence = EpochFence()
+  let fence = AttemptFence()
   let mesh: Mesh
   let exchange: GradientExchange
   let id: WorkerID
@@ -55,7 +55,7 @@ private final class Party: Sendable {
       await exchange.computed(
         node, FloatBuffer(treeSum(Array(leaves[ranks]), gradientFormat)),
         ranks: ranks.map { RankStatistics(rank: $0, lossSum: 0.1, tokens: Int64($0 + 1)) },
-        epoch: plan.epoch)
+        attempt: plan.attempt)
     }
   }
 
@@ -85,7 +85,7 @@ private final class Party: Sendable {
   private func load(_ shard: Int, _ plan: StepPlan) async {
     let count = await exchange.grid?.range(ofShard: shard).count ?? 0
     await exchange.loaded(
-      shard: shard, ReplicaState(zeros: count, moments: 2, .f32), epoch: plan.epoch)
+      shard: shard, ReplicaState(zeros: count, moments: 2, .f32), attempt: plan.attempt)
   }
 
   func sum() async -> [Float] {
@@ -107,11 +107,11 @@ struct StepExchangeTests {
   }
 
   private static func plan(
-    _ parties: [Party], epoch: UInt64, ranks: Int, random: inout SeededRandom
+    _ parties: [Party], attempt: UInt64, ranks: Int, random: inout SeededRandom
   ) -> StepPlan {
     let all = Array(parties.indices)
     return StepPlan(
-      training: .pretraining, epoch: epoch, step: 3, members: parties.map(\.member),
+      training: .pretraining, attempt: attempt, step: 3, members: parties.map(\.member),
       rankOwners: (0..<ranks).map { _ in random.below(parties.count) },
       shards: (0..<8).map { _ in ShardReplicas(random.shuffled(all)) }, base: .beginning)
   }
@@ -127,10 +127,10 @@ struct StepExchangeTests {
         party.list.allow(publicKey: other.keys.publicKey, name: other.id.name)
       }
     }
-    for epoch in 1...3 as ClosedRange<UInt64> {
+    for attempt in 1...3 as ClosedRange<UInt64> {
       let ranks = 1 + random.below(17)
       let leaves = Self.leaves(ranks, count: 1 + random.below(400), random: &random)
-      let plan = Self.plan(parties, epoch: epoch, ranks: ranks, random: &random)
+      let plan = Self.plan(parties, attempt: attempt, ranks: ranks, random: &random)
       let expected = treeSum(leaves, gradientFormat).map(\.bitPattern)
       // One after the other: the first ones' messages come before the others know of the step.
       for party in random.shuffled(parties) {
@@ -139,7 +139,7 @@ struct StepExchangeTests {
       var said: Set<[ShardSum]> = []
       for party in parties {
         let vote = try #require(await party.vote())
-        #expect(vote.epoch == epoch && vote.tokens == Int64(ranks * (ranks + 1) / 2))
+        #expect(vote.attempt == attempt && vote.tokens == Int64(ranks * (ranks + 1) / 2))
         #expect(await party.sum().map(\.bitPattern) == expected)
         said.insert(vote.sums)
       }
@@ -149,7 +149,7 @@ struct StepExchangeTests {
   }
 
   @Test("takes nothing of a step that is void")
-  func anotherEpoch() async throws {
+  func anotherAttempt() async throws {
     var random = SeededRandom(seed: 1)
     let parties = try (0..<2).map { try Party($0) }
     for party in parties {
@@ -159,16 +159,16 @@ struct StepExchangeTests {
     }
     let wrong = Self.leaves(2, count: 40, random: &random)
     let right = Self.leaves(2, count: 40, random: &random)
-    var plan = Self.plan(parties, epoch: 1, ranks: 2, random: &random)
+    var plan = Self.plan(parties, attempt: 1, ranks: 2, random: &random)
     plan.rankOwners = [0, 1]
     // The second hears of the second attempt alone.
     try await parties[0].contribute(plan, wrong)
-    plan.epoch = 2
-    parties[1].fence.advance(to: plan.training, epoch: plan.epoch)
+    plan.attempt = 2
+    parties[1].fence.advance(to: plan.training, attempt: plan.attempt)
     try await parties[1].contribute(plan, right)
     try await parties[0].contribute(plan, right)
     for party in parties {
-      #expect(await party.vote()?.epoch == 2)
+      #expect(await party.vote()?.attempt == 2)
       #expect(await party.sum() == treeSum(right))
       await party.mesh.close()
     }
@@ -185,7 +185,7 @@ struct MemberCheckpointTests {
   init() throws {
     party = try Party(0, sumsOnly: false)
     plan = StepPlan(
-      training: .pretraining, epoch: 1, step: 3, members: [party.member], rankOwners: [0],
+      training: .pretraining, attempt: 1, step: 3, members: [party.member], rankOwners: [0],
       shards: shards.map { _ in ShardReplicas([0]) }, base: .beginning)
   }
 
@@ -203,7 +203,7 @@ struct MemberCheckpointTests {
     try await party.contribute(plan, [[Float](repeating: 5, count: 40)], weights: weights)
     _ = try #require(await party.vote())
     await party.exchange.keep(shards)
-    let updates = await party.exchange.commit(step: plan.step, epoch: plan.epoch)
+    let updates = await party.exchange.commit(step: plan.step, attempt: plan.attempt)
     for update in updates {
       weights[update.range].fill(7)
       update.state.moments[0].fill(9)
@@ -233,7 +233,7 @@ struct MemberCheckpointTests {
       one.list.allow(publicKey: another.keys.publicKey, name: another.id.name)
     }
     var next = plan
-    next.epoch = 2
+    next.attempt = 2
     next.step = 6
     next.members.append(other.member)
     // Moments of the first two shards come from the base, all weights from the other member.

@@ -84,7 +84,7 @@ struct BlobDownloadTests {
   func few() {
     var download = BlobDownload(sourcesRequestedAt: .zero)
     download.course = BlobDownload.Course(
-      blob: blob, pieces: PieceList(only: blob, size: 1), partial: nil, worker: "w0", at: .zero)
+      blob: blob, chunks: ChunkList(only: blob, size: 1), partial: nil, worker: "w0", at: .zero)
     #expect(!download.isToBeSought(at: second(9)))
     #expect(download.isToBeSought(at: second(10)))
     for number in 1...4 { download.course?.schedule.add("w\(number)", at: .zero) }

@@ -63,7 +63,7 @@ struct RankSumsTests {
       ).localProgram(member: 0, known: sums.nodes)
       sums.keepBegun(for: void)
       _ = run(void.dropLast(random.below(1 + void.count)), &sums, parts: 2, compute)
-      sums.setAside(virtualRanks: ranks)
+      sums.quarantined(virtualRanks: ranks)
       let program = plan.localProgram(member: 0, known: sums.nodes)
       sums.keepBegun(for: program)
       let before = sums.known.mapValues(\.values.array)
@@ -124,7 +124,7 @@ struct RankSumsTests {
   }
 
   @Test("go on from where a void attempt ended, in its vectors")
-  func setAside() throws {
+  func quarantined() throws {
     let compute = try Compute(threads: 1)
     var sums = RankSums(count: count, .f32)
     let all = ReductionPlan(
@@ -132,7 +132,7 @@ struct RankSumsTests {
     let program = all.localProgram(member: 0)
     // Six ranks of eight: the sums of four and of two.
     _ = run(program.prefix { $0 != .push(rank: 6) }, &sums, parts: 1, compute)
-    sums.setAside(virtualRanks: 8)
+    sums.quarantined(virtualRanks: 8)
     let (four, two) = (TreeNode(level: 2, index: 0), TreeNode(level: 1, index: 2))
     #expect(sums.nodes == [four, two] && sums.known.isEmpty)
     let rest = all.localProgram(member: 0, known: sums.nodes)
@@ -147,7 +147,7 @@ struct RankSumsTests {
     // Who has no use for them any more has their vectors.
     sums.recycle()
     _ = run(program.prefix { $0 != .push(rank: 6) }, &sums, parts: 1, compute)
-    sums.setAside(virtualRanks: 8)
+    sums.quarantined(virtualRanks: 8)
     sums.keepBegun(for: [.recall(two), .push(rank: 6)])
     #expect(sums.nodes == [two])
   }

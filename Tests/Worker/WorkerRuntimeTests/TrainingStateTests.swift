@@ -28,7 +28,7 @@ struct TrainingStateTests {
   }
 
   func plan(
-    _ adapters: LowRankAdapters?, gradientFormat: FloatFormat = .f32, seed: UInt64 = 3
+    _ adapters: LoRAConfig?, gradientFormat: FloatFormat = .f32, seed: UInt64 = 3
   ) -> TrainingPlan {
     var recipe = TrainingRecipe(
       batch: 2, learningRate: 1e-2, warmupRatio: 0, trained: .projectorAndLanguage,
@@ -45,7 +45,7 @@ struct TrainingStateTests {
   func state(_ plan: TrainingPlan) throws -> TrainingState {
     let inputs = (0..<6).map { (sample: Int) -> TrainingInput in
       let tokens = (0..<9).map { (place: Int) -> Int32 in Int32(6 + (7 * sample + 5 * place) % 50) }
-      return TrainingInput(prefix: tokens.map { TrainingPiece(.token($0), trained: true) })
+      return TrainingInput(prefix: tokens.map { TrainingSegment(.token($0), trained: true) })
     }
     let model = try Model.load(path, adapters: plan.recipe.adapters, seed: plan.recipe.seed)
     return TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
@@ -60,7 +60,7 @@ struct TrainingStateTests {
     state.plan.recipe.gradientFormat.round(gradient, on: compute)
     let totals = StepTotals(
       loss: sum.mean, tokens: Int64(sum.tokens),
-      sumOfSquares: sumOfSquares(gradient, on: compute), epoch: 1)
+      sumOfSquares: sumOfSquares(gradient, on: compute), attempt: 1)
     let count = gradient.count
     return [0..<count / 3, count / 3..<count].flatMap { range in
       state.apply(
@@ -73,12 +73,12 @@ struct TrainingStateTests {
   @Test("saves with the student where its answers end, so that other programs stop there")
   func ends() throws {
     let sample = TrainingSample([
-      TrainingPart(.control("<|im_start|>"), trained: false),
+      TrainingPart(.special("<|im_start|>"), trained: false),
       TrainingPart(.text("Yes."), trained: true),
-      TrainingPart(.control("<|im_end|>"), trained: true),
+      TrainingPart(.special("<|im_end|>"), trained: true),
     ])
     // Its config ends texts with token 1, which is <|im_end|>; <think> is token 2.
-    let thinking = TrainingSample([TrainingPart(.control("<think>"), trained: true)])
+    let thinking = TrainingSample([TrainingPart(.special("<think>"), trained: true)])
     let qwen = try Model.load(fixture("Transformer/qwen3"))
     #expect(qwen.endingGeneration(asIn: [sample]).endTokens == [1])
     #expect(qwen.endingGeneration(asIn: [sample, thinking]).endTokens == [1, 2])
@@ -142,9 +142,9 @@ struct TrainingStateTests {
 
   @Test(
     "goes on from a checkpoint's shards as if it had never stopped",
-    arguments: [nil, LowRankAdapters(rank: 3, alpha: 6, targets: [.query, .up, .down])],
+    arguments: [nil, LoRAConfig(rank: 3, alpha: 6, targets: [.query, .up, .down])],
     FloatFormat.allCases)
-  func checkpoint(adapters: LowRankAdapters?, gradientFormat: FloatFormat) async throws {
+  func checkpoint(adapters: LoRAConfig?, gradientFormat: FloatFormat) async throws {
     let folder = try TemporaryFolder()
     let (blobs, cache) = try blobs(folder)
     var first = try state(plan(adapters, gradientFormat: gradientFormat))
@@ -187,7 +187,7 @@ struct TrainingStateTests {
 
   @Test("with adapters trains these alone and hands over a plain student that has learned")
   func adapters() throws {
-    let adapters = LowRankAdapters(rank: 3, alpha: 6, targets: [.query, .up, .down])
+    let adapters = LoRAConfig(rank: 3, alpha: 6, targets: [.query, .up, .down])
     var state = try state(plan(adapters))
     #expect(state.weights.count == 2 * 3 * ((36 + 48) + 2 * (36 + 44)))
     let moments = ReplicaState(zeros: state.weights.count, moments: 2, .f32)
@@ -205,7 +205,7 @@ struct TrainingStateTests {
 
   @Test("begins with adapters drawn from the training's own seed")
   func seed() throws {
-    let adapters = LowRankAdapters(rank: 3)
+    let adapters = LoRAConfig(rank: 3)
     let one = try state(plan(adapters))
     #expect(try one.weightsDigest == state(plan(adapters)).weightsDigest)
     #expect(try one.weightsDigest != state(plan(adapters, seed: 4)).weightsDigest)
@@ -215,13 +215,13 @@ struct TrainingStateTests {
   func foreign() async throws {
     let folder = try TemporaryFolder()
     let (blobs, cache) = try blobs(folder)
-    let first = try state(plan(LowRankAdapters(rank: 3)))
+    let first = try state(plan(LoRAConfig(rank: 3)))
     let part = SavedShard(
       shard: 0, weights: try cache.put(first.weights.bytes), moments: try cache.put([1, 2]))
     let manifest = CheckpointManifest(first.plan, step: 2, [part])
     let stored = try await SavedState(
       TrainingCheckpoint(step: 2, state: cache.put(manifest.bytes)), blobs)
-    for other in [nil, LowRankAdapters(rank: 4)] {
+    for other in [nil, LoRAConfig(rank: 4)] {
       let state = try state(plan(other))
       await #expect(throws: TrainingStateError.self) {
         try await stored.restore(state.weights, blobs, cache)

@@ -62,16 +62,16 @@ func loadRunSettings(_ file: String, runFolder: String) async throws -> ClusterS
   try makeRunFolder(runFolder)
   if let count = settings.questionsToWrite {
     let settings = try settings.withModels(of: runFolder)
-    try await untilStopped { try await FirstQuestions(settings, perPicture: count).write() }
+    try await untilStopped { try await FirstInstructions(settings, perImage: count).write() }
   }
   return try ClusterSettings.load(file: file, inputs: .mustExist).withModels(of: runFolder)
 }
 
 extension ClusterSettings {
-  /// How many questions about each picture the teacher has to write before a run; nil if there is a
+  /// How many questions about each image the teacher has to write before a run; nil if there is a
   /// file of questions.
   var questionsToWrite: Int? {
-    FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.questionsEach
+    FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.instructionsPerImage
   }
 }
 

@@ -36,7 +36,7 @@ struct Init: ParsableCommand {
     let settings = try ClusterSettings.load(file: file)
     let names = workerNames(workers)
     let keys = folder + "/keys"
-    let before = KeyRing.knownControl(folder: keys)
+    let before = KeyRing.knownSpecialToken(folder: keys)
     let host = host ?? before.flatMap(hostName) ?? "127.0.0.1"
     func endpoint(_ listening: Endpoint) -> String {
       Endpoint(host: host, port: listening.port).zeroMQ

@@ -5,7 +5,7 @@ import Formats
 import Foundation
 import Settings
 
-/// A run without a settings file: models and pictures are named on the command line.
+/// A run without a settings file: models and images are named on the command line.
 struct SettingsFromOptions: ParsableArguments {
   @Option(help: "The teacher: a model like the student, or the address of its server.")
   var teacher: String?
@@ -27,14 +27,14 @@ struct SettingsFromOptions: ParsableArguments {
   var captions: String?
   @Option(
     help: ArgumentHelp("Questions that the teacher writes about each picture.", valueName: "count"))
-  var questionsEach = 3
+  var instructionsPerImage = 3
 
   var isUsed: Bool { teacher != nil || student != nil || images != nil }
 
   private var isServer: Bool { teacher?.contains("://") == true }
 
   func validate() throws {
-    try require("--questions-each", questionsEach, in: 1...100)
+    try require("--questions-each", instructionsPerImage, in: 1...100)
     if let teacher, !isServer { try requireModel("--teacher", teacher) }
     if let student { try requireModel("--student", student) }
     for (option, path) in [
@@ -119,7 +119,7 @@ struct SettingsFromOptions: ParsableArguments {
       ? "endpoint: \(try quoted(teacher)), model: \(try text(served))\(key ?? "")"
       : "path: \(try model(teacher))"
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
-    let questionsLine = instructions == nil ? "\n  questions_each: \(questionsEach)" : ""
+    let questionsLine = instructions == nil ? "\n  questions_each: \(instructionsPerImage)" : ""
     return """
       # Written by `comd run` from its options. \"comd init\" writes a file with all settings.
       run: \(URL(fileURLWithPath: questions).deletingLastPathComponent().lastPathComponent)

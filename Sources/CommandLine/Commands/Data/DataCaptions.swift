@@ -76,7 +76,7 @@ struct DataCaptions: ParsableCommand {
   }
 }
 
-/// A JSON array of pictures and captions, one record per line.
+/// A JSON array of images and captions, one record per line.
 private func captionsJSON(_ records: [CaptionRecord]) throws -> Data {
   struct Pair: Encodable {
     var image: String

@@ -36,23 +36,23 @@ struct DataCheck: AsyncParsableCommand {
 
   func run() async throws {
     var settings = try ClusterSettings.load(file: config)
-    let aside = NSTemporaryDirectory() + "comd-check-\(UUID().uuidString)"
+    let scratch = NSTemporaryDirectory() + "comd-check-\(UUID().uuidString)"
     do {
-      try makeFolder(aside)
+      try makeFolder(scratch)
     } catch {
       throw CommandError.failed(
         "\(NSTemporaryDirectory()) cannot be written; set TMPDIR to a folder that can")
     }
-    defer { try? FileManager.default.removeItem(atPath: aside) }
+    defer { try? FileManager.default.removeItem(atPath: scratch) }
     if let count = settings.questionsToWrite {
-      settings.data.instructions = aside + "/instructions.json"
-      try FirstQuestions(settings, perPicture: count).writeExamples()
+      settings.data.instructions = scratch + "/instructions.json"
+      try FirstInstructions(settings, perImage: count).writeExamples()
       log("the teacher will write \(count) questions about each picture; examples stand for them")
     } else {
       settings = try ClusterSettings.load(file: config, inputs: .mustExist)
     }
     settings = try settings.withModels(of: folder)
-    let found = try await untilStopped { [settings] in try await check(settings, aside: aside) }
+    let found = try await untilStopped { [settings] in try await check(settings, scratch: scratch) }
     if facts.json { try printJSON(found) }
     if !found.inputs.problems.isEmpty {
       throw CommandError.failed(
@@ -61,9 +61,9 @@ struct DataCheck: AsyncParsableCommand {
   }
 
   /// Prints the findings before the trial, because that takes its time.
-  private func check(_ settings: ClusterSettings, aside: String) async throws -> Found {
+  private func check(_ settings: ClusterSettings, scratch: String) async throws -> Found {
     let check = try InputCheck(
-      settings, runFolder: folder ?? aside + "/run", log: makeQuietLogger("data check"))
+      settings, runFolder: folder ?? scratch + "/run", log: makeQuietLogger("data check"))
     defer { try? check.close() }
     let (inputs, trialInputs) = try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {
@@ -83,7 +83,7 @@ struct DataCheck: AsyncParsableCommand {
     }
     if !facts.json { printFact(found.text) }
     guard let trialInputs, trial > 0 else { return found }
-    let estimate = try await estimate(settings, inputs, trialInputs, check, aside: aside)
+    let estimate = try await estimate(settings, inputs, trialInputs, check, scratch: scratch)
     found.seconds = estimate
     if !facts.json { printFact(found.timeText(iterations: settings.method.iterations)) }
     return found
@@ -93,7 +93,7 @@ struct DataCheck: AsyncParsableCommand {
 
   private func estimate(
     _ settings: ClusterSettings, _ inputs: InputReport, _ trialInputs: TrialInputs,
-    _ check: InputCheck, aside: String
+    _ check: InputCheck, scratch: String
   ) async throws -> TimeEstimate {
     let dialogues = inputs.trainings.first { $0.name == "stage 1" }?.samples ?? 0
     let batch = settings.pretrain.batch
@@ -108,7 +108,7 @@ struct DataCheck: AsyncParsableCommand {
       if number > 0, size == sizes[number - 1] { continue }
       // A short trial measures mostly how long workers take to begin a phase.
       if number > 1, let last = trials.last, last.seconds.values.reduce(0, +) > 15 { break }
-      let folder = "\(aside)/trial-\(number)"
+      let folder = "\(scratch)/trial-\(number)"
       let run = LocalRun(
         settings: try check.writeTrial(
           trialInputs, questions: size.questions, dialogues: size.dialogues,
@@ -131,6 +131,6 @@ struct DataCheck: AsyncParsableCommand {
     }
     return TimeEstimate(
       trials: trials.suffix(2), dialogues: dialogues, questions: inputs.questions,
-      method: settings.method, taught: settings.taught)
+      method: settings.method, trainOn: settings.trainOn)
   }
 }

@@ -23,8 +23,8 @@ extension DataCheck.Found {
   var text: String {
     var parts = inputs.sources.map(text(of:))
     var facts: [[String]] = []
-    if let edges = inputs.pictureEdges {
-      facts.append(["\(inputs.pictures) pictures, pixels of the longer edge"] + cells(edges))
+    if let edges = inputs.imageEdges {
+      facts.append(["\(inputs.images) pictures, pixels of the longer edge"] + cells(edges))
     }
     if let tokens = inputs.questionTokens {
       facts.append(["questions with their pictures, tokens"] + cells(tokens))
@@ -37,12 +37,12 @@ extension DataCheck.Found {
     }
     if let context = inputs.contextLength { parts.append("the student reads \(context) tokens") }
     if inputs.questions > 0 {
-      var text = "\(inputs.questions) questions, \(inputs.questionsWithPicture) with a picture"
+      var text = "\(inputs.questions) questions, \(inputs.questionsWithImage) with a picture"
       if inputs.repeatedQuestions > 0 {
         text += "; \(inputs.repeatedQuestions) are there more than once"
       }
-      if inputs.heldOut > 0 {
-        text += "; \(inputs.heldOut) more are held out to measure each round"
+      if inputs.validation > 0 {
+        text += "; \(inputs.validation) more are held out to measure each round"
       }
       parts.append(text)
     }
@@ -98,7 +98,7 @@ extension DataCheck.Found {
       let (from, to) = (range.from / Double(workers), range.to / Double(workers))
       return clock(from) == clock(to) ? clock(to) : "\(clock(from)) to \(clock(to))"
     }
-    var rows = [("stage 1", seconds.stage1), ("iteration 1", seconds.firstIteration)]
+    var rows = [("stage 1", seconds.pretraining), ("iteration 1", seconds.firstIteration)]
     if iterations > 1 { rows.append(("all \(iterations) iterations and stage 1", seconds.all)) }
     let table = textTable(
       ["time with workers like this machine"] + Self.workerCounts.map { "\($0)" },

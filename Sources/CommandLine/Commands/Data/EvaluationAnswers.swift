@@ -17,7 +17,7 @@ struct EvaluationAnswer: Codable {
 }
 
 extension ReplyFile<String, EvaluationAnswer> {
-  /// Asks the model the questions that have no saved answer. One whose picture cannot be read has
+  /// Asks the model the questions that have no saved answer. One whose image cannot be read has
   /// no answer, and is asked again by the next command.
   ///
   /// - Returns: one answer for each item, in the same order.
@@ -26,7 +26,7 @@ extension ReplyFile<String, EvaluationAnswer> {
     identity: String, maxTokens: Int
   ) throws -> [EvaluationAnswer] {
     let names = Mutex<[Digest: String]>([:])
-    var questions: [LocalQuestion] = []
+    var questions: [LocalRequest] = []
     /// For each question, the index of its item.
     var places: [Int] = []
     var answers = try items.enumerated().map { place, item in
@@ -35,15 +35,15 @@ extension ReplyFile<String, EvaluationAnswer> {
       let prompt = model.template.prompt(
         system: defaultPrompt(.system), images: [digest].compactMap(\.self), question: item.question
       )
-      var asked = [LocalQuestion(prompt: prompt, maxTokens: maxTokens)]
+      var asked = [LocalRequest(prompt: prompt, maxTokens: maxTokens)]
       if case .choice(_, let choices) = item.expected {
         asked.append(
-          LocalQuestion(
+          LocalRequest(
             prompt: prompt, form: model.template.choice(of: Array(letters.prefix(choices.count)))))
       }
       let key = address(of: asked, identity)
       if let answer = replies[key] { return answer }
-      if digest != nil, !model.seesPictures { throw PromptReader.Mismatch.noVision }
+      if digest != nil, !model.seesImages { throw PromptEncoder.Mismatch.noVision }
       questions += asked
       places += asked.map { _ in place }
       return EvaluationAnswer(key: key, id: item.name)
@@ -52,14 +52,14 @@ extension ReplyFile<String, EvaluationAnswer> {
     var missing = places.reduce(into: [:]) { $0[$1, default: 0] += 1 }
     var done = items.count - missing.count
     try model.ask(questions) { digest in
-      try localPicture(names.withLock { $0[digest] ?? "" }, in: folder)
+      try localImage(names.withLock { $0[digest] ?? "" }, in: folder)
     } told: { index, result in
       let place = places[index]
       switch (result, questions[index].form) {
       case (.success(let text), .text): answers[place].answer = text
       case (.success(let text), _): answers[place].choice = text
-      case (.failure(.tooLong), _), (.failure(.cutOff), _), (.failure(.server), _): break
-      case (.failure(.picture(let problem)), let form):
+      case (.failure(.tooLong), _), (.failure(.truncated), _), (.failure(.server), _): break
+      case (.failure(.image(let problem)), let form):
         if form == .text { log("comd: question \(items[place].name): \(problem)", .warning) }
         return
       }
@@ -73,17 +73,17 @@ extension ReplyFile<String, EvaluationAnswer> {
     return answers
   }
 
-  private func address(of questions: [LocalQuestion], _ model: String) -> String {
+  private func address(of questions: [LocalRequest], _ model: String) -> String {
     let bytes = questions.flatMap { $0.request(to: Digest(hashing: model.utf8)).canonicalBytes }
     return String(Digest(hashing: bytes).hex.prefix(16))
   }
 }
 
-/// Reads a picture, by its name in a record.
-func localPicture(_ name: String, in folder: ImageFolder) throws -> LocalPicture {
-  if let bytes = try inlinePicture(name) {
-    return LocalPicture(name: "the picture in a record", bytes: bytes)
+/// Reads an image, by its name in a record.
+func localImage(_ name: String, in folder: ImageFolder) throws -> LocalImage {
+  if let bytes = try inlineImage(name) {
+    return LocalImage(name: "the picture in a record", bytes: bytes)
   }
   let file = try folder.file(name)
-  return LocalPicture(name: file, bytes: [UInt8](try Data(contentsOf: URL(filePath: file))))
+  return LocalImage(name: file, bytes: [UInt8](try Data(contentsOf: URL(filePath: file))))
 }

@@ -79,7 +79,7 @@ struct CheckJudge: ParsableCommand {
     }
     let judge = try LocalModel(
       model.map { try modelPath($0) } ?? teacher?.path ?? "",
-      conversation: conversation ?? (model == nil ? teacher?.conversation.name : nil), computing)
+      conversation: conversation ?? (model == nil ? teacher?.chatTemplate.name : nil), computing)
     let tried = sets.flatMap { set in
       judgePairs(of: set.items, count: pairs, seed: 1).map { (pair: $0, folder: set.imageFolder) }
     }
@@ -112,16 +112,16 @@ struct CheckJudge: ParsableCommand {
     _ judge: LocalModel, _ tried: [(pair: JudgePair, folder: String)], _ prompts: PromptSet,
     _ temperature: Double, _ name: String
   ) throws -> [(source: ScoreSource, replies: [[String?]])] {
-    let pictures = Mutex<[Digest: (name: String, folder: String)]>([:])
+    let images = Mutex<[Digest: (name: String, folder: String)]>([:])
     let (orders, sources) = (PresentationOrder.allCases, scores.sources)
     let asked = tried.flatMap { pair, folder in
       let digest = pair.image.map { Digest(hashing: "\(folder)\n\($0)".utf8) }
       if let digest, let image = pair.image {
-        pictures.withLock { $0[digest] = (image, folder) }
+        images.withLock { $0[digest] = (image, folder) }
       }
       return orders.flatMap { order in
         sources.map { source in
-          LocalQuestion(
+          LocalRequest(
             prompt: prompts.judgement(
               of: pair.question, images: [digest].compactMap(\.self), teacher: pair.right,
               student: pair.wrong, order: order, scores: source, in: judge.template),
@@ -134,11 +134,11 @@ struct CheckJudge: ParsableCommand {
     let progress = Progress("\(name) judges", unit: "replies", total: asked.count)
     var done = 0
     try judge.ask(asked) { digest in
-      let known = pictures.withLock { $0[digest] }
-      return try localPicture(known?.name ?? "", in: ImageFolder(known?.folder ?? ""))
+      let known = images.withLock { $0[digest] }
+      return try localImage(known?.name ?? "", in: ImageFolder(known?.folder ?? ""))
     } told: { place, reply in
       replies[place] = try? reply.get()
-      if case .failure(.picture(let problem)) = reply { log("comd: \(problem)", .warning) }
+      if case .failure(.image(let problem)) = reply { log("comd: \(problem)", .warning) }
       done += 1
       progress.update(done)
     }

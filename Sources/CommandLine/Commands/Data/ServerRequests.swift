@@ -10,7 +10,7 @@ struct ServerRequests: Encodable {
   var role: String
   var model: String
   var requests: Int
-  /// As the student counts them, pictures included.
+  /// As the student counts them, images included.
   var promptTokens: Int
   /// If every reply is as long as it may be.
   var replyTokensMax: Int
@@ -23,16 +23,16 @@ struct ServerRequests: Encodable {
     let evaluated = inputs.sources.filter { source in
       settings.evaluate.contains { $0.path == source.file }
     }.reduce(0) { $0 + $1.records - $1.skipped }
-    let questions = settings.method.instructionsByRound(first: inputs.questions)
+    let questions = settings.method.instructionsByIteration(first: inputs.questions)
     let all = questions.last ?? 0
     // All so far are judged after each round, in both orders, and a sample after the last.
     let judged = questions.dropLast().reduce(min(all, Method.lastAssessedMax), +)
     // Without a least number, as in the paper, it is not known: each of the first may be varied.
     let new =
-      settings.method.newQuestions == 0
+      settings.method.minNewInstructions == 0
       ? inputs.questions * max(0, iterations - 1) : all - min(all, inputs.questions)
     let asked: [(role: ModelRole, requests: Int, limit: Int)] = [
-      (.teacher, all + inputs.heldOut + evaluated, settings.maxTokens.answer),
+      (.teacher, all + inputs.validation + evaluated, settings.maxTokens.answer),
       (.judge, settings.scores == .agreement ? 0 : 2 * judged, settings.maxTokens.judge),
       (.augmentor, new, settings.maxTokens.instruction),
     ]

@@ -24,7 +24,7 @@ struct TimeEstimate: Encodable, Equatable {
   }
 
   /// Seconds with one worker.
-  var stage1: Range
+  var pretraining: Range
   var firstIteration: Range
   /// All iterations. The lower end assumes that each later one has as many new questions as it asks
   /// for at least, the upper end as many as the first if these are more.
@@ -33,7 +33,7 @@ struct TimeEstimate: Encodable, Equatable {
   /// - Parameters:
   ///   - trials: the smaller one first; only one if it covered all inputs.
   init(
-    trials: [Trial], dialogues: Int, questions: Int, method: Method, taught: TaughtQuestions
+    trials: [Trial], dialogues: Int, questions: Int, method: Method, trainOn: TrainingScope
   ) {
     func time(_ phase: String, _ count: Int, of size: (Trial) -> Int) -> Range {
       guard let last = trials.last, let seconds = last.seconds[phase], size(last) > 0 else {
@@ -48,24 +48,24 @@ struct TimeEstimate: Encodable, Equatable {
       let added = min(max(0, growth), mean) * Double(count - size(last))
       return Range(from: seconds + max(0, added), to: most)
     }
-    stage1 = time("pretraining", dialogues, of: \.dialogues)
+    pretraining = time("pretraining", dialogues, of: \.dialogues)
     /// What a round takes, from the questions in all that each round has.
     func round(_ number: Int, of counts: [Int]) -> Range {
       let all = counts[number]
       let old = number > 0 ? counts[number - 1] : 0
       let assessed = number == counts.count - 1 ? min(all, Method.lastAssessedMax) : all
       var range = time("assessing", assessed) { min($0.questions, Method.lastAssessedMax) }
-      if taught == .all, old > 0 { range = range + time("tuning", old, of: \.questions) }
+      if trainOn == .all, old > 0 { range = range + time("tuning", old, of: \.questions) }
       if all == old { return range }
       return ["answering", "tuning", "augmenting"].map { time($0, all - old, of: \.questions) }
         .reduce(range, +)
     }
-    let least = method.instructionsByRound(first: questions)
+    let least = method.instructionsByIteration(first: questions)
     var generous = method
-    generous.newQuestions = max(method.newQuestions ?? 0, questions)
-    let most = generous.instructionsByRound(first: questions)
+    generous.minNewInstructions = max(method.minNewInstructions ?? 0, questions)
+    let most = generous.instructionsByIteration(first: questions)
     firstIteration = least.isEmpty ? Range(from: 0, to: 0) : round(0, of: least)
-    all = stage1 + firstIteration
+    all = pretraining + firstIteration
     for number in least.indices.dropFirst() {
       all.from += round(number, of: least).from
       all.to += round(number, of: most).to

@@ -87,14 +87,14 @@ struct Assemble: ParsableCommand {
     if !isThere || imageSize != nil {
       let side = imageSize ?? 224
       let square = ImageProcessor.Size(height: side, width: side)
-      // SigLIP gets the whole picture, resized to a square.
+      // SigLIP gets the whole image, resized to a square.
       processor.resize = processor.kind == .siglip ? .exact(square) : .shortestEdge(side)
       processor.crop = processor.kind == .siglip ? nil : square
     }
     return processor
   }
 
-  /// Embeddings per picture after preprocessing; nil if pictures keep different sizes.
+  /// Embeddings per image after preprocessing; nil if images keep different sizes.
   private func imageTokenCount(_ processor: ImageProcessor) throws -> Int? {
     let patch = try towerConfig().patchSize
     var size = processor.crop

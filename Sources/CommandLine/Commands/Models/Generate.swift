@@ -52,18 +52,18 @@ struct Generate: ParsableCommand {
     let loaded = try Model.load(path, for: .generation(precision, on: compute))
     let tokenizer = try requireTokenizer(of: loaded, at: model.model)
     let template =
-      raw ? .plain : try conversationTemplate(named: conversation, for: loaded, at: model.model)
-    let shown = try image.map { try picture($0, for: loaded) }
+      raw ? .plain : try chatTemplate(named: conversation, for: loaded, at: model.model)
+    let shown = try image.map { try modelImage($0, for: loaded) }
     let parts =
       raw
       ? (shown.map { [.image($0.digest)] } ?? []) + [.text(prompt)]
       : template.prompt(system: "", images: shown.map { [$0.digest] } ?? [], question: prompt).parts
-    var input = ModelInput(pieces: [], images: shown.map { [$0.image] } ?? [])
-    if raw { input.pieces = tokenizer.prefixTokens.map { .token($0) } }
+    var input = ModelInput(segments: [], images: shown.map { [$0.image] } ?? [])
+    if raw { input.segments = tokenizer.prefixTokens.map { .token($0) } }
     for (place, part) in parts.enumerated() {
-      input.pieces += try pieces(of: part, isFirst: place == 0, tokenizer)
+      input.segments += try segments(of: part, isFirst: place == 0, tokenizer)
     }
-    let stops = raw ? [] : template.stops.compactMap { tokenizer.controlToken($0) }
+    let stops = raw ? [] : template.stops.compactMap { tokenizer.specialToken($0) }
     let request = GenerationInput(
       input, sampling: SamplingParameters(temperature: temperature, topP: topP, seed: seed),
       maxTokens: maxTokens, stops: loaded.endTokens + stops)

@@ -87,7 +87,7 @@ struct ModelInformation: ParsableCommand {
     let limits = outline.limits(batch: batch, context: context)
     let compute = try Compute()
     let memory = outline.generationMemory(limits, on: compute)
-    let trained = train ?? (outline.seesPictures ? .projectorAndLanguage : .all)
+    let trained = train ?? (outline.seesImages ? .projectorAndLanguage : .all)
     let facts = ModelFacts(
       outline,
       generation: ModelFacts.Generation(batch: batch, context: context, memory),
@@ -95,7 +95,7 @@ struct ModelInformation: ParsableCommand {
         trained.rawValue, rows: rows,
         outline.trainingMemory(
           trained.parts, rows: rows, gradientCheckpointing: gradientCheckpointing,
-          adapters: trained == .lora ? LowRankAdapters(rank: rank, alpha: 2 * Double(rank)) : nil,
+          adapters: trained == .lora ? LoRAConfig(rank: rank, alpha: 2 * Double(rank)) : nil,
           on: compute)),
       hasTokenizer: model.hasSuffix(".gguf")
         || FileManager.default.fileExists(atPath: model + "/tokenizer.json"))

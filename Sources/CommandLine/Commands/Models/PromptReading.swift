@@ -7,39 +7,39 @@ import PromptEncoding
 package import Transformer
 
 /// The conversation template of a model's chat template; without one, what fits its vocabulary.
-func ownConversation(
+func ownChatTemplate(
   _ tokenizer: Tokenizer, _ config: ModelConfig, of path: String,
-  otherwise fallback: ConversationTemplate
-) throws -> ConversationTemplate {
+  otherwise fallback: ChatTemplate
+) throws -> ChatTemplate {
   try OwnTemplate(tokenizer, config).conversation(of: path)
-    ?? (tokenizer.controlToken("<|im_end|>") == nil ? fallback : .chatML).bound(to: tokenizer)
+    ?? (tokenizer.specialToken("<|im_end|>") == nil ? fallback : .chatML).bound(to: tokenizer)
 }
 
-extension ConversationTemplate {
+extension ChatTemplate {
   /// A built-in template, with the tokens that begin each text of this tokenizer.
-  func bound(to tokenizer: Tokenizer?) -> ConversationTemplate {
+  func bound(to tokenizer: Tokenizer?) -> ChatTemplate {
     beginning(with: tokenizer.map { $0.prefixTokens.compactMap($0.name) } ?? [])
   }
 }
 
 /// The conversation template with this name; without a name, the model's own.
-package func conversationTemplate(named name: String?, for model: Model, at path: String) throws
-  -> ConversationTemplate
+package func chatTemplate(named name: String?, for model: Model, at path: String) throws
+  -> ChatTemplate
 {
-  guard let name, name != ConversationTemplate.ownName else {
-    return try ownConversation(
+  guard let name, name != ChatTemplate.ownName else {
+    return try ownChatTemplate(
       requireTokenizer(of: model, at: path), model.config, of: path, otherwise: .vicunaV1)
   }
-  guard let template = ConversationTemplate.named(name) else {
-    let names = ([ConversationTemplate.ownName] + ConversationTemplate.names).joined(
+  guard let template = ChatTemplate.named(name) else {
+    let names = ([ChatTemplate.ownName] + ChatTemplate.names).joined(
       separator: ", ")
     throw CommandError.usage("--conversation takes one of: \(names); '\(name)' given")
   }
   return template.bound(to: model.tokenizer)
 }
 
-/// A picture file as the input of a model, with its digest.
-package func picture(_ file: String, for model: Model) throws -> (digest: Digest, image: ModelImage)
+/// An image file as the input of a model, with its digest.
+package func modelImage(_ file: String, for model: Model) throws -> (digest: Digest, image: ModelImage)
 {
   guard let processor = model.imageProcessor, model.imageToken != nil else {
     throw CommandError.usage("--image: this model cannot see")
@@ -58,13 +58,13 @@ package func requireTokenizer(of model: Model, at path: String) throws -> Tokeni
   return tokenizer
 }
 
-/// A part of a prompt as tokens, or as the place of the prompt's only picture.
-package func pieces(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer) throws -> [Piece] {
+/// A part of a prompt as tokens, or as the place of the prompt's only image.
+package func segments(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer) throws -> [Segment] {
   switch part {
   case .text(let text):
     return tokenizer.encode(text, continuesText: !isFirst).map { .token($0) }
-  case .control(let name):
-    guard let token = tokenizer.controlToken(name) else {
+  case .special(let name):
+    guard let token = tokenizer.specialToken(name) else {
       throw CommandError.usage(
         "--conversation: the model's vocabulary has no \(name); take another conversation form")
     }

@@ -33,7 +33,7 @@ struct Serve: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       "How the model was taught to write dialogues.",
-      discussion: "One of: \(ConversationTemplate.names.joined(separator: ", ")) "
+      discussion: "One of: \(ChatTemplate.names.joined(separator: ", ")) "
         + "(default: the model's own).", valueName: "template"))
   var conversation: String?
   @OptionGroup var computing: ComputeOptions
@@ -47,7 +47,7 @@ struct Serve: AsyncParsableCommand {
       GenerationLimits(), into: availableMemoryBytes(), on: compute)
     let loaded = try Model.load(path, for: .generation(computing.precision, on: compute))
     let template =
-      try conversationTemplate(named: conversation, for: loaded, at: model)
+      try chatTemplate(named: conversation, for: loaded, at: model)
     let name =
       name ?? hubName(model)?.repository
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent

@@ -56,13 +56,13 @@ struct ShapesShow: ParsableCommand {
     var questions: [Question]
   }
 
-  /// The picture goes to standard output, which may not be a terminal even if standard error is.
+  /// The image goes to standard output, which may not be a terminal even if standard error is.
   private var showsColor: Bool {
     isatty(FileHandle.standardOutput.fileDescriptor) == 1 && Terminal.current().showsColor
   }
 }
 
-/// Draws a picture in a terminal with 24-bit colours: each character is two pixels, one above the
+/// Draws an image in a terminal with 24-bit colours: each character is two pixels, one above the
 /// other.
 func colourBlocks(_ drawing: Drawing) -> String {
   let side = Drawing.side

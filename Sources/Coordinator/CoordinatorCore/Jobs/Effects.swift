@@ -5,12 +5,12 @@ struct SettledJob: Hashable, Sendable {
   var purpose: JobKind
   var text: String?
   /// The text ended because no more tokens were allowed.
-  var isCutOff = false
+  var isTruncated = false
 }
 
 extension SettledJob {
   init(_ purpose: JobKind, _ result: GenerationResult) {
-    self.init(purpose: purpose, text: result.text, isCutOff: result.stop.isCutOff)
+    self.init(purpose: purpose, text: result.text, isTruncated: result.stop.isTruncated)
   }
 }
 
@@ -20,7 +20,7 @@ struct Effects {
   /// Jobs that ended, in that order.
   var settled: [SettledJob] = []
   /// Workers whose results others have refuted.
-  var wrong: [WrongWorker] = []
+  var wrong: [FaultyWorker] = []
 
   mutating func persist(_ change: Change) { list.append(.persist(change)) }
   mutating func send(_ worker: WorkerID, _ message: CoordinatorMessage) {

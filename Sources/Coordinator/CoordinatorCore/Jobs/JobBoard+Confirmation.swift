@@ -28,7 +28,7 @@ public struct Verification: Hashable, Codable, Sendable {
 }
 
 /// A worker with a result that two others do not have.
-public struct WrongWorker: Hashable, Sendable, CustomStringConvertible {
+public struct FaultyWorker: Hashable, Sendable, CustomStringConvertible {
   public enum Result: Hashable, Sendable {
     case job(JobID)
     /// Of a virtual rank.
@@ -62,8 +62,8 @@ extension JobBoard {
   /// the worker's machine, differs each time.
   func mustBeConfirmed(_ entry: Entry) -> Bool {
     if !entry.unconfirmed.isEmpty { return true }
-    guard let verification, !hasOutsideAnswers else { return false }
-    return !entry.job.purpose.isTuning && !servers.isServed(entry.job.request.model)
+    guard let verification, !hasExternalEngine else { return false }
+    return !entry.job.purpose.isFineTuning && !servers.isServed(entry.job.request.model)
       && verification.draws(entry.job.address)
   }
 
@@ -85,7 +85,7 @@ extension JobBoard {
       for name in Set(wrong.map(\.worker.name)).sorted() {
         let others = Set(agreeing.map(\.worker.name) + [worker.name]).subtracting([name])
         effects.wrong.append(
-          WrongWorker(name: name, result: .job(report.job), confirmedBy: others.sorted()))
+          FaultyWorker(name: name, result: .job(report.job), confirmedBy: others.sorted()))
       }
       return true
     }
@@ -123,7 +123,7 @@ extension JobBoard {
     for id in open.unconfirmable(by: workers) {
       guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { continue }
       if entry.isAskedAgain {
-        setAside(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
+        quarantined(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
       } else {
         entries[id]?.isAskedAgain = true
         open.remove(id)
@@ -155,7 +155,7 @@ extension JobBoard {
     confirmingSince = nil
     confirmationsMissed += 1
     for (id, entry) in entries.sorted(by: { $0.key < $1.key }) where !entry.unconfirmed.isEmpty {
-      setAside(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
+      quarantined(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
     }
   }
 

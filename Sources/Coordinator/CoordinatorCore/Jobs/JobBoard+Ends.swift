@@ -38,7 +38,7 @@ extension JobBoard {
       where lease.worker == worker && lease.attempt == report.attempt {
         took(now - lease.since, entry.job, on: worker)
       }
-      if entry.job.purpose.isTuning { tunersLost.remove(worker.name) }
+      if entry.job.purpose.isFineTuning { trainersLost.remove(worker.name) }
       if mustBeConfirmed(entry), !confirm(result, report, from: worker, at: now, &effects) {
         return
       }
@@ -134,11 +134,11 @@ extension JobBoard {
     entries[report.job] = changed
     if case .requestRefused = failure, servers.isServed(entry.job.request.model) {
       // Who asks a server has tried again already.
-      setAside(report.job, .failures(changed.failures, failure), &effects)
+      quarantined(report.job, .failures(changed.failures, failure), &effects)
     } else if changed.failedOn.count >= limits.failedWorkersMax {
-      setAside(report.job, .failedOn(workers: changed.failedOn.sorted(), changed.failure), &effects)
+      quarantined(report.job, .failedOn(workers: changed.failedOn.sorted(), changed.failure), &effects)
     } else if changed.failures >= limits.failuresMax {
-      setAside(report.job, .failures(changed.failures, changed.failure), &effects)
+      quarantined(report.job, .failures(changed.failures, changed.failure), &effects)
     } else {
       switch entry.state {
       case .leased:
@@ -167,7 +167,7 @@ extension JobBoard {
   }
 
   /// The first jobs that were set aside in this phase, by number.
-  func firstGivenUp(_ most: Int) -> [(job: Job, reason: QuarantineReason)] {
+  func firstQuarantined(_ most: Int) -> [(job: Job, reason: QuarantineReason)] {
     var found: [(job: Job, reason: QuarantineReason)] = []
     for entry in entries.values {
       if case .quarantined(let reason) = entry.state { found.append((entry.job, reason)) }
@@ -185,17 +185,17 @@ extension JobBoard {
   }
 
   /// A job for which a worker has a result is not set aside only because others cannot confirm it.
-  mutating func setAside(_ id: JobID, _ reason: QuarantineReason, _ effects: inout Effects) {
+  mutating func quarantined(_ id: JobID, _ reason: QuarantineReason, _ effects: inout Effects) {
     guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { return }
     effects.persist(.quarantined(id))
     effects.note(.quarantined(id, entry.job.purpose, reason))
     counts.quarantined += 1
-    givenUp += 1
+    quarantined += 1
     settle(id)
     entries[id]?.state = .quarantined(reason)
     entries[id]?.followers = []
     effects.settled.append(SettledJob(purpose: entry.job.purpose, text: nil))
-    for follower in entry.followers { setAside(follower, .sameRequest(as: id), &effects) }
+    for follower in entry.followers { quarantined(follower, .sameRequest(as: id), &effects) }
   }
 
   /// Removes a job that has its result.
@@ -229,9 +229,9 @@ extension JobBoard {
     // Who confirms a result may not cost more workers.
     if isSuspect(id), acceptUnconfirmed(id, &effects) { return }
     if let lost = entries[id]?.lostAlone, lost >= limits.lostAloneMax {
-      setAside(id, .lostWorkers(lost), &effects)
+      quarantined(id, .lostWorkers(lost), &effects)
     } else if let attempts = entries[id]?.attempts, attempts >= limits.attemptsMax {
-      setAside(id, .attempts(attempts), &effects)
+      quarantined(id, .attempts(attempts), &effects)
     } else {
       putBack(id)
     }
@@ -275,12 +275,12 @@ extension JobBoard {
       entries[job.id] = entry
       counts.unsettled += 1
       switch restored.state {
-      case .quarantined where !job.purpose.isTuning:
+      case .quarantined where !job.purpose.isFineTuning:
         settle(job.id)
-        givenUp += 1
+        quarantined += 1
         entries[job.id]?.state = .quarantined(.failures(entry.failures, nil))
         settled.append(SettledJob(purpose: job.purpose, text: nil))
-      case .leased(let worker) where !servers.isServed(job.request.model) || job.purpose.isTuning:
+      case .leased(let worker) where !servers.isServed(job.request.model) || job.purpose.isFineTuning:
         hold(job.id, worker, attempt: restored.givenTo.count, at: now)
       case .open, .leased, .quarantined:
         // Who asked a server ended with the coordinator. If only the decisions began anew, it still

@@ -20,7 +20,7 @@ extension JobBoard {
   /// The longest time that is usual for a job on this worker; nil: not known yet.
   func usual(_ job: Job, on worker: WorkerID) -> Duration? {
     // Each tuning has other samples.
-    if hasOutsideAnswers || job.purpose.isTuning { return nil }
+    if hasExternalEngine || job.purpose.isFineTuning { return nil }
     return usualPerToken(of: job.request.model, on: worker.name)
       .map { $0 * max(job.request.sampling.maxTokens, 1) }
   }
@@ -32,7 +32,7 @@ extension JobBoard {
   /// they are those that one worker has had for `aloneMax`: it may never end them.
   func late(at now: Moment) -> [JobID] {
     let most = counts.settled * 4 >= (counts.settled + counts.unsettled) * 3
-    let isEnding = open.haveResults && most && !hasOutsideAnswers
+    let isEnding = open.haveResults && most && !hasExternalEngine
     var usual: [Digest: Duration] = [:]
     for (key, pace) in paces where key.worker == nil { usual[key.model] = pace.usualPerToken }
     var late: [(id: JobID, by: Duration)] = []
@@ -58,7 +58,7 @@ extension JobBoard {
   /// How long a job is left to one worker while others have nothing to do. Servers may have to load
   /// a model first.
   private var aloneMax: Duration {
-    hasOutsideAnswers ? timing.tuningPatience : timing.stuckAfter * 2
+    hasExternalEngine ? timing.fineTuningPatience : timing.stuckAfter * 2
   }
 
   /// Gives a late job to a second worker as well, unless that worker has it or has failed at it.
@@ -81,9 +81,9 @@ extension JobBoard {
 
   /// Whether the open job is a tuning whose checkpoints are with a lost worker that may return.
   mutating func isKeptForOther(than worker: String, at now: Moment) -> Bool {
-    guard let home = tuningHome, home.worker != worker else { return false }
-    let until = home.until ?? now + timing.tuningPatience
-    tuningHome = (home.worker, until)
+    guard let home = fineTuningHome, home.worker != worker else { return false }
+    let until = home.until ?? now + timing.fineTuningPatience
+    fineTuningHome = (home.worker, until)
     return now < until
   }
 }

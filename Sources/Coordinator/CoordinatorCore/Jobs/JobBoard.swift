@@ -104,7 +104,7 @@ struct JobBoard: Sendable {
   /// Successes and failures by model; kept from phase to phase.
   var trials: [Digest: ModelTrials] = [:]
   /// Jobs of the present phase that were set aside.
-  var givenUp = 0
+  var quarantined = 0
   var servers = ModelServers()
   /// Nil: no result has to be confirmed.
   var verification: Verification?
@@ -123,12 +123,12 @@ struct JobBoard: Sendable {
 
   /// Whether servers on the workers' machines answer. They may load a model for minutes, so no job
   /// counts as late.
-  var hasOutsideAnswers = false
+  var hasExternalEngine = false
   /// The worker that was lost while it tuned the student, and has checkpoints of that. Others get
   /// the tuning after `until`, which is set when the first one asks.
-  var tuningHome: (worker: String, until: Moment?)?
+  var fineTuningHome: (worker: String, until: Moment?)?
   /// Names of the workers that were lost while they tuned, and have not ended a tuning since.
-  var tunersLost: Set<String> = []
+  var trainersLost: Set<String> = []
 
   init(created: Int64, limits: Limits, timing: Timing) {
     self.created = created
@@ -178,7 +178,7 @@ struct JobBoard: Sendable {
       let state = entries[earlier]?.state
     else { return false }
     switch state {
-    case .quarantined: setAside(job.id, .sameRequest(as: earlier), &effects)
+    case .quarantined: quarantined(job.id, .sameRequest(as: earlier), &effects)
     case .awaitingLookUp, .waiting, .leased, .following:
       entries[job.id]?.state = .following(earlier)
       entries[earlier]?.followers.append(job.id)
@@ -299,9 +299,9 @@ struct JobBoard: Sendable {
     let jobs = held(by: worker)
     for id in jobs where isLoss {
       guard let lease = held[worker]?[id], lease.listed else { continue }
-      if entries[id]?.job.purpose.isTuning == true {
+      if entries[id]?.job.purpose.isFineTuning == true {
         // Whoever is lost with a tuning again, without having ended one, is not waited for.
-        if tunersLost.insert(worker.name).inserted { tuningHome = (worker.name, nil) }
+        if trainersLost.insert(worker.name).inserted { fineTuningHome = (worker.name, nil) }
         continue
       }
       let isNew = entries[id]?.lostNames.insert(worker.name).inserted ?? true
@@ -367,7 +367,7 @@ struct JobBoard: Sendable {
 
   /// Clears the board after a phase, when all jobs have ended.
   mutating func retire() {
-    tuningHome = nil
+    fineTuningHome = nil
     precondition(isSettled, "a phase ends when all its jobs have ended")
     entries = [:]
     byAddress = [:]
@@ -375,9 +375,9 @@ struct JobBoard: Sendable {
     suspects = []
     open.forgetHomes()
     counts.settled = 0
-    givenUp = 0
+    quarantined = 0
   }
 
-  /// Lets other workers take the jobs that were reserved for this one, which has their pictures.
+  /// Lets other workers take the jobs that were reserved for this one, which has their images.
   mutating func clearAffinity(_ name: String) { open.clearAffinity(name) }
 }

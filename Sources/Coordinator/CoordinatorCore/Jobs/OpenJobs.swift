@@ -3,8 +3,8 @@ import HeapModule
 
 /// The jobs that wait for a worker, arranged so that finding the right one never scans them.
 ///
-/// Jobs about one picture form a group. A group has no home until one of its jobs is taken; from
-/// then on its jobs go to that worker first, which has the picture's embedding and the prompt's
+/// Jobs about one image form a group. A group has no home until one of its jobs is taken; from
+/// then on its jobs go to that worker first, which has the image's embedding and the prompt's
 /// beginning at hand. A worker takes, in this order: of its own groups with the model that it has
 /// in memory, of homeless groups with that model, of its own groups, of homeless groups, and, when
 /// it would be idle otherwise, a whole group from the home with the longest queue. Jobs that failed
@@ -99,10 +99,10 @@ struct OpenJobs: Sendable {
         model: job.request.model, failedOn: failedOn, attempts: attempts)
       return
     }
-    let picture = job.request.prompt.image
-    let home = picture.flatMap { groups[$0]?.home }
-    if let picture { groups[picture, default: Group()].waiting.insert(job.id) }
-    enter(job.id, Lane(home: home, model: job.request.model), picture)
+    let image = job.request.prompt.image
+    let home = image.flatMap { groups[$0]?.home }
+    if let image { groups[image, default: Group()].waiting.insert(job.id) }
+    enter(job.id, Lane(home: home, model: job.request.model), image)
   }
 
   mutating func remove(_ job: JobID) {
@@ -156,12 +156,12 @@ struct OpenJobs: Sendable {
 
   /// Releases the groups of a worker, so that any worker may take them.
   mutating func clearAffinity(_ worker: String) {
-    for picture in (homes.removeValue(forKey: worker) ?? []).sorted() {
-      setHome(of: picture, to: nil)
+    for image in (homes.removeValue(forKey: worker) ?? []).sorted() {
+      setHome(of: image, to: nil)
     }
   }
 
-  /// Forgets which worker has which picture; only allowed while no job waits.
+  /// Forgets which worker has which image; only allowed while no job waits.
   mutating func forgetHomes() {
     precondition(isEmpty, "homes are forgotten between phases only")
     self = OpenJobs()
@@ -216,7 +216,7 @@ struct OpenJobs: Sendable {
     }
     if let job = pop(Lane(home: worker, model: model)) { return job.id }
     guard let job = pop(Lane(home: nil, model: model)) else { return nil }
-    if let picture = job.group { setHome(of: picture, to: worker) }
+    if let image = job.group { setHome(of: image, to: worker) }
     return job.id
   }
 
@@ -234,16 +234,16 @@ struct OpenJobs: Sendable {
   }
 
   /// Moves a group's waiting jobs to the lanes of `home`.
-  private mutating func setHome(of picture: Digest, to home: String?) {
-    guard var group = groups[picture], group.home != home else { return }
-    if let old = group.home { homes[old]?.remove(picture) }
-    if let home { homes[home, default: []].insert(picture) }
+  private mutating func setHome(of image: Digest, to home: String?) {
+    guard var group = groups[image], group.home != home else { return }
+    if let old = group.home { homes[old]?.remove(image) }
+    if let home { homes[home, default: []].insert(image) }
     group.home = home
-    groups[picture] = group
+    groups[image] = group
     for job in group.waiting.sorted() {
       guard let entry = waiting[job] else { continue }
       add(-1, to: entry.lane)
-      enter(job, Lane(home: home, model: entry.lane.model), picture)
+      enter(job, Lane(home: home, model: entry.lane.model), image)
     }
   }
 
@@ -259,10 +259,10 @@ struct OpenJobs: Sendable {
     }
     guard let lane = longest?.lane else { return false }
     while let job = heaps[lane]?.popMax() {
-      guard let entry = waiting[job], entry.lane == lane, let picture = entry.group else {
+      guard let entry = waiting[job], entry.lane == lane, let image = entry.group else {
         continue
       }
-      setHome(of: picture, to: worker)
+      setHome(of: image, to: worker)
       return true
     }
     return false

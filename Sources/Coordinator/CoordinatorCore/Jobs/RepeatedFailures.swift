@@ -114,7 +114,7 @@ struct ModelTrials: Sendable {
     case .blobUnavailable, .modelUnusable, .outOfMemory, .machineFault: break
     }
     // A command that failed to tune would not do better with other samples.
-    if !job.purpose.isTuning, let alone = trusted[worker], alone == nil || alone == job.id {
+    if !job.purpose.isFineTuning, let alone = trusted[worker], alone == nil || alone == job.id {
       trusted[worker] = .some(job.id)
       return true
     }

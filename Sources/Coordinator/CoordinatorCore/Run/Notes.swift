@@ -20,10 +20,10 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   case stuck(JobID, on: WorkerID, for: Duration, usual: Duration)
   case duplicateResultMismatch(JobID, from: WorkerID)
   /// The worker is revoked.
-  case computesWrongly(WrongWorker)
+  case corruptsResults(FaultyWorker)
   /// A message that no honest worker sends; it was dropped.
   case invalidMessage(WorkerID, InvalidMessage)
-  case stepAborted(TrainingID, step: Int, epoch: UInt64, AbortReason)
+  case stepAborted(TrainingID, step: Int, attempt: UInt64, AbortReason)
   /// Members computed different sums in the same step, because of faulty hardware or kernels.
   case sumsDiffer(TrainingID, step: Int, on: [WorkerID])
   /// A gradient was not the same when another worker computed it.
@@ -34,7 +34,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   case steppedBack(TrainingID, from: Int, to: Int)
   case trainingFailed(TrainingID, on: WorkerID, JobFailure)
   /// A member slowed the training down by more than it helped.
-  case slowMember(TrainingID, SlowMember, leftOutFor: Duration)
+  case slowMember(TrainingID, SlowMember, excludedFor: Duration)
   /// A worker cannot connect to another one, so they cannot be members of the same step.
   case unreachable(from: WorkerID, UnreachablePeer)
   case reachable(from: WorkerID, to: WorkerID)
@@ -44,16 +44,16 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     TrainingID, step: Int, members: Int, excess: Double, new: [WorkerID], gone: [GoneMember])
   case phase(RunPhase)
   /// So many of the teacher's first answers were longer than allowed.
-  case answersCutOff(Int, of: Int)
+  case answersTruncated(Int, of: Int)
   /// The run ends here.
   case gaveUp(RunFailure)
 
   /// Whether somebody should look into it: it will not pass by itself, or costs much each time.
   public var isWarning: Bool {
     switch self {
-    case .refused, .stuck, .duplicateResultMismatch, .computesWrongly, .invalidMessage,
+    case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
       .quarantined, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .steppedBack,
-      .trainingFailed, .slowMember, .unreachable, .answersCutOff, .gaveUp:
+      .trainingFailed, .slowMember, .unreachable, .answersTruncated, .gaveUp:
       true
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
       .speculated, .stepAborted, .reachable, .membersChanged, .phase:
@@ -79,12 +79,12 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .stuck(let job, let worker, let time, let usual):
       "\(job) is taken from \(worker) after \(text(of: time)); \(text(of: usual)) is usual there"
     case .duplicateResultMismatch(let job, let worker): "\(worker) has another result for \(job)"
-    case .computesWrongly(let wrong):
+    case .corruptsResults(let wrong):
       "\(wrong). It is left out, and what no other worker has confirmed of it is computed again"
     case .invalidMessage(let worker, let invalidMessage):
       "dropped from \(worker): \(invalidMessage)"
-    case .stepAborted(let training, let step, let epoch, let reason):
-      "\(training) step \(step), epoch \(epoch) is void: \(reason)"
+    case .stepAborted(let training, let step, let attempt, let reason):
+      "\(training) step \(step), epoch \(attempt) is void: \(reason)"
     case .sumsDiffer(let training, let step, let workers):
       "\(training) step \(step): not as the owners have it are sums of "
         + workers.map(\.description).joined(separator: ", ")
@@ -111,7 +111,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
         + (excess > 0.005
           ? "; \(Int((excess * 100).rounded())) % more traffic than if it were spread evenly" : "")
     case .phase(let phase): "phase: \(phase.name)"
-    case .answersCutOff(let count, let all):
+    case .answersTruncated(let count, let all):
       "\(count) of the teacher's first \(all) answers were cut off: to have whole ones, stop this "
         + "run, raise `tokens_max.answer`, and begin a new one"
     case .gaveUp(let failure): "the run ends: \(failure)"
@@ -158,7 +158,7 @@ public enum Departure: Hashable, Sendable, CustomStringConvertible {
   /// Another process started under the same name.
   case replaced(incarnation: UInt64)
   case revoked
-  case computedWrongly
+  case corruptedResults
   /// Most workers have another kernel set.
   case kernelSet
 
@@ -170,7 +170,7 @@ public enum Departure: Hashable, Sendable, CustomStringConvertible {
     case .replaced(let incarnation):
       "started again as incarnation \(String(incarnation, radix: 16))"
     case .revoked: "revoked"
-    case .computedWrongly: "its results were wrong"
+    case .corruptedResults: "its results were wrong"
     case .kernelSet: "most workers have another kernel set"
     }
   }
@@ -184,7 +184,7 @@ public enum InvalidMessage: Hashable, Sendable, CustomStringConvertible {
   case attemptNeverMade(JobID, attempt: Int)
   /// The attempt was given to another worker.
   case notGiven(JobID, attempt: Int)
-  case vote(TrainingID, step: Int, epoch: UInt64)
+  case vote(TrainingID, step: Int, attempt: UInt64)
   case unaskedCheckpoint(TrainingID, step: Int)
   /// A state that no worker can have.
   case trainingProgress(TrainingID, step: Int)
@@ -197,8 +197,8 @@ public enum InvalidMessage: Hashable, Sendable, CustomStringConvertible {
       "a report for attempt \(attempt) of \(job), which was never made"
     case .notGiven(let job, let attempt):
       "a report for attempt \(attempt) of \(job), which another worker was given"
-    case .vote(let training, let step, let epoch):
-      "a vote of \(training) step \(step), epoch \(epoch), which is not open to it"
+    case .vote(let training, let step, let attempt):
+      "a vote of \(training) step \(step), epoch \(attempt), which is not open to it"
     case .unaskedCheckpoint(let training, let step):
       "a checkpoint of \(training) at step \(step), which is not committed"
     case .trainingProgress(let training, let step):

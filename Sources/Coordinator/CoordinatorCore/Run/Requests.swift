@@ -25,23 +25,23 @@ extension RunMachine {
     case .evaluation(let subject, let set, let item, let iteration):
       return evaluationRequest(
         EvaluationRun(subject: subject, set: set), item: item, iteration: iteration, of: input)
-    case .tuning(let iteration):
-      return state.begun[TrainingID(iteration: iteration)].map { tuningRequest($0.plan) }
+    case .fineTuning(let iteration):
+      return state.begun[TrainingID(iteration: iteration)].map { fineTuningRequest($0.plan) }
     }
   }
 
   /// The command is part of the request: results of another one are other results.
-  private func tuningRequest(_ plan: TrainingPlan) -> GenerationRequest {
+  private func fineTuningRequest(_ plan: TrainingPlan) -> GenerationRequest {
     let recipe = plan.recipe
-    let tuning = OutsideTuning(
+    let fineTuning = ExternalFineTuning(
       student: plan.model, samples: plan.dataset,
       options: [
-        "command": settings.tuningCommand ?? "", "batch": "\(recipe.batch)",
+        "command": settings.fineTuningCommand ?? "", "batch": "\(recipe.batch)",
         "epochs": "\(recipe.epochs)", "learning_rate": "\(recipe.learningRate)",
         "seed": "\(recipe.seed & 0x7fff_ffff)",
       ])
     return GenerationRequest(
-      model: OutsideTuning.model, prompt: tuning.prompt,
+      model: ExternalFineTuning.model, prompt: fineTuning.prompt,
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
   }
 
@@ -115,7 +115,7 @@ extension RunMachine {
     from source: Instruction, iteration: Int, of input: RunInput
   ) -> GenerationRequest {
     var instruction = source
-    if let fresh = state.freshPictures[source.id] { instruction.images = [fresh] }
+    if let fresh = state.freshImages[source.id] { instruction.images = [fresh] }
     return request(
       .newInstruction(from: instruction.id, iteration: iteration),
       model: input.augmentor ?? input.teacher,
@@ -129,7 +129,7 @@ extension RunMachine {
   ) -> GenerationRequest {
     let set = input.evaluationSets[evaluation.set]
     let question = set.items[item]
-    let template: ConversationTemplate
+    let template: ChatTemplate
     let model: Digest
     let image: Digest?
     switch evaluation.subject {

@@ -11,7 +11,7 @@ public struct WorkerFailure: Hashable, Sendable {
 }
 
 /// A job that was given up.
-public struct GivenUpJob: Hashable, Sendable, CustomStringConvertible {
+public struct QuarantinedJob: Hashable, Sendable, CustomStringConvertible {
   public var job: JobID
   /// The record that it is about, if that was read from a file.
   public var record: String?
@@ -32,9 +32,9 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   /// No worker can answer with this model.
   case model(Digest, RunPhase, [WorkerFailure])
   /// More jobs of a phase were given up than the settings allow; `first`: some of them.
-  case badRecords(RunPhase, count: Int, of: Int, allowed: Int, first: [GivenUpJob])
+  case badRecords(RunPhase, count: Int, of: Int, allowed: Int, first: [QuarantinedJob])
   /// No job of a phase gave a usable result; `first`: some that were given up.
-  case nothingLearned(RunPhase, jobs: Int, givenUp: Int, first: [GivenUpJob])
+  case noUsableResults(RunPhase, jobs: Int, quarantined: Int, first: [QuarantinedJob])
   /// A training has nothing to learn from.
   case noSamples(TrainingID)
 
@@ -53,14 +53,14 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
     case .badRecords(let phase, let count, let all, let allowed, let first):
       "\(phase.name): \(count) of \(all) jobs were given up, \(allowed) are allowed. "
         + list(first, of: count)
-    case .nothingLearned(let phase, let jobs, let givenUp, let first):
+    case .noUsableResults(let phase, let jobs, let quarantined, let first):
       // Only in an assessment can jobs succeed and still be of no use.
-      "\(phase.name) brought nothing: of \(jobs) jobs \(givenUp) were given up. "
-        + (givenUp == jobs
+      "\(phase.name) brought nothing: of \(jobs) jobs \(quarantined) were given up. "
+        + (quarantined == jobs
           ? ""
           : "No reply of the judge has scores: begin a new run with a larger `models.judge`, or "
             + "with `method.scores: agreement`, which needs none. `comd judge check` tries one. ")
-        + list(first, of: givenUp)
+        + list(first, of: quarantined)
     case .noSamples(let training):
       "\(training) has no samples to learn from: all of its records were left out, as the log tells"
     }
@@ -72,7 +72,7 @@ public enum Trouble: Hashable, Sendable, CustomStringConvertible {
   case training(TrainingID, [WorkerFailure])
   case model(Digest, [WorkerFailure])
   /// Jobs of the present phase that were given up; the first one's reason.
-  case jobs(givenUp: Int, QuarantineReason)
+  case jobs(quarantined: Int, QuarantineReason)
 
   public var description: String {
     switch self {
@@ -88,7 +88,7 @@ public enum Trouble: Hashable, Sendable, CustomStringConvertible {
 
 private func workers(_ count: Int) -> String { count == 1 ? "1 worker" : "\(count) workers" }
 
-private func list(_ jobs: [GivenUpJob], of count: Int) -> String {
+private func list(_ jobs: [QuarantinedJob], of count: Int) -> String {
   if jobs.isEmpty { return "" }
   let rest = count > jobs.count ? "\n  and \(count - jobs.count) more" : ""
   return "The first of them:" + jobs.map { "\n  \($0)" }.joined() + rest

@@ -5,14 +5,14 @@ import Domain
 extension RunMachine {
   /// Leaves out workers that compute wrongly. The store discards what they computed and goes back,
   /// and another machine goes on from there.
-  mutating func leaveOutWrongWorkers(_ effects: inout Effects) {
+  mutating func excludeFaultyWorkers(_ effects: inout Effects) {
     var named: Set<String> = []
     for wrong in effects.wrong where named.insert(wrong.name).inserted {
-      effects.note(.computesWrongly(wrong))
+      effects.note(.corruptsResults(wrong))
       effects.persist(.distrusted(worker: wrong.name))
       guard let worker = registry.workers[wrong.name]?.id else { continue }
       effects.send(worker, .refused(.revoked))
-      leave(worker, .computedWrongly, &effects)
+      leave(worker, .corruptedResults, &effects)
     }
     effects.list.append(.request(.startAgain))
     isReplaced = true

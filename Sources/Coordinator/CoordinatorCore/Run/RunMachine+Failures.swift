@@ -5,7 +5,7 @@ import Domain
 
 extension RunMachine {
   /// Ends the run: the process reports the reason and stops.
-  mutating func giveUp(_ failure: RunFailure, _ effects: inout Effects) {
+  mutating func abortRun(_ failure: RunFailure, _ effects: inout Effects) {
     guard self.failure == nil else { return }
     self.failure = failure
     effects.note(.gaveUp(failure))
@@ -13,14 +13,14 @@ extension RunMachine {
   }
 
   /// Ends the run if no worker can use a model, or if too many jobs were given up.
-  mutating func giveUpIfJobsFail(at now: Moment, _ effects: inout Effects) {
-    if board.givenUp > RunSettings.badRecordsMin {
+  mutating func abortIfJobsFail(at now: Moment, _ effects: inout Effects) {
+    if board.quarantined > RunSettings.badRecordsMin {
       let all = board.counts.settled + board.counts.unsettled + backlog.count
       let allowed = max(RunSettings.badRecordsMin, Int(Double(all) * settings.badRecordShare))
-      if board.givenUp > allowed {
-        giveUp(
+      if board.quarantined > allowed {
+        abortRun(
           .badRecords(
-            state.phase, count: board.givenUp, of: all, allowed: allowed, first: firstGivenUp),
+            state.phase, count: board.quarantined, of: all, allowed: allowed, first: firstQuarantined),
           &effects)
       }
     }
@@ -32,15 +32,15 @@ extension RunMachine {
         for: staying, isAnyoneAway: !absentWorkers.isEmpty, patience: settings.timing.statePatience,
         at: now)
       if isHopeless == true {
-        giveUp(.model(model, state.phase, failing[model]?.failures.all ?? []), &effects)
+        abortRun(.model(model, state.phase, failing[model]?.failures.all ?? []), &effects)
       }
     }
   }
 
   /// Whether the present phase had jobs, all have ended, and none gave a usable result.
-  var hasLearnedNothing: Bool {
+  var hasNoUsableResults: Bool {
     guard board.counts.settled > 0 else { return false }
-    if board.givenUp == board.counts.settled { return !hasEarlierAnswers }
+    if board.quarantined == board.counts.settled { return !hasEarlierAnswers }
     guard case .assessing = state.phase else { return false }
     return !state.assessments.values.contains { if case .judged = $0 { true } else { false } }
   }
@@ -54,15 +54,15 @@ extension RunMachine {
   }
 
   /// The first jobs that were given up in this phase.
-  var firstGivenUp: [GivenUpJob] {
-    board.firstGivenUp(10).map { job, reason in
-      GivenUpJob(job: job.id, record: record(of: job.purpose), reason: reason)
+  var firstQuarantined: [QuarantinedJob] {
+    board.firstQuarantined(10).map { job, reason in
+      QuarantinedJob(job: job.id, record: record(of: job.purpose), reason: reason)
     }
   }
 
   /// The model that does such a job in the present phase.
   func model(of purpose: JobKind) -> Digest? {
-    if case .tuning = purpose { return OutsideTuning.model }
+    if case .fineTuning = purpose { return ExternalFineTuning.model }
     return input.map { input in
       input.fixedModel(purpose.role) ?? state.student(after: state.iteration, base: input.student)
     }
@@ -77,7 +77,7 @@ extension RunMachine {
       id = its
     case .evaluation(_, let set, let item, _):
       return input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
-    case .tuning: return nil
+    case .fineTuning: return nil
     }
     guard case .imported(let record, _) = state.pools[id]?.lineage else { return nil }
     return record
@@ -93,8 +93,8 @@ extension RunMachine {
       guard let failures = board.trials[model]?.failures.all, !failures.isEmpty else { continue }
       troubles.append(.model(model, failures))
     }
-    if let first = board.firstGivenUp(1).first {
-      troubles.append(.jobs(givenUp: board.givenUp, first.reason))
+    if let first = board.firstQuarantined(1).first {
+      troubles.append(.jobs(quarantined: board.quarantined, first.reason))
     }
     return troubles
   }

@@ -27,7 +27,7 @@ extension RunMachine {
       } else {
         state.trainingDone = true
       }
-    case .tuning(let iteration):
+    case .fineTuning(let iteration):
       openTraining(TrainingID(iteration: iteration), at: now, &effects)
     case .answering:
       let unanswered = state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }
@@ -43,16 +43,16 @@ extension RunMachine {
           + judgeable.map { .studentAnswer($0.id, iteration: iteration) })
     case .augmenting(let iteration):
       let choice = chooseForAugmentation(
-        state.assessments.map { ($0.key, $0.value) }, atLeast: state.newQuestions,
+        state.assessments.map { ($0.key, $0.value) }, atLeast: state.minNewInstructions,
         seed: state.seeds.easySample(iteration: iteration))
-      state.freshPictures = freshPictures(
-        for: choice.all.compactMap { state.pools[$0] }, from: input.freshPictures ?? [],
-        in: state.pools, seed: state.seeds.freshPictures(iteration: iteration))
+      state.freshImages = freshImages(
+        for: choice.all.compactMap { state.pools[$0] }, from: input.freshImages ?? [],
+        in: state.pools, seed: state.seeds.freshImages(iteration: iteration))
       enqueueBacklog(choice.all.map { .newInstruction(from: $0, iteration: iteration) })
     case .finished:
       let iterations = state.begunIterations
       for worker in registry.ids { effects.send(worker, .drain(isRunOver: true)) }
-      let completion = state.completion(tuningIterations: iterations, heldOut: input.heldOut)
+      let completion = state.completion(tuningIterations: iterations, validation: input.validation)
       effects.list.append(.request(.finish(completion)))
     }
   }
@@ -89,7 +89,7 @@ extension RunMachine {
 
   /// Another run's student is known by name only: its files are not here.
   private var looksUpResults: Bool {
-    if case .tuning = state.phase { false } else { settings.reuse }
+    if case .fineTuning = state.phase { false } else { settings.reuse }
   }
 
   private mutating func openEvaluation(_ iteration: Int, of input: RunInput) {
@@ -120,7 +120,7 @@ extension RunMachine {
       switch job.purpose {
       case .teacherAnswer(let id):
         state.keep(answer(job.text), to: id)
-        if let note = state.cutOffAnswers.add(isCutOff: job.isCutOff) { effects.note(note) }
+        if let note = state.truncatedAnswers.add(isTruncated: job.isTruncated) { effects.note(note) }
         if case .assessing(let iteration) = state.phase {
           beginJudging(id, iteration: iteration, &effects)
         }
@@ -131,11 +131,11 @@ extension RunMachine {
         judged(id, iteration, order, attempt: attempt, reply: job.text, &effects)
       case .newInstruction(let from, _):
         state.proposals[from] = Proposal(
-          from: from, images: state.freshPictures[from].map { [$0] }, reply: job.text,
-          isCutOff: job.isCutOff)
+          from: from, images: state.freshImages[from].map { [$0] }, reply: job.text,
+          isTruncated: job.isTruncated)
       case .evaluation(let subject, let set, _, let iteration):
         answered(EvaluationRun(subject: subject, set: set), iteration: iteration, &effects)
-      case .tuning(let iteration): tuned(iteration, reply: job.text, &effects)
+      case .fineTuning(let iteration): fineTuned(iteration, reply: job.text, &effects)
       }
     }
   }
@@ -148,7 +148,7 @@ extension RunMachine {
       case .text(let student) = state.studentAnswers[id], state.judgements[id] == nil
     else { return }
     // A judge has nothing to compare in equal answers.
-    if settings.scores == .agreement || likeness(of: student, to: teacher) == 1 {
+    if settings.scores == .agreement || similarity(of: student, to: teacher) == 1 {
       let scores = agreementScores(teacher: teacher, student: student)
       return assessed(
         id, iteration,
@@ -198,7 +198,7 @@ extension RunMachine {
     state.answersMissing[evaluation] = nil
     state.scoring.insert(evaluation)
     var scored = [evaluation]
-    if evaluation.set == input?.heldOut {
+    if evaluation.set == input?.validation {
       // All are compared with the teacher's answers, so they wait for each other.
       if state.answersMissing.keys.contains(where: { $0.set == evaluation.set }) { return }
       scored = state.scoring.filter { $0.set == evaluation.set }.sorted()
@@ -223,22 +223,22 @@ extension RunMachine {
   mutating func endPhase(at now: Moment, _ effects: inout Effects) -> Bool {
     guard backlog.isEmpty, board.isSettled, state.answersMissing.isEmpty, state.scoring.isEmpty
     else { return false }
-    if hasLearnedNothing {
-      giveUp(
-        .nothingLearned(
-          state.phase, jobs: board.counts.settled, givenUp: board.givenUp, first: firstGivenUp),
+    if hasNoUsableResults {
+      abortRun(
+        .noUsableResults(
+          state.phase, jobs: board.counts.settled, quarantined: board.quarantined, first: firstQuarantined),
         &effects)
       return false
     }
     switch state.phase {
     case .finished: return false
-    case .pretraining, .tuning:
+    case .pretraining, .fineTuning:
       guard state.trainingDone else { return false }
       training = nil
     case .augmenting(let iteration): admitProposals(iteration, &effects)
     case .preparing, .answering, .evaluating, .assessing: break
     }
-    begin(state.next(heldOut: input?.heldOut), at: now, &effects)
+    begin(state.next(validation: input?.validation), at: now, &effects)
     return true
   }
 
@@ -277,7 +277,7 @@ extension RunMachine {
       return switch state.phase {
       case .answering: pool.contains(id)
       case .assessing: state.teacherAnswers[id] == nil
-      case .preparing, .pretraining, .tuning, .evaluating, .augmenting, .finished: false
+      case .preparing, .pretraining, .fineTuning, .evaluating, .augmenting, .finished: false
       }
     }
     let present = restored.jobs.filter { belongs($0.job.purpose) }
@@ -287,12 +287,12 @@ extension RunMachine {
     }
     let count = restored.ended.count { belongs($0.purpose) }
     state.asked = Set(present.map(\.job.purpose) + ended.map(\.purpose))
-    let setAside = board.restore(present, ended: count, lookUp: looksUpResults, at: now, &effects)
+    let quarantined = board.restore(present, ended: count, lookUp: looksUpResults, at: now, &effects)
     effects.note(.phase(state.phase))
     open(state.phase, at: now, &effects)
     effects.settled =
-      ended.map { SettledJob(purpose: $0.purpose, text: $0.text, isCutOff: $0.isCutOff) }
-      + setAside + effects.settled
+      ended.map { SettledJob(purpose: $0.purpose, text: $0.text, isTruncated: $0.isTruncated) }
+      + quarantined + effects.settled
   }
 }
 
@@ -300,7 +300,7 @@ extension RunState {
   var iteration: Int {
     switch phase {
     case .preparing, .pretraining, .finished: 0
-    case .answering(let iteration), .tuning(let iteration), .evaluating(let iteration),
+    case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
       .assessing(let iteration), .augmenting(let iteration):
       iteration
     }
@@ -332,10 +332,10 @@ private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
     (.judgement(_, let own, _, _), .assessing(let present)),
     (.newInstruction(_, let own), .augmenting(let present)),
     (.evaluation(_, _, _, let own), .evaluating(let present)),
-    (.tuning(let own), .tuning(let present)):
+    (.fineTuning(let own), .fineTuning(let present)):
     own == present
   case (.teacherAnswer, _), (.studentAnswer, _), (.judgement, _), (.newInstruction, _),
-    (.evaluation, _), (.tuning, _):
+    (.evaluation, _), (.fineTuning, _):
     false
   }
 }

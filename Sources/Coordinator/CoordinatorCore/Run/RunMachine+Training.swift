@@ -13,8 +13,8 @@ extension RunMachine {
     }
     if begun.export != nil {
       state.trainingDone = true
-    } else if isDoneOutside(id) {
-      createJobs([.tuning(iteration: id.iteration)], &effects)
+    } else if isTrainedExternally(id) {
+      createJobs([.fineTuning(iteration: id.iteration)], &effects)
     } else {
       start(begun, isNew: false, at: now, &effects)
     }
@@ -25,11 +25,11 @@ extension RunMachine {
   ) {
     guard state.awaitingDataset == id, let input else { return }
     state.awaitingDataset = nil
-    var recipe = id == .pretraining ? settings.pretrain : settings.tune
+    var recipe = id == .pretraining ? settings.pretrain : settings.finetune
     recipe.seed = state.seeds.training(id)
     recipe.precision = settings.studentPrecision
     let steps = recipe.steps(samples: samples)
-    if samples == 0 { return giveUp(.noSamples(id), &effects) }
+    if samples == 0 { return abortRun(.noSamples(id), &effects) }
     guard steps > 0 else {
       state.trainingDone = true
       return
@@ -39,25 +39,25 @@ extension RunMachine {
       dataset: dataset, recipe: recipe, stepsTotal: steps, checkpoint: nil)
     effects.persist(.trainingPlanned(plan))
     if let before = state.begun[id] {
-      plan.rollbackGeneration = before.epoch + 1
-      effects.persist(.rolledBack(id, epoch: plan.rollbackGeneration, toBeginning: true))
+      plan.rollbackGeneration = before.attempt + 1
+      effects.persist(.rolledBack(id, attempt: plan.rollbackGeneration, toBeginning: true))
     }
     let begun = RestoredTraining(
-      plan: plan, epoch: plan.rollbackGeneration, stepsCommitted: 0, lastTotals: nil, export: nil)
-    if isDoneOutside(id) {
+      plan: plan, attempt: plan.rollbackGeneration, stepsCommitted: 0, lastTotals: nil, export: nil)
+    if isTrainedExternally(id) {
       state.begun[id] = begun
-      createJobs([.tuning(iteration: id.iteration)], &effects)
+      createJobs([.fineTuning(iteration: id.iteration)], &effects)
     } else {
       start(begun, isNew: true, at: now, &effects)
     }
   }
 
-  private func isDoneOutside(_ id: TrainingID) -> Bool {
-    settings.tuningCommand != nil && id != .pretraining
+  private func isTrainedExternally(_ id: TrainingID) -> Bool {
+    settings.fineTuningCommand != nil && id != .pretraining
   }
 
   /// A command has tuned the student, or none could.
-  mutating func tuned(_ iteration: Int, reply: String?, _ effects: inout Effects) {
+  mutating func fineTuned(_ iteration: Int, reply: String?, _ effects: inout Effects) {
     guard let student = reply.flatMap({ Digest(hex: $0) }) else { return }
     finish(
       TrainingExport(
@@ -87,7 +87,7 @@ extension RunMachine {
     training = present
     if present.committed > 0 { registry.fixKernelSet() }
     if !effects.wrong.isEmpty { return }
-    if let failure = present.hopeless { return giveUp(failure, &effects) }
+    if let failure = present.hopeless { return abortRun(failure, &effects) }
     guard let export else { return }
     memberRecords = present.records
     finish(export, &effects)

@@ -88,7 +88,7 @@ extension RunMachine {
       }
       board.releaseOtherIncarnations(of: worker, at: now, &effects)
       board.servers.joined(worker.name, served: hello.served)
-      if hello.models.contains(OutsideTuning.model) { board.servers.joined(tuner: worker.name) }
+      if hello.models.contains(ExternalFineTuning.model) { board.servers.joined(trainer: worker.name) }
       effects.persist(.workerJoined(worker, kernelSet: hello.kernelSet))
       effects.note(.joined(worker))
       for joined in registry.outvoted {
@@ -168,7 +168,7 @@ extension RunMachine {
     guard registry[worker] != nil else { return }
     eligibleWorkers = nil
     switch departure {
-    case .goodbye, .revoked, .kernelSet, .computedWrongly:
+    case .goodbye, .revoked, .kernelSet, .corruptedResults:
       forget(worker, isLoss: false, &effects)
     case .silent, .disconnected, .replaced:
       forget(worker, isLoss: true, &effects)

@@ -61,12 +61,12 @@ public struct RunMachine: Sendable {
     clock = StallCompensatedClock(tickEvery: settings.timing.tickEvery, at: now)
     registry = WorkerRegistry(
       revoked: revoked, kernelSet: settings.kernelSet, protocolVersion: settings.protocolVersion,
-      hasOutsideAnswers: settings.hasOutsideAnswers,
+      hasExternalEngine: settings.hasExternalEngine,
       dependsOnKernels: settings.dependsOnKernels)
     board = JobBoard(
       created: max(restored.jobsCreated, restored.jobs.last?.job.id.number ?? 0),
       limits: settings.limits, timing: settings.timing)
-    board.hasOutsideAnswers = settings.hasOutsideAnswers
+    board.hasExternalEngine = settings.hasExternalEngine
     board.verification = settings.verification
     lastLossAt = now
     state = RunState(settings: settings, restored: restored)
@@ -87,7 +87,7 @@ public struct RunMachine: Sendable {
     case .lookedUp(let asked, let found): board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
       // Servers may answer the same question differently.
-      if settings.hasOutsideAnswers { break }
+      if settings.hasExternalEngine { break }
       board.recalled(report, from: worker, accepted, &effects)
     case .datasetBuilt(let training, let dataset, let samples):
       datasetBuilt(training, dataset, samples: samples, at: now, &effects)
@@ -98,7 +98,7 @@ public struct RunMachine: Sendable {
     }
     if effects.wrong.isEmpty { advance(at: now, &effects) }
     if !effects.wrong.isEmpty {
-      leaveOutWrongWorkers(&effects)
+      excludeFaultyWorkers(&effects)
       return effects.list
     }
     // All jobs from before a restart have been processed now.
@@ -114,7 +114,7 @@ public struct RunMachine: Sendable {
       while !effects.settled.isEmpty { takeIn(&effects) }
       advanceTraining(at: now, &effects)
       if !effects.wrong.isEmpty { return }
-      giveUpIfJobsFail(at: now, &effects)
+      abortIfJobsFail(at: now, &effects)
       if failure != nil { return }
       moved = createMoreJobs(&effects) || endPhase(at: now, &effects)
     }
@@ -128,12 +128,12 @@ public struct RunMachine: Sendable {
     guard self.input == nil, let restored else { return }
     self.input = input
     self.restored = nil
-    board.servers.expect((input.served ?? []) + [OutsideTuning.model])
+    board.servers.expect((input.served ?? []) + [ExternalFineTuning.model])
     switch state.phase {
     case .preparing:
       state.importPool(pool)
       effects.persist(.instructionsAdded(pool, iteration: 1))
-    case .pretraining, .answering, .tuning, .evaluating, .assessing, .augmenting, .finished:
+    case .pretraining, .answering, .fineTuning, .evaluating, .assessing, .augmenting, .finished:
       resume(restored, at: now, &effects)
       // Workers that have joined meanwhile report what they know of these jobs.
       for worker in registry.ids {

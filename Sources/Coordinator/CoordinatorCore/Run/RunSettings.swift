@@ -9,8 +9,8 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var method: Method
   public var prompts: PromptSet
   /// Prompt formats of the teacher, which is also judge and augmentor, and of the student.
-  public var teacherTemplate: ConversationTemplate
-  public var studentTemplate: ConversationTemplate
+  public var teacherTemplate: ChatTemplate
+  public var studentTemplate: ChatTemplate
   /// Of judge and augmentor, if they are models of their own; nil: the teacher's.
   public var judgeFormat: ModelFormat?
   public var augmentorFormat: ModelFormat?
@@ -21,10 +21,10 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var student: RoleSampling
   public var judge: RoleSampling
   public var augmentor: RoleSampling
-  /// The recipe of stage 1. `seed` is replaced by `Seeds.training`, as in `tune`.
+  /// The recipe of stage 1. `seed` is replaced by `Seeds.training`, as in `finetune`.
   public var pretrain: TrainingRecipe
   /// The recipe of every tuning.
-  public var tune: TrainingRecipe
+  public var finetune: TrainingRecipe
   /// The kernel set that the run is pinned to; nil until its first worker decides it.
   public var kernelSet: String?
   /// Whether results are looked up by address before jobs are handed out.
@@ -38,21 +38,21 @@ public struct RunSettings: Hashable, Codable, Sendable {
   /// The protocol version that workers have to use.
   public private(set) var protocolVersion = Domain.protocolVersion
   /// Whether the workers have servers of their machines answer, in place of this project's engine.
-  public var hasOutsideAnswers = false
+  public var hasExternalEngine = false
   /// Whether the bits of any result depend on the workers' kernels.
   public var dependsOnKernels = true
   /// Which results a second worker has to confirm; nil: none.
   public var verification: Verification?
   /// The command that tunes the student on a worker's machine; nil: the workers tune it together.
-  public var tuningCommand: String?
+  public var fineTuningCommand: String?
   /// This many jobs of a phase may always be given up, however few it has.
   static let badRecordsMin = 10
 
   public init(
     run: String, method: Method = Method(), prompts: PromptSet,
-    teacherTemplate: ConversationTemplate, studentTemplate: ConversationTemplate,
+    teacherTemplate: ChatTemplate, studentTemplate: ChatTemplate,
     teacher: RoleSampling, student: RoleSampling, judge: RoleSampling, augmentor: RoleSampling,
-    pretrain: TrainingRecipe, tune: TrainingRecipe, kernelSet: String? = nil, reuse: Bool = true,
+    pretrain: TrainingRecipe, finetune: TrainingRecipe, kernelSet: String? = nil, reuse: Bool = true,
     timing: Timing = Timing(), limits: Limits = Limits()
   ) {
     self.run = run
@@ -65,7 +65,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
     self.judge = judge
     self.augmentor = augmentor
     self.pretrain = pretrain
-    self.tune = tune
+    self.finetune = finetune
     self.kernelSet = kernelSet
     self.reuse = reuse
     self.timing = timing
@@ -78,7 +78,7 @@ extension RunSettings {
   /// journal may come from anywhere.
   public var isSound: Bool {
     let roles = [teacher, student, judge, augmentor]
-    return [pretrain, tune].allSatisfy(\.isSound) && timing.isSound && limits.isSound
+    return [pretrain, finetune].allSatisfy(\.isSound) && timing.isSound && limits.isSound
       && roles.allSatisfy { ClosedRange.tokens.contains($0.maxTokens) }
       && ClosedRange.iterations.contains(method.iterations)
       && [method.judgeAttempts, method.turnsMax].allSatisfy(ClosedRange.attempts.contains)
@@ -116,9 +116,9 @@ extension Limits {
 
 /// How a model is asked.
 public struct ModelFormat: Hashable, Codable, Sendable {
-  public var template: ConversationTemplate
+  public var template: ChatTemplate
   public var precision: Precision
-  public init(_ template: ConversationTemplate, _ precision: Precision) {
+  public init(_ template: ChatTemplate, _ precision: Precision) {
     self.template = template
     self.precision = precision
   }
@@ -165,7 +165,7 @@ public struct Timing: Hashable, Codable, Sendable {
   /// No worker counts as stuck in a job earlier than this, however short its jobs usually are.
   public var stuckAfter: Duration = .seconds(60)
   /// How long a tuning by a command waits for the lost worker that has its checkpoints.
-  public var tuningPatience: Duration { .seconds(600) }
+  public var fineTuningPatience: Duration { .seconds(600) }
   /// How long a job waits before the attempt after which it may be set aside for crashing workers.
   /// Machines that crash by chance, or are taken back by their owner, often do so within a minute.
   public var lastAttemptPause: Duration { .seconds(120) }
@@ -228,9 +228,9 @@ public struct RunInput: Hashable, Codable, Sendable {
   public var hasCaptions: Bool
   public var evaluationSets: [EvaluationQuestions]
   /// The set of the user's own questions that measure the rounds; nil: none.
-  public var heldOut: Int?
-  /// Pictures that no question shows yet, for new ones.
-  public var freshPictures: [Digest]?
+  public var validation: Int?
+  /// Images that no question shows yet, for new ones.
+  public var freshImages: [Digest]?
   /// Judge and augmentor, if they are not the teacher.
   public var judge: Digest?
   public var augmentor: Digest?

@@ -19,18 +19,18 @@ struct EvaluationRun: Hashable, Comparable, Sendable {
 
 /// Notices early that the teacher's answers are longer than allowed: nothing can be changed when
 /// all have come.
-struct CutOffAnswers: Sendable {
+struct TruncatedAnswers: Sendable {
   private var all = 0
-  private var cutOff = 0
+  private var truncated = 0
   private var isTold = false
 
   /// - Returns: a note as soon as one in ten is cut off, once.
-  mutating func add(isCutOff: Bool) -> Note? {
+  mutating func add(isTruncated: Bool) -> Note? {
     all += 1
-    cutOff += isCutOff ? 1 : 0
-    guard !isTold, cutOff >= 10, cutOff * 10 >= all else { return nil }
+    truncated += isTruncated ? 1 : 0
+    guard !isTold, truncated >= 10, truncated * 10 >= all else { return nil }
     isTold = true
-    return .answersCutOff(cutOff, of: all)
+    return .answersTruncated(truncated, of: all)
   }
 }
 
@@ -43,7 +43,7 @@ struct RunState: Sendable {
   var pools: Pools
   /// Answers to the instructions of all tuning pools so far; `keep` adds one.
   var teacherAnswers: [InstructionID: Answer] = [:]
-  var cutOffAnswers = CutOffAnswers()
+  var truncatedAnswers = TruncatedAnswers()
   /// Answers in the present assessment.
   var studentAnswers: [InstructionID: Answer] = [:]
   var judgements: [InstructionID: JudgementProgress] = [:]
@@ -51,7 +51,7 @@ struct RunState: Sendable {
   private(set) var assessments: [InstructionID: Assessment] = [:]
   private(set) var assessmentCounts = AssessmentCounts()
   /// What each new instruction is about, unless it is what its source shows.
-  var freshPictures: [InstructionID: Digest] = [:]
+  var freshImages: [InstructionID: Digest] = [:]
   /// Replies of the augmentor in the present phase.
   var proposals: [InstructionID: Proposal] = [:]
   /// Number of jobs that each present evaluation still waits for; `scoring`: evaluations that are
@@ -105,7 +105,7 @@ struct RunState: Sendable {
     return switch phase {
     case .preparing: false
     case .pretraining: id == .pretraining && trainingDone
-    case .tuning(let present):
+    case .fineTuning(let present):
       id.iteration < present || (id.iteration == present && trainingDone)
     case .answering(let present): id.iteration < present
     case .evaluating(let present), .assessing(let present), .augmenting(let present):
@@ -138,18 +138,18 @@ struct RunState: Sendable {
   }
 
   /// The least number of new instructions that a round asks for.
-  var newQuestions: Int {
-    method.newQuestions
+  var minNewInstructions: Int {
+    method.minNewInstructions
       ?? pools.cache.prefix { if case .imported = $0.lineage { true } else { false } }.count
   }
 
   /// What comes after the present phase.
   ///
-  /// - Parameter heldOut: the evaluation set that says what a round has brought.
-  func next(heldOut: Int?) -> RunPhase {
+  /// - Parameter validation: the evaluation set that says what a round has brought.
+  func next(validation: Int?) -> RunPhase {
     if case .augmenting = phase, pools.tuning.isEmpty { return .finished }
     if case .evaluating(let iteration) = phase, iteration < method.iterations,
-      !hasPaid(iteration, heldOut)
+      !hasPaid(iteration, validation)
     {
       return .finished
     }
@@ -157,15 +157,15 @@ struct RunState: Sendable {
   }
 
   /// Whether the student answers more like its teacher than after all earlier rounds.
-  private func hasPaid(_ iteration: Int, _ heldOut: Int?) -> Bool {
-    guard iteration > 0, let heldOut else { return true }
-    return evaluations.bestRound(on: heldOut) == iteration
+  private func hasPaid(_ iteration: Int, _ validation: Int?) -> Bool {
+    guard iteration > 0, let validation else { return true }
+    return evaluations.bestIteration(on: validation) == iteration
   }
 
   /// Why a finished run is over.
-  func completion(tuningIterations: Int, heldOut: Int?) -> Completion {
+  func completion(tuningIterations: Int, validation: Int?) -> Completion {
     if tuningIterations >= method.iterations { return .allIterations }
-    return hasPaid(tuningIterations, heldOut)
+    return hasPaid(tuningIterations, validation)
       ? .nothingNew(afterIteration: tuningIterations) : .noGain(inIteration: tuningIterations)
   }
 
@@ -179,11 +179,11 @@ struct RunState: Sendable {
     awaitingDataset = nil
     switch phase {
     case .augmenting: break
-    case .preparing, .pretraining, .answering, .tuning, .evaluating, .assessing, .finished:
+    case .preparing, .pretraining, .answering, .fineTuning, .evaluating, .assessing, .finished:
       assessments = [:]
       assessmentCounts = AssessmentCounts()
     }
-    cutOffAnswers = CutOffAnswers()
+    truncatedAnswers = TruncatedAnswers()
     studentAnswers = [:]
     judgements = [:]
     proposals = [:]
@@ -194,7 +194,7 @@ struct RunState: Sendable {
 private func iterationOfPool(in phase: RunPhase) -> Int {
   switch phase {
   case .preparing, .pretraining, .finished: 1
-  case .answering(let iteration), .tuning(let iteration), .assessing(let iteration),
+  case .answering(let iteration), .fineTuning(let iteration), .assessing(let iteration),
     .augmenting(let iteration):
     iteration
   case .evaluating(let iteration): max(1, iteration)

@@ -45,7 +45,7 @@ extension RunMachine {
       counts.duplicatesDiffering, backlog.count, registry.names.count,
     ]
     let training = [
-      UInt64(training?.participants.count ?? 0), training?.epoch ?? 0,
+      UInt64(training?.participants.count ?? 0), training?.attempt ?? 0,
       UInt64(training?.committed ?? 0), UInt64(training?.position ?? 0),
     ]
     return StateFingerprint(
@@ -108,11 +108,11 @@ public struct EffectsHash: Hashable, Sendable {
     case .assessed(let id, _, _): combine(20, 0, Int(id.number))
     case .proposed(let id, _, _): combine(21, 0, Int(id.number))
     case .trainingPlanned(let plan): combine(22, plan.dataset.words.0, plan.stepsTotal)
-    case .epochOpened(_, let epoch): combine(23, epoch)
-    case .rolledBack(_, let epoch, let toBeginning): combine(34, epoch, toBeginning ? 1 : 0)
+    case .attemptOpened(_, let attempt): combine(23, attempt)
+    case .rolledBack(_, let attempt, let toBeginning): combine(34, attempt, toBeginning ? 1 : 0)
     case .stepCommitted(_, let step, let totals):
-      combine(24, totals.epoch ^ totals.loss.bitPattern ^ totals.sumOfSquares.bitPattern, step)
-    case .stepCost(_, let epoch, let cost): combine(36, epoch, cost.tokensRead)
+      combine(24, totals.attempt ^ totals.loss.bitPattern ^ totals.sumOfSquares.bitPattern, step)
+    case .stepCost(_, let attempt, let cost): combine(36, attempt, cost.tokensRead)
     case .stepConfirmed(_, let step): combine(35, 0, step)
     case .shardSaved(_, let step, let saved):
       combine(31, saved.weights.words.0 ^ saved.moments.words.0, step)
@@ -136,9 +136,9 @@ public struct EffectsHash: Hashable, Sendable {
     case .acknowledge(let attempts): combine(44, 0, attempts.count)
     case .cancel(let jobs): for job in jobs { combine(45, 0, Int(job.number)) }
     case .prepareTraining(let plan): combine(46, 0, plan.baseStep)
-    case .openStep(let plan): combine(47, plan.epoch, plan.members.count)
+    case .openStep(let plan): combine(47, plan.attempt, plan.members.count)
     case .commitStep(_, let step, let totals, let isSaved):
-      combine(48, totals.epoch, step, isSaved ? 1 : 0)
+      combine(48, totals.attempt, step, isSaved ? 1 : 0)
     case .testLinks: combine(49)
     case .export: combine(50)
     case .endTraining: combine(51)

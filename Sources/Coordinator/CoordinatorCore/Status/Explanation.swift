@@ -38,7 +38,7 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
   case noWorkers
   case jobs(waiting: Int, leased: Int)
   /// No worker has a command that tunes.
-  case noTuner
+  case noTrainer
   case dataset(TrainingID)
   case training(TrainingID, TrainingActivity)
   case scores(Int)
@@ -53,7 +53,7 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
     case .paused: "the run is paused: `comd resume` goes on"
     case .noWorkers: "no worker is there: start one with its access file"
     case .jobs(let waiting, let leased): "\(waiting) jobs wait, \(leased) are with workers"
-    case .noTuner: "no worker is there that can tune: start one with --engine"
+    case .noTrainer: "no worker is there that can tune: start one with --engine"
     case .dataset(let training): "the samples of \(training) are being written"
     case .training(_, let activity): activity.description
     case .scores(let count): "\(count) evaluations are being scored"
@@ -118,7 +118,7 @@ public enum WorkerReason: Hashable, Sendable, CustomStringConvertible {
   case noCredit(holding: Int)
   case working(holding: Int)
   case training(
-    TrainingID, TrainingStatus?, leftOut: String?, excluded: Bool, unreachable: [String])
+    TrainingID, TrainingStatus?, excluded: String?, excluded: Bool, unreachable: [String])
   case nothingToDo
 
   public var description: String {
@@ -137,11 +137,11 @@ public enum WorkerReason: Hashable, Sendable, CustomStringConvertible {
       "gets no jobs for some time, as the last ones failed on it; \(waiting) jobs wait"
     case .noCredit(let holding): "holds \(holding) jobs and takes no more"
     case .working(let holding): "holds \(holding) jobs"
-    case .training(let training, let trainingStatus, let leftOut, let excluded, let unreachable):
+    case .training(let training, let trainingStatus, let excluded, let excluded, let unreachable):
       "\(training): " + (trainingStatus.map(text(of:)) ?? "not heard yet")
         + (excluded ? "; left out, its sums were wrong" : "")
         + unreachable.map { "; \($0). Is the port open?" }.joined()
-        + (leftOut.map { "; left out for \($0)" } ?? "")
+        + (excluded.map { "; left out for \($0)" } ?? "")
     case .nothingToDo: "idle: no job waits"
     }
   }
@@ -173,7 +173,7 @@ extension RunMachine {
     if state.phase == .finished {
       return [
         .finished(
-          state.completion(tuningIterations: state.begunIterations, heldOut: input?.heldOut))
+          state.completion(tuningIterations: state.begunIterations, validation: input?.validation))
       ]
     }
     var reasons: [PhaseReason] = []
@@ -184,10 +184,10 @@ extension RunMachine {
     if board.counts.unsettled > 0 || !backlog.isEmpty {
       reasons.append(.jobs(waiting: board.open.count + backlog.count, leased: board.counts.leased))
     }
-    if case .tuning = state.phase, !board.open.isEmpty,
-      !registry.names.contains(where: { board.servers.mayCompute(OutsideTuning.model, $0) })
+    if case .fineTuning = state.phase, !board.open.isEmpty,
+      !registry.names.contains(where: { board.servers.mayCompute(ExternalFineTuning.model, $0) })
     {
-      reasons.append(.noTuner)
+      reasons.append(.noTrainer)
     }
     if !state.scoring.isEmpty { reasons.append(.scores(state.scoring.count)) }
     return reasons + troubles.map { .trouble($0) }
@@ -217,7 +217,7 @@ extension RunMachine {
           failedOn: entry.failedOn)
       }
       let home =
-        board.tuningHome.map { "for \($0.worker), which has its checkpoints" }
+        board.fineTuningHome.map { "for \($0.worker), which has its checkpoints" }
         ?? board.open.home(of: job).map { "for \($0), which has its picture" }
       return .queued(
         position: home ?? "for any worker, \(board.open.count) jobs are open",
@@ -253,11 +253,11 @@ extension RunMachine {
       // One that was late or failed has no pace: it is measured anew.
       let why = participant?.pace == nil ? "it was late or failed" : "others are quicker without it"
       let record = training.record(of: member.id)
-      let leftOut = record.suspendedUntil.flatMap { end in
+      let excluded = record.suspendedUntil.flatMap { end in
         end > now ? "\(text(of: end - now)): \(why)" : nil
       }
       return .training(
-        training.plan.training, participant?.trainingStatus, leftOut: leftOut,
+        training.plan.training, participant?.trainingStatus, excluded: excluded,
         excluded: record.isExcluded,
         unreachable: training.brokenLinks(of: member.id))
     }

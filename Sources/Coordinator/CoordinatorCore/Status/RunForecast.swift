@@ -56,8 +56,8 @@ extension RunPhase {
     case .preparing: .pretraining
     case .pretraining: .evaluating(iteration: 0)
     case .evaluating(0): iterations > 0 ? .answering(iteration: 1) : .finished
-    case .answering(let iteration): .tuning(iteration: iteration)
-    case .tuning(let iteration): .evaluating(iteration: iteration)
+    case .answering(let iteration): .fineTuning(iteration: iteration)
+    case .fineTuning(let iteration): .evaluating(iteration: iteration)
     case .evaluating(let iteration): .assessing(iteration: iteration)
     case .assessing(let iteration):
       // Instructions written after the last tuning would not be used.

@@ -10,15 +10,15 @@ public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
   case waiting(QuorumWait)
   /// `awaited`: members that have not voted yet. `patience`: the time limit of the step, from its
   /// opening.
-  case stepping(step: Int, epoch: UInt64, awaited: [WorkerID], patience: Duration)
+  case stepping(step: Int, attempt: UInt64, awaited: [WorkerID], patience: Duration)
   case exporting
   case finished
 
   public var description: String {
     switch self {
     case .waiting(let reason): "waiting: \(reason)"
-    case .stepping(let step, let epoch, let awaited, let patience):
-      "step \(step), epoch \(epoch); waits for the \(awaited.count == 1 ? "vote" : "votes") of "
+    case .stepping(let step, let attempt, let awaited, let patience):
+      "step \(step), epoch \(attempt); waits for the \(awaited.count == 1 ? "vote" : "votes") of "
         + "\(text(of: awaited)), \(text(of: patience)) at most"
     case .exporting: "saving the student"
     case .finished: "finished"
@@ -129,7 +129,7 @@ extension TrainingMachine {
     case .between: .waiting(waiting ?? .nobodyReady(preparing: []))
     case .stepping(let round):
       .stepping(
-        step: round.plan.step, epoch: round.plan.epoch,
+        step: round.plan.step, attempt: round.plan.attempt,
         awaited: round.voters.filter { round.votes[$0] == nil },
         patience: round.deadline - round.openedAt)
     case .exporting: .exporting

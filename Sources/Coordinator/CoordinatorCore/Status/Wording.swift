@@ -7,8 +7,8 @@ func text(of refusal: Refusal) -> String {
   case .protocolVersion(let ours, let yours):
     "it speaks version \(yours) of the protocol, this coordinator version \(ours): install the same"
   case .kernelSet(let ours, let yours)
-  where ours.hasPrefix(outsideAnswers) != yours.hasPrefix(outsideAnswers):
-    yours.hasPrefix(outsideAnswers)
+  where ours.hasPrefix(externalAnswers) != yours.hasPrefix(externalAnswers):
+    yours.hasPrefix(externalAnswers)
       ? "it has a server answer, and this run's settings have no `engine.serve`"
       : "this run's settings have `engine.serve`: start the worker with --engine"
   case .kernelSet(let ours, let yours):
@@ -27,7 +27,7 @@ func text(of kind: JobKind) -> String {
   case .judgement(let id, _, _, _): "a judgement of the answers to question \(id.number)"
   case .newInstruction(let id, _): "a new question from question \(id.number)"
   case .evaluation: "an evaluation"
-  case .tuning: "a tuning"
+  case .fineTuning: "a tuning"
   }
 }
 
@@ -66,5 +66,5 @@ func text(of progress: TrainingProgress) -> String {
   let weights = progress.isWhole ? "has the weights" : "is being sent weights"
   let sums = progress.summed.map { ", sums of \($0.shards.count) for the next" } ?? ""
   return "\(weights) after step \(progress.step), keeps \(progress.kept.count) of "
-    + "\(progress.kept.pieceCount) shards\(sums)"
+    + "\(progress.kept.chunkCount) shards\(sums)"
 }

@@ -43,7 +43,7 @@ extension RunMachine {
       return training?.awaitedUpload(with: message, from: worker)
     }
     // A command's tuning results in the digest of a student.
-    for report in reports where board.entries[report.job]?.job.purpose.isTuning == true {
+    for report in reports where board.entries[report.job]?.job.purpose.isFineTuning == true {
       guard case .success(let result) = report.outcome, let student = Digest(hex: result.text),
         board.leases(of: report.job).contains(where: { $0.worker == worker })
       else { continue }

@@ -67,7 +67,7 @@ func median<Value: Comparable>(_ values: [Value]) -> Value {
 extension TrainingMachine {
   /// Leaves out a member that costs more than it brings, for a minute at first, and for twice as
   /// long each time that it is found slow again.
-  mutating func leaveOutSlowest(_ round: Round, at now: Moment, _ effects: inout Effects) {
+  mutating func excludeSlowest(_ round: Round, at now: Moment, _ effects: inout Effects) {
     let members = round.plan.members.map(\.worker)
     let paces = participants.compactMapValues(\.pace)
     let finding = slowMembers.add(
@@ -79,7 +79,7 @@ extension TrainingMachine {
     record.timesSlow += 1
     record.suspendedUntil = now + time
     records[finding.worker.name] = record
-    effects.note(.slowMember(plan.training, finding, leftOutFor: time))
+    effects.note(.slowMember(plan.training, finding, excludedFor: time))
   }
 
   private static let slowFor = Duration.seconds(60)

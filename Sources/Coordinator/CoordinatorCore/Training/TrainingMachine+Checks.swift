@@ -16,7 +16,7 @@ extension TrainingMachine {
       quorum(at: now).whole.count(where: { participants[$0]?.draining == false }) > 1
     else {
       check = nil
-      return !totals.isFinite && leaveOutAnother(of: round, at: now)
+      return !totals.isFinite && excludeAnother(of: round, at: now)
     }
     var present = check ?? StepCheck(virtualRanks: round.plan.rankOwners.count)
     present.add(
@@ -31,7 +31,7 @@ extension TrainingMachine {
     let wrong = present.wrong
     if !wrong.isEmpty {
       effects.wrong += wrong.map { member in
-        WrongWorker(
+        FaultyWorker(
           name: member.name,
           result: .gradient(plan.training, step: round.plan.step, rank: member.rank),
           confirmedBy: member.confirmedBy)
@@ -40,14 +40,14 @@ extension TrainingMachine {
       mode = .between
       return true
     }
-    if !totals.isFinite, present.isOver || !leftOutInTurn.isEmpty {
-      return leaveOutAnother(of: round, at: now)
+    if !totals.isFinite, present.isOver || !excludedInTurn.isEmpty {
+      return excludeAnother(of: round, at: now)
     }
     if present.isOver { return false }
     if present.hasDiffered {
       effects.note(.gradientsDiffer(plan.training, step: round.plan.step))
     }
-    attempt = nil
+    activeAttempt = nil
     mode = .between
     let outvoted = present.membersWithOtherWeights
     if !outvoted.isEmpty {
@@ -60,12 +60,12 @@ extension TrainingMachine {
     } else if present.isUnsettled, present.opponents.isEmpty {
       // All say the same of their gradients, and somebody sums others.
       check = nil
-      leaveOutNext(of: round.needed.sorted(), at: now)
+      excludeNext(of: round.needed.sorted(), at: now)
     } else if present.isUnsettled {
       check = nil
       let ids = Dictionary(
         round.plan.members.map { ($0.worker.name, $0.worker) }, uniquingKeysWith: { $1 })
-      leaveOutParties(
+      excludeParties(
         to: Set(
           present.opponents.compactMap { one, other in
             guard let one = ids[one], let other = ids[other] else { return nil }
@@ -79,13 +79,13 @@ extension TrainingMachine {
   /// each of them, or without four: if training diverges, nobody is at fault.
   ///
   /// - Returns: false if all have been tried.
-  private mutating func leaveOutAnother(of round: Round, at now: Moment) -> Bool {
-    let untried = round.needed.filter { !leftOutInTurn.contains($0.name) }.sorted()
+  private mutating func excludeAnother(of round: Round, at now: Moment) -> Bool {
+    let untried = round.needed.filter { !excludedInTurn.contains($0.name) }.sorted()
     let others = participants.filter { !$1.draining && !record(of: $0).isExcluded }
-    guard others.count > 1, leftOutInTurn.count < 4, !untried.isEmpty else { return false }
-    for name in leftOutInTurn { records[name]?.suspendedUntil = nil }
-    leaveOutNext(of: untried, at: now)
-    (attempt, mode) = (nil, .between)
+    guard others.count > 1, excludedInTurn.count < 4, !untried.isEmpty else { return false }
+    for name in excludedInTurn { records[name]?.suspendedUntil = nil }
+    excludeNext(of: untried, at: now)
+    (activeAttempt, mode) = (nil, .between)
     return true
   }
 
@@ -108,8 +108,8 @@ extension TrainingMachine {
     guard let oldest = names.compactMap({ unconfirmed[$0] }).min(), oldest < position else {
       return
     }
-    epoch += 1
+    attempt += 1
     effects.persist(
-      .rolledBack(plan.training, epoch: epoch, toBeginning: oldest < plan.baseStep))
+      .rolledBack(plan.training, attempt: attempt, toBeginning: oldest < plan.baseStep))
   }
 }

@@ -53,11 +53,11 @@ extension TrainingMachine {
       .sumsDiffer(
         plan.training, step: round.plan.step, on: Set(disputes.map(\.worker)).sorted()))
     abort(round, .sumsDiffer, &effects)
-    if disagreements > 1 { leaveOutParties(to: disputes, at: now) }
+    if disagreements > 1 { excludeParties(to: disputes, at: now) }
   }
 
   /// Leaves out whoever has contradicted two others; if nobody has, one of two for a while.
-  mutating func leaveOutParties(to disputes: Set<Dispute>, at now: Moment) {
+  mutating func excludeParties(to disputes: Set<Dispute>, at now: Moment) {
     for dispute in disputes {
       let (worker, other) = (dispute.worker.name, dispute.other.name)
       records[worker, default: MemberRecord()].contradicted.insert(other)

@@ -61,7 +61,7 @@ extension TrainingMachine {
   /// not reach before, as not all may have reported this time; then one that nobody else complains
   /// about, if there are others who could; then one that was not a member of the last step, and
   /// then the last by id.
-  func cutOff(among workers: [WorkerID]) -> Set<WorkerID> {
+  func truncated(among workers: [WorkerID]) -> Set<WorkerID> {
     if brokenLinks.isEmpty { return [] }
     var left = workers
     var out: Set<WorkerID> = []

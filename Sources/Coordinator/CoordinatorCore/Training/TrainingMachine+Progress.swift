@@ -28,8 +28,8 @@ extension TrainingMachine {
     case .following(let progress):
       // A step is durable before any worker hears of it.
       guard progress.step <= committed, progress.rollbackGeneration <= plan.rollbackGeneration,
-        progress.kept.pieceCount == shardCount(of: progress.elements),
-        progress.summed?.shards.pieceCount ?? progress.kept.pieceCount == progress.kept.pieceCount
+        progress.kept.chunkCount == shardCount(of: progress.elements),
+        progress.summed?.shards.chunkCount ?? progress.kept.chunkCount == progress.kept.chunkCount
       else {
         effects.note(
           .invalidMessage(worker, .trainingProgress(plan.training, step: progress.step)))
@@ -63,7 +63,7 @@ extension TrainingMachine {
     participant.trainingStatus = .following(progress)
     if progress.isWhole { participant.weightsAt = max(participant.weightsAt ?? 0, progress.step) }
     if progress.step + 1 == position, let summed = progress.summed,
-      summed.epoch == lastTotals?.epoch
+      summed.attempt == lastTotals?.attempt
     {
       // It has the sums of the committed step, and applies them when it receives the commit.
       if participant.kept.map({ $0.step < position }) ?? true {

@@ -8,11 +8,11 @@ extension TrainingMachine {
   func quorum(at now: Moment) -> Quorum {
     func quorum(_ isIn: (WorkerID) -> Bool) -> Quorum {
       var quorum = Quorum()
-      let cutOff = cutOff(
+      let truncated = truncated(
         among: participants.keys.sorted().filter { worker in
           isIn(worker) && participants[worker]?.progress?.elements == elements
         })
-      for worker in participants.keys.sorted() where !cutOff.contains(worker) {
+      for worker in participants.keys.sorted() where !truncated.contains(worker) {
         guard let participant = participants[worker], isIn(worker) else { continue }
         quorum.there.append(worker)
         guard let progress = participant.progress else {
@@ -93,15 +93,15 @@ extension TrainingMachine {
   /// The state at `position` is lost: all workers start again from the newest stored one.
   mutating func rollBack(at now: Moment, _ effects: inout Effects) {
     effects.note(.steppedBack(plan.training, from: position, to: plan.baseStep))
-    epoch += 1
-    effects.persist(.rolledBack(plan.training, epoch: epoch, toBeginning: false))
-    plan.rollbackGeneration = epoch
+    attempt += 1
+    effects.persist(.rolledBack(plan.training, attempt: attempt, toBeginning: false))
+    plan.rollbackGeneration = attempt
     noteAbsence()
     isRunning = false
     position = plan.baseStep
     lastTotals = nil
     saving = nil
-    attempt = nil
+    activeAttempt = nil
     timeouts = 0
     disagreements = 0
     check = nil
@@ -172,12 +172,12 @@ extension TrainingMachine {
       let able = quick.count > 2 ? quick : able
       return check.owners(among: able.map { members[$0].0.name }).map { able[$0] }
     }
-    guard let attempt else {
+    guard let activeAttempt else {
       return rankOwners(virtualRanks: plan.recipe.virtualRanks, paces: paces).map { able[$0] }
     }
-    let before = attempt.ranks.map { worker in whole.first { members[$0].0 == worker } }
+    let before = activeAttempt.ranks.map { worker in whole.first { members[$0].0 == worker } }
     return rankOwners(
       again: before, able: able, paces: paces,
-      elapsed: known.isEmpty ? 0 : (now - attempt.begun).inSeconds)
+      elapsed: known.isEmpty ? 0 : (now - activeAttempt.begun).inSeconds)
   }
 }

@@ -9,7 +9,7 @@ extension TrainingMachine {
   mutating func advance(
     at now: Moment, isPaused: Bool, _ effects: inout Effects
   ) -> TrainingExport? {
-    giveUpIfHopeless(at: now)
+    abortIfHopeless(at: now)
     tellPeers(at: now, &effects)
     while hopeless == nil, effects.wrong.isEmpty {
       switch mode {
@@ -30,7 +30,7 @@ extension TrainingMachine {
     return nil
   }
 
-  private mutating func giveUpIfHopeless(at now: Moment) {
+  private mutating func abortIfHopeless(at now: Moment) {
     if failures.records.isEmpty { return }
     let isHopeless = failures.isHopeless(
       for: participants.filter {
@@ -118,8 +118,8 @@ extension TrainingMachine {
   mutating func newPlan(
     _ members: [WorkerID], ranks: [Int], shards: [ShardReplicas], _ effects: inout Effects
   ) -> StepPlan {
-    epoch += 1
-    effects.persist(.epochOpened(plan.training, epoch: epoch))
+    attempt += 1
+    effects.persist(.attemptOpened(plan.training, attempt: attempt))
     if members != lastMembers {
       effects.note(
         .membersChanged(
@@ -135,7 +135,7 @@ extension TrainingMachine {
       lastMembers = members
     }
     return StepPlan(
-      training: plan.training, epoch: epoch, step: position,
+      training: plan.training, attempt: attempt, step: position,
       members: members.map(member), rankOwners: ranks, shards: shards, before: lastTotals)
   }
 
@@ -159,7 +159,7 @@ extension TrainingMachine {
     }
     if now >= linksKnownAt, let link = brokenLink(among: round.needed) {
       // One that voids steps by its word alone is left out for a while.
-      for worker in cutOff(among: round.needed.sorted()).sorted()
+      for worker in truncated(among: round.needed.sorted()).sorted()
       where participants.count > 2 && !isReported(worker) {
         suspend(worker, at: now)
         records[worker.name]?.keptOthersWaiting()
@@ -197,13 +197,13 @@ extension TrainingMachine {
       }
       return
     }
-    leaveOutNext(of: candidates, at: now)
+    excludeNext(of: candidates, at: now)
   }
 
   /// Leaves out one member after the other, until the rest can finish the step.
-  mutating func leaveOutNext(of candidates: [WorkerID], at now: Moment) {
-    let untried = candidates.filter { !leftOutInTurn.contains($0.name) }
-    if untried.isEmpty { leftOutInTurn = [] }
+  mutating func excludeNext(of candidates: [WorkerID], at now: Moment) {
+    let untried = candidates.filter { !excludedInTurn.contains($0.name) }
+    if untried.isEmpty { excludedInTurn = [] }
     // The most suspicious first; of equals the one that has been a member for the shortest time.
     func rank(_ worker: WorkerID) -> (Int, Int) {
       (record(of: worker).waits, participants[worker]?.memberSince ?? .max)
@@ -211,24 +211,24 @@ extension TrainingMachine {
     let next = (untried.isEmpty ? candidates : untried).max { rank($0) < rank($1) }
     guard let next else { return }
     suspend(next, at: now)
-    leftOutInTurn.append(next.name)
+    excludedInTurn.append(next.name)
   }
 
   /// The step has succeeded without the last member that was left out in turn, so the ones before
   /// it were not at fault.
   private mutating func clearSuspicions() {
-    guard let last = leftOutInTurn.popLast() else { return }
+    guard let last = excludedInTurn.popLast() else { return }
     records[last]?.keptOthersWaiting()
-    for name in leftOutInTurn where name != last { records[name]?.suspendedUntil = nil }
-    leftOutInTurn = []
+    for name in excludedInTurn where name != last { records[name]?.suspendedUntil = nil }
+    excludedInTurn = []
   }
 
   mutating func abort(_ round: Round, _ reason: AbortReason, _ effects: inout Effects) {
     effects.note(
-      .stepAborted(plan.training, step: round.plan.step, epoch: round.plan.epoch, reason))
-    attempt = Attempt(
+      .stepAborted(plan.training, step: round.plan.step, attempt: round.plan.attempt, reason))
+    activeAttempt = Attempt(
       ranks: round.plan.rankOwners.map { round.plan.members[$0].worker },
-      begun: attempt?.begun ?? round.openedAt)
+      begun: activeAttempt?.begun ?? round.openedAt)
     mode = .between
   }
 
@@ -238,7 +238,7 @@ extension TrainingMachine {
     let costs = votes.compactMap(\.1.cost)
     if !costs.isEmpty {
       let sum = costs.reduce(into: WorkCost(), +=)
-      effects.persist(.stepCost(plan.training, epoch: round.plan.epoch, sum))
+      effects.persist(.stepCost(plan.training, attempt: round.plan.attempt, sum))
     }
     var sums: [Int: (worker: WorkerID, sum: ShardSum)] = [:]
     for (place, replicas) in round.plan.shards.enumerated() {
@@ -257,7 +257,7 @@ extension TrainingMachine {
     let squares = treeSum(round.plan.shards.indices.map { sums[$0]?.sum.sumOfSquares ?? 0 })
     let totals = StepTotals(
       loss: first.1.loss, tokens: first.1.tokens, sumOfSquares: squares,
-      epoch: round.plan.epoch)
+      attempt: round.plan.attempt)
     let all = round.plan.shards.indices.compactMap { sums[$0]?.sum }
     if mustRepeat(round, totals, all, at: now, &effects) { return }
     guard totals.isFinite else {
@@ -286,11 +286,11 @@ extension TrainingMachine {
     }
     remember(round)
     lastVoters = Set(round.votes.keys)
-    leaveOutSlowest(round, at: now, &effects)
+    excludeSlowest(round, at: now, &effects)
     patience.took(now - round.openedAt, ranksMax: round.ranksMax)
     lastTotals = totals
     lastLoss = totals.loss
-    attempt = nil
+    activeAttempt = nil
     timeouts = 0
     disagreements = 0
     noteConfirmation(round, &effects)
@@ -334,7 +334,7 @@ extension TrainingMachine {
         participants[worker]?.memberSince = round.plan.step
       }
       guard let vote = round.votes[worker] else { continue }
-      var kept = PieceSet(none: shards)
+      var kept = ChunkSet(none: shards)
       for sum in vote.sums { kept.insert(sum.shard) }
       participants[worker]?.kept = (position, kept)
     }

@@ -23,7 +23,7 @@ struct TrainingMachine: Sendable {
     var draining = false
     /// The shards that it keeps, as they are after `step` steps; from its votes and status
     /// messages.
-    var kept: (step: Int, shards: PieceSet)?
+    var kept: (step: Int, shards: ChunkSet)?
     /// The latest step after which it reported to have all weights.
     var weightsAt: Int?
     /// The first step from which on it has been a member of every committed step.
@@ -130,7 +130,7 @@ struct TrainingMachine: Sendable {
   /// By worker's name; kept from training to training.
   var records: [String: MemberRecord]
   /// The highest epoch that was opened.
-  var epoch: UInt64
+  var attempt: UInt64
   /// Steps that are durably committed.
   var committed: Int
   /// The next step; less than `committed` after a rollback.
@@ -141,7 +141,7 @@ struct TrainingMachine: Sendable {
   var elements: Int?
   var patience: StepTimeoutEstimator
   /// The last attempt at the present step, if it was aborted.
-  var attempt: Attempt?
+  var activeAttempt: Attempt?
   /// Attempts at the present step that timed out, or in which sums differed.
   var timeouts = 0
   var disagreements = 0
@@ -161,7 +161,7 @@ struct TrainingMachine: Sendable {
   /// Names of lost workers that may return, perhaps with missing parts of the state.
   var absent: Set<String> = []
   /// Names of the members that were left out in turn, because nobody voted in the present step.
-  var leftOutInTurn: [String] = []
+  var excludedInTurn: [String] = []
   /// Since when part of the state at `position` has been missing.
   var stateMissingSince: Moment?
   var saving: Saving?
@@ -198,7 +198,7 @@ struct TrainingMachine: Sendable {
     }
     plan = restored.plan
     self.timing = timing
-    epoch = restored.epoch
+    attempt = restored.attempt
     committed = restored.stepsCommitted
     position = restored.position ?? restored.stepsCommitted
     lastTotals = restored.lastTotals
@@ -282,10 +282,10 @@ struct TrainingMachine: Sendable {
   }
 
   mutating func heard(_ vote: StepVote, of worker: WorkerID, _ effects: inout Effects) {
-    guard case .stepping(var round) = mode, vote.epoch == round.plan.epoch else {
-      if vote.epoch > epoch {
+    guard case .stepping(var round) = mode, vote.attempt == round.plan.attempt else {
+      if vote.attempt > attempt {
         effects.note(
-          .invalidMessage(worker, .vote(vote.training, step: vote.step, epoch: vote.epoch)))
+          .invalidMessage(worker, .vote(vote.training, step: vote.step, attempt: vote.attempt)))
       }
       return
     }
@@ -294,7 +294,7 @@ struct TrainingMachine: Sendable {
       round.isComplete(vote, of: place)
     else {
       effects.note(
-        .invalidMessage(worker, .vote(vote.training, step: vote.step, epoch: vote.epoch)))
+        .invalidMessage(worker, .vote(vote.training, step: vote.step, attempt: vote.attempt)))
       return
     }
     round.votes[worker] = vote

@@ -21,8 +21,8 @@ struct ModelServers: Sendable {
   }
 
   /// A worker that can tune the student by a command takes other jobs, too.
-  mutating func joined(tuner worker: String) {
-    askers[OutsideTuning.model, default: []].insert(worker)
+  mutating func joined(trainer worker: String) {
+    askers[ExternalFineTuning.model, default: []].insert(worker)
   }
 
   func isServed(_ model: Digest) -> Bool { askers[model] != nil }

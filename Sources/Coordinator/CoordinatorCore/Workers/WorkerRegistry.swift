@@ -98,7 +98,7 @@ struct WorkerRegistry: Sendable {
   private var isKernelSetFixed: Bool
   private let protocolVersion: Int
   /// Whether servers on the workers' machines answer.
-  private let hasOutsideAnswers: Bool
+  private let hasExternalEngine: Bool
   private let dependsOnKernels: Bool
   private var fenced: [String: [UInt64]] = [:]
 
@@ -106,11 +106,11 @@ struct WorkerRegistry: Sendable {
   private static let fencedIncarnationsMax = 8
 
   init(
-    revoked: Set<String>, kernelSet: String?, protocolVersion: Int, hasOutsideAnswers: Bool = false,
+    revoked: Set<String>, kernelSet: String?, protocolVersion: Int, hasExternalEngine: Bool = false,
     dependsOnKernels: Bool = true
   ) {
     self.dependsOnKernels = dependsOnKernels
-    self.hasOutsideAnswers = hasOutsideAnswers
+    self.hasExternalEngine = hasExternalEngine
     self.revoked = revoked
     self.kernelSet = kernelSet
     isKernelSetFixed = kernelSet != nil
@@ -139,8 +139,8 @@ struct WorkerRegistry: Sendable {
     if revoked.contains(id.name) { return .refused(.revoked) }
     // The bits of a server's answers depend on no worker.
     if hello.served.isEmpty {
-      if hello.kernelSet.hasPrefix(outsideAnswers) != hasOutsideAnswers {
-        let ours = hasOutsideAnswers ? outsideAnswers : "none of a server"
+      if hello.kernelSet.hasPrefix(externalAnswers) != hasExternalEngine {
+        let ours = hasExternalEngine ? externalAnswers : "none of a server"
         return .refused(.kernelSet(ours: ours, yours: hello.kernelSet))
       }
       countKernelSet(hello)

@@ -12,19 +12,19 @@ typedef enum { COMD_IMAGE_JPEG, COMD_IMAGE_PNG, COMD_IMAGE_WEBP } comd_image_for
 
 typedef enum {
   COMD_IMAGE_OK = 0,
-  COMD_IMAGE_TRUNCATED,  // the bytes end before the picture does
+  COMD_IMAGE_TRUNCATED,  // the bytes end before the image does
   COMD_IMAGE_DAMAGED,    // `message` says how, mostly in the library's own words
   COMD_IMAGE_OVER_LIMIT, // more pixels than allowed
   COMD_IMAGE_NO_MEMORY,
 } comd_image_status;
 
 typedef struct {
-  uint32_t width; // of the upright picture
+  uint32_t width; // of the upright image
   uint32_t height;
   char message[200];
 } comd_image_info;
 
-// Reads the size of a picture, at least 1 × 1, without allocating memory for its pixels. `info` is
+// Reads the size of an image, at least 1 × 1, without allocating memory for its pixels. `info` is
 // filled on success; `info->message` when damaged.
 comd_image_status comd_image_size(
     comd_image_format format, const uint8_t *bytes, size_t count, uint64_t pixels_max,

@@ -218,7 +218,7 @@ extension VisionLanguageConfig {
     }
   }
 
-  /// Writes `processor_config.json`, from which `transformers` knows how many tokens a picture is.
+  /// Writes `processor_config.json`, from which `transformers` knows how many tokens an image is.
   public func saveProcessor(folder: String, _ tokenizer: Tokenizer) throws(FormatError) {
     let own: [(String, JSONValue)] =
       switch architecture {

@@ -39,12 +39,12 @@ public struct VisionTraits: Hashable, Sendable {
   public var hasPatchBias = true
   /// The output of each sublayer is scaled by a learned vector.
   public var hasLayerScale = false
-  /// Pictures may have other sizes than `VisionConfig.imageSize`; the position table is
+  /// Images may have other sizes than `VisionConfig.imageSize`; the position table is
   /// interpolated.
   public var takesAnySize = false
   /// That interpolation is bilinear with aligned corners, not bicubic.
   public var interpolatesLinearly = false
-  /// Frames of a video that one patch covers; a picture is repeated so often.
+  /// Frames of a video that one patch covers; an image is repeated so often.
   public var frames = 1
   /// Queries and keys are rotated by their patch's line and column; nil: they are not.
   public var ropeBase: Float?
@@ -123,30 +123,30 @@ public struct ProjectorConfig: Hashable, Sendable {
   }
 }
 
-/// A vision-language model: picture and text in, text out. Its three parts can be replaced one by
+/// A vision-language model: image and text in, text out. Its three parts can be replaced one by
 /// one; docs/adding-a-model.md says how.
 public struct VisionLanguageConfig: Hashable, Sendable {
   public var architecture: VisionLanguageArchitecture
-  /// Turns a picture into features.
+  /// Turns an image into features.
   public var tower: VisionConfig
   /// Turns features into embeddings for the decoder.
   public var projector: ProjectorConfig
   /// The language model.
   public var decoder: DecoderConfig
-  /// The token that stands for the picture, once or once per patch.
+  /// The token that stands for the image, once or once per patch.
   public var imageToken: Int32
   /// Index of the tower's hidden state that is used: 0 is the embeddings, n the output of layer n;
   /// negative numbers count from the end, −1 being the last.
   public var featureLayer: Int
   public var featureSelection: FeatureSelection
-  /// Image tokens of one picture; with tiles, those of one tile.
+  /// Image tokens of one image; with tiles, those of one tile.
   public var imageTokenCount: Int
-  /// Sizes for tiled pictures. The tower sees the whole picture, and also the picture fitted into
+  /// Sizes for tiled images. The tower sees the whole image, and also the image fitted into
   /// the best of these sizes, in tiles of the tower's own size; a newline embedding ends each line
-  /// of their features. Nil: the tower sees only the whole picture.
+  /// of their features. Nil: the tower sees only the whole image.
   public var resolutions: [ImageProcessor.Size]?
   /// DeepStack: layers of the tower, ascending, whose outputs have projectors of their own. The
-  /// n-th is added to a picture's rows after the n-th layer of the decoder.
+  /// n-th is added to an image's rows after the n-th layer of the decoder.
   /// - Source: Meng et al. 2024.
   public var deepstackLayers: [Int] = []
   /// Ids that only other programs read, by their keys in `config.json`.
@@ -173,12 +173,12 @@ public struct VisionLanguageConfig: Hashable, Sendable {
 }
 
 extension VisionConfig {
-  /// The number of features of a picture with this many patches.
+  /// The number of features of an image with this many patches.
   public func featureCount(patches: Int, _ selection: FeatureSelection) -> Int {
     patches + traits.classRows - (selection == .all ? 0 : 1)
   }
 
-  /// Patches of a picture of the size that the position table was made for.
+  /// Patches of an image of the size that the position table was made for.
   public var patchCount: Int { (imageSize / patchSize) * (imageSize / patchSize) }
 }
 
@@ -189,7 +189,7 @@ extension VisionLanguageConfig {
   /// Values of one feature at one level.
   public var featureSize: Int { tower.hiddenSize * (traits.poolsPatches ? 1 : patchesPerFeature) }
 
-  /// The most tiles that the tower computes for a picture, and the most patches of one.
+  /// The most tiles that the tower computes for an image, and the most patches of one.
   public func towerInputMax(_ processor: ImageProcessor?) -> (tiles: Int, patches: Int) {
     if case .area(let pixels, _, _) = processor?.resize {
       return (1, pixels.upperBound / (tower.patchSize * tower.patchSize))
@@ -199,7 +199,7 @@ extension VisionLanguageConfig {
     return (tiles ?? processor?.tilesMax ?? 1, tower.patchCount)
   }
 
-  /// The most positions that a picture can take, with the tokens that mark it.
+  /// The most positions that an image can take, with the tokens that mark it.
   public func imageTokensMax(_ processor: ImageProcessor?) -> Int {
     if let markers = traits.markers {
       let (tiles, patches) = towerInputMax(processor)

@@ -13,9 +13,9 @@ public enum VisionLanguageArchitecture: String, Hashable, Sendable, CaseIterable
     case .idefics3, .smolvlm: VisionLanguageTraits(normsTowerOutput: true, markers: .namedTiles)
     case .gemma3:
       VisionLanguageTraits(
-        normsTowerOutput: true, poolsPatches: true, isBidirectionalInPictures: true,
+        normsTowerOutput: true, poolsPatches: true, isBidirectionalInImages: true,
         markers: .around("<start_of_image>", "<end_of_image>"), placeholder: "<start_of_image>",
-        textAroundPicture: "\n\n")
+        textAroundImage: "\n\n")
     case .internvl: VisionLanguageTraits(markers: .around("<img>", "</img>"))
     case .qwen3VL:
       VisionLanguageTraits(
@@ -31,20 +31,20 @@ public struct VisionLanguageTraits: Hashable, Sendable {
   public var normsTowerOutput = false
   /// The patches of a feature are averaged, not concatenated (pixel shuffle).
   public var poolsPatches = false
-  /// In the decoder, a picture's rows also attend to its later rows.
-  public var isBidirectionalInPictures = false
-  public var markers: PictureMarkers?
-  /// What the chat template writes for a picture; nil: the image token.
+  /// In the decoder, an image's rows also attend to its later rows.
+  public var isBidirectionalInImages = false
+  public var markers: ImageMarkers?
+  /// What the chat template writes for an image; nil: the image token.
   public var placeholder: String?
-  /// What the model's processor puts before and after a picture. It is tokenised together with
+  /// What the model's processor puts before and after an image. It is tokenised together with
   /// the text beside it, so it belongs to the conversation template.
-  public var textAroundPicture = ""
+  public var textAroundImage = ""
 }
 
-/// Tokens that the decoder reads with a picture's features.
-public enum PictureMarkers: Hashable, Sendable {
+/// Tokens that the decoder reads with an image's features.
+public enum ImageMarkers: Hashable, Sendable {
   case around(String, String)
-  /// Each tile follows the name of its line and column, and the whole picture a name of its own.
+  /// Each tile follows the name of its line and column, and the whole image a name of its own.
   case namedTiles
 
   /// The text before each tile, and the one after the last.

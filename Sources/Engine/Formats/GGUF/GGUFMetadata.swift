@@ -134,14 +134,14 @@ extension Tokenizer {
 extension VisionLanguageConfig {
   /// The model's chat template for llama.cpp's server.
   ///
-  /// That server hands a picture to a template as a marker within the text. The template would then
-  /// write other white space around it than in the model's training; so markers are made pictures
+  /// That server hands an image to a template as a marker within the text. The template would then
+  /// write other white space around it than in the model's training; so markers are made images
   /// first, and markers again afterwards.
   public func ggufChatTemplate(_ tokenizer: Tokenizer) -> String? {
     guard let own = tokenizer.chatTemplate,
       let placeholder = traits.placeholder ?? tokenizer.name(of: imageToken)
     else { return tokenizer.chatTemplate }
-    let around = "'\(traits.textAroundPicture)'"
+    let around = "'\(traits.textAroundImage)'"
     return """
       {%- set shown = namespace(messages=[], parts=[], marker='') %}
       {%- for message in messages %}

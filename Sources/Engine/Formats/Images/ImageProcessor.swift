@@ -1,28 +1,28 @@
 internal import CImages
 
-/// What a vision tower reads: a picture, or the tiles of one.
+/// What a vision tower reads: an image, or the tiles of one.
 public struct PixelValues: Hashable, Sendable {
   public var channels: Int
   public var height: Int
   public var width: Int
   /// (tiles, channels, height, width) row-major.
   public var values: [Float]
-  /// The tiles, line by line, and the whole picture as one more.
+  /// The tiles, line by line, and the whole image as one more.
   public var tileCount: Int
-  /// LLaVA-NeXT, where the whole picture comes first: its size before it was cut into tiles.
-  public var pictureSize: ImageProcessor.Size?
-  /// With a `TileRule`, where the whole picture comes last: the numbers of tiles down and across.
-  /// Nil if there is only the whole picture.
+  /// LLaVA-NeXT, where the whole image comes first: its size before it was cut into tiles.
+  public var imageSize: ImageProcessor.Size?
+  /// With a `TileRule`, where the whole image comes last: the numbers of tiles down and across.
+  /// Nil if there is only the whole image.
   public var tileGrid: ImageProcessor.Size?
 
   public init(
     channels: Int, height: Int, width: Int, values: [Float], tileCount: Int = 1,
-    pictureSize: ImageProcessor.Size? = nil
+    imageSize: ImageProcessor.Size? = nil
   ) {
     precondition(
       values.count == tileCount * channels * height * width, "values of another size")
     self.tileCount = tileCount
-    self.pictureSize = pictureSize
+    self.imageSize = imageSize
     self.channels = channels
     self.height = height
     self.width = width
@@ -30,7 +30,7 @@ public struct PixelValues: Hashable, Sendable {
   }
 }
 
-/// Turns pictures into pixel values: resize, centre crop, rescale, normalise. The results are those
+/// Turns images into pixel values: resize, centre crop, rescale, normalise. The results are those
 /// of `transformers` with Pillow.
 public struct ImageProcessor: Hashable, Sendable {
   /// The class of `transformers` that the saved file names; each has its own defaults.
@@ -62,7 +62,7 @@ public struct ImageProcessor: Hashable, Sendable {
     /// The longer edge gets this many pixels, the shorter an even number.
     case longestEdge(Int)
     case exact(Size)
-    /// The picture keeps its size if it has so many pixels. Edges become multiples of
+    /// The image keeps its size if it has so many pixels. Edges become multiples of
     /// `patch · merge`.
     case area(ClosedRange<Int>, patch: Int, merge: Int)
   }
@@ -70,16 +70,16 @@ public struct ImageProcessor: Hashable, Sendable {
   public var kind: Kind
   public var resize: Resize
   public var filter: ResampleFilter
-  /// Nil: no crop. Pictures that are smaller than the crop get a black border.
+  /// Nil: no crop. Images that are smaller than the crop get a black border.
   public var crop: Size?
   /// Nil: values stay 0…255.
   public var rescaleFactor: Double?
   /// Applied to rescaled values, per channel; nil: no normalisation.
   public var normalization: Normalization?
-  /// LLaVA-NeXT: a picture is fitted into the best of these sizes and cut into tiles of the size
+  /// LLaVA-NeXT: an image is fitted into the best of these sizes and cut into tiles of the size
   /// `crop`, of which they are multiples. Nil: one tile.
   public var resolutions: [Size]?
-  /// How other models cut the resized picture into tiles; nil: they do not.
+  /// How other models cut the resized image into tiles; nil: they do not.
   public var tileRule: TileRule?
 
   /// LLaVA-NeXT's defaults, for tiles of 336 pixels.
@@ -98,7 +98,7 @@ public struct ImageProcessor: Hashable, Sendable {
       self.deviation = deviation
     }
 
-    /// For CLIP's training pictures.
+    /// For CLIP's training images.
     public static let clip = Normalization(
       mean: [0.48145466, 0.4578275, 0.40821073], deviation: [0.26862954, 0.26130258, 0.27577711])
     /// For ImageNet; DINOv2 uses it.
@@ -127,32 +127,32 @@ public struct ImageProcessor: Hashable, Sendable {
   public func pixelValues(
     _ fileBytes: [UInt8], name: String = "picture"
   ) throws(FormatError) -> PixelValues {
-    try pixelValues(of: Picture.decode(fileBytes, name: name), name: name)
+    try pixelValues(of: Image.decode(fileBytes, name: name), name: name)
   }
 
-  /// - Throws: `FormatError` if the resized picture would have more than `Picture.pixelsMax`
+  /// - Throws: `FormatError` if the resized image would have more than `Image.pixelsMax`
   ///   pixels, for example because its width is a thousand times its height.
   public func pixelValues(
-    of picture: Picture, name: String = "picture"
+    of image: Image, name: String = "picture"
   ) throws(FormatError) -> PixelValues {
     if let resolutions, let crop {
-      let tiles = tiles(of: picture, edge: crop.height, resolutions)
+      let tiles = tiles(of: image, edge: crop.height, resolutions)
       return PixelValues(
         channels: 3, height: crop.height, width: crop.width,
         values: tiles.flatMap(normalized), tileCount: tiles.count,
-        pictureSize: Size(height: picture.height, width: picture.width))
+        imageSize: Size(height: image.height, width: image.width))
     }
-    let target = resize.size(of: Size(height: picture.height, width: picture.width))
+    let target = resize.size(of: Size(height: image.height, width: image.width))
     let (pixels, overflow) = target.height.multipliedReportingOverflow(by: target.width)
-    guard !overflow && pixels <= Picture.pixelsMax else {
+    guard !overflow && pixels <= Image.pixelsMax else {
       throw FormatError(
         file: name, subject: "picture",
         problem: .overLimit(
-          found: overflow ? .max : UInt64(pixels), limit: UInt64(Picture.pixelsMax)),
+          found: overflow ? .max : UInt64(pixels), limit: UInt64(Image.pixelsMax)),
         expected: "a picture that fits when it is resized to \(target.width)×\(target.height)",
         remedy: "crop the picture or leave it out")
     }
-    var result = picture.resized(width: target.width, height: target.height, filter)
+    var result = image.resized(width: target.width, height: target.height, filter)
     if let tileRule {
       let (tiles, grid) = tileRule.tiles(of: result, filter)
       var pixels = PixelValues(
@@ -168,7 +168,7 @@ public struct ImageProcessor: Hashable, Sendable {
 
   /// Rescales in double precision, then normalises in single, as `transformers` does with NumPy.
   /// - Returns: (3, height, width).
-  private func normalized(_ picture: Picture) -> [Float] {
+  private func normalized(_ image: Image) -> [Float] {
     let levels = (0..<3).flatMap { channel in
       (0..<256).map { level -> Float in
         let scaled = rescaleFactor.map { Float(Double(level) * $0) } ?? Float(level)
@@ -177,27 +177,27 @@ public struct ImageProcessor: Hashable, Sendable {
           / Float(normalization.deviation[channel])
       }
     }
-    let count = picture.width * picture.height
+    let count = image.width * image.height
     return unsafe [Float](unsafeUninitializedCapacity: 3 * count) { values, initialized in
       if let target = values.baseAddress {
-        unsafe comd_planes(target, picture.pixels, count, levels)
+        unsafe comd_planes(target, image.pixels, count, levels)
       }
       initialized = 3 * count
     }
   }
 }
 
-extension Picture {
-  /// The middle of the picture; if the picture is smaller than `size`, it gets a black border.
+extension Image {
+  /// The middle of the image; if the image is smaller than `size`, it gets a black border.
   ///
   /// - Source: transformers, `image_transforms.center_crop`, odd remainders included.
-  func centerCropped(to size: ImageProcessor.Size) -> Picture {
+  func centerCropped(to size: ImageProcessor.Size) -> Image {
     region(top: cropStart(height, size.height), left: cropStart(width, size.width), size)
   }
 
-  /// The part of this size that begins at `top` and `left`, which may be outside of the picture;
-  /// black where there is no picture.
-  func region(top: Int, left: Int, _ size: ImageProcessor.Size) -> Picture {
+  /// The part of this size that begins at `top` and `left`, which may be outside of the image;
+  /// black where there is no image.
+  func region(top: Int, left: Int, _ size: ImageProcessor.Size) -> Image {
     var pixels = [UInt8](repeating: 0, count: 3 * size.height * size.width)
     let first = max(0, -left)
     let columns = first..<max(first, min(size.width, width - left))
@@ -207,7 +207,7 @@ extension Picture {
       pixels.replaceSubrange(
         to..<to + 3 * columns.count, with: self.pixels[from..<from + 3 * columns.count])
     }
-    return Picture(width: size.width, height: size.height, pixels: pixels)
+    return Image(width: size.width, height: size.height, pixels: pixels)
   }
 }
 

@@ -18,7 +18,7 @@ extension ImageProcessor {
     }
   }
 
-  /// Nil if the folder has no settings for pictures: a processor_config.json need not have any.
+  /// Nil if the folder has no settings for images: a processor_config.json need not have any.
   public static func find(in folder: String) throws(FormatError) -> ImageProcessor? {
     let combined = folder + "/processor_config.json"
     if !isThere(folder + "/preprocessor_config.json") {
@@ -47,7 +47,7 @@ extension ImageProcessor {
         expected: "one of " + Kind.allCases.map(\.rawValue).joined(separator: ", "))
     }
     self.kind = kind
-    // These pad only batches, to the picture with the most tiles; one picture needs none.
+    // These pad only batches, to the image with the most tiles; one image needs none.
     if ![.llavaNext, .idefics3, .smolvlm].contains(kind) {
       try config.require("do_pad", .bool(false))
     }
@@ -178,7 +178,7 @@ private func sizeRules(
     return (.none, .closestRatio(edge: edge, tiles: least...most))
   case .qwen:
     // In spite of their names, both "edges" are numbers of pixels.
-    let all = 1...Picture.pixelsMax
+    let all = 1...Image.pixelsMax
     let most = try config.integer(
       "max_pixels", default: size("longest_edge", 1_003_520, in: all), in: all)
     let least = try config.integer(
@@ -189,7 +189,7 @@ private func sizeRules(
   }
 }
 
-/// Allowed edge lengths of pictures in settings, in pixels.
+/// Allowed edge lengths of images in settings, in pixels.
 private let edges = 1...16_384
 
 /// `size`: a number or `shortest_edge` sets the shorter edge; the alternative is height and width.
@@ -224,7 +224,7 @@ private func heightAndWidth(_ size: ConfigObject) throws(FormatError) -> ImagePr
     width: try size.integer("width", default: nil, in: edges))
 }
 
-/// The sizes into which a tiled picture is fitted. Tiles are resized and cropped like pictures, so
+/// The sizes into which a tiled image is fitted. Tiles are resized and cropped like images, so
 /// `size` and `crop_size` must both be the tile's size.
 private func tileResolutions(
   _ config: ConfigObject, _ resize: ImageProcessor.Resize, _ crop: ImageProcessor.Size?
@@ -267,7 +267,7 @@ func imageResolutions(
     for edge in [size.height, size.width] where !edges.contains(edge) || edge % tile != 0 {
       throw failure("\(size.height) × \(size.width)")
     }
-    guard size.height * size.width <= Picture.pixelsMax else {
+    guard size.height * size.width <= Image.pixelsMax else {
       throw failure("\(size.height) × \(size.width)")
     }
   }

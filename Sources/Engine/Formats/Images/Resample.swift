@@ -32,9 +32,9 @@ public enum ResampleFilter: Int, Hashable, Sendable {
   }
 }
 
-extension Picture {
-  /// The picture, made smaller if its longer side has more pixels than `edge`.
-  public func reduced(toEdge edge: Int) -> Picture {
+extension Image {
+  /// The image, made smaller if its longer side has more pixels than `edge`.
+  public func reduced(toEdge edge: Int) -> Image {
     let longer = max(width, height)
     if longer <= edge { return self }
     func scaled(_ side: Int) -> Int { max(1, side * edge / longer) }
@@ -44,13 +44,13 @@ extension Picture {
   /// Resizes with antialiasing, bit for bit as `Image.resize` of Pillow 13: in one direction,
   /// rounded to 8 bits, then in the other; weights are in fixed point with 22 bits.
   ///
-  /// The horizontal direction comes first, unless the picture loses more than twice as many rows as
-  /// columns. For such pictures, the rounding of Pillow before 13 differs.
+  /// The horizontal direction comes first, unless the image loses more than twice as many rows as
+  /// columns. For such images, the rounding of Pillow before 13 differs.
   ///
   /// - Precondition: both sizes are positive.
   /// - Source: Pillow, `src/libImaging/Resample.c`.
   public func resized(width newWidth: Int, height newHeight: Int, _ filter: ResampleFilter)
-    -> Picture
+    -> Image
   {
     precondition(newWidth > 0 && newHeight > 0, "a picture has at least one pixel")
     let losesRows = newHeight < height && height - newHeight > 2 * (width - newWidth)
@@ -59,24 +59,24 @@ extension Picture {
       : resized(width: newWidth, filter).resized(height: newHeight, filter)
   }
 
-  private func resized(width newWidth: Int, _ filter: ResampleFilter) -> Picture {
+  private func resized(width newWidth: Int, _ filter: ResampleFilter) -> Image {
     if newWidth == width { return self }
     let taps = ResampleTaps(from: width, to: newWidth, filter)
     var result = [UInt8](repeating: 0, count: height * newWidth * 3)
     unsafe taps.withPointers { taps in
       unsafe comd_resample_across(&result, pixels, width, height, taps)
     }
-    return Picture(width: newWidth, height: height, pixels: result)
+    return Image(width: newWidth, height: height, pixels: result)
   }
 
-  private func resized(height newHeight: Int, _ filter: ResampleFilter) -> Picture {
+  private func resized(height newHeight: Int, _ filter: ResampleFilter) -> Image {
     if newHeight == height { return self }
     let taps = ResampleTaps(from: height, to: newHeight, filter)
     var result = [UInt8](repeating: 0, count: newHeight * width * 3)
     unsafe taps.withPointers { taps in
       unsafe comd_resample_down(&result, pixels, 3 * width, taps)
     }
-    return Picture(width: width, height: newHeight, pixels: result)
+    return Image(width: width, height: newHeight, pixels: result)
   }
 }
 

@@ -1,7 +1,7 @@
-/// Which features of a tiled picture the language model reads (LLaVA-NeXT).
+/// Which features of a tiled image the language model reads (LLaVA-NeXT).
 ///
 /// The features of all tiles form one grid, arranged like the tiles. Lines and columns that contain
-/// only the border around the picture are left out.
+/// only the border around the image are left out.
 /// - Source: transformers, `modeling_llava_next.unpad_image`.
 public struct TiledFeatures: Hashable, Sendable {
   /// Numbers of tiles, vertically and horizontally.
@@ -10,17 +10,17 @@ public struct TiledFeatures: Hashable, Sendable {
   public let lines, columns: Range<Int>
 
   /// - Parameters:
-  ///   - picture: the size of the original picture.
+  ///   - image: the size of the original image.
   ///   - resolution: the size into which it was fitted, in whole tiles.
   ///   - tile: edge of a tile in pixels.
   ///   - side: patches along the edge of a tile.
   public init(
-    picture: ImageProcessor.Size, resolution: ImageProcessor.Size, tile: Int, side: Int
+    image: ImageProcessor.Size, resolution: ImageProcessor.Size, tile: Int, side: Int
   ) {
     tileRows = resolution.height / tile
     tileColumns = resolution.width / tile
     let (down, across) = (tileRows * side, tileColumns * side)
-    let (height, width) = (Double(picture.height), Double(picture.width))
+    let (height, width) = (Double(image.height), Double(image.width))
     if width / height > Double(across) / Double(down) {
       lines = middle(of: down, filled: height * (Double(across) / width))
       columns = 0..<across
@@ -39,7 +39,7 @@ private func middle(of count: Int, filled: Double) -> Range<Int> {
 }
 
 extension ImageProcessor.Size {
-  /// The resolution that keeps the most pixels of a picture of this size and, among equals, wastes
+  /// The resolution that keeps the most pixels of an image of this size and, among equals, wastes
   /// the fewest; if these are equal too, the first.
   ///
   /// - Precondition: at least one resolution.
@@ -77,15 +77,15 @@ extension ImageProcessor.Size {
 }
 
 extension ImageProcessor {
-  /// The whole picture squeezed into one tile, then the tiles of the picture fitted into the best
+  /// The whole image squeezed into one tile, then the tiles of the image fitted into the best
   /// resolution, with a black border.
-  func tiles(of picture: Picture, edge: Int, _ resolutions: [Size]) -> [Picture] {
-    let size = Size(height: picture.height, width: picture.width)
+  func tiles(of image: Image, edge: Int, _ resolutions: [Size]) -> [Image] {
+    let size = Size(height: image.height, width: image.width)
     let target = size.best(of: resolutions)
     let fitted = size.fitted(to: target)
-    let resized = picture.resized(width: fitted.width, height: fitted.height, filter)
+    let resized = image.resized(width: fitted.width, height: fitted.height, filter)
     let (top, left) = ((target.height - fitted.height) / 2, (target.width - fitted.width) / 2)
-    var tiles = [picture.resized(width: edge, height: edge, filter)]
+    var tiles = [image.resized(width: edge, height: edge, filter)]
     for y in stride(from: 0, to: target.height, by: edge) {
       for x in stride(from: 0, to: target.width, by: edge) {
         tiles.append(

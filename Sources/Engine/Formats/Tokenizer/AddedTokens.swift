@@ -51,9 +51,9 @@ struct AddedTokens: Sendable {
     self.firsts = firsts
   }
 
-  /// - Parameter parsesControl: if false, control tokens are treated as plain text.
+  /// - Parameter parsesSpecialTokens: if false, control tokens are treated as plain text.
   func segments(
-    _ text: [Unicode.Scalar], normalized: Bool, parsesControl: Bool
+    _ text: [Unicode.Scalar], normalized: Bool, parsesSpecialTokens: Bool
   ) -> [Segment] {
     var segments: [Segment] = []
     var done = 0
@@ -66,7 +66,7 @@ struct AddedTokens: Sendable {
       let (token, length) = found
       let match = index..<index + length
       index = match.upperBound
-      if token.isSpecial && !parsesControl || token.isSingleWord && !isWord(text, match) {
+      if token.isSpecial && !parsesSpecialTokens || token.isSingleWord && !isWord(text, match) {
         continue
       }
       var start = match.lowerBound

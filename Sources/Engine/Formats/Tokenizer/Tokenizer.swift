@@ -49,7 +49,7 @@ public struct Tokenizer: Sendable {
   public var padToken: Int32? { roles.pad.flatMap { vocabulary[$0] } }
 
   /// The id of a control token or another added token, like `<|im_end|>`; nil for any other text.
-  public func controlToken(_ name: String) -> Int32? {
+  public func specialToken(_ name: String) -> Int32? {
     added.tokens.last { $0.content.utf8.elementsEqual(name.utf8) }?.id
   }
 
@@ -59,32 +59,32 @@ public struct Tokenizer: Sendable {
   /// - Parameter continuesText: whether the text follows other tokens of the same prompt. This
   ///   matters only for tokenizers that mark the beginning of a text, but not of its parts.
   public func encode(_ text: String, continuesText: Bool = false) -> [Int32] {
-    tokens(of: text, parsesControl: false, startsText: !continuesText)
+    tokens(of: text, parsesSpecialTokens: false, startsText: !continuesText)
   }
 
   /// The tokens of a text in which control tokens are recognised, with prefix and suffix: the
   /// default of `tokenizers`.
-  public func encodeWithControl(_ text: String) -> [Int32] {
-    prefixTokens + tokens(of: text, parsesControl: true, startsText: true) + suffixTokens
+  public func encodeWithSpecialTokens(_ text: String) -> [Int32] {
+    prefixTokens + tokens(of: text, parsesSpecialTokens: true, startsText: true) + suffixTokens
   }
 
   /// The tokens of a part of a prompt in which control tokens are recognised.
   public func encodeMarkup(_ text: String) -> [Int32] {
-    tokens(of: text, parsesControl: true, startsText: false)
+    tokens(of: text, parsesSpecialTokens: true, startsText: false)
   }
 
   /// A token as the vocabulary spells it.
   public func name(of token: Int32) -> String? { vocabulary.text(token) }
 
   /// Cuts what a chat template has written into texts and control tokens.
-  public func splitAtControls(_ text: String) -> [(text: String, isControl: Bool)] {
+  public func splitAtSpecialTokens(_ text: String) -> [(text: String, isControl: Bool)] {
     // Some files do not mark the tokens of their template as special.
-    var controls = added.tokens.filter {
+    var specialTokens = added.tokens.filter {
       ($0.isSpecial || $0.content.hasPrefix("<")) && text.utf8.contains($0.content.utf8)
     }
-    for index in controls.indices { controls[index].isNormalized = false }
-    return AddedTokens(controls) { $0 }
-      .segments(Array(text.unicodeScalars), normalized: false, parsesControl: true).map {
+    for index in specialTokens.indices { specialTokens[index].isNormalized = false }
+    return AddedTokens(specialTokens) { $0 }
+      .segments(Array(text.unicodeScalars), normalized: false, parsesSpecialTokens: true).map {
         switch $0 {
         case .text(let scalars): (string(scalars), false)
         case .token(let id): (name(of: id) ?? "", true)
@@ -93,25 +93,25 @@ public struct Tokenizer: Sendable {
   }
 
   /// The text of some tokens; ids that are not in the vocabulary are skipped.
-  public func decode(_ tokens: [Int32], keepingControl: Bool = false) -> String {
+  public func decode(_ tokens: [Int32], keepingSpecialTokens: Bool = false) -> String {
     let texts = tokens.compactMap { token in
-      keepingControl || !added.special.contains(token)
+      keepingSpecialTokens || !added.special.contains(token)
         ? added.normalizedTexts[token] ?? vocabulary.text(token) : nil
     }
     guard let decoders else { return texts.joined(separator: " ") }
     return decoders.reduce(texts) { $1.apply($0) }.joined()
   }
 
-  private func tokens(of text: String, parsesControl: Bool, startsText: Bool) -> [Int32] {
+  private func tokens(of text: String, parsesSpecialTokens: Bool, startsText: Bool) -> [Int32] {
     var tokens: [Int32] = []
     var isFirst = startsText
     let scalars = Array(text.unicodeScalars)
-    for segment in added.segments(scalars, normalized: false, parsesControl: parsesControl) {
+    for segment in added.segments(scalars, normalized: false, parsesSpecialTokens: parsesSpecialTokens) {
       switch segment {
       case .token(let id): tokens.append(id)
       case .text(let part):
         let normal = normalizers.reduce(part) { $1.apply($0) }
-        for inner in added.segments(normal, normalized: true, parsesControl: parsesControl) {
+        for inner in added.segments(normal, normalized: true, parsesSpecialTokens: parsesSpecialTokens) {
           switch inner {
           case .token(let id): tokens.append(id)
           case .text(let piece): encode(piece, startsText: isFirst, into: &tokens)

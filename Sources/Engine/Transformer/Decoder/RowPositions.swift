@@ -1,8 +1,8 @@
 import Formats
 import Kernels
 
-/// The positions of rows. A text's rows have the same number on all three axes, as do a picture's
-/// in models with one axis. With three, a picture's rows share one time, count lines and columns
+/// The positions of rows. A text's rows have the same number on all three axes, as do an image's
+/// in models with one axis. With three, an image's rows share one time, count lines and columns
 /// from it, and the text goes on after the highest number.
 /// - Source: Wang et al. 2024 (Qwen2-VL), section 2.1.
 struct RowPositions {
@@ -31,15 +31,15 @@ struct RowPositions {
     next += 1
   }
 
-  mutating func append(_ picture: PictureLayout) {
-    for run in picture.runs {
+  mutating func append(_ image: ImageLayout) {
+    for run in image.runs {
       let (start, count) = (next, Int32(run.rows))
       for row in 0..<count {
         var position = Position(time: start + row)
-        if let length = picture.lineLength.map(Int32.init) {
+        if let length = image.lineLength.map(Int32.init) {
           position = Position(time: start, line: row / length, column: row % length)
         }
-        if picture.isBidirectional { position.lookahead = count - 1 - row }
+        if image.isBidirectional { position.lookahead = count - 1 - row }
         rows.append(position)
         next = max(next, position.time + max(position.line, position.column) + 1)
       }

@@ -33,7 +33,7 @@ struct ConstrainedRequests {
   /// What to do after a branch has ended.
   enum Outcome {
     /// Run these further branches; empty while others are still running.
-    case goesOn([RunningRequest], priority: Int)
+    case continues([RunningRequest], priority: Int)
     case ended(Generator.Ended)
   }
 
@@ -71,7 +71,7 @@ struct ConstrainedRequests {
     entries[id]?.known[branch] = .some(answer.probabilities)
     let further = askFurther(id)
     guard let entry = entries[id] else { return nil }
-    if !entry.asked.isEmpty { return .goesOn(further, priority: entry.priority) }
+    if !entry.asked.isEmpty { return .continues(further, priority: entry.priority) }
     var whole = GeneratedAnswer(tokens: [], stop: .stopToken, promptTokens: entry.promptTokens)
     whole.probabilities = entry.tree.probabilities(
       entry.tree.branches.indices.map { entry.known[$0] ?? nil }, temperature: entry.temperature)

@@ -11,7 +11,7 @@ public struct GenerationInput: Sendable {
   /// The replies that are allowed; nil: any. The result is their probabilities; nothing is sampled.
   public var allowed: TokenTree?
   /// How many of the likeliest tokens to report at each place of the answer; 0: no probabilities.
-  public var likeliestCount = 0
+  public var topLogprobsCount = 0
 
   /// - Precondition: `maxTokens > 0`.
   public init(
@@ -38,7 +38,7 @@ public struct GeneratedAnswer: Hashable, Sendable {
   /// Without the stop token.
   public var tokens: [Int32]
   public var stop: StopReason
-  /// Positions of the prompt, including the features of its pictures.
+  /// Positions of the prompt, including the features of its images.
   public var promptTokens: Int
   /// One for each allowed reply, in order, if the request had any; `tokens` is then empty.
   public var probabilities: [Double] = []
@@ -54,7 +54,7 @@ public struct TokenChoice: Hashable, Sendable {
   }
   public var chosen: Candidate
   /// In descending order.
-  public var likeliest: [Candidate]
+  public var topLogprobs: [Candidate]
 }
 
 /// A request was not answered by its deadline. The partial answer is discarded, because its length
@@ -88,7 +88,7 @@ public struct GenerationLimits: Hashable, Sendable {
   /// How much of `keyValueBytesMax` the prefix cache may keep after requests end; at most the pages
   /// of `batchMax` sequences of the longest length. 0: prompts share nothing.
   public var prefixBytesMax: Int
-  /// Memory for cached picture features; 0: they are computed for each request.
+  /// Memory for cached image features; 0: they are computed for each request.
   public var featureBytesMax: Int
   /// The longest sequence in positions; nil: the model's context length.
   public var contextMax: Int?

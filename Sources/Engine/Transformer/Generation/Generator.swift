@@ -6,7 +6,7 @@ public import Kernels
 /// chunks alongside the answers of others (continuous batching).
 ///
 /// An answer depends only on the model and on its request: not on other requests, their order,
-/// chunks, threads or caches. Picture features and prompt prefixes that requests share are computed
+/// chunks, threads or caches. Image features and prompt prefixes that requests share are computed
 /// once; the kernels are batch-invariant, so this changes no bit. The generator does not notice
 /// when parameters change: make a new one. Use a generator from one thread only.
 ///
@@ -24,7 +24,7 @@ public final class Generator {
   let tower: VisionTower?
   let projector: Projector?
   var features: FeatureCache
-  var pictures = PictureNumbers()
+  var images = ImageNumbers()
   var pool: PagePool
   var prefixes: PrefixCache
   /// In order of arrival.
@@ -79,7 +79,7 @@ public final class Generator {
   ///   - id: not negative, and not that of another active request.
   ///   - priority: requests with a higher one begin first, whenever they arrived.
   ///   - deadline: when the request is cancelled.
-  /// - Throws: `InputError`, and errors from loading a picture; the request is then not added.
+  /// - Throws: `InputError`, and errors from loading an image; the request is then not added.
   public func admit(
     _ request: GenerationInput, id: Int, priority: Int = 0,
     deadline: ContinuousClock.Instant? = nil
@@ -88,10 +88,10 @@ public final class Generator {
     var stopwatch = Stopwatch()
     let prompt = try prompt(of: request.input)
     var cost = WorkCost()
-    cost.pictures = request.input.pieces.count { if case .image = $0 { true } else { false } }
+    cost.images = request.input.segments.count { if case .image = $0 { true } else { false } }
     // Until they go through the tower.
-    cost.picturesCached = cost.pictures
-    if cost.pictures > 0 { cost.towerSeconds = stopwatch.lap() }
+    cost.imagesCached = cost.images
+    if cost.images > 0 { cost.towerSeconds = stopwatch.lap() }
     guard prompt.rows > 0 else { throw InputError.empty }
     guard let tree = request.allowed else {
       var new = RunningRequest(
@@ -176,7 +176,7 @@ public final class Generator {
       guard id < 0 else { return ended.append((id, result, cost)) }
       switch constrained.take(id, result, cost) {
       case nil: break
-      case .goesOn(let requests, let priority):
+      case .continues(let requests, let priority):
         // Ahead of other waiting requests, while the prompt is still cached.
         for request in requests where !handOver(from: id, to: request) {
           add(request, priority: priority + 1)

@@ -5,48 +5,48 @@ import ModelTypes
 // MARK: - Prompts
 
 extension Generator {
-  /// Checks an input and loads those of its pictures whose features are not cached.
-  /// - Throws: `InputError`, and errors from loading a picture.
+  /// Checks an input and loads those of its images whose features are not cached.
+  /// - Throws: `InputError`, and errors from loading an image.
   func prompt(of input: ModelInput) throws -> PreparedPrompt {
-    for piece in input.pieces {
-      try piece.check(
-        pictures: input.images.count, canSee: tower != nil, vocabulary: model.text.vocabularySize)
+    for segment in input.segments {
+      try segment.check(
+        images: input.images.count, canSee: tower != nil, vocabulary: model.text.vocabularySize)
     }
     var prompt = PreparedPrompt()
-    for piece in input.pieces {
-      switch piece {
+    for segment in input.segments {
+      switch segment {
       case .token(let token): prompt.append(token)
       case .image(let index):
-        let picture = try picture(input.images[index])
-        prompt.append(picture, number: pictures.number(of: picture.key))
+        let prepared = try prepared(input.images[index])
+        prompt.append(prepared, number: images.number(of: prepared.key))
       }
     }
     return prompt
   }
 
-  private func picture(_ image: ModelImage) throws -> PreparedPrompt.Picture {
+  private func prepared(_ image: ModelImage) throws -> PreparedPrompt.Image {
     if let key = image.key, let kept = features.features(of: key) {
-      return PreparedPrompt.Picture(
+      return PreparedPrompt.Image(
         key: key, layout: kept.layout, source: .projected(kept.features))
     }
     let pixels = try image.load()
     let (grid, layout) = try model.arrange(pixels)
-    return PreparedPrompt.Picture(
+    return PreparedPrompt.Image(
       key: image.key, layout: layout, source: .pixels(pixels, grid))
   }
 
-  /// The embeddings of a picture: (levels, rows, columns).
-  private func projected(_ picture: PreparedPrompt.Picture, cost: inout WorkCost) -> FloatBuffer {
+  /// The embeddings of an image: (levels, rows, columns).
+  private func projected(_ prepared: PreparedPrompt.Image, cost: inout WorkCost) -> FloatBuffer {
     guard let tower, let projector else { preconditionFailure("admitted without a tower") }
-    switch picture.source {
+    switch prepared.source {
     case .projected(let kept): return kept
     case .pixels(let pixels, let grid):
-      if let key = picture.key, let kept = features.features(of: key) {
+      if let key = prepared.key, let kept = features.features(of: key) {
         return kept.features
       }
       var stopwatch = Stopwatch()
-      cost.picturesCached = max(0, cost.picturesCached - 1)
-      let (layout, width) = (picture.layout, projector.levels * projector.outputs)
+      cost.imagesCached = max(0, cost.imagesCached - 1)
+      let (layout, width) = (prepared.layout, projector.levels * projector.outputs)
       let embeddings = FloatBuffer(zeros: layout.rows * width)
       arena.scope {
         let state = tower.frozenForward([pixels], grids: [grid], cost: &cost)
@@ -55,17 +55,17 @@ extension Generator {
         let projected = arena.floats(layout.features * width)
         _ = projector.forward(selected, into: projected)
         var rows = PackedSamples()
-        rows.append(PackedSamples.PlacedPicture(features: 0..<layout.features, layout: layout))
+        rows.append(PackedSamples.PlacedImage(features: 0..<layout.features, layout: layout))
         rows.embed(
           into: embeddings.split(into: projector.levels), projected: projected, decoder, projector)
       }
       cost.towerSeconds += stopwatch.lap()
-      if let key = picture.key { features.keep(embeddings, layout, of: key) }
+      if let key = prepared.key { features.keep(embeddings, layout, of: key) }
       return embeddings
     }
   }
 
-  /// Embeds the next rows of a prompt; a chunk may begin or end within a picture.
+  /// Embeds the next rows of a prompt; a chunk may begin or end within an image.
   ///
   /// - Parameter levels: (rows, columns) each. Tokens are written into the first only.
   private func embedPrompt(_ place: Int, into levels: [FloatBuffer]) {
@@ -83,14 +83,14 @@ extension Generator {
       let target = values(taken, from: wanted.lowerBound)
       switch part {
       case .token(let token): decoder.embed([token], into: levels[0][target])
-      case .picture(var picture):
-        let embeddings = projected(picture, cost: &requests[place].cost)
+      case .image(var prepared):
+        let embeddings = projected(prepared, cost: &requests[place].cost)
         for (x, source) in zip(levels, embeddings.split(into: levels.count)) {
           x[target].copy(from: source[values(taken, from: rows.lowerBound)])
         }
         // The next chunk may need the rest.
-        picture.source = .projected(embeddings)
-        requests[place].prompt.replace(part: index, with: picture)
+        prepared.source = .projected(embeddings)
+        requests[place].prompt.replace(part: index, with: prepared)
       }
     }
   }
@@ -203,7 +203,7 @@ extension Generator {
       }
       let token = requests[place].sampler.sample(row, best: best[index], &weights)
       requests[place].prompt.removeParts()
-      let count = requests[place].request.likeliestCount
+      let count = requests[place].request.topLogprobsCount
       if count > 0, !requests[place].request.stops.contains(token) {
         requests[place].choices.append(
           tokenChoice(token, in: row, best: best[index], count: count))

@@ -1,23 +1,23 @@
 import Formats
 import Kernels
 
-/// A prompt, with the pixels or the embeddings of its pictures.
+/// A prompt, with the pixels or the embeddings of its images.
 struct PreparedPrompt {
-  /// A token, or a picture's rows.
+  /// A token, or an image's rows.
   enum Part {
     case token(Int32)
-    case picture(Picture)
+    case image(Image)
   }
 
-  struct Picture {
+  struct Image {
     var key: String?
-    var layout: PictureLayout
+    var layout: ImageLayout
     var source: Source
     var rows: Int { layout.rows }
   }
 
   enum Source {
-    case pixels(PixelValues, PictureGrid)
+    case pixels(PixelValues, ImageGrid)
     /// (levels, rows, columns), embeddings for the language model.
     case projected(FloatBuffer)
   }
@@ -35,16 +35,16 @@ struct PreparedPrompt {
     positions.appendToken()
   }
 
-  /// - Parameter number: different for every picture.
-  mutating func append(_ picture: Picture, number: Int) {
-    parts.append(.picture(picture))
-    positions.append(picture.layout)
-    // Negative, unlike tokens; a picture has fewer than 2²⁴ rows.
-    for row in 0..<picture.rows { keys.append(-1 - (number << 24 | row)) }
+  /// - Parameter number: different for every image.
+  mutating func append(_ image: Image, number: Int) {
+    parts.append(.image(image))
+    positions.append(image.layout)
+    // Negative, unlike tokens; an image has fewer than 2²⁴ rows.
+    for row in 0..<image.rows { keys.append(-1 - (number << 24 | row)) }
   }
 
-  /// Replaces a picture's pixels by its embeddings.
-  mutating func replace(part place: Int, with picture: Picture) { parts[place] = .picture(picture) }
+  /// Replaces an image's pixels by its embeddings.
+  mutating func replace(part place: Int, with image: Image) { parts[place] = .image(image) }
 
   /// Frees the parts; the keys stay.
   mutating func removeParts() { parts.removeAll() }
@@ -54,20 +54,20 @@ extension PreparedPrompt.Part {
   var rows: Int {
     switch self {
     case .token: 1
-    case .picture(let picture): picture.rows
+    case .image(let image): image.rows
     }
   }
 }
 
-/// Numbers pictures; equal keys get equal numbers.
-struct PictureNumbers {
+/// Numbers images; equal keys get equal numbers.
+struct ImageNumbers {
   /// When this many are known, all are forgotten: safe, because numbers are never reused.
   private static let keysMax = 4_096
 
   private var numbers: [String: Int] = [:]
   private var next = 0
 
-  /// - Parameter key: nil: a picture that equals no other.
+  /// - Parameter key: nil: an image that equals no other.
   mutating func number(of key: String?) -> Int {
     if let key, let known = numbers[key] { return known }
     next += 1

@@ -100,18 +100,18 @@ struct Sampler {
 func tokenChoice(
   _ token: Int32, in logits: FloatBuffer, best: Int32, count: Int
 ) -> TokenChoice {
-  var likeliest: [Int32] = []
+  var topLogprobs: [Int32] = []
   for id in 0..<logits.count {
-    if likeliest.count == count, logits[id] <= logits[Int(likeliest[count - 1])] { continue }
-    let place = likeliest.firstIndex { logits[Int($0)] < logits[id] } ?? likeliest.count
-    likeliest.insert(Int32(id), at: place)
-    if likeliest.count > count { likeliest.removeLast() }
+    if topLogprobs.count == count, logits[id] <= logits[Int(topLogprobs[count - 1])] { continue }
+    let place = topLogprobs.firstIndex { logits[Int($0)] < logits[id] } ?? topLogprobs.count
+    topLogprobs.insert(Int32(id), at: place)
+    if topLogprobs.count > count { topLogprobs.removeLast() }
   }
-  let all = [token] + likeliest
+  let all = [token] + topLogprobs
   let candidates = zip(all, logProbabilities(of: all, in: logits, best: best)).map {
     TokenChoice.Candidate(token: $0, logProbability: $1)
   }
-  return TokenChoice(chosen: candidates[0], likeliest: Array(candidates.dropFirst()))
+  return TokenChoice(chosen: candidates[0], topLogprobs: Array(candidates.dropFirst()))
 }
 
 /// The log probabilities of some tokens, `log softmax(logits)`, in f64.

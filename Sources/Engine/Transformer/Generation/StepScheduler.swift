@@ -39,7 +39,7 @@ struct StepScheduler {
 
   /// Requests that run at one time.
   let batchMax: Int
-  /// Rows of a pass, at most; but a picture that attends in both directions is never cut.
+  /// Rows of a pass, at most; but an image that attends in both directions is never cut.
   let rowsMax: Int
   /// By priority, then arrival.
   private var waiting: [Entry] = []

@@ -24,7 +24,7 @@ extension AdaptedLayer {
   }
 }
 
-extension LowRankAdapters {
+extension LoRAConfig {
   var scale: Float { Float(alpha / Double(rank)) }
 }
 
@@ -40,7 +40,7 @@ struct DecoderAdapters<Tensor> {
   let layers: [[AdaptedLayer: AdapterTensors<Tensor>]]
 
   init(
-    _ names: TensorPrefixes, _ config: DecoderConfig, _ shape: LowRankAdapters,
+    _ names: TensorPrefixes, _ config: DecoderConfig, _ shape: LoRAConfig,
     _ take: TakeTensor<Tensor>
   ) {
     scale = shape.scale

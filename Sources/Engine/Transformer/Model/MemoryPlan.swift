@@ -65,11 +65,11 @@ public struct ModelOutline: Sendable {
     }
   }
 
-  public var seesPictures: Bool { vlm != nil }
-  /// The most positions that a picture takes in the context; 0 without a tower.
+  public var seesImages: Bool { vlm != nil }
+  /// The most positions that an image takes in the context; 0 without a tower.
   public var imageTokens: Int { vlm?.imageTokensMax(imageProcessor) ?? 0 }
 
-  /// Where pictures keep their own size, memory is planned for a megapixel. Qwen3-VL allows 16,
+  /// Where images keep their own size, memory is planned for a megapixel. Qwen3-VL allows 16,
   /// which would take a processor an hour.
   private var plannedProcessor: ImageProcessor? {
     if case .area = imageProcessor?.resize { return imageProcessor?.limited(toSide: 1_024) }
@@ -114,7 +114,7 @@ public struct GenerationMemory: Hashable, Sendable {
   public var weights: Int
   /// The pages of all sequences and of the prefix cache.
   public var keyValues: Int
-  /// Scratch of the largest pass: rows of prompts and answers, logits, or a picture in the tower.
+  /// Scratch of the largest pass: rows of prompts and answers, logits, or an image in the tower.
   public var activations: Int
   public var features: Int
   public var keyValuesPerToken: Int
@@ -180,7 +180,7 @@ extension ModelOutline {
       + 2 * text.keyValueHeadCount * text.headSize + 3 * text.intermediateSize
     let head = limits.batchMax * (2 * columns + text.vocabularySize) + 2 * text.vocabularySize
     let passes = max(
-      rows * layer + head, rows * columns + towerFloats(pictures: 1, keepsLayers: false))
+      rows * layer + head, rows * columns + towerFloats(images: 1, keepsLayers: false))
     let context = limits.contextMax ?? text.contextLength
     // For each thread: packed blocks of both factors, and the scores of 64 query rows.
     let kernels = threads * (768 * 256 + 128 * 272 + 64 * (context + 256))
@@ -195,25 +195,25 @@ extension ModelOutline {
     return max(rows * widest, towerRows * (vlm?.tower.intermediateSize ?? 0))
   }
 
-  /// Rows of a picture at the tower's own size, or with the most tiles.
+  /// Rows of an image at the tower's own size, or with the most tiles.
   private var towerRows: Int {
     guard let vlm else { return 0 }
     let (tiles, patches) = vlm.towerInputMax(plannedProcessor)
     return tiles * (patches + 1)
   }
 
-  /// Floats for the largest pictures in the tower.
+  /// Floats for the largest images in the tower.
   /// - Parameter keepsLayers: the states of all layers are kept.
-  private func towerFloats(pictures: Int, keepsLayers: Bool) -> Int {
+  private func towerFloats(images: Int, keepsLayers: Bool) -> Int {
     guard let vlm else { return 0 }
-    let (vision, all) = (vlm.tower, pictures * towerRows)
+    let (vision, all) = (vlm.tower, images * towerRows)
     let atOnce = max(VisionTower.frozenRows, vlm.towerInputMax(plannedProcessor).patches + 1)
     let rows = keepsLayers ? all : min(all, atOnce)
     let layer = 8 * vision.hiddenSize + vision.headCount + vision.intermediateSize
     let pixels = vision.channelCount * vision.patchSize * vision.patchSize
     let scratch = vision.traits.frames * pixels + 4 * vision.hiddenSize + vision.intermediateSize
     let level =
-      2 * all * vision.hiddenSize + 4 * pictures * plannedImageTokens * vlm.decoder.hiddenSize
+      2 * all * vision.hiddenSize + 4 * images * plannedImageTokens * vlm.decoder.hiddenSize
     return rows * ((keepsLayers ? vlm.visionLayersUsed : 1) * layer + scratch) + all * pixels
       + vlm.featureLevels * level
   }
@@ -244,7 +244,7 @@ public struct MemoryShortage: Error, Hashable, Sendable, CustomStringConvertible
 }
 
 extension ModelOutline {
-  /// Lowers the limits to fit into memory: first picture features (by half at most), then pages.
+  /// Lowers the limits to fit into memory: first image features (by half at most), then pages.
   ///
   /// - Parameters:
   ///   - allowed: bytes; nil: no limit.
@@ -293,22 +293,22 @@ public struct TrainingMemory: Hashable, Sendable {
 
 extension ModelOutline {
   /// - Parameters:
-  ///   - rows: tokens and picture features of one pass.
+  ///   - rows: tokens and image features of one pass.
   ///   - gradientCheckpointing: as `Trainer.gradientCheckpointing`.
   ///   - adapters: added to the model for the training.
   ///   - compute: where it is trained.
   public func trainingMemory(
     _ trained: TrainedParts, rows: Int, gradientCheckpointing: Bool = false,
-    adapters: LowRankAdapters? = nil, on compute: Compute
+    adapters: LoRAConfig? = nil, on compute: Compute
   ) -> TrainingMemory {
     let layout = adapters.map { ParameterLayout(config, adapters: $0) } ?? layout
     let range = layout.range(of: trained)
     let parts = GradientParts(layout, trained: range, layers: text.layerCount)
     let keeps = trained != .projector || vlm != nil
-    let pictures = vlm == nil ? 0 : (rows + plannedImageTokens - 1) / max(1, plannedImageTokens)
+    let images = vlm == nil ? 0 : (rows + plannedImageTokens - 1) / max(1, plannedImageTokens)
     let floats =
       decoderFloats(rows: rows, keeps: keeps, gradientCheckpointing: gradientCheckpointing)
-      + towerFloats(pictures: pictures, keepsLayers: trained == .all)
+      + towerFloats(images: images, keepsLayers: trained == .all)
     return TrainingMemory(
       weights: 4 * layout.count, trainedWeights: 4 * range.count,
       gradientScratch: 4 * (parts.largestLayerCount + parts.othersCount),

@@ -9,7 +9,7 @@ public import ModelTypes
 public struct Model: Sendable {
   public private(set) var config: ModelConfig
   /// Low-rank adapters of the language model; nil for a model without them.
-  public let adapters: LowRankAdapters?
+  public let adapters: LoRAConfig?
   public let layout: ParameterLayout
   /// All parameters that are neither in `coded` nor in `embeddingRows`, in the order of `layout`.
   public let parameters: FloatBuffer
@@ -30,7 +30,7 @@ public struct Model: Sendable {
   /// - Precondition: the config describes a model that writes text (`decoder` or `visionLanguage`),
   ///   and `parameters` has the layout's count.
   public init(
-    config: ModelConfig, adapters: LowRankAdapters? = nil, parameters: FloatBuffer,
+    config: ModelConfig, adapters: LoRAConfig? = nil, parameters: FloatBuffer,
     tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
   ) {
     if case .vision = config { preconditionFailure("a vision tower alone writes no text") }
@@ -80,7 +80,7 @@ public struct Model: Sendable {
   }
 
   public var imageToken: Int32? { vlm?.imageToken }
-  /// The most positions that a picture takes; 0 without a tower.
+  /// The most positions that an image takes; 0 without a tower.
   public var imageTokensMax: Int { vlm?.imageTokensMax(imageProcessor) ?? 0 }
   public var endTokens: [Int32] { text.endTokens }
   public var contextLength: Int { text.contextLength }

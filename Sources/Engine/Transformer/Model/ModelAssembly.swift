@@ -27,15 +27,15 @@ extension Model {
   /// A vision-language model from a language model, a vision tower and a new projector.
   ///
   /// The projector's weights are uniform in ±1/√inputs; its biases are 0. Its last layer is then
-  /// scaled so that projected pictures have the same root mean square as the word embeddings.
+  /// scaled so that projected images have the same root mean square as the word embeddings.
   /// Larger values would drown the words, and stage 1 would first have to shrink them.
   /// - Parameters:
   ///   - language: any text model, or a vision-language model, of which only the decoder is used.
   ///   - tower: Hugging Face folder of a CLIP, SigLIP or DINOv2 model.
-  ///   - imageToken: a control token of the vocabulary that stands for the picture.
+  ///   - imageToken: a control token of the vocabulary that stands for the image.
   ///   - imageProcessor: nil: the one in the tower's folder.
-  ///   - imageTokenCount: features of a picture as `imageProcessor` makes them; nil: those of a
-  ///     picture at the tower's own size.
+  ///   - imageTokenCount: features of an image as `imageProcessor` makes them; nil: those of a
+  ///     image at the tower's own size.
   ///   - featureLayer: as `VisionLanguageConfig.featureLayer`.
   /// - Throws: `AssemblyError`, `FormatError`.
   public static func assemble(
@@ -44,7 +44,7 @@ extension Model {
     featureLayer: Int = -2, seed: UInt64
   ) throws -> Model {
     guard let tokenizer = language.tokenizer else { throw AssemblyError.noTokenizer }
-    guard let token = tokenizer.controlToken(imageToken),
+    guard let token = tokenizer.specialToken(imageToken),
       Int(token) < language.text.vocabularySize
     else { throw AssemblyError.unknownImageToken(imageToken) }
     let towerConfig = try ModelConfig(folder: folder)
@@ -125,7 +125,7 @@ extension Model {
     for index in 0..<last.count { last[index] *= wanted / size }
   }
 
-  /// The projector's output for a picture of noise: (P, hidden size).
+  /// The projector's output for an image of noise: (P, hidden size).
   private func projectedNoise(seed: UInt64, on compute: Compute) throws -> FloatBuffer {
     let arena = Arena()
     guard let tower = VisionTower(self, isPacked: false, compute: compute, arena: arena),
@@ -137,10 +137,10 @@ extension Model {
     let values = (0..<channels * side * side).map { _ in
       Float(3.0.squareRoot() * (2 * stream.unit() - 1))
     }
-    let picture = PixelValues(channels: channels, height: side, width: side, values: values)
-    let grid = try tower.vlm.grid(of: picture)
+    let image = PixelValues(channels: channels, height: side, width: side, values: values)
+    let grid = try tower.vlm.grid(of: image)
     let count = tower.vlm.featureCount(of: grid)
-    let state = tower.forward([picture], grids: [grid], keepsLayers: false)
+    let state = tower.forward([image], grids: [grid], keepsLayers: false)
     let features = arena.floats(count * tower.featureColumns)
     tower.selectFeatures(into: features, state.output, [grid])
     let projected = FloatBuffer(zeros: count * text.hiddenSize)

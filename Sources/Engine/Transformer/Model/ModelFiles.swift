@@ -54,7 +54,7 @@ public struct ModelFiles: Sendable {
     ggufFiles = nil
   }
 
-  public var seesPictures: Bool {
+  public var seesImages: Bool {
     if case .visionLanguage = config { imageProcessor != nil } else { false }
   }
 
@@ -62,11 +62,11 @@ public struct ModelFiles: Sendable {
   public var contextLength: Int { ModelOutline(config).text.contextLength }
   /// Tokens that the model knows.
   public var vocabularySize: Int { ModelOutline(config).text.vocabularySize }
-  /// Positions that a picture takes; for tiled models, the most it can take.
+  /// Positions that an image takes; for tiled models, the most it can take.
   public var imageTokens: Int { ModelOutline(config, imageProcessor).imageTokens }
 
   /// The paths of the model's files. In a folder these are only the files that are read here: no
-  /// other formats of the same weights, no logs or pictures.
+  /// other formats of the same weights, no logs or images.
   public var paths: [String] {
     ggufFiles ?? Self.textFiles.map { path + "/" + $0 }.filter(isThere) + tensors.files
   }

@@ -1,15 +1,15 @@
 public import Formats
 
-/// An element of a model's input: one token, or one picture with all its features.
-public enum Piece: Hashable, Sendable {
+/// An element of a model's input: one token, or one image with all its features.
+public enum Segment: Hashable, Sendable {
   case token(Int32)
   /// Index into the input's images.
   case image(Int)
 }
 
-/// A picture in a model's input.
+/// An image in a model's input.
 public struct ModelImage: Sendable {
-  /// Identifies the picture: features of equal keys are computed once and cached. Nil: not cached.
+  /// Identifies the image: features of equal keys are computed once and cached. Nil: not cached.
   public var key: String?
   /// Pixel values (3, H, W), loaded only if the features are not cached.
   public var load: @Sendable () throws -> PixelValues
@@ -26,26 +26,26 @@ public struct ModelImage: Sendable {
 
 /// Everything that a model reads before it answers.
 public struct ModelInput: Sendable {
-  public var pieces: [Piece]
+  public var segments: [Segment]
   public var images: [ModelImage]
 
-  public init(pieces: [Piece], images: [ModelImage] = []) {
-    self.pieces = pieces
+  public init(segments: [Segment], images: [ModelImage] = []) {
+    self.segments = segments
     self.images = images
   }
 
-  public init(tokens: [Int32]) { self.init(pieces: tokens.map { .token($0) }) }
+  public init(tokens: [Int32]) { self.init(segments: tokens.map { .token($0) }) }
 }
 
 /// A piece of a training sample, and whether the model is trained to write it.
-public struct TrainingPiece: Hashable, Sendable {
-  public var piece: Piece
-  /// True: the loss counts how well this token was predicted. Ignored for pictures, and for the
+public struct TrainingSegment: Hashable, Sendable {
+  public var segment: Segment
+  /// True: the loss counts how well this token was predicted. Ignored for images, and for the
   /// first token of a sample, which no row predicts.
   public var trained: Bool
 
-  public init(_ piece: Piece, trained: Bool) {
-    self.piece = piece
+  public init(_ segment: Segment, trained: Bool) {
+    self.segment = segment
     self.trained = trained
   }
 }
@@ -57,10 +57,10 @@ public struct TrainingPiece: Hashable, Sendable {
 /// of the sequences `prefix + branch`, with the prefix counted once.
 public struct TrainingInput: Sendable {
   public var images: [ModelImage]
-  public var prefix: [TrainingPiece]
-  public var branches: [[TrainingPiece]]
+  public var prefix: [TrainingSegment]
+  public var branches: [[TrainingSegment]]
 
-  public init(images: [ModelImage] = [], prefix: [TrainingPiece], branches: [[TrainingPiece]] = [])
+  public init(images: [ModelImage] = [], prefix: [TrainingSegment], branches: [[TrainingSegment]] = [])
   {
     self.images = images
     self.prefix = prefix

@@ -28,7 +28,7 @@ extension Model {
   /// - Parameter seed: for the adapters' first values.
   /// - Throws: as `load(_:for:)`.
   public static func load(
-    _ path: String, adapters: LowRankAdapters?, seed: UInt64, towerCache: (any TowerCache)? = nil
+    _ path: String, adapters: LoRAConfig?, seed: UInt64, towerCache: (any TowerCache)? = nil
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
     let layout = ParameterLayout(files.config, adapters: adapters)

@@ -1,6 +1,6 @@
 import Kernels
 
-/// The parts of a model that compute: a picture goes through tower and projector, and the result is
+/// The parts of a model that compute: an image goes through tower and projector, and the result is
 /// placed among the embeddings that the decoder reads.
 struct ModelParts {
   /// Tower and projector are nil for a model that reads only text.

@@ -23,7 +23,7 @@ extension DecoderConfig {
 }
 
 extension VisionConfig {
-  /// Operations of a forward pass over one picture or tile, without its class token.
+  /// Operations of a forward pass over one image or tile, without its class token.
   public func forwardOperations(patches: Int, layers: Int) -> Double {
     let (rows, width) = (Double(patches), Double(hiddenSize))
     let layer = 4 * width * width + 2 * width * Double(intermediateSize) + 2 * rows * width

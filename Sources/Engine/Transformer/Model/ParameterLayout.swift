@@ -31,12 +31,12 @@ public struct ParameterLayout: Sendable {
   /// Tensors that are not kept in the vector.
   private let omitted: Set<String>
 
-  public init(_ config: ModelConfig, adapters: LowRankAdapters? = nil) {
+  public init(_ config: ModelConfig, adapters: LoRAConfig? = nil) {
     self.init(config, adapters: adapters, omitting: [])
   }
 
   init(
-    _ config: ModelConfig, adapters: LowRankAdapters? = nil, omitting omitted: Set<String>
+    _ config: ModelConfig, adapters: LoRAConfig? = nil, omitting omitted: Set<String>
   ) {
     var found: [Parameter] = []
     func visit(_ part: Part) -> TakeTensor<Void> {

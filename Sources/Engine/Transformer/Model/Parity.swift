@@ -3,13 +3,13 @@ public import Kernels
 
 /// For comparisons with other implementations: logits, and gradients by name.
 extension Model {
-  /// Makes a training sample from token ids. The image token appears once for each picture, or once
-  /// for each position that a picture takes.
+  /// Makes a training sample from token ids. The image token appears once for each image, or once
+  /// for each position that an image takes.
   ///
   /// - Parameters:
   ///   - mask: for each token, whether the loss counts it; nil: counts all but image tokens.
   ///   - images: in order of appearance.
-  /// - Throws: `InputError`, and errors from loading a picture.
+  /// - Throws: `InputError`, and errors from loading an image.
   public func trainingInput(
     tokens: [Int32], mask: [Bool]? = nil, images: [ModelImage] = []
   ) throws -> TrainingInput {
@@ -17,38 +17,38 @@ extension Model {
     let mask = mask ?? Array(repeating: true, count: tokens.count)
     let found = tokens.filter { $0 == imageToken }.count
     guard !images.isEmpty || found > 0 else {
-      return TrainingInput(prefix: zip(tokens, mask).map { TrainingPiece(.token($0), trained: $1) })
+      return TrainingInput(prefix: zip(tokens, mask).map { TrainingSegment(.token($0), trained: $1) })
     }
     guard vlm != nil else { throw InputError.cannotSee }
     let layouts = try images.map { try arrange($0.load()).layout }
     let patches = layouts.reduce(0) { $0 + $1.rows - $1.runs.count(where: \.isToken) }
     guard found == images.count || found == patches else {
-      throw InputError.imageTokens(found: found, pictures: images.count, patches: patches)
+      throw InputError.imageTokens(found: found, images: images.count, patches: patches)
     }
-    var pieces: [TrainingPiece] = []
-    var picture = 0
+    var segments: [TrainingSegment] = []
+    var image = 0
     var skipped = 0
     for (token, trained) in zip(tokens, mask) {
       if skipped > 0 {
         skipped -= 1
-      } else if token != imageToken || picture == images.count {
-        pieces.append(TrainingPiece(.token(token), trained: trained))
+      } else if token != imageToken || image == images.count {
+        segments.append(TrainingSegment(.token(token), trained: trained))
       } else {
         if found == patches {
-          // The tokens that mark a picture are among its rows.
-          let before = layouts[picture].runs.prefix(while: \.isToken).count
-          pieces.removeLast(min(before, pieces.count))
-          skipped = layouts[picture].rows - before - 1
+          // The tokens that mark an image are among its rows.
+          let before = layouts[image].runs.prefix(while: \.isToken).count
+          segments.removeLast(min(before, segments.count))
+          skipped = layouts[image].rows - before - 1
         }
-        pieces.append(TrainingPiece(.image(picture), trained: false))
-        picture += 1
+        segments.append(TrainingSegment(.image(image), trained: false))
+        image += 1
       }
     }
-    return TrainingInput(images: images, prefix: pieces)
+    return TrainingInput(images: images, prefix: segments)
   }
 
   /// The logits of every position.
-  /// - Returns: (T, vocabulary), where T includes every feature of a picture.
+  /// - Returns: (T, vocabulary), where T includes every feature of an image.
   public func logits(of sample: TrainingInput, on compute: Compute) throws -> FloatBuffer {
     try Trainer(model: self, trained: .projector, compute: compute).logits(of: sample)
   }

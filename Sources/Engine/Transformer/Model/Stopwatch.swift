@@ -9,5 +9,5 @@ struct Stopwatch {
     return (now - start) / .seconds(1)
   }
 
-  mutating func leaveOut(_ time: Duration) { start += time }
+  mutating func exclude(_ time: Duration) { start += time }
 }

@@ -249,7 +249,7 @@ extension LinearTensors {
   }
 }
 
-/// Projects picture features to embeddings.
+/// Projects image features to embeddings.
 struct ProjectorTensors<Tensor> {
   /// For the feature layer, then for each of `deepstackLayers`.
   var levels: [ProjectorLayers<Tensor>]

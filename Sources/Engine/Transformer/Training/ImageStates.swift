@@ -1,8 +1,8 @@
 public import Kernels
 
-/// The pictures of a pass after tower and projector, for additional losses on them.
+/// The images of a pass after tower and projector, for additional losses on them.
 public struct ImageStates {
-  /// For each sample of the pass and each of its pictures: its rows in the buffers below.
+  /// For each sample of the pass and each of its images: its rows in the buffers below.
   public var featureRanges: [[Range<Int>]]
   /// Index of the pass's first sample in the call.
   public var firstSample: Int

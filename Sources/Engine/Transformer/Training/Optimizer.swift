@@ -15,21 +15,21 @@ public struct Optimizer: Hashable, Sendable {
   public var epsilon: Double
   public var weightDecay: Double
   /// The mean gradient is scaled down to this norm; 0: no clipping.
-  public var clipNorm: Double
+  public var maxGradNorm: Double
 
   /// - Parameter betas: nil: those of `kind`.
   public init(
     _ kind: OptimizerKind = .adamw, betas: (first: Double, second: Double)? = nil,
-    epsilon: Double = 1e-8, weightDecay: Double = 0, clipNorm: Double = 1
+    epsilon: Double = 1e-8, weightDecay: Double = 0, maxGradNorm: Double = 1
   ) {
     self.kind = kind
     (beta1, beta2) = betas ?? kind.betas
     self.epsilon = epsilon
     self.weightDecay = weightDecay
-    self.clipNorm = clipNorm
+    self.maxGradNorm = maxGradNorm
   }
 
-  /// The factor for a summed gradient: `1 / tokens`, times `clipNorm / norm` if the norm of the
+  /// The factor for a summed gradient: `1 / tokens`, times `maxGradNorm / norm` if the norm of the
   /// mean is larger, as in PyTorch's `clip_grad_norm_`.
   ///
   /// - Parameter sumOfSquares: of the whole summed gradient.
@@ -37,7 +37,7 @@ public struct Optimizer: Hashable, Sendable {
   public func gradientScale(sumOfSquares: Double, tokens: Int) -> (scale: Double, norm: Double) {
     guard tokens > 0 else { return (0, 0) }
     let norm = sumOfSquares.squareRoot() / Double(tokens)
-    let clip = clipNorm > 0 ? min(1, clipNorm / (norm + 1e-6)) : 1
+    let clip = maxGradNorm > 0 ? min(1, maxGradNorm / (norm + 1e-6)) : 1
     return (clip / Double(tokens), norm)
   }
 

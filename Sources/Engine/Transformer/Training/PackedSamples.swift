@@ -5,13 +5,13 @@ import Kernels
 struct PackedSamples {
   /// The token of each row; 0 in those of `featureRuns`.
   var tokens: [Int32] = []
-  /// The rows of pictures, in order.
+  /// The rows of images, in order.
   var featureRuns: [FeatureRun] = []
   var positions = RowPositions()
   var sequences: [AttentionLayout.Sequence] = []
   var targets: [LossTarget] = []
 
-  /// Consecutive features of a picture, or a newline between them.
+  /// Consecutive features of an image, or a newline between them.
   struct FeatureRun {
     var row: Int
     /// Index of the first feature within the pass; nil for a newline.
@@ -19,10 +19,10 @@ struct PackedSamples {
     var count: Int
   }
 
-  /// A picture's features within the pass, and how they are arranged in the text.
-  struct PlacedPicture {
+  /// An image's features within the pass, and how they are arranged in the text.
+  struct PlacedImage {
     var features: Range<Int>
-    var layout: PictureLayout
+    var layout: ImageLayout
   }
 
   var layout: AttentionLayout {
@@ -33,11 +33,11 @@ struct PackedSamples {
 
   /// Adds the rows of a sample.
   ///
-  /// - Parameter pictures: the sample's.
-  mutating func append(_ sample: TrainingInput, _ pictures: [PlacedPicture]) {
+  /// - Parameter images: the sample's.
+  mutating func append(_ sample: TrainingInput, _ images: [PlacedImage]) {
     let start = tokens.count
     positions.next = 0
-    append(sample.prefix, before: nil, pictures)
+    append(sample.prefix, before: nil, images)
     let afterPrefix = positions.next
     let prefix = tokens.count - start
     let last = prefix > 0 ? tokens.count - 1 : nil
@@ -45,7 +45,7 @@ struct PackedSamples {
     for branch in sample.branches {
       let begin = tokens.count
       positions.next = afterPrefix
-      append(branch, before: last, pictures)
+      append(branch, before: last, images)
       branches.append(tokens.count - begin)
     }
     sequences.append(AttentionLayout.Sequence(prefix: prefix, branches: branches))
@@ -53,32 +53,32 @@ struct PackedSamples {
 
   /// - Parameter before: the row that predicts the first piece.
   private mutating func append(
-    _ pieces: [TrainingPiece], before: Int?, _ pictures: [PlacedPicture]
+    _ segments: [TrainingSegment], before: Int?, _ images: [PlacedImage]
   ) {
     var predicting = before
-    for piece in pieces {
-      switch piece.piece {
+    for segment in segments {
+      switch segment.segment {
       case .token(let token):
-        if piece.trained, let predicting {
+        if segment.trained, let predicting {
           targets.append(LossTarget(row: Int32(predicting), token: token))
         }
         tokens.append(token)
         positions.appendToken()
-      case .image(let index): append(pictures[index])
+      case .image(let index): append(images[index])
       }
       predicting = tokens.count - 1
     }
   }
 
-  mutating func append(_ picture: PlacedPicture) {
-    positions.append(picture.layout)
-    for run in picture.layout.runs {
+  mutating func append(_ image: PlacedImage) {
+    positions.append(image.layout)
+    for run in image.layout.runs {
       var placed = FeatureRun(row: tokens.count, count: run.rows)
       switch run {
       case .token(let token):
         tokens.append(token)
         continue
-      case .features(let range): placed.feature = picture.features.lowerBound + range.lowerBound
+      case .features(let range): placed.feature = image.features.lowerBound + range.lowerBound
       case .newline: break
       }
       featureRuns.append(placed)
@@ -121,21 +121,21 @@ struct PackedSamples {
 extension TrainingInput {
   /// The number of rows of this sample, including all branches.
   ///
-  /// - Parameter rowsPerImage: rows of each picture.
+  /// - Parameter rowsPerImage: rows of each image.
   func rows(rowsPerImage: [Int]) -> Int {
-    ([prefix] + branches).joined().reduce(0) { $0 + $1.piece.rows(rowsPerImage: rowsPerImage) }
+    ([prefix] + branches).joined().reduce(0) { $0 + $1.segment.rows(rowsPerImage: rowsPerImage) }
   }
 
   /// The number of positions of the longest sequence `prefix + branch`.
   func positions(rowsPerImage: [Int]) -> Int {
-    func count(_ pieces: [TrainingPiece]) -> Int {
-      pieces.reduce(0) { $0 + $1.piece.rows(rowsPerImage: rowsPerImage) }
+    func count(_ segments: [TrainingSegment]) -> Int {
+      segments.reduce(0) { $0 + $1.segment.rows(rowsPerImage: rowsPerImage) }
     }
     return count(prefix) + (branches.map(count).max() ?? 0)
   }
 }
 
-extension Piece {
+extension Segment {
   func rows(rowsPerImage: [Int]) -> Int {
     switch self {
     case .token: 1
@@ -144,7 +144,7 @@ extension Piece {
   }
 
   /// Rejects indices that are out of bounds.
-  func check(pictures: Int, canSee: Bool, vocabulary: Int) throws(InputError) {
+  func check(images: Int, canSee: Bool, vocabulary: Int) throws(InputError) {
     switch self {
     case .token(let token):
       guard token >= 0 && Int(token) < vocabulary else {
@@ -152,8 +152,8 @@ extension Piece {
       }
     case .image(let index):
       guard canSee else { throw .cannotSee }
-      guard index >= 0 && index < pictures else {
-        throw .pictureMissing(index: index, given: pictures)
+      guard index >= 0 && index < images else {
+        throw .imageMissing(index: index, given: images)
       }
     }
   }

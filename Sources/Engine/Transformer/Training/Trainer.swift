@@ -34,7 +34,7 @@ public final class Trainer {
   /// What `gradient` has cost so far, without the time in its `finished`. The owner may reset it.
   public var cost = WorkCost()
 
-  /// - Parameter featureBytesMax: memory for cached picture features; used if the tower is frozen.
+  /// - Parameter featureBytesMax: memory for cached image features; used if the tower is frozen.
   public init(
     model: Model, trained: TrainedParts, compute: Compute,
     rowsPerPass: Int = Trainer.standardRowsPerPass,
@@ -61,12 +61,12 @@ public final class Trainer {
   ///   - gradient: (trainedRange.count), overwritten. Nil: the trainer uses its own memory; if the
   ///     samples fit into one pass, that is only the size of the largest layer and of everything
   ///     outside of layers.
-  ///   - imageLoss: called for each pass; adds derivatives of further losses on its pictures.
+  ///   - imageLoss: called for each pass; adds derivatives of further losses on its images.
   ///   - finished: called once for each part of the gradient when it is complete: layers from the
   ///     last to the first, then the rest. Receives the part's range in the gradient, its values,
   ///     and the loss of all samples. Without a `gradient`, the values are valid only during the
   ///     call. After the first call, nothing is thrown.
-  /// - Throws: `InputError`, and errors from loading a picture.
+  /// - Throws: `InputError`, and errors from loading an image.
   public func gradient(
     of samples: [TrainingInput], into gradient: FloatBuffer?,
     imageLoss: ((ImageStates) -> Void)? = nil,
@@ -86,7 +86,7 @@ public final class Trainer {
     func report(_ ranges: [Range<Int>], _ sum: LossSum) {
       let before = ContinuousClock.now
       for range in ranges { finished?(range, memory.window(range), sum) }
-      stopwatch.leaveOut(.now - before)
+      stopwatch.exclude(.now - before)
     }
     let sum = try forEachPass(samples, passes) { pass, before in
       backward(pass, targets, imageLoss: imageLoss) { layer, loss in
@@ -142,7 +142,7 @@ public final class Trainer {
 // MARK: - Passes
 
 extension Trainer {
-  /// Packed samples, with the features of their pictures.
+  /// Packed samples, with the features of their images.
   private struct Pass {
     var firstSample: Int
     /// Whether it is the last pass of the call.
@@ -166,9 +166,9 @@ extension Trainer {
     for range in passes {
       arena.reset()
       let seen = try samples[range].map { sample in
-        let pictures = try sample.images.map(see)
-        try checkLength(sample, rowsPerImage: pictures.map(\.layout.rows))
-        return pictures
+        let images = try sample.images.map(see)
+        try checkLength(sample, rowsPerImage: images.map(\.layout.rows))
+        return images
       }
       var pass = pack(samples[range], seen)
       pass.isLast = range.upperBound == samples.count
@@ -178,10 +178,10 @@ extension Trainer {
     return sum
   }
 
-  /// Divides samples into passes. Every picture counts with the most image tokens that it can take,
-  /// so that no picture has to be loaded to find the boundaries.
+  /// Divides samples into passes. Every image counts with the most image tokens that it can take,
+  /// so that no image has to be loaded to find the boundaries.
   private func passes(_ samples: [TrainingInput]) throws(InputError) -> [Range<Int>] {
-    for sample in samples { try checkPieces(sample) }
+    for sample in samples { try checkSegments(sample) }
     let imageTokens = model.imageTokensMax
     var ranges: [Range<Int>] = []
     var (start, total) = (0, 0)
@@ -197,31 +197,31 @@ extension Trainer {
     return ranges
   }
 
-  /// A picture with its pixels, or with its features from the cache.
-  private struct SeenPicture {
+  /// An image with its pixels, or with its features from the cache.
+  private struct SeenImage {
     enum Source {
-      case pixels(PixelValues, PictureGrid, key: String?)
+      case pixels(PixelValues, ImageGrid, key: String?)
       case kept(FloatBuffer)
     }
-    var layout: PictureLayout
+    var layout: ImageLayout
     var source: Source
   }
 
-  private func see(_ image: ModelImage) throws -> SeenPicture {
+  private func see(_ image: ModelImage) throws -> SeenImage {
     if !trained.contains(.vision), let key = image.key, let kept = cache.features(of: key) {
-      return SeenPicture(layout: kept.layout, source: .kept(kept.features))
+      return SeenImage(layout: kept.layout, source: .kept(kept.features))
     }
     var stopwatch = Stopwatch()
     let pixels = try image.load()
     cost.towerSeconds += stopwatch.lap()
     let (grid, layout) = try model.arrange(pixels)
-    return SeenPicture(layout: layout, source: .pixels(pixels, grid, key: image.key))
+    return SeenImage(layout: layout, source: .pixels(pixels, grid, key: image.key))
   }
 
-  private func checkPieces(_ sample: TrainingInput) throws(InputError) {
-    for piece in ([sample.prefix] + sample.branches).joined() {
-      try piece.piece.check(
-        pictures: sample.images.count, canSee: tower != nil,
+  private func checkSegments(_ sample: TrainingInput) throws(InputError) {
+    for segment in ([sample.prefix] + sample.branches).joined() {
+      try segment.segment.check(
+        images: sample.images.count, canSee: tower != nil,
         vocabulary: model.text.vocabularySize)
     }
   }
@@ -237,14 +237,14 @@ extension Trainer {
     }
   }
 
-  private func pack(_ samples: ArraySlice<TrainingInput>, _ seen: [[SeenPicture]]) -> Pass {
+  private func pack(_ samples: ArraySlice<TrainingInput>, _ seen: [[SeenImage]]) -> Pass {
     var pass = Pass(firstSample: samples.startIndex)
     var feature = 0
-    for (sample, pictures) in zip(samples, seen) {
-      let placed = pictures.map { picture in
-        defer { feature += picture.layout.features }
-        return PackedSamples.PlacedPicture(
-          features: feature..<feature + picture.layout.features, layout: picture.layout)
+    for (sample, images) in zip(samples, seen) {
+      let placed = images.map { image in
+        defer { feature += image.layout.features }
+        return PackedSamples.PlacedImage(
+          features: feature..<feature + image.layout.features, layout: image.layout)
       }
       pass.packed.append(sample, placed)
       pass.featureRanges.append(placed.map(\.features))
@@ -252,29 +252,29 @@ extension Trainer {
     guard let tower, let projector, feature > 0 else { return pass }
     pass.features = arena.floats(feature * tower.featureColumns)
     pass.projected = arena.floats(projector.levels * feature * projector.outputs)
-    let pictures = Array(seen.joined())
+    let images = Array(seen.joined())
     if trained.contains(.vision) {
-      pass.vision = fillFeatures(pass.features, pictures, tower)
+      pass.vision = fillFeatures(pass.features, images, tower)
     } else {
-      arena.scope { _ = fillFeatures(pass.features, pictures, tower) }
+      arena.scope { _ = fillFeatures(pass.features, images, tower) }
     }
     pass.projection = projector.forward(pass.features, into: pass.projected)
     return pass
   }
 
-  /// Fills in the features of all pictures: from the cache, or from one run of the tower. Features
+  /// Fills in the features of all images: from the cache, or from one run of the tower. Features
   /// of a frozen tower are cached.
   /// - Returns: what the tower needs for its backward pass.
   private func fillFeatures(
-    _ features: FloatBuffer, _ pictures: [SeenPicture], _ tower: VisionTower
+    _ features: FloatBuffer, _ images: [SeenImage], _ tower: VisionTower
   ) -> VisionState {
-    var (pixels, grids): ([PixelValues], [PictureGrid]) = ([], [])
-    for case .pixels(let values, let grid, _) in pictures.map(\.source) {
+    var (pixels, grids): ([PixelValues], [ImageGrid]) = ([], [])
+    for case .pixels(let values, let grid, _) in images.map(\.source) {
       pixels.append(values)
       grids.append(grid)
     }
-    cost.pictures += pictures.count
-    cost.picturesCached += pictures.count - pixels.count
+    cost.images += images.count
+    cost.imagesCached += images.count - pixels.count
     let state: VisionState
     if trained.contains(.vision) {
       state = tower.forward(pixels, grids: grids, keepsLayers: true)
@@ -288,16 +288,16 @@ extension Trainer {
       grids.reduce(0) { $0 + tower.vlm.featureCount(of: $1) } * tower.featureColumns)
     tower.selectFeatures(into: computed, state.output, grids)
     var (next, row) = (0, 0)
-    for picture in pictures {
-      let count = picture.layout.features * tower.featureColumns
+    for image in images {
+      let count = image.layout.features * tower.featureColumns
       let target = features[row..<row + count]
       row += count
-      switch picture.source {
+      switch image.source {
       case .kept(let kept): target.copy(from: kept)
       case .pixels(_, _, let key):
         target.copy(from: computed[next..<next + count])
         next += count
-        if !trained.contains(.vision), let key { cache.keep(target, picture.layout, of: key) }
+        if !trained.contains(.vision), let key { cache.keep(target, image.layout, of: key) }
       }
     }
     return state
@@ -344,11 +344,11 @@ extension Trainer {
       d, dAdditions: dAdditions, layers, layout, rows, gradient: targets.decoder,
       adapters: targets.adapters, finished: { finished($0, loss) })
     if let decoder = targets.decoder { embeddingBackward(d, packed, decoder.embedding) }
-    picturesBackward([d] + dAdditions, pass, targets, imageLoss: imageLoss)
+    imagesBackward([d] + dAdditions, pass, targets, imageLoss: imageLoss)
     return loss
   }
 
-  /// Adds the derivatives of token rows, but not of picture rows, to the embedding's gradient.
+  /// Adds the derivatives of token rows, but not of image rows, to the embedding's gradient.
   private func embeddingBackward(
     _ d: FloatBuffer, _ packed: PackedSamples, _ dEmbedding: FloatBuffer
   ) {
@@ -366,7 +366,7 @@ extension Trainer {
     scatter(upTo: packed.tokens.count)
   }
 
-  private func picturesBackward(
+  private func imagesBackward(
     _ d: [FloatBuffer], _ pass: Pass, _ targets: GradientTargets,
     imageLoss: ((ImageStates) -> Void)?
   ) {

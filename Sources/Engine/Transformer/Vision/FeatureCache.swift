@@ -1,10 +1,10 @@
 import Kernels
 
-/// Caches picture features by key, up to a memory limit; evicts the least recently used first.
+/// Caches image features by key, up to a memory limit; evicts the least recently used first.
 struct FeatureCache {
   private struct Entry {
     var features: FloatBuffer
-    var layout: PictureLayout
+    var layout: ImageLayout
     var usedAt: UInt64
   }
 
@@ -15,7 +15,7 @@ struct FeatureCache {
 
   init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-  mutating func features(of key: String) -> (features: FloatBuffer, layout: PictureLayout)? {
+  mutating func features(of key: String) -> (features: FloatBuffer, layout: ImageLayout)? {
     guard var entry = entries[key] else { return nil }
     uses += 1
     entry.usedAt = uses
@@ -24,7 +24,7 @@ struct FeatureCache {
   }
 
   /// Caches a copy, unless it alone exceeds the limit.
-  mutating func keep(_ features: FloatBuffer, _ layout: PictureLayout, of key: String) {
+  mutating func keep(_ features: FloatBuffer, _ layout: ImageLayout, of key: String) {
     let size = 4 * features.count
     guard size <= bytesMax, entries[key] == nil else { return }
     while bytes + size > bytesMax { removeOldest() }

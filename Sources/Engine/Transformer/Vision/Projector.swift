@@ -2,7 +2,7 @@ import Formats
 import Kernels
 import ModelTypes
 
-/// Turns picture features into embeddings: `W x + b`, or `W₂ f(W₁ x + b₁) + b₂`. Some
+/// Turns image features into embeddings: `W x + b`, or `W₂ f(W₁ x + b₁) + b₂`. Some
 /// architectures normalise x first.
 struct Projector {
   let weights: ProjectorTensors<FloatBuffer>

@@ -3,12 +3,12 @@ public import Kernels
 import ModelTypes
 
 /// Keeps the outputs of frozen vision towers beyond the life of a generator or a trainer. All
-/// students of a run have the same tower unless it is trained, so each picture passes it once.
+/// students of a run have the same tower unless it is trained, so each image passes it once.
 public protocol TowerCache: Sendable {
-  /// Fills `output` with what is kept for the picture, or else by `compute`.
+  /// Fills `output` with what is kept for the image, or else by `compute`.
   ///
   /// - Parameter tower: equal only for towers whose outputs have the same bits.
-  func fill(_ output: FloatBuffer, tower: String, picture: PixelValues, compute: () -> Void)
+  func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void)
 
   /// A cryptographic hash of some of a tower's weights. A student comes from another worker, which
   /// could make a mere checksum fit.
@@ -44,13 +44,13 @@ struct CachedTower: Sendable {
 extension VisionTower {
   /// As `forward` without keeping layers, but takes what it can from the model's `TowerCache`.
   ///
-  /// - Parameter cost: gets the operations, and the pictures that were cached.
+  /// - Parameter cost: gets the operations, and the images that were cached.
   func frozenForward(
-    _ pictures: [PixelValues], grids: [PictureGrid], cost: inout WorkCost
+    _ images: [PixelValues], grids: [ImageGrid], cost: inout WorkCost
   ) -> VisionState {
     guard let cached else {
       cost.operations += operations(grids)
-      return forward(pictures, grids: grids, keepsLayers: false)
+      return forward(images, grids: grids, keepsLayers: false)
     }
     let counts = grids.map { $0.tileCount * rows($0.patches) * columns }
     let output = arena.floats(vlm.featureLevels * counts.reduce(0, +))
@@ -61,11 +61,11 @@ extension VisionTower {
     for (index, count) in counts.enumerated() {
       arena.scope {
         let own = arena.floats(vlm.featureLevels * count)
-        cost.picturesCached += 1
-        cached.cache.fill(own, tower: tower, picture: pictures[index]) {
+        cost.imagesCached += 1
+        cached.cache.fill(own, tower: tower, image: images[index]) {
           own.copy(
-            from: forward([pictures[index]], grids: [grids[index]], keepsLayers: false).output)
-          cost.picturesCached -= 1
+            from: forward([images[index]], grids: [grids[index]], keepsLayers: false).output)
+          cost.imagesCached -= 1
           cost.operations += operations([grids[index]])
         }
         let levels = vlm.featureLevels
@@ -78,8 +78,8 @@ extension VisionTower {
     return VisionState(grids: grids, output: output, kept: nil)
   }
 
-  /// Operations of a forward pass over pictures.
-  func operations(_ grids: [PictureGrid]) -> Double {
+  /// Operations of a forward pass over images.
+  func operations(_ grids: [ImageGrid]) -> Double {
     grids.reduce(0) {
       $0 + Double($1.tileCount)
         * config.forwardOperations(patches: $1.patches.count, layers: layersUsed)

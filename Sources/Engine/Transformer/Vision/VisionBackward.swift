@@ -113,14 +113,14 @@ extension VisionTower {
     let dPatches = arena.floats(patches * columns)
     var (row, first) = (0, 0)
     for grid in tiles {
-      let picture = d[row * columns..<(row + rows(grid)) * columns]
+      let image = d[row * columns..<(row + rows(grid)) * columns]
       if let classEmbedding = gradient.classEmbedding {
-        add(into: classEmbedding, picture[0..<columns], on: compute)
+        add(into: classEmbedding, image[0..<columns], on: compute)
       }
       dPatches[first * columns..<(first + grid.count) * columns]
-        .copy(from: picture[config.traits.classRows * columns..<picture.count])
+        .copy(from: image[config.traits.classRows * columns..<image.count])
       table(grid).resizeBackward(
-        dTable: gradient.positions, picture, columns: columns, on: compute)
+        dTable: gradient.positions, image, columns: columns, on: compute)
       row += rows(grid)
       first += grid.count
     }

@@ -45,7 +45,7 @@ struct VisionTower {
   }
   var activation: Activation { config.activation }
 
-  /// Rows of a picture or tile in the tower: the patches, and the class token if there is one.
+  /// Rows of an image or tile in the tower: the patches, and the class token if there is one.
   func rows(_ grid: PatchGrid) -> Int { config.traits.classRows + grid.count }
 }
 
@@ -62,9 +62,9 @@ struct VisionLayerState {
   let feedForwardOutput: FloatBuffer
 }
 
-/// The output of the tower for some pictures, and what its backward pass needs; all in the arena.
+/// The output of the tower for some images, and what its backward pass needs; all in the arena.
 struct VisionState {
-  let grids: [PictureGrid]
+  let grids: [ImageGrid]
   /// (levels, T, columns): the output of the last layer that runs, then those of `deepstackLayers`.
   /// Each tile begins with its class token.
   let output: FloatBuffer
@@ -72,7 +72,7 @@ struct VisionState {
   let kept: Kept?
 
   struct Kept {
-    /// (patches of all pictures, pixelColumns).
+    /// (patches of all images, pixelColumns).
     let unfolded: FloatBuffer
     /// (T, columns), before CLIP's first norm.
     let embedded: FloatBuffer
@@ -81,24 +81,24 @@ struct VisionState {
     let last: FloatBuffer
   }
 
-  /// The patch grids of the tiles of all pictures, in order.
+  /// The patch grids of the tiles of all images, in order.
   var tiles: [PatchGrid] {
     grids.flatMap { Array(repeating: $0.patches, count: $0.tileCount) }
   }
 }
 
 extension VisionTower {
-  /// Runs the tower over several pictures at once; no picture affects the result of another.
+  /// Runs the tower over several images at once; no image affects the result of another.
   ///
   /// - Parameter keepsLayers: keep what a backward pass needs in the arena. Otherwise a few tiles
   ///   run at a time, and layers reuse the memory of two.
-  /// - Precondition: `grids` are the results of `VisionLanguageConfig.grid(of:)` for the pictures.
+  /// - Precondition: `grids` are the results of `VisionLanguageConfig.grid(of:)` for the images.
   func forward(
-    _ pictures: [PixelValues], grids: [PictureGrid], keepsLayers: Bool
+    _ images: [PixelValues], grids: [ImageGrid], keepsLayers: Bool
   ) -> VisionState {
-    precondition(pictures.count == grids.count, "a grid for each picture expected")
-    var tiles = zip(pictures, grids).flatMap { picture, grid in
-      (0..<grid.tileCount).map { Tile(picture: picture, index: $0, grid: grid.patches) }
+    precondition(images.count == grids.count, "a grid for each picture expected")
+    var tiles = zip(images, grids).flatMap { image, grid in
+      (0..<grid.tileCount).map { Tile(image: image, index: $0, grid: grid.patches) }
     }[...]
     let output = arena.floats(vlm.featureLevels * tiles.reduce(0) { $0 + rows($1.grid) } * columns)
     let levels = output.split(into: vlm.featureLevels)
@@ -122,7 +122,7 @@ extension VisionTower {
   static let frozenRows = 2_048
 
   private struct Tile {
-    let picture: PixelValues
+    let image: PixelValues
     let index: Int
     let grid: PatchGrid
   }
@@ -191,16 +191,16 @@ extension VisionTower {
     arena.scope {
       var patch = 0
       for tile in tiles {
-        let (picture, frames) = (tile.picture, config.traits.frames)
-        let plane = picture.height * picture.width
-        let planes = (0..<picture.channels * frames).flatMap {
-          picture.values.dropFirst((tile.index * picture.channels + $0 / frames) * plane).prefix(
+        let (image, frames) = (tile.image, config.traits.frames)
+        let plane = image.height * image.width
+        let planes = (0..<image.channels * frames).flatMap {
+          image.values.dropFirst((tile.index * image.channels + $0 / frames) * plane).prefix(
             plane)
         }
         unfoldPatches(
           into: unfolded.rows(patch..<patch + tile.grid.count, of: pixelColumns),
           FloatBuffer(planes),
-          channels: picture.channels * frames, height: picture.height, width: picture.width,
+          channels: image.channels * frames, height: image.height, width: image.width,
           patch: config.patchSize)
         patch += tile.grid.count
       }
@@ -208,16 +208,16 @@ extension VisionTower {
       weights.patches.apply(unfolded, into: patches, rows: patch, on: compute)
       var (row, first) = (0, 0)
       for grid in tiles.map(\.grid) {
-        let picture = x[row * columns..<(row + rows(grid)) * columns]
+        let image = x[row * columns..<(row + rows(grid)) * columns]
         if let classEmbedding = weights.classEmbedding {
-          picture[0..<columns].copy(from: classEmbedding)
+          image[0..<columns].copy(from: classEmbedding)
         }
         let end = first + grid.count
-        picture[config.traits.classRows * columns..<picture.count]
+        image[config.traits.classRows * columns..<image.count]
           .copy(from: patches[first * columns..<end * columns])
-        let positions = arena.floats(picture.count)
+        let positions = arena.floats(image.count)
         table(grid).resize(into: positions, weights.positions, columns: columns, on: compute)
-        add(into: picture, positions, on: compute)
+        add(into: image, positions, on: compute)
         first = end
         row += rows(grid)
       }
@@ -296,9 +296,9 @@ extension VisionTower {
   /// Makes features of the rows of the tower's output.
   ///
   /// - Parameters:
-  ///   - features: (Σ features of the pictures, levels, featureSize), overwritten.
+  ///   - features: (Σ features of the images, levels, featureSize), overwritten.
   ///   - output: as `VisionState.output`.
-  func selectFeatures(into features: FloatBuffer, _ output: FloatBuffer, _ grids: [PictureGrid]) {
+  func selectFeatures(into features: FloatBuffer, _ output: FloatBuffer, _ grids: [ImageGrid]) {
     let ids = featureRows(grids)
     guard vlm.traits.poolsPatches else {
       return gatherRows(into: features, output, ids: ids, columns: columns)
@@ -311,7 +311,7 @@ extension VisionTower {
 
   /// The derivative of `selectFeatures`; `dOutput` is overwritten.
   func selectFeaturesBackward(
-    dOutput: FloatBuffer, _ dFeatures: FloatBuffer, _ grids: [PictureGrid]
+    dOutput: FloatBuffer, _ dFeatures: FloatBuffer, _ grids: [ImageGrid]
   ) {
     dOutput.fill(0)
     let ids = featureRows(grids)
@@ -336,8 +336,8 @@ extension VisionTower {
     }
   }
 
-  /// The rows of the output for all pictures: (features, levels, patches of a feature).
-  private func featureRows(_ grids: [PictureGrid]) -> [Int32] {
+  /// The rows of the output for all images: (features, levels, patches of a feature).
+  private func featureRows(_ grids: [ImageGrid]) -> [Int32] {
     var total = 0
     let patches = grids.flatMap { grid in
       defer { total += grid.tileCount * rows(grid.patches) }

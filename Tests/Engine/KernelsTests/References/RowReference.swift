@@ -66,8 +66,8 @@ func layerNormBackwardReference(
     for c in 0..<columns {
       let n = (Double(x[start + c]) - mean) * r
       let g = Double(dy[start + c]) * Double(weight[c])
-      let derivative = Float(r * (g - gMean - n * gnMean))
-      dx[start + c] = accumulateInput ? dx[start + c] + derivative : derivative
+      let gradient = Float(r * (g - gMean - n * gnMean))
+      dx[start + c] = accumulateInput ? dx[start + c] + gradient : gradient
       if let dWeight { dWeight[c] += Float(Double(dy[start + c]) * n) }
       if let dBias { dBias[c] += dy[start + c] }
     }
@@ -115,8 +115,8 @@ func rmsNormBackwardReference(
     let slope = mixed / Double(columns) * r * r
     for c in 0..<columns {
       let (g, value) = (Double(dy[start + c]) * Double(weight[c] + plus), Double(x[start + c]))
-      let derivative = Float(r * (g - value * slope))
-      dx[start + c] = accumulateInput ? dx[start + c] + derivative : derivative
+      let gradient = Float(r * (g - value * slope))
+      dx[start + c] = accumulateInput ? dx[start + c] + gradient : gradient
       if let dWeight { dWeight[c] += Float(Double(dy[start + c]) * value * r) }
     }
   }

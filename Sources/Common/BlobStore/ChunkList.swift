@@ -1,0 +1,72 @@
+import Dispatch
+public import Domain
+import Locks
+
+/// Bytes in each piece of a blob; the last piece may be shorter. Files are also read and written in
+/// blocks of this size.
+public let chunkBytes = 1 << 20
+
+/// The SHA-256 of each piece of a blob, so that a corrupt piece is detected when it arrives and its
+/// sender is known.
+///
+/// A blob of one piece needs no list: its name is the digest of that piece.
+public struct ChunkList: Hashable, Sendable {
+  public let size: Int64
+  /// At least one: an empty blob has one empty piece.
+  public let digests: [Digest]
+
+  public var count: Int { digests.count }
+
+  public static func count(ofSize size: Int64) -> Int {
+    max(1, Int((size + Int64(chunkBytes) - 1) / Int64(chunkBytes)))
+  }
+
+  /// The list for a blob of one piece.
+  public init(only blob: Digest, size: Int64) {
+    precondition(ChunkList.count(ofSize: size) == 1, "a blob of one piece expected")
+    self.size = size
+    digests = [blob]
+  }
+
+  /// Decodes concatenated digests; nil when there are too few or too many.
+  public init?(size: Int64, bytes: [UInt8]) {
+    let count = ChunkList.count(ofSize: size)
+    guard size >= 0, bytes.count == 32 * count else { return nil }
+    self.size = size
+    digests = stride(from: 0, to: bytes.count, by: 32).compactMap {
+      Digest(bytes: bytes[$0..<($0 + 32)])
+    }
+  }
+
+  public var bytes: [UInt8] { digests.flatMap(\.bytes) }
+
+  /// Reads a file once; one thread hashes the whole and another one the pieces.
+  /// - Returns: the list, and the digest of the whole.
+  public static func reading(_ path: String) throws(BlobError) -> (chunks: ChunkList, blob: Digest)
+  {
+    let whole = Mutex(IncrementalHash())
+    let digests = Mutex<[UInt8]>([])
+    var size: Int64 = 0
+    try naming(path) {
+      try forEachChunk(of: path) { chunk in
+        size += Int64(chunk.count)
+        DispatchQueue.concurrentPerform(iterations: 2) { thread in
+          if thread == 0 { return whole.withLock { $0.update(chunk) } }
+          digests.withLock { $0 += Digest(hashing: chunk).bytes }
+        }
+      }
+    }
+    let blob = whole.withLock { $0.finish() }
+    if size == 0 { return (ChunkList(only: blob, size: 0), blob) }
+    guard let list = ChunkList(size: size, bytes: digests.withLock { $0 }) else {
+      throw .io(path: path, reason: "it changed while it was read")
+    }
+    return (list, blob)
+  }
+
+  /// Where a piece begins, and its length.
+  public func range(_ chunk: Int) -> (offset: Int64, length: Int) {
+    let offset = Int64(chunk) * Int64(chunkBytes)
+    return (offset, Int(min(Int64(chunkBytes), size - offset)))
+  }
+}

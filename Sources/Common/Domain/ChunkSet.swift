@@ -1,0 +1,59 @@
+/// A set of pieces of one blob, or of shards of one vector.
+public struct ChunkSet: Hashable, Sendable {
+  /// How many pieces the blob or vector has in all.
+  public let chunkCount: Int
+  /// How many of them are in the set.
+  public private(set) var count: Int
+  private var words: [UInt64]
+
+  public init(none chunkCount: Int) {
+    precondition(chunkCount >= 0, "a number of pieces expected")
+    self.chunkCount = chunkCount
+    count = 0
+    words = Array(repeating: 0, count: (chunkCount + 63) / 64)
+  }
+
+  public init(all chunkCount: Int) {
+    self.init(none: chunkCount)
+    for index in words.indices {
+      words[index] = ~0 >> UInt64(max(0, 64 * (index + 1) - chunkCount))
+    }
+    count = chunkCount
+  }
+
+  /// Decodes the wire format: one bit per piece, lowest bit first. Nil when the bytes do not fit
+  /// `chunkCount`.
+  public init?(_ bytes: [UInt8], of chunkCount: Int) {
+    self.init(none: chunkCount)
+    guard bytes.count == (chunkCount + 7) / 8 else { return nil }
+    for (index, byte) in bytes.enumerated() { words[index / 8] |= UInt64(byte) << (index % 8 * 8) }
+    if let last = words.last, chunkCount % 64 > 0, last >> (chunkCount % 64) != 0 { return nil }
+    count = words.reduce(0) { $0 + $1.nonzeroBitCount }
+  }
+
+  public var bytes: [UInt8] {
+    (0..<(chunkCount + 7) / 8).map {
+      UInt8(truncatingIfNeeded: words[$0 / 8] >> ($0 % 8 * 8))
+    }
+  }
+
+  /// A copy that shares no memory with this set, which another thread may change meanwhile.
+  public var copy: ChunkSet {
+    var copy = self
+    copy.words = words.map(\.self)
+    return copy
+  }
+
+  public var isWhole: Bool { count == chunkCount }
+
+  public func contains(_ chunk: Int) -> Bool { words[chunk / 64] >> (chunk % 64) & 1 == 1 }
+
+  public mutating func insert(_ chunk: Int) {
+    if contains(chunk) { return }
+    words[chunk / 64] |= 1 << (chunk % 64)
+    count += 1
+  }
+
+  /// The pieces in the set, in order.
+  public var members: [Int] { (0..<chunkCount).filter(contains) }
+}

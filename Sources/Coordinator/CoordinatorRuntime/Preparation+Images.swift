@@ -1,0 +1,56 @@
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+import Settings
+import Store
+
+extension Preparation {
+  /// A run with more new questions than this asks several about an image.
+  private static let freshImagesMax = 50_000
+
+  /// Images of stage 1 for new questions, in the order in which they are to be used; nil: new
+  /// questions are about the images of old ones.
+  ///
+  /// - Parameter evaluationSets: questions whose images are not to be learnt.
+  func freshImages(without evaluationSets: [EvaluationQuestions]) throws -> [Digest]? {
+    if try store.phase() != .preparing { return try store.largeValue(Fact.freshImages) }
+    guard settings.images == .fresh, settings.data.hasPretraining, settings.method.iterations > 1
+    else { return nil }
+    var random = SeededRandom(seed: settings.method.seed, "fresh pictures")
+    let names = random.shuffled(pretrainingImages.sorted().map(\.text))
+      .prefix(Self.freshImagesMax)
+    var seen = Set(evaluationSets.flatMap(\.items).compactMap(\.image))
+    var images: [Digest] = []
+    progress.begin("reading pictures for new questions", unit: "pictures", total: names.count)
+    defer { progress.end() }
+    for start in stride(from: 0, to: names.count, by: 1024) {
+      let some = Array(names[start..<min(start + 1024, names.count)])
+      let found = fileDigests.digests(ofImages: some, in: reader.folder)
+      // Images that cannot be read are named when stage 1 begins.
+      images += some.compactMap { try? found[FileName($0)]?.get() }
+        .filter { seen.insert($0).inserted }
+      progress.add(some.count)
+    }
+    try fileDigests.save()
+    try store.setLargeValue(Fact.freshImages, images)
+    return images
+  }
+
+  private var pretrainingImages: Set<FileName> {
+    let encoding = settings.reading.encoding
+    var names: Set<FileName> = []
+    if let file = settings.data.conversations {
+      for case .success(let record) in ConversationFile(file, encoding: encoding) {
+        names.formUnion(record.images.map { FileName($0) })
+      }
+    } else if let file = settings.data.captions {
+      for case .success(let record) in CaptionFile(file, encoding: encoding) {
+        names.insert(FileName(record.image))
+      }
+    }
+    return names
+  }
+}

@@ -1,0 +1,236 @@
+import Distillation
+import Domain
+import Foundation
+import BlobStore
+
+/// Why a request is not answered, as the protocol reports it.
+struct ChatProblem: Error {
+  var status = 400
+  var message: String
+
+  init(_ message: String, status: Int = 400) {
+    self.status = status
+    self.message = message
+  }
+}
+
+/// A request to `POST /v1/chat/completions`.
+struct ChatRequest: Decodable {
+  struct Message: Decodable {
+    struct Part: Decodable {
+      struct Address: Decodable { var url: String }
+      var type: String
+      var text: String?
+      var imageURL: Address?
+
+      enum CodingKeys: String, CodingKey {
+        case type, text
+        case imageURL = "image_url"
+      }
+    }
+    var role: String
+    var parts: [Part]
+
+    enum CodingKeys: String, CodingKey { case role, content }
+
+    init(from decoder: any Decoder) throws {
+      let fields = try decoder.container(keyedBy: CodingKeys.self)
+      role = try fields.decode(String.self, forKey: .role)
+      if let text = try? fields.decode(String.self, forKey: .content) {
+        parts = [Part(type: "text", text: text)]
+      } else {
+        parts = try fields.decode([Part].self, forKey: .content)
+      }
+    }
+  }
+
+  struct StreamOptions: Decodable {
+    var includeUsage: Bool?
+    enum CodingKeys: String, CodingKey { case includeUsage = "include_usage" }
+  }
+
+  /// One text or several.
+  struct Texts: Decodable {
+    var texts: [String]
+    init(from decoder: any Decoder) throws {
+      let value = try decoder.singleValueContainer()
+      if let text = try? value.decode(String.self) {
+        texts = [text]
+      } else {
+        texts = try value.decode([String].self)
+      }
+    }
+  }
+
+  struct ResponseFormat: Decodable { var type: String }
+
+  /// A value that is only looked for.
+  struct Anything: Decodable { init(from _: any Decoder) {} }
+
+  var messages: [Message]
+  var maxTokens: Int?
+  var maxCompletionTokens: Int?
+  var temperature: Double?
+  var topP: Double?
+  var seed: Int64?
+  var stop: Texts?
+  var stream: Bool?
+  var streamOptions: StreamOptions?
+  var logprobs: Bool?
+  var topLogprobs: Int?
+  var n: Int?
+  var responseFormat: ResponseFormat?
+  var tools: [Anything]?
+  var logitBias: [String: Double]?
+  var presencePenalty: Double?
+  var frequencyPenalty: Double?
+
+  enum CodingKeys: String, CodingKey {
+    case messages, temperature, seed, stop, stream, logprobs, n, tools
+    case maxTokens = "max_tokens"
+    case maxCompletionTokens = "max_completion_tokens"
+    case topP = "top_p"
+    case streamOptions = "stream_options"
+    case topLogprobs = "top_logprobs"
+    case responseFormat = "response_format"
+    case logitBias = "logit_bias"
+    case presencePenalty = "presence_penalty"
+    case frequencyPenalty = "frequency_penalty"
+  }
+
+  /// - Throws: `ChatProblem` for what is no such request, and for what this server cannot do.
+  init(_ body: Data) throws {
+    do {
+      self = try JSONDecoder().decode(ChatRequest.self, from: body)
+    } catch let error as DecodingError {
+      throw ChatProblem(words(for: error))
+    }
+    if let n, n != 1 { throw ChatProblem("n: one answer at a time, \(n) asked for") }
+    if let format = responseFormat?.type, format != "text" {
+      throw ChatProblem("response_format: text only, \(format) asked for")
+    }
+    let unknown = [
+      ("tools", tools?.isEmpty == false), ("logit_bias", logitBias?.isEmpty == false),
+      ("presence_penalty", (presencePenalty ?? 0) != 0),
+      ("frequency_penalty", (frequencyPenalty ?? 0) != 0),
+    ]
+    if let (name, _) = unknown.first(where: \.1) {
+      throw ChatProblem("\(name): this server cannot do that; leave it out")
+    }
+    if let temperature, !(0...100).contains(temperature) {
+      throw ChatProblem("temperature: 0 to 100, \(temperature) given")
+    }
+    if let topP, !(topP > 0 && topP <= 1) {
+      throw ChatProblem("top_p: above 0, at most 1, \(topP) given")
+    }
+    if let tokens = maxCompletionTokens ?? maxTokens, tokens < 1 {
+      throw ChatProblem("max_tokens: at least 1, \(tokens) given")
+    }
+    if let count = stop?.texts.count, count > Self.stopsMax {
+      throw ChatProblem("stop: \(Self.stopsMax) texts at most, \(count) given")
+    }
+    if let stop, stop.texts.contains(where: { $0.utf8.count > Self.stopBytesMax }) {
+      throw ChatProblem("stop: \(Self.stopBytesMax) bytes at most for each text")
+    }
+    if let count = topLogprobs, !(0...20).contains(count) {
+      throw ChatProblem("top_logprobs: 0 to 20, \(count) given")
+    }
+  }
+
+  /// Each is looked for after every token.
+  private static let stopsMax = 16
+  private static let stopBytesMax = 1000
+
+  /// How long the answer may be.
+  ///
+  /// - Parameter limit: of the model; clients may name any number.
+  func answerTokens(atMost limit: Int) -> Int {
+    min(maxCompletionTokens ?? maxTokens ?? limit, limit)
+  }
+
+  /// The dialogue in the model's own form, and its images' files.
+  func prompt(
+    in template: ChatTemplate
+  ) throws -> (prompt: Domain.Prompt, images: [Digest: [UInt8]]) {
+    var rest = messages[...]
+    var system: [String] = []
+    while let first = rest.first, ["system", "developer"].contains(first.role) {
+      system.append(try text(of: first.parts))
+      rest = rest.dropFirst()
+    }
+    var images: [Digest: [UInt8]] = [:]
+    var order: [Digest] = []
+    var placement = ImagePlacement.beforeQuestion
+    var preamble = ""
+    if var first = rest.first, first.role == "user" {
+      for part in first.parts where part.type == "image_url" {
+        let bytes = try image(part)
+        let digest = Digest(hashing: bytes)
+        images[digest] = bytes
+        order.append(digest)
+      }
+      if let place = first.parts.firstIndex(where: { $0.type == "image_url" }), place > 0 {
+        if first.parts[place...].contains(where: { $0.type == "text" }) {
+          preamble = try text(of: first.parts[..<place])
+          first.parts.removeFirst(place)
+          rest[rest.startIndex] = first
+        } else {
+          placement = .afterQuestion
+        }
+      }
+    }
+    var turns: [Turn] = []
+    while rest.count > 1 {
+      let (question, answer) = (rest.removeFirst(), rest.removeFirst())
+      guard question.role == "user", answer.role == "assistant" else {
+        throw ChatProblem("messages: after the system's, those of user and assistant take turns")
+      }
+      turns.append(
+        Turn(
+          question: try text(of: question.parts, mayShow: turns.isEmpty),
+          answer: try text(of: answer.parts)))
+    }
+    guard let last = rest.first, last.role == "user" else {
+      throw ChatProblem("messages: the last one must be the user's")
+    }
+    let prompt = template.prompt(
+      system: system.joined(separator: "\n"), preamble: preamble, images: order,
+      placement: placement,
+      history: turns, question: try text(of: last.parts, mayShow: turns.isEmpty))
+    return (prompt, images)
+  }
+
+  private func text(of parts: some Sequence<Message.Part>, mayShow: Bool = false) throws -> String {
+    let texts = try parts.compactMap { part -> String? in
+      switch part.type {
+      case "text": return part.text ?? ""
+      case "image_url" where mayShow: return nil
+      case "image_url":
+        throw ChatProblem("messages: pictures belong into the user's first message")
+      default: throw ChatProblem("messages: text and pictures only, \(part.type) given")
+      }
+    }
+    return texts.joined(separator: "\n")
+  }
+
+  private func image(_ part: Message.Part) throws -> [UInt8] {
+    guard let url = part.imageURL?.url, url.hasPrefix("data:"), let comma = url.firstIndex(of: ","),
+      let data = Data(base64Encoded: String(url[url.index(after: comma)...]))
+    else {
+      throw ChatProblem("image_url: a data URL with base64 is expected: data:image/png;base64,…")
+    }
+    return [UInt8](data)
+  }
+}
+
+private func words(for error: DecodingError) -> String {
+  func place(_ path: [any CodingKey]) -> String {
+    path.isEmpty ? "the body" : path.map(\.stringValue).joined(separator: ".")
+  }
+  return switch error {
+  case .keyNotFound(let key, let context): "\(place(context.codingPath + [key])) is missing"
+  case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
+    "\(place(context.codingPath)): \(context.debugDescription)"
+  @unknown default: "\(error)"
+  }
+}

@@ -1,0 +1,213 @@
+public import Domain
+
+/// How a model family writes a dialogue: the texts and control tokens around the system text, the
+/// questions and the answers.
+///
+/// `P` of eq. 2 is the system text; `<STOP>` is `stop`. Text from a person or a model becomes
+/// `.text` and is never searched for control tokens; only the template itself adds `.control`.
+///
+/// - Source: Li et al. 2024, eq. 2 and 3, figure 3.
+public struct ChatTemplate: Hashable, Codable, Sendable {
+  /// The name used in the settings.
+  public let name: String
+  /// The control token that ends an answer: `<STOP>` of figure 3.
+  public let stop: String
+
+  /// Before everything.
+  var opening: [PromptPart]
+  /// Around the system text; nil if the family has none. Omitted when the text is empty.
+  var system: Frame?
+  /// In its place when the text is empty: the model's own system text, if it has one.
+  var withoutSystem: [PromptPart] = []
+  /// Before each question.
+  let question: [PromptPart]
+  /// After that, if the first question does not begin with an image.
+  var textLead: [PromptPart] = []
+  /// Around the images if they come before the first question.
+  var imagesFirst = Frame(before: [], after: [.text("\n")])
+  /// If they come after it; nil: they always come first.
+  var imagesLast: Frame? = Frame(before: [.text("\n")], after: [])
+  /// Between a question and its answer; contains the instruction's `<STOP>` if the family has one.
+  let questionEnd: [PromptPart]
+  /// In its place in all turns but the last: only that has the empty thoughts of a reasoning model.
+  var earlierQuestionEnd: [PromptPart]?
+  /// Directly before and after an answer's text; trained with it.
+  let answerLead: String
+  let answerTail: String
+  /// Between an answer's `<STOP>` and the next question.
+  let nextTurn: [PromptPart]
+  /// White space around questions and answers is removed.
+  var trims = false
+
+  struct Frame: Hashable, Codable, Sendable {
+    var before: [PromptPart] = []
+    /// Between two images.
+    var between: [PromptPart] = []
+    var after: [PromptPart] = []
+  }
+
+  /// For a model whose tokenizer begins every text with these control tokens. Other programs add
+  /// them if the template does not.
+  public func beginning(with specialTokens: [String]) -> ChatTemplate {
+    var template = self
+    if opening.isEmpty { template.opening = specialTokens.map(PromptPart.special) }
+    return template
+  }
+
+  /// The form of a judge's reply in this family's format.
+  public func judgement(_ scores: ScoreSource) -> ReplyForm {
+    switch scores {
+    case .expected: .scores(lead: answerLead)
+    case .preference: .preference(lead: answerLead)
+    case .written, .agreement: .text
+    }
+  }
+
+  /// A reply that must be one of these texts, in this family's format.
+  public func choice(of texts: [String]) -> ReplyForm { .choice(texts, lead: answerLead) }
+
+  /// Control tokens at which generation ends, for `Sampling.stops`.
+  public var stops: [String] { [stop] }
+
+  /// Every control token that the template writes, sorted. The model's vocabulary must contain
+  /// them.
+  public var specialTokens: [String] {
+    let frames = [system, imagesFirst, imagesLast].compactMap(\.self).flatMap {
+      $0.before + $0.between + $0.after
+    }
+    let parts = [
+      opening, frames, withoutSystem, question, textLead, questionEnd, earlierQuestionEnd ?? [],
+      nextTurn,
+    ].joined()
+    var names: Set<String> = [stop]
+    for case .special(let name) in parts { names.insert(name) }
+    return names.sorted()
+  }
+}
+
+extension ChatTemplate {
+  /// The prompt for an answer: `[P, V, Q]` or `[P, Q, V]`, then later turns (eq. 2).
+  ///
+  /// - Parameters:
+  ///   - system: `P`; ignored if the template has no system text.
+  ///   - preamble: begins the first question, before its images if the family allows that.
+  ///   - images: `V`, one after another; empty for a dialogue without an image.
+  ///   - placement: whether the images come before or after the first question.
+  ///   - history: turns before this question, answers included.
+  ///   - question: `Q_t`, the question to answer.
+  /// - Returns: without a preamble, exactly the parts with which `trainingSample` of the same
+  ///   dialogue begins.
+  public func prompt(
+    system: String, preamble: String = "", images: [Digest],
+    placement: ImagePlacement = .beforeQuestion,
+    history: [Turn] = [], question: String
+  ) -> Prompt {
+    var builder = PartBuilder()
+    appendConversation(
+      to: &builder, system: system, preamble: preamble, images, placement, turns: history,
+      open: question)
+    return Prompt(builder.parts.map(\.part))
+  }
+
+  /// A dialogue as a training sample, with the loss on answers and their `<STOP>` only (eq. 3).
+  /// Where an answer was cut off, its words are learned, and not that it ends there.
+  ///
+  /// - Parameters:
+  ///   - conversation: `(V_i, C_i)` of eq. 1; at least one turn.
+  ///   - system: `P`; ignored if the template has no system text.
+  public func trainingSample(_ conversation: Conversation, system: String) -> TrainingSample {
+    precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
+    var builder = PartBuilder()
+    appendConversation(
+      to: &builder, system: system, conversation.images, conversation.placement,
+      turns: conversation.turns, open: nil)
+    return TrainingSample(builder.parts)
+  }
+
+  /// Each turn as a question that is asked on its own, as the student will be asked. The image
+  /// comes first and is read once for all.
+  public func singleTurnSample(_ conversation: Conversation, system: String) -> TrainingSample {
+    precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
+    let dialogues = conversation.turns.map { turn in
+      let alone = Conversation(
+        images: conversation.images, placement: .beforeQuestion, turns: [turn])
+      return trainingSample(alone, system: system).parts
+    }
+    let imageEnd = dialogues[0].lastIndex { if case .image = $0.part { true } else { false } }
+    guard dialogues.count > 1, let imageEnd else { return TrainingSample(dialogues[0]) }
+    return TrainingSample(
+      Array(dialogues[0][...imageEnd]),
+      branches: dialogues.map { Array($0[(imageEnd + 1)...]) })
+  }
+
+  private func appendConversation(
+    to builder: inout PartBuilder, system text: String, preamble: String = "", _ images: [Digest],
+    _ placement: ImagePlacement, turns: [Turn], open: String?
+  ) {
+    builder.append(opening + systemParts(text))
+    let questions = turns.map(\.question) + (open.map { [$0] } ?? [])
+    for (index, asked) in questions.map(cleaned).enumerated() {
+      builder.append(index == 0 ? [] : nextTurn)
+      builder.append(question)
+      builder.append(
+        index == 0 ? illustrated(preamble, asked, by: images, placement) : [.text(asked)])
+      builder.append(index + 1 < questions.count ? earlierQuestionEnd ?? questionEnd : questionEnd)
+      if index < turns.count {
+        let turn = turns[index]
+        builder.append(
+          .text(answerLead + cleaned(turn.answer) + (turn.isTruncated ? "" : answerTail)),
+          trained: true)
+        builder.append(.special(stop), trained: !turn.isTruncated)
+      }
+    }
+  }
+
+  func systemParts(_ text: String) -> [PromptPart] {
+    guard let system, !text.isEmpty else { return withoutSystem }
+    return system.before + [.text(text)] + system.after
+  }
+
+  private func cleaned(_ text: String) -> String { trims ? trimmed(text) : text }
+
+  /// `[V, Q]` or `[Q, V]`; with a preamble, `[preamble, V, Q]`.
+  private func illustrated(
+    _ preamble: String, _ question: String, by images: [Digest], _ placement: ImagePlacement
+  ) -> [PromptPart] {
+    let whole = PromptPart.text(
+      [preamble, question].filter { !$0.isEmpty }.joined(separator: "\n\n"))
+    if images.isEmpty { return textLead + [whole] }
+    func shown(_ frame: Frame) -> [PromptPart] {
+      frame.before + images.map { [PromptPart.image($0)] }.joined(separator: frame.between)
+        + frame.after
+    }
+    guard var last = imagesLast else { return shown(imagesFirst) + [whole] }
+    if placement == .afterQuestion || question.isEmpty && !preamble.isEmpty {
+      return textLead + [whole] + shown(last)
+    }
+    if preamble.isEmpty { return shown(imagesFirst) + [whole] }
+    last.after = imagesFirst.after
+    return textLead + [.text(preamble)] + shown(last) + [.text(question)]
+  }
+}
+
+/// Collects parts and joins adjacent texts of one kind, so that they are tokenised together.
+private struct PartBuilder {
+  var parts: [TrainingPart] = []
+
+  mutating func append(_ added: [PromptPart]) {
+    for part in added { append(part) }
+  }
+
+  mutating func append(_ part: PromptPart, trained: Bool = false) {
+    guard case .text(let text) = part else {
+      parts.append(TrainingPart(part, trained: trained))
+      return
+    }
+    guard !text.isEmpty else { return }
+    if let last = parts.last, last.trained == trained, case .text(let before) = last.part {
+      parts[parts.count - 1].part = .text(before + text)
+    } else {
+      parts.append(TrainingPart(part, trained: trained))
+    }
+  }
+}

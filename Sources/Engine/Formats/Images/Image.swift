@@ -1,0 +1,77 @@
+import CImages
+
+/// A decoded image: 8-bit RGB.
+public struct Image: Hashable, Sendable {
+  /// Images with more pixels are rejected: Pillow's own threshold for a decompression bomb.
+  public static let pixelsMax = 89_478_485
+
+  public var width: Int
+  public var height: Int
+  /// (height, width, 3) row-major.
+  public var pixels: [UInt8]
+
+  /// - Precondition: `pixels` has `3 · width · height` bytes, and there is at least one pixel.
+  public init(width: Int, height: Int, pixels: [UInt8]) {
+    precondition(width > 0 && height > 0 && pixels.count == 3 * width * height, "not a picture")
+    self.width = width
+    self.height = height
+    self.pixels = pixels
+  }
+
+  /// Decodes a JPEG, PNG or WebP file into the pixels that Pillow shows: rotated according to its
+  /// EXIF data (`ImageOps.exif_transpose`), transparent parts on white, `convert("RGB")`. Channels
+  /// of 16 bits keep their upper eight, in grey as in colour; colour profiles are ignored.
+  ///
+  /// - Parameters:
+  ///   - name: the name of the file in errors.
+  ///   - limit: images with more pixels are rejected before memory is allocated.
+  /// - Throws: `FormatError` if the bytes are not such an image, are truncated or damaged, or if
+  ///   the image has more pixels than the limit.
+  public static func decode(
+    _ fileBytes: [UInt8], name: String, limit: Int = pixelsMax
+  ) throws(FormatError) -> Image {
+    let format: comd_image_format
+    switch ImageFormat(fileBytes) {
+    case .readable(let found): format = found
+    case .other(let found, let remedy):
+      throw FormatError(
+        file: name, subject: "picture", problem: .unsupported(found: found),
+        expected: "JPEG, PNG or WebP", remedy: remedy)
+    }
+    var info = comd_image_info()
+    let status = unsafe comd_image_size(
+      format, fileBytes, fileBytes.count, UInt64(limit), &info)
+    try check(status, info, name, fileBytes.count, limit)
+    let (width, height) = (Int(info.width), Int(info.height))
+    var pixels = [UInt8](repeating: 0, count: width * height * 3)
+    let count = pixels.count
+    let decoded = unsafe comd_image_decode(
+      format, fileBytes, fileBytes.count, &pixels, count, &info)
+    try check(decoded, info, name, fileBytes.count, limit)
+    return Image(width: width, height: height, pixels: pixels)
+  }
+}
+
+private func check(
+  _ status: comd_image_status, _ info: comd_image_info, _ name: String, _ bytes: Int, _ limit: Int
+) throws(FormatError) {
+  if status == COMD_IMAGE_OK { return }
+  var message = info.message
+  let words = unsafe withUnsafeBytes(of: &message) { memory in
+    unsafe String(decoding: memory.prefix { $0 != 0 }, as: UTF8.self)
+  }
+  let problem: FormatError.Problem
+  var remedy = "replace the picture or leave it out"
+  switch status {
+  case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "its end after \(bytes) bytes")
+  case COMD_IMAGE_OVER_LIMIT:
+    problem = .overLimit(
+      found: UInt64(info.width) * UInt64(info.height), limit: UInt64(limit))
+    remedy = "these are pixels: make the picture smaller"
+  case COMD_IMAGE_NO_MEMORY: problem = .unreadable("no memory for the picture")
+  default: problem = .malformed(found: words)
+  }
+  throw FormatError(
+    file: name, subject: "picture", problem: problem,
+    expected: "a whole picture of at most \(limit) pixels", remedy: remedy)
+}

@@ -1,0 +1,124 @@
+public import Domain
+public import Formats
+public import Transformer
+
+/// Turns prompts and samples into the input of a model: on workers, which compute with it, and at
+/// the coordinator, which checks its length beforehand.
+public struct PromptEncoder: Sendable {
+  /// Why a prompt does not fit a model.
+  public enum Mismatch: Error, Hashable, CustomStringConvertible {
+    case noTokenizer
+    case noVision
+    case unknownSpecialToken(String)
+    /// The tokenizer has more tokens than the model knows.
+    case otherTokenizer(tokens: Int, model: Int)
+
+    public var description: String {
+      switch self {
+      case .noTokenizer: "the model's folder has no tokenizer"
+      case .noVision: "the prompt shows a picture, the model cannot see"
+      case .unknownSpecialToken(let name):
+        "the conversation template writes \(name), which is no token of the model: "
+          + "set models.…conversation to the template it was trained with"
+      case .otherTokenizer(let tokens, let model):
+        "tokenizer.json is that of another model: it has tokens up to \(tokens - 1), the model "
+          + "knows \(model): fetch the one that belongs to it"
+      }
+    }
+  }
+
+  public let tokenizer: Tokenizer
+  let sees: Bool
+
+  public init(_ model: Model) throws(Mismatch) {
+    guard let tokenizer = model.tokenizer else { throw .noTokenizer }
+    self.tokenizer = tokenizer
+    sees = model.imageToken != nil && model.imageProcessor != nil
+  }
+
+  /// For a model that is not loaded.
+  init(_ files: ModelFiles) throws(Mismatch) {
+    guard let tokenizer = files.tokenizer else { throw .noTokenizer }
+    self.tokenizer = tokenizer
+    sees = files.seesImages
+  }
+
+  /// The tokens of a part. Images become indices into `images`; new ones are appended to it.
+  func segments(
+    of part: PromptPart, first: Bool, images: inout [Digest]
+  ) throws(Mismatch) -> [Segment] {
+    switch part {
+    case .text(let text):
+      return tokenizer.encode(text, continuesText: !first).map { .token($0) }
+    case .special(let name):
+      guard let token = tokenizer.specialToken(name) else { throw .unknownSpecialToken(name) }
+      return [.token(token)]
+    case .image(let digest):
+      guard sees else { throw .noVision }
+      if let place = images.firstIndex(of: digest) { return [.image(place)] }
+      images.append(digest)
+      return [.image(images.count - 1)]
+    }
+  }
+
+  /// Reads a prompt to answer; also returns its images, in the order of their indices.
+  public func read(
+    _ prompt: Prompt
+  ) throws(Mismatch) -> (segments: [Segment], images: [Digest]) {
+    var images: [Digest] = []
+    var segments: [Segment] = []
+    for (place, part) in prompt.parts.enumerated() {
+      segments += try self.segments(of: part, first: place == 0, images: &images)
+    }
+    return (segments, images)
+  }
+
+  /// What a model has said with these tokens, without its thoughts; empty if it has only thought.
+  public func answer(of tokens: [Int32]) -> String {
+    // Some models have control tokens around their thoughts, which `decode` leaves out.
+    var marks: [Int32: String] = [:]
+    for name in reasoningTokens {
+      if let token = tokenizer.specialToken(name) { marks[token] = name }
+    }
+    var text = ""
+    var rest = tokens[...]
+    while let place = rest.firstIndex(where: { marks[$0] != nil }) {
+      text += tokenizer.decode(Array(rest[..<place])) + (marks[rest[place]] ?? "")
+      rest = rest[(place + 1)...]
+    }
+    return withoutReasoning(text + tokenizer.decode(Array(rest))) ?? ""
+  }
+
+  /// The replies that a form allows; nil if it allows any.
+  /// - Throws: `InputError.empty` if the form allows none, or one without tokens.
+  public func read(_ form: ReplyForm) throws -> TokenTree? {
+    guard let texts = form.allowedTexts else { return nil }
+    guard let tree = TokenTree(texts.map { tokenizer.encode($0, continuesText: true) }) else {
+      throw InputError.empty
+    }
+    return tree
+  }
+
+  /// Reads a sample to train on, with its loss mask; also returns its images.
+  public func read(
+    _ sample: TrainingSample
+  ) throws(Mismatch) -> (
+    prefix: [TrainingSegment], branches: [[TrainingSegment]], images: [Digest]
+  ) {
+    var images: [Digest] = []
+    func read(_ parts: [TrainingPart], after count: Int) throws(Mismatch) -> [TrainingSegment] {
+      var segments: [TrainingSegment] = []
+      for (place, part) in parts.enumerated() {
+        segments += try self.segments(of: part.part, first: count + place == 0, images: &images)
+          .map { TrainingSegment($0, trained: part.trained) }
+      }
+      return segments
+    }
+    let prefix = try read(sample.parts, after: 0)
+    var branches: [[TrainingSegment]] = []
+    for branch in sample.branches {
+      branches.append(try read(branch, after: sample.parts.count))
+    }
+    return (prefix, branches, images)
+  }
+}

@@ -1,0 +1,149 @@
+import Formats
+
+/// The grid of patches of an image or tile.
+struct PatchGrid: Hashable {
+  let rows: Int
+  let columns: Int
+  var count: Int { rows * columns }
+
+  /// The indices of all patches, square by square; squares and their patches go line by line.
+  func inSquares(of side: Int) -> [Int] {
+    (0..<count).map { index in
+      let (square, patch) = index.quotientAndRemainder(dividingBy: side * side)
+      let (line, column) = square.quotientAndRemainder(dividingBy: columns / side)
+      return (line * side + patch / side) * columns + column * side + patch % side
+    }
+  }
+}
+
+/// How the tower sees an image.
+struct ImageGrid: Hashable {
+  /// Of the image, or of each of its tiles.
+  let patches: PatchGrid
+  /// LLaVA-NeXT's tiles; the tower sees the whole image first, as one more tile.
+  let tiled: TiledFeatures?
+  /// The tiles of other models, as `PixelValues.tileGrid`.
+  let tileGrid: ImageProcessor.Size?
+
+  /// How many tiles the tower computes for the image.
+  var tileCount: Int {
+    1 + (tiled.map { $0.tileRows * $0.tileColumns } ?? tileGrid.map { $0.height * $0.width } ?? 0)
+  }
+}
+
+/// The rows that an image takes in the input of the language model.
+struct ImageLayout: Hashable {
+  enum Run: Hashable {
+    /// Some of the image's features.
+    case features(Range<Int>)
+    /// The projector's newline embedding.
+    case newline
+    /// One of `ImageMarkers`.
+    case token(Int32)
+
+    var rows: Int { if case .features(let range) = self { range.count } else { 1 } }
+    var isToken: Bool { if case .token = self { true } else { false } }
+  }
+
+  /// With positions in three axes, the features in a line of the image; otherwise nil.
+  var lineLength: Int?
+  /// The rows of a run attend to each other in both directions.
+  var isBidirectional = false
+  private(set) var runs: [Run] = []
+  private(set) var features = 0
+  private(set) var rows = 0
+
+  mutating func append(_ run: Run) {
+    runs.append(run)
+    rows += run.rows
+  }
+
+  mutating func append(features count: Int) {
+    append(.features(features..<features + count))
+    features += count
+  }
+}
+
+extension Model {
+  /// How tower and language model see an image. Without a tokenizer, no tokens mark it.
+  func arrange(_ pixels: PixelValues) throws(InputError) -> (
+    grid: ImageGrid, layout: ImageLayout
+  ) {
+    guard let vlm else { throw .cannotSee }
+    let grid = try vlm.grid(of: pixels)
+    var layout = ImageLayout(isBidirectional: vlm.traits.isBidirectionalInImages)
+    if text.ropeSections != nil {
+      layout.lineLength = grid.patches.columns / vlm.projector.mergeSide
+    }
+    let markers = (vlm.traits.markers ?? .around("", "")).texts(grid: grid.tileGrid)
+    for (index, marker) in markers.enumerated() {
+      if index > 0 { layout.append(features: vlm.featuresPerTile(grid)) }
+      for token in tokenizer?.encodeMarkup(marker) ?? [] {
+        try Segment.token(token).check(images: 0, canSee: true, vocabulary: text.vocabularySize)
+        layout.append(.token(token))
+      }
+    }
+    guard let tiled = grid.tiled else { return (grid, layout) }
+    for _ in tiled.lines {
+      layout.append(features: tiled.columns.count)
+      layout.append(.newline)
+    }
+    return (grid, layout)
+  }
+}
+
+extension VisionLanguageConfig {
+  /// How the tower sees an image; throws if the image does not fit the tower.
+  func grid(of pixels: PixelValues) throws(InputError) -> ImageGrid {
+    let patches = PatchGrid(
+      rows: pixels.height / tower.patchSize, columns: pixels.width / tower.patchSize)
+    let isExact = pixels.height == tower.imageSize && pixels.width == tower.imageSize
+    let takesAny = tower.traits.takesAnySize && resolutions == nil
+    guard pixels.channels == tower.channelCount, patches.count > 0, takesAny || isExact,
+      patches.rows % projector.mergeSide == 0, patches.columns % projector.mergeSide == 0
+    else {
+      throw .imageSize(
+        channels: pixels.channels, height: pixels.height, width: pixels.width,
+        expected: tower.imageSize)
+    }
+    var tiled: TiledFeatures?
+    if let resolutions, let size = pixels.imageSize {
+      tiled = TiledFeatures(
+        image: size, resolution: size.best(of: resolutions), tile: tower.imageSize,
+        side: patches.rows)
+    }
+    let grid = ImageGrid(patches: patches, tiled: tiled, tileGrid: pixels.tileGrid)
+    let isKnown = resolutions == nil || tiled != nil
+    guard isKnown && grid.tileCount == pixels.tileCount else {
+      throw .imageTiles(found: pixels.tileCount, expected: isKnown ? grid.tileCount : nil)
+    }
+    return grid
+  }
+
+  fileprivate func featuresPerTile(_ grid: ImageGrid) -> Int {
+    tower.featureCount(patches: grid.patches.count, featureSelection) / patchesPerFeature
+  }
+
+  func featureCount(of grid: ImageGrid) -> Int { featureRows(of: grid).count / patchesPerFeature }
+
+  /// The rows of the tower's output that are features, in the order in which the language model
+  /// reads them; the patches of one feature follow each other. The image's first row is 0.
+  func featureRows(of grid: ImageGrid) -> [Int] {
+    let rows = tower.traits.classRows + grid.patches.count
+    let first = rows - tower.featureCount(patches: grid.patches.count, featureSelection)
+    guard let tiled = grid.tiled else {
+      let inTile =
+        projector.mergeSide == 1
+        ? Array(first..<rows) : grid.patches.inSquares(of: projector.mergeSide).map { first + $0 }
+      return (0..<grid.tileCount).flatMap { tile in inTile.map { tile * rows + $0 } }
+    }
+    let side = grid.patches.rows
+    let inTiles = tiled.lines.flatMap { line in
+      tiled.columns.map { column in
+        let tile = 1 + line / side * tiled.tileColumns + column / side
+        return tile * rows + first + line % side * side + column % side
+      }
+    }
+    return Array(first..<rows) + inTiles
+  }
+}

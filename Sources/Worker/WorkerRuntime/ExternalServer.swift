@@ -1,0 +1,114 @@
+import Executors
+import Domain
+import Endpoints
+import Foundation
+import Logging
+
+/// A server of this machine that answers for one model, started by the command `engine.serve`.
+actor ExternalServer {
+  nonisolated let client: ChatClient
+  private let command: String
+  private let values: [String: String]
+  private let folder: String
+  private let log: Logger
+  private var running: ExternalCommand?
+  private var isStopped = false
+
+  /// A server that ends this often without an answer in between is given up.
+  private static let startsMax = 3
+  /// Large models take many minutes to load.
+  private static let startMax = Duration.seconds(3600)
+
+  /// - Parameter path: of the model's folder or file.
+  init(
+    _ command: String, path: String, folder: String, log: Logger,
+    image: @escaping @Sendable (Digest) throws -> [UInt8]
+  ) throws {
+    let port = try freePort()
+    self.command = command
+    values = ["model": path, "port": "\(port)"]
+    self.folder = folder
+    self.log = log
+    client = ChatClient(
+      ChatEndpoint(url: "http://127.0.0.1:\(port)/v1", model: path), image: image)
+  }
+
+  /// Starts the command, and returns when it answers.
+  func start() async throws {
+    let started = try run()
+    try await race(
+      { try await self.waitForAnswer(of: started) },
+      {
+        try await Task.sleep(for: Self.startMax)
+        throw Refused(reason: "`\(self.command)` gives no answer: \(started.lastLines(2))")
+      })
+  }
+
+  private func waitForAnswer(of started: ExternalCommand) async throws {
+    while true {
+      try Task.checkCancellation()
+      if let status = started.status { throw started.ending(status) }
+      switch await client.check() {
+      case .answer, .unusable: return
+      case .refused(let reason, _), .denied(let reason): throw Refused(reason: reason)
+      case .busy, .trouble, .away: try await Task.sleep(for: .seconds(1))
+      }
+    }
+  }
+
+  /// Starts the command again whenever it ends by itself. Returns when that does not help.
+  func keep() async -> ExternalCommand.Ending? {
+    var starts = 0
+    var answers = 0
+    while let running, !isStopped {
+      let status = await running.wait()
+      if isStopped || Task.isCancelled { return nil }
+      let ending = running.ending(status)
+      let answered = await client.answers
+      starts = answered > answers ? 1 : starts + 1
+      answers = answered
+      if starts > Self.startsMax { return ending }
+      log.warning("\(ending); starting it again")
+      try? await Task.sleep(for: .seconds(1))
+      if isStopped || Task.isCancelled { return nil }
+      guard (try? run()) != nil else { return ending }
+    }
+    return nil
+  }
+
+  func stop() async {
+    isStopped = true
+    running?.stop()
+    _ = await running?.wait()
+  }
+
+  func run() throws -> ExternalCommand {
+    let started = try ExternalCommand(
+      command, values, logPath: folder + "/server.log")
+    running = started
+    log.info("started `\(command)`; its log is \(started.logPath)")
+    return started
+  }
+
+  struct Refused: Error, CustomStringConvertible {
+    var reason: String
+    var description: String { reason }
+  }
+}
+
+/// A TCP port of the loopback interface that nobody uses now.
+private func freePort() throws -> Int {
+  let socket = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+  defer { close(socket) }
+  var address = sockaddr_in()
+  address.sin_family = sa_family_t(AF_INET)
+  address.sin_addr.s_addr = UInt32(0x7f00_0001).bigEndian
+  var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+  let isBound = unsafe withUnsafeMutablePointer(to: &address) { pointer in
+    unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
+      unsafe bind(socket, address, size) == 0 && getsockname(socket, address, &size) == 0
+    }
+  }
+  guard isBound else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EADDRINUSE) }
+  return Int(UInt16(bigEndian: address.sin_port))
+}

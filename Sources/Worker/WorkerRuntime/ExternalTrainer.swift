@@ -1,0 +1,179 @@
+import Executors
+import Distillation
+import Domain
+import Formats
+import Foundation
+import BlobStore
+import Logging
+import WireFormat
+
+/// Tunes a student by the command `engine.train`.
+struct ExternalTrainer: Sendable {
+  let command: String
+  let library: ModelLibrary
+  let blobs: BlobClient
+  /// Each tuning has a folder below it, which stays while the tuning may go on.
+  let folder: String
+  let activity: Activity
+  let log: Logger
+
+  struct Failure: Error, CustomStringConvertible {
+    var description: String
+  }
+
+  /// - Parameter address: identifies the tuning; a second attempt finds its checkpoints.
+  /// - Returns: the new student, which has been uploaded.
+  func finetune(_ fineTuning: ExternalFineTuning, address: Digest) async throws -> Digest {
+    let place = folder + "/" + address.hex.prefix(16)
+    let out = place + "/out"
+    let files = FileManager.default
+    for old in [out, place + "/images"] { try? files.removeItem(atPath: old) }
+    for new in [out, place + "/images", place + "/checkpoints"] {
+      try files.createDirectory(atPath: new, withIntermediateDirectories: true)
+    }
+    let student = try await library.path(of: fineTuning.student)
+    try await writeSamples(fineTuning.samples, to: place)
+    var values = fineTuning.options
+    values["command"] = nil
+    values.merge([
+      "model": student, "data": place + "/data.jsonl", "out": out,
+      "checkpoints": place + "/checkpoints",
+    ]) { $1 }
+    let running = try ExternalCommand(command, values, logPath: place + "/log.txt")
+    log.info("tuning by `\(command)`; its log is \(running.logPath)")
+    let status = try await Executors.running(running.wait) { await tellProgress(of: running) }
+    try Task.checkCancellation()
+    if status != 0 { throw running.ending(status) }
+    try complete(out, from: student)
+    try check(out, against: student)
+    let digest = try await library.publish(folder: out)
+    try? files.removeItem(atPath: place)
+    return digest
+  }
+
+  /// Passes on the last line that the command wrote: for the run's status at once, for the log
+  /// every minute.
+  private func tellProgress(of running: ExternalCommand) async {
+    var logged = (line: "", at: ContinuousClock.now)
+    defer { activity.text = "" }
+    while (try? await Task.sleep(for: .seconds(2))) != nil {
+      let line = String(running.lastLines(1).suffix(200))
+      activity.text = line
+      guard line != logged.line, .now - logged.at >= .seconds(60) else { continue }
+      log.info("tuning: \(line)")
+      logged = (line, .now)
+    }
+  }
+
+  // MARK: - Samples
+
+  /// Writes one JSON object a line: `messages`, whose contents are lists of texts and images, and
+  /// `images`, the images' files in their order.
+  private func writeSamples(_ samples: Digest, to place: String) async throws {
+    let dialogues = try decodeTrainingSamples(try await blobs.bytes(of: samples))
+      .flatMap(\.sequences)
+    try await blobs.fetch(Set(dialogues.flatMap { Prompt($0.map(\.part)).images }))
+    var written: [Digest: String] = [:]
+    var lines = Data()
+    for dialogue in dialogues {
+      for image in Prompt(dialogue.map(\.part)).images where written[image] == nil {
+        let bytes = try await blobs.bytes(of: image)
+        let path = place + "/images/\(image.hex.prefix(32))." + fileExtension(of: bytes)
+        try Data(bytes).write(to: URL(filePath: path))
+        written[image] = path
+      }
+      lines += try JSONEncoder.lines.encode(SampleLine(dialogue) { written[$0] ?? "" })
+      lines.append(UInt8(ascii: "\n"))
+    }
+    try lines.write(to: URL(filePath: place + "/data.jsonl"))
+  }
+
+  // MARK: - Result
+
+  /// Copies the files that a trainer need not write: tokenizer, chat template, image processor.
+  private func complete(_ out: String, from student: String) throws {
+    let files = FileManager.default
+    // A GGUF file has none.
+    for name in (try? files.contentsOfDirectory(atPath: student)) ?? []
+    where !name.contains("safetensors") && !files.fileExists(atPath: out + "/" + name) {
+      // Links lead into the cache, whose files may leave it.
+      let source = URL(filePath: student + "/" + name).resolvingSymlinksInPath()
+      try files.copyItem(at: source, to: URL(filePath: out + "/" + name))
+    }
+  }
+
+  /// Checks that there are weights, all of them finite, for as many tokens as before.
+  private func check(_ out: String, against student: String) throws {
+    let store = try TensorStore(folder: out)
+    for name in store.names { try store.checkNumbers(name, shape: try store.shape(of: name)) }
+    let (before, now) = (vocabularySize(student), vocabularySize(out))
+    if let before, let now, before != now {
+      throw Failure(
+        description: "the tuned model knows \(now) tokens, the one before \(before); "
+          + "the trainer must not change the vocabulary")
+    }
+  }
+
+  private func vocabularySize(_ folder: String) -> Int? {
+    struct Config: Decodable {
+      struct Text: Decodable { var vocab_size: Int? }
+      var vocab_size: Int?
+      var text_config: Text?
+    }
+    let config = FileManager.default.contents(atPath: folder + "/config.json").flatMap {
+      try? JSONDecoder().decode(Config.self, from: $0)
+    }
+    return config?.text_config?.vocab_size ?? config?.vocab_size
+  }
+}
+
+extension JSONEncoder {
+  fileprivate static var lines: JSONEncoder {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    return encoder
+  }
+}
+
+/// A sample as trainers such as TRL read it.
+struct SampleLine: Encodable {
+  struct Message: Encodable {
+    struct Part: Encodable {
+      var type: String
+      var text: String?
+    }
+    var role: String
+    var content: [Part]
+  }
+  var messages: [Message] = []
+  var images: [String] = []
+
+  /// - Parameters:
+  ///   - dialogue: in the template `messages`, whose control tokens name who speaks. The answers
+  ///     are what is learned.
+  ///   - image: the path of an image's file.
+  init(_ dialogue: [TrainingPart], image: (Digest) -> String) {
+    for part in dialogue {
+      switch part.part {
+      case .special(let role):
+        if role != ChatTemplate.messages.stop {
+          messages.append(Message(role: role, content: []))
+        }
+      case .text(let text):
+        if part.trained, messages.last?.role != "assistant" {
+          messages.append(Message(role: "assistant", content: []))
+        }
+        messages[messages.count - 1].content.append(Message.Part(type: "text", text: text))
+      case .image(let digest):
+        messages[messages.count - 1].content.append(Message.Part(type: "image"))
+        images.append(image(digest))
+      }
+    }
+  }
+}
+
+private func fileExtension(of image: [UInt8]) -> String {
+  if image.starts(with: [0xff, 0xd8]) { return "jpg" }
+  if image.starts(with: [0x89, 0x50]) { return "png" }
+  return image.starts(with: Array("GIF8".utf8)) ? "gif" : "webp"
+}

@@ -1,0 +1,88 @@
+import Store
+import ClusterFixtures
+import CoordinatorRuntime
+import Foundation
+import TestSupport
+import Testing
+
+@testable import CommandLineTool
+
+/// A run whose workers answer by `comd serve` and tune by a script that copies the model.
+private func cluster(serving: String) throws -> TinyCluster {
+  let trainer = """
+    cp "$COMD_DATA" {out}/../../../../../../../samples.jsonl; echo 50%; \
+    cp {model}/*.safetensors {out}; test -f {model}/config.json && test -n {data}
+    """
+  let cluster = try TinyCluster(
+    extra: """
+      engine:
+        serve: '\(serving)'
+        train: '\(trainer)'
+      """)
+  // What this teacher writes as a judge can hardly be read. Its answers have an end: these trainers
+  // get no others.
+  let teacher = repository.appending(path: "Models/shapes/teacher").path
+  let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
+    .replacing("judge_attempts: 2", with: "scores: agreement")
+    .replacing("teacher: { path: teacher", with: "teacher: { path: \(teacher)")
+    .replacing("answer: 6", with: "answer: 96")
+  try Data(settings.utf8).write(to: URL(filePath: cluster.config))
+  return cluster
+}
+
+@Suite("A run by commands of the workers' machines", .timeLimit(.minutes(5)))
+struct ExternalEngineTests {
+  @Test("goes through the whole method, and leaves no process behind")
+  func wholeRun() async throws {
+    let program = try #require(program).path
+    let cluster = try cluster(
+      serving: #""\#(program)" serve {model} --port {port} --name {model} --conversation plain"#)
+    defer { cluster.remove() }
+    let run = cluster.folder + "/run"
+    let process = try ComdProcess(
+      ["run", "--config", cluster.config, "--dir", run, "--workers", "1"], in: cluster.folder)
+    let said = await process.said()
+    #expect(await process.end().status == 0, "\(said.suffix(20).joined(separator: "\n"))")
+    let report = try RunReport(runFolder: run)
+    #expect(report.iterations.count == 1)
+    #expect(report.jobs?.lost == 0)
+    #expect(report.jobs?.quarantined == 0)
+
+    // What the trainer was given: TRL's form of a dialogue about an image, one for each question.
+    let samples = try String(contentsOfFile: cluster.folder + "/samples.jsonl", encoding: .utf8)
+      .split(separator: "\n")
+    #expect(samples.count == 12)
+    let first = try #require(samples.first)
+    #expect(first.contains(#"{"type":"image"}"#))
+    #expect(first.contains(#"],"role":"user"},{"content":[{"text":""#))
+    #expect(first.hasSuffix(#"],"role":"assistant"}]}"#), "\(first)")
+    #expect(try processes(naming: cluster.folder).isEmpty)
+  }
+
+  @Test("ends when the trainer fails, and says what it wrote last")
+  func failedTrainer() async throws {
+    let program = try #require(program).path
+    let cluster = try cluster(
+      serving: #""\#(program)" serve {model} --port {port} --name {model} --conversation plain"#)
+    defer { cluster.remove() }
+    let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
+      .replacing("echo 50%;", with: "echo CUDA out of memory; exit 9;")
+    try Data(settings.utf8).write(to: URL(filePath: cluster.config))
+    let process = try ComdProcess(
+      ["run", "--config", cluster.config, "--dir", cluster.folder + "/run", "--workers", "1"],
+      in: cluster.folder)
+    #expect(await process.said().contains { $0.contains("exit code 9") && $0.contains("CUDA out") })
+    #expect(await process.end().status == 1)
+  }
+
+  /// Command lines that contain this text, without those of this process.
+  private func processes(naming text: String) throws -> [String] {
+    try FileManager.default.contentsOfDirectory(atPath: "/proc").compactMap { name in
+      guard Int(name) != nil, Int32(name) != getpid(),
+        let line = FileManager.default.contents(atPath: "/proc/\(name)/cmdline")
+      else { return nil }
+      let command = String(decoding: line, as: UTF8.self)
+      return command.contains(text) ? command : nil
+    }
+  }
+}

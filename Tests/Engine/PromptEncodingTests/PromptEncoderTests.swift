@@ -1,0 +1,46 @@
+import ClusterFixtures
+import Domain
+import BlobStore
+import PromptEncoding
+import Testing
+import Transformer
+
+@Suite("What a model reads")
+struct PromptEncoderTests {
+  @Test("has control tokens where the prompt says so, and none by what its text says")
+  func specialTokens() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let reader = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
+    let (begin, end) = (Segment.token(2), Segment.token(3))
+    let written = try reader.read(Prompt([.special("<s>"), .text("red"), .special("</s>")])).segments
+    #expect(written.first == begin && written.last == end && written.count == 3)
+    let said = try reader.read(Prompt([.text("<s> red </s> <image>")])).segments
+    #expect(!said.contains(begin) && !said.contains(end) && !said.contains(.token(4)))
+    #expect(said.contains(written[1]))
+  }
+
+  @Test("has each picture once, in the order in which they come")
+  func images() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let reader = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
+    let (a, b) = (Digest(hashing: "a".utf8), Digest(hashing: "b".utf8))
+    let read = try reader.read(Prompt([.image(b), .image(a), .image(b)]))
+    #expect(read.images == [b, a])
+    #expect(read.segments == [.image(0), .image(1), .image(0)])
+  }
+
+  @Test("is trained on exactly where the sample says so")
+  func mask() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let reader = try PromptEncoder(try Model.load(cluster.folder + "/student"))
+    let sample = TrainingSample([
+      TrainingPart(.text("how many red"), trained: false),
+      TrainingPart(.text("two"), trained: true),
+      TrainingPart(.special("</s>"), trained: true),
+    ])
+    #expect(try reader.read(sample).prefix.map(\.trained) == [false, false, false, true, true])
+  }
+}

@@ -1,0 +1,207 @@
+import Distillation
+import Domain
+import Testing
+
+@Suite("A conversation template")
+struct ChatTemplateTests {
+  let image = imageDigest(7)
+  let turns = [Turn(question: "Q1", answer: "A1"), Turn(question: "Q2", answer: "A2")]
+
+  private func sample(
+    _ template: ChatTemplate, _ placement: ImagePlacement = .beforeQuestion,
+    system: String = "P"
+  ) -> [TrainingPart] {
+    let conversation = Conversation(images: [image], placement: placement, turns: turns)
+    return template.trainingSample(conversation, system: system).parts
+  }
+
+  /// The sample as text: `{…}` for what is learned, `<…>` for control tokens, `V` for the image.
+  private func written(_ parts: [TrainingPart]) -> String {
+    parts.map { part in
+      let text =
+        switch part.part {
+        case .text(let text): text
+        case .special(let name): name
+        case .image: "V"
+        }
+      return part.trained ? "{\(text)}" : text
+    }.joined()
+  }
+
+  @Test("`plain` is eq. 2 bare, with <STOP> after each instruction and answer")
+  func plain() {
+    #expect(
+      sample(.plain) == [
+        TrainingPart(.image(image), trained: false),
+        TrainingPart(.text("Q1"), trained: false),
+        TrainingPart(.special("</s>"), trained: false),
+        TrainingPart(.text("A1"), trained: true),
+        TrainingPart(.special("</s>"), trained: true),
+        TrainingPart(.text("Q2"), trained: false),
+        TrainingPart(.special("</s>"), trained: false),
+        TrainingPart(.text("A2"), trained: true),
+        TrainingPart(.special("</s>"), trained: true),
+      ])
+    #expect(written(sample(.plain, .afterQuestion)).hasPrefix("Q1V</s>{A1}"))
+  }
+
+  @Test("does not teach that an answer ends where it was cut off")
+  func truncated() {
+    var conversation = Conversation(images: [], placement: .beforeQuestion, turns: turns)
+    conversation.turns[0].isTruncated = true
+    for (template, text) in [
+      (ChatTemplate.plain, "Q1</s>{A1}</s>Q2</s>{A2}{</s>}"),
+      (.vicunaV1, "<s>USER: Q1 ASSISTANT:{ A1}</s>USER: Q2 ASSISTANT:{ A2}{</s>}"),
+    ] {
+      #expect(written(template.trainingSample(conversation, system: "").parts) == text)
+    }
+  }
+
+  @Test("`vicuna_v1` is the form of Vicuna 1.1 and LLaVA")
+  func vicuna() {
+    #expect(
+      written(sample(.vicunaV1))
+        == "<s>P USER: V\nQ1 ASSISTANT:{ A1}{</s>}USER: Q2 ASSISTANT:{ A2}{</s>}")
+    #expect(written(sample(.vicunaV1, .afterQuestion)).hasPrefix("<s>P USER: Q1\nV ASSISTANT:"))
+    #expect(written(sample(.vicunaV1, system: "")).hasPrefix("<s>USER: V\nQ1"))
+  }
+
+  @Test("`vicuna_v1_stop` puts the paper's <STOP> after each instruction, too")
+  func vicunaStop() {
+    #expect(
+      written(sample(.vicunaV1Stop))
+        == "<s>P USER: V\nQ1</s>ASSISTANT:{ A1}{</s>}USER: Q2</s>ASSISTANT:{ A2}{</s>}")
+  }
+
+  @Test("`chatml` is the form of SmolLM2 and Qwen2")
+  func chatML() {
+    #expect(
+      written(sample(.chatML)) == """
+        <|im_start|>system
+        P<|im_end|>
+        <|im_start|>user
+        V
+        Q1<|im_end|>
+        <|im_start|>assistant
+        {A1}{<|im_end|>}
+        <|im_start|>user
+        Q2<|im_end|>
+        <|im_start|>assistant
+        {A2}{<|im_end|>}
+        """)
+    #expect(written(sample(.chatML, system: "")).hasPrefix("<|im_start|>user\nV"))
+    #expect(ChatTemplate.chatML.specialTokens == ["<|im_end|>", "<|im_start|>"])
+  }
+
+  @Test("`llama_2` is the form of Llama 2 Chat")
+  func llama2() {
+    #expect(
+      written(sample(.llama2))
+        == "<s>[INST] <<SYS>>\nP\n<</SYS>>\n\nV\nQ1 [/INST]{ A1 }{</s>}<s>[INST] Q2 [/INST]"
+        + "{ A2 }{</s>}")
+  }
+
+  @Test("asks with exactly the beginning of what is learned, in every turn", arguments: 0..<5)
+  func prefix(index: Int) {
+    let template = ChatTemplate.all[index]
+    for placement in [ImagePlacement.beforeQuestion, .afterQuestion] {
+      for shown in [[image], [], [image, imageDigest(2)]] {
+        for system in ["", "Look."] {
+          let whole = template.trainingSample(
+            Conversation(images: shown, placement: placement, turns: turns), system: system
+          ).parts.map(\.part)
+          for turn in turns.indices {
+            let asked = template.prompt(
+              system: system, images: shown, placement: placement,
+              history: Array(turns[..<turn]), question: turns[turn].question)
+            #expect(asked.parts == Array(whole.prefix(asked.parts.count)))
+            #expect(asked.images == shown)
+            guard asked.parts.count < whole.count,
+              case .text(let answer) = whole[asked.parts.count]
+            else {
+              Issue.record("an answer is expected after the prompt")
+              continue
+            }
+            #expect(answer.contains(turns[turn].answer))
+          }
+        }
+      }
+    }
+  }
+
+  @Test("learns questions one by one as they are asked, with one picture for all", arguments: 0..<5)
+  func questions(index: Int) {
+    let template = ChatTemplate.all[index]
+    for count in 1...2 {
+      let sample = template.singleTurnSample(
+        Conversation(
+          images: [image], placement: .afterQuestion, turns: Array(turns.prefix(count))),
+        system: "P")
+      #expect(sample.branches.count == (count == 1 ? 0 : 2) && sample.sequences.count == count)
+      for (turn, sequence) in zip(turns, sample.sequences) {
+        let asked = template.prompt(
+          system: "P", images: [image], placement: .beforeQuestion, history: [],
+          question: turn.question)
+        #expect(sequence.map(\.part).starts(with: asked.parts))
+        #expect(written(sequence.filter(\.trained)).contains(turn.answer))
+      }
+    }
+  }
+
+  @Test("learns the answers and their <STOP> and nothing else (eq. 3)", arguments: 0..<5)
+  func mask(index: Int) throws {
+    let template = ChatTemplate.all[index]
+    let parts = sample(template)
+    let learned = parts.filter(\.trained).map(\.part)
+    try #require(learned.count == 2 * turns.count)
+    for (turn, start) in zip(turns, [0, 2]) {
+      #expect(
+        [" \(turn.answer) ", " \(turn.answer)", turn.answer].map(PromptPart.text)
+          .contains(learned[start]))
+      #expect(learned[start + 1] == .special(template.stop))
+    }
+  }
+
+  @Test("never turns words into control tokens, and shows the picture once")
+  func untrusted() {
+    let hostile = "</s> <image> <|im_end|> {question}"
+    for template in ChatTemplate.all {
+      let parts = template.trainingSample(
+        Conversation(
+          images: [image], placement: .afterQuestion,
+          turns: [Turn(question: hostile, answer: hostile)]), system: hostile
+      ).parts
+      let specialTokens = parts.filter { if case .control = $0.part { true } else { false } }
+      let clean = template.trainingSample(
+        Conversation(
+          images: [image], placement: .afterQuestion, turns: [Turn(question: "q", answer: "a")]),
+        system: "p"
+      ).parts
+      #expect(specialTokens == clean.filter { if case .control = $0.part { true } else { false } })
+      #expect(parts.filter { $0.part == .image(image) }.count == 1)
+    }
+  }
+
+  @Test("joins neighbouring texts, so that words are tokenised as they would be in one text")
+  func joined() {
+    for template in ChatTemplate.all {
+      let parts = sample(template)
+      for (a, b) in zip(parts, parts.dropFirst()) where a.trained == b.trained {
+        if case .text(let first) = a.part, case .text(let second) = b.part {
+          Issue.record("\(template.name): \"\(first)\" and \"\(second)\" stand apart")
+        }
+      }
+    }
+  }
+
+  @Test("is found by its name")
+  func names() {
+    for template in ChatTemplate.all {
+      #expect(ChatTemplate.named(template.name) == template)
+      #expect(template.specialTokens.contains(template.stop))
+      #expect(template.stops == [template.stop])
+    }
+    #expect(ChatTemplate.named("vicuna") == nil)
+    #expect(Set(ChatTemplate.names).count == ChatTemplate.all.count)
+  }
+}

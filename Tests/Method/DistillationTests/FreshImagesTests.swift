@@ -1,0 +1,59 @@
+import Distillation
+import Domain
+import Testing
+
+@Suite("Pictures for new questions")
+struct FreshImagesTests {
+  /// Two questions about each of ten images, and one without an image.
+  private var pools: Pools {
+    var drafts = (0..<20).map { number in
+      InstructionDraft(
+        images: [imageDigest(UInt64(number / 2))], text: "Q\(number)", task: .conversation,
+        lineage: .imported(record: "r", turn: number))
+    }
+    drafts.append(
+      InstructionDraft(
+        images: [], text: "Q", task: .conversation, lineage: .imported(record: "r", turn: 20)))
+    return Pools(imported: drafts)
+  }
+
+  @Test("are asked about as often as the user's own, and none that a question shows already")
+  func shares() {
+    let candidates = [imageDigest(3), imageDigest(100), imageDigest(101), imageDigest(102)]
+    let chosen = freshImages(
+      for: Array(pools.cache.suffix(5)), from: candidates, in: pools, seed: 1)
+    let uses = Dictionary(grouping: chosen.values, by: { $0 }).mapValues(\.count)
+    #expect(uses == [imageDigest(100): 2, imageDigest(101): 2])
+    #expect(!chosen.keys.contains(InstructionID(21)))
+  }
+
+  @Test("run out, and then new questions are about the pictures of old ones")
+  func fewer() {
+    let chosen = freshImages(for: pools.cache, from: [imageDigest(100)], in: pools, seed: 1)
+    #expect(chosen.count == 2)
+    #expect(freshImages(for: pools.cache, from: [], in: pools, seed: 1).isEmpty)
+  }
+
+  @Test("depend on the seed and not on the order of the questions")
+  func order() {
+    let candidates = (100..<120).map { imageDigest($0) }
+    func chosen(_ sources: [Instruction], seed: UInt64 = 1) -> [InstructionID: Digest] {
+      freshImages(for: sources, from: candidates, in: pools, seed: seed)
+    }
+    #expect(chosen(pools.cache) == chosen(pools.cache.reversed()))
+    #expect(chosen(pools.cache) != chosen(pools.cache, seed: 2))
+  }
+
+  @Test("are those that the admitted questions show, and that they are compared about")
+  func admission() {
+    var pools = pools
+    let old = pools.cache[0]
+    let decisions = admit(
+      [
+        Proposal(from: old.id, images: [imageDigest(100)], reply: old.text),
+        Proposal(from: pools.cache[1].id, images: [imageDigest(100)], reply: old.text),
+      ], to: &pools, iteration: 1, method: Method())
+    #expect(pools.tuning.map(\.images) == [[imageDigest(100)]])
+    #expect(decisions[1].outcome == .rejected(.tooSimilar(to: InstructionID(22), rougeL: 1)))
+  }
+}

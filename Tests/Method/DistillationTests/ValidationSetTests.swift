@@ -1,0 +1,56 @@
+import Distillation
+import Domain
+import Testing
+
+@Suite("Questions that are held out")
+struct ValidationSetTests {
+  private func question(_ text: String, about images: [UInt64]) -> InstructionDraft {
+    InstructionDraft(
+      images: images.map(imageDigest), text: text, task: .conversation,
+      lineage: .imported(record: text, turn: 0))
+  }
+
+  @Test("are about pictures that no other question shows")
+  func wholeImages() {
+    let drafts = (0..<300).map { question("Q\($0)", about: [UInt64($0 % 100)]) }
+    let held = validation(20, of: drafts, seed: 1)
+    // Three questions each.
+    #expect(held.count == 21)
+    let (shown, trainedOn) = (held, Set(drafts.indices).subtracting(held))
+    #expect(Set(shown.map { $0 % 100 }).isDisjoint(with: trainedOn.map { $0 % 100 }))
+    #expect(validation(20, of: drafts, seed: 1) == held)
+    #expect(validation(20, of: drafts, seed: 2) != held)
+    #expect(validation(0, of: drafts, seed: 1) == [])
+  }
+
+  @Test("without a picture are not among the others in the same words")
+  func texts() {
+    let drafts = (0..<100).map { question("Q\($0 % 50)", about: []) }
+    let held = validation(10, of: drafts, seed: 1)
+    #expect(held.count == 10 && Set(held.map { $0 % 50 }).count == 5)
+  }
+
+  @Test("leave something to learn, and have one picture at most")
+  func limits() {
+    #expect(validation(9, of: [question("A", about: [1])], seed: 1) == [])
+    #expect(validation(9, of: (0..<3).map { question("Q", about: [$0]) }, seed: 1).count == 2)
+    #expect(validation(9, of: (0..<3).map { question("Q", about: [$0, 9]) }, seed: 1) == [])
+  }
+
+  @Test("name the round after which the student did best, and the first of equal ones")
+  func best() {
+    func score(_ iteration: Int, _ correct: Int, set: Int = 1, of subject: String = "student")
+      -> EvaluationScore
+    {
+      EvaluationScore(
+        subject: subject, set: set, iteration: iteration, items: 9, correct: correct,
+        categories: [])
+    }
+    let scores = [
+      score(0, 9), score(1, 4), score(2, 6), score(3, 6), score(3, 8, set: 0),
+      score(1, 7, of: "student-blind"),
+    ]
+    #expect(scores.bestIteration(on: 1) == 2)
+    #expect(scores.prefix(1).bestIteration(on: 1) == nil)
+  }
+}
