@@ -58,7 +58,8 @@ def link_rate(network, mib):
         stdout=subprocess.PIPE, text=True)  # fmt: skip
     sender.stdout.readline()
     rate = subprocess.check_output(
-        in_node(network, NEWCOMER, sys.executable, "-c", TAKER, network.address(1)), text=True)
+        in_node(network, NEWCOMER, sys.executable, "-c", TAKER, network.address(1)), text=True
+    )
     sender.wait()
     return float(rate)
 
@@ -67,7 +68,9 @@ def sent_bytes(network, node):
     """Bytes that a node has sent over its link."""
     return int(
         subprocess.check_output(
-            in_node(network, node, "cat", "/sys/class/net/eth0/statistics/tx_bytes")))
+            in_node(network, node, "cat", "/sys/class/net/eth0/statistics/tx_bytes")
+        )
+    )
 
 
 def teacher(folder, mib):
@@ -105,7 +108,9 @@ class Run:
         with open(self.folder / f"node{node}.log", "wb") as log:
             self.processes.append(
                 subprocess.Popen(
-                    in_node(self.network, node, "nice", self.comd, *words), stdout=log, stderr=log))
+                    in_node(self.network, node, "nice", self.comd, *words), stdout=log, stderr=log
+                )
+            )
 
     def start_worker(self, node):
         self.start(node, "worker", "--access", str(self.folder / f"keys/workers/w{node}.access"),

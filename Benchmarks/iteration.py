@@ -43,25 +43,41 @@ def make_models(comd, work):
         folder = TOP / ".build/bench" / name
         if not folder.exists():
             folder.parent.mkdir(parents=True, exist_ok=True)
-            subprocess.run([comd, "model", *command, f"--out={folder}"], check=True, stdout=sys.stderr)
+            subprocess.run(
+                [comd, "model", *command, f"--out={folder}"], check=True, stdout=sys.stderr
+            )
         return {"path": str(folder), "conversation": "chatml"}
 
     if work == "text":
         teacher = pathlib.Path(os.environ.get("COMD_MODELS_DIR", TOP / "models"), TEACHER).resolve()
-        return {"teacher": {"path": str(teacher), "precision": "int8"}, "student": made("smollm2", "convert", STUDENT)}
+        return {
+            "teacher": {"path": str(teacher), "precision": "int8"},
+            "student": made("smollm2", "convert", STUDENT),
+        }
     # The projectors are untrained, which takes the same time.
-    parts = ["assemble", f"--language={STUDENT}", f"--vision={TOWER}", "--image-token=<|endoftext|>"]
+    parts = [
+        "assemble",
+        f"--language={STUDENT}",
+        f"--vision={TOWER}",
+        "--image-token=<|endoftext|>",
+    ]
     # With the same tower, the student would find the teacher's features in comd's cache.
-    return {role: made(f"seeing-{role}", *parts, f"--feature-layer={layer}") for role, layer in [("teacher", -1), ("student", -2)]}
+    return {
+        role: made(f"seeing-{role}", *parts, f"--feature-layer={layer}")
+        for role, layer in [("teacher", -1), ("student", -2)]
+    }
 
 
 def write_settings(chosen, folder):
     """Writes questions and cluster.yaml; returns the models and the pictures by their digests."""
     data = pathlib.Path(os.environ.get("COMD_DATA_DIR", TOP / "data"), "scienceqa").resolve()
     items = map(json.loads, (data / "test_4241.jsonl").read_text().splitlines())
-    items = [item for item in items if bool(item.get("image")) == (chosen.work == "pictures")][: chosen.questions]
+    items = [item for item in items if bool(item.get("image")) == (chosen.work == "pictures")][
+        : chosen.questions
+    ]
     questions = [
-        {"conversations": [{"from": "human", "value": item["question"]}]} | {key: item[key] for key in ["image"] if item.get(key)}
+        {"conversations": [{"from": "human", "value": item["question"]}]}
+        | {key: item[key] for key in ["image"] if item.get(key)}
         for item in items
     ]
     (folder / "questions.json").write_text(json.dumps(questions))
@@ -79,7 +95,9 @@ def run_comd(comd, settings, run):
     """Runs until the new questions are written; the seconds of each phase."""
     command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1"]
     started = time.time()
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    process = subprocess.Popen(
+        command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True
+    )
     lines = []
     for line in process.stderr:
         lines.append(line)
@@ -87,7 +105,9 @@ def run_comd(comd, settings, run):
             process.send_signal(signal.SIGTERM)
     process.wait()
     with sqlite3.connect(run / "run.sqlite") as store:
-        begun = store.execute("SELECT subject, at FROM events WHERE kind = 'phase' ORDER BY id").fetchall()
+        begun = store.execute(
+            "SELECT subject, at FROM events WHERE kind = 'phase' ORDER BY id"
+        ).fetchall()
     seconds = {name: (end - start) / 1000 for (name, start), (_, end) in zip(begun, begun[1:])}
     if "augmenting 1" not in seconds:
         sys.exit("".join(lines[-20:]))
@@ -119,26 +139,55 @@ def requests_of(run, pictures):
         ).fetchall()
     requests = {role: [] for role in PURPOSES}
     for purpose, question, request, read, written, text in rows:
-        asked = prompt_of(request, pictures) | {"question": question, "read": read, "written": written, "answer": text}
+        asked = prompt_of(request, pictures) | {
+            "question": question,
+            "read": read,
+            "written": written,
+            "answer": text,
+        }
         requests[PURPOSES[purpose]].append(asked)
     return requests
 
 
 def run_pipeline(models, requests, folder):
     file = folder / "requests.json"
-    file.write_text(json.dumps({"models": {role: model["path"] for role, model in models.items()}, "requests": requests}))
+    file.write_text(
+        json.dumps(
+            {
+                "models": {role: model["path"] for role, model in models.items()},
+                "requests": requests,
+            }
+        )
+    )
     python = os.environ.get("COMD_PYTHON", TOP / ".build/peers/bin/python")
     started = time.time()
-    output = subprocess.check_output([python, HERE / "peers/pipeline.py", file, folder / "tuned"], text=True)
+    output = subprocess.check_output(
+        [python, HERE / "peers/pipeline.py", file, folder / "tuned"], text=True
+    )
     seconds = json.loads(output.splitlines()[-1])
     return {"starting": round(seconds.pop("begun") - started, 3)} | seconds
 
 
 def tokens_of(requests):
     """Read or written in each phase, cached or not."""
-    tokens = {role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES}
-    learnt = sum(one["read"] for one in requests["student"]) + sum(one["written"] for one in requests["teacher"])
-    return dict(zip(PHASES, [0, tokens["teacher"], learnt, tokens["student"] + tokens["judge"], tokens["augmentor"]]))
+    tokens = {
+        role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES
+    }
+    learnt = sum(one["read"] for one in requests["student"]) + sum(
+        one["written"] for one in requests["teacher"]
+    )
+    return dict(
+        zip(
+            PHASES,
+            [
+                0,
+                tokens["teacher"],
+                learnt,
+                tokens["student"] + tokens["judge"],
+                tokens["augmentor"],
+            ],
+        )
+    )
 
 
 def run_turn(chosen):
@@ -152,10 +201,16 @@ def run_turn(chosen):
             seconds = run_comd(comd, folder / "cluster.yaml", folder / side)
             requests = requests_of(folder / side, pictures)
             report = subprocess.check_output([comd, "report", f"--dir={folder / side}"], text=True)
-            tables = [part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))]
+            tables = [
+                part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))
+            ]
             turn[side] = {"seconds": seconds, "tokens": tokens_of(requests), "tables": tables}
             print(f"{side}: {seconds}", file=sys.stderr, flush=True)
-        turn["pipeline"] = {"seconds": run_pipeline(models, requests, folder), "tokens": tokens_of(requests), "tables": []}
+        turn["pipeline"] = {
+            "seconds": run_pipeline(models, requests, folder),
+            "tokens": tokens_of(requests),
+            "tables": [],
+        }
         print(f"pipeline: {turn['pipeline']['seconds']}", file=sys.stderr, flush=True)
     return turn
 
@@ -167,9 +222,14 @@ def print_table(turns):
         cells = []
         for side, first in turns[0].items():
             seconds = [sum(turn[side]["seconds"][phase] for phase in phases) for turn in turns]
-            middle, tokens = statistics.median(seconds), sum(first["tokens"][phase] for phase in phases)
+            middle, tokens = (
+                statistics.median(seconds),
+                sum(first["tokens"][phase] for phase in phases),
+            )
             spread = f" ({min(seconds):.0f}–{max(seconds):.0f})" if len(seconds) > 1 else ""
-            cells.append(f"{middle:.0f} s{spread}" + (f", {tokens / middle:.0f} tok/s" if tokens else ""))
+            cells.append(
+                f"{middle:.0f} s{spread}" + (f", {tokens / middle:.0f} tok/s" if tokens else "")
+            )
         print(f"| {name} |", " | ".join(cells), "|")
     for side, last in turns[-1].items():
         if last["tables"]:
@@ -183,11 +243,19 @@ def main():
     parser.add_argument("--turns", type=int, default=3)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--before", help="another build of comd")
-    parser.add_argument("--record", type=pathlib.Path, help="JSON lines; turns of the same programs that are in it are not run again")
+    parser.add_argument(
+        "--record",
+        type=pathlib.Path,
+        help="JSON lines; turns of the same programs that are in it are not run again",
+    )
     chosen = parser.parse_args()
-    lines = chosen.record.read_text().splitlines() if chosen.record and chosen.record.exists() else []
+    lines = (
+        chosen.record.read_text().splitlines() if chosen.record and chosen.record.exists() else []
+    )
     files = [chosen.before, chosen.comd, HERE / "peers/pipeline.py"]
-    programs = [hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest()[:12] for file in files if file]
+    programs = [
+        hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest()[:12] for file in files if file
+    ]
     workload = {"work": chosen.work, "questions": chosen.questions, "programs": programs}
     turns = [record["sides"] for record in map(json.loads, lines) if record["workload"] == workload]
     while len(turns) < chosen.turns:
@@ -195,7 +263,16 @@ def main():
         turns.append(run_turn(chosen))
         if chosen.record:
             with chosen.record.open("a") as file:
-                print(json.dumps({"generator": "Benchmarks/iteration.py", "workload": workload, "sides": turns[-1]}), file=file)
+                print(
+                    json.dumps(
+                        {
+                            "generator": "Benchmarks/iteration.py",
+                            "workload": workload,
+                            "sides": turns[-1],
+                        }
+                    ),
+                    file=file,
+                )
     print_table(turns)
 
 

@@ -28,7 +28,9 @@ ROWS = 16
 
 def measured(comd, model, tune, workers, folder):
     """The peak resident memory of the run's largest process, in bytes."""
-    questions = [{"conversations": [{"from": "human", "value": f"What is {n}?"}]} for n in range(16)]
+    questions = [
+        {"conversations": [{"from": "human", "value": f"What is {n}?"}]} for n in range(16)
+    ]
     (folder / "questions.json").write_text(json.dumps(questions))
     (folder / "system.txt").write_text("")
     (folder / "cluster.yaml").write_text(json.dumps({
@@ -38,7 +40,13 @@ def measured(comd, model, tune, workers, folder):
         "method": {"iterations": 1, "scores": "agreement"}, "tokens_max": {"answer": 2, "instruction": 2},
         "tune": {"epochs": 2} | tune,
     }))  # fmt: skip
-    command = [comd, "run", f"--config={folder}/cluster.yaml", f"--dir={folder}/run", f"--workers={workers}"]
+    command = [
+        comd,
+        "run",
+        f"--config={folder}/cluster.yaml",
+        f"--dir={folder}/run",
+        f"--workers={workers}",
+    ]
     return peak(command, folder)
 
 
@@ -52,20 +60,43 @@ def peak(command, folder):
 
 
 def show(trained, workers, said, taken):
-    print(f"| {trained} | {workers} | {said >> 20} | {taken >> 20} | {said / taken - 1:+.0%} |", flush=True)
+    print(
+        f"| {trained} | {workers} | {said >> 20} | {taken >> 20} | {said / taken - 1:+.0%} |",
+        flush=True,
+    )
 
 
 def main(model, comd=TOP / ".build/release/comd"):
     print("| trained | workers | forecast, MiB | measured | |\n|---|---:|---:|---:|---:|")
-    info = json.loads(subprocess.check_output([comd, "model", "info", model, "--batch=8", "--context=256", "--json"]))
-    decode = [f"{comd}-dev", "bench", "decode", f"--model={model}", "--requests=8", "--prompt=240", "--generate=16"]
+    info = json.loads(
+        subprocess.check_output(
+            [comd, "model", "info", model, "--batch=8", "--context=256", "--json"]
+        )
+    )
+    decode = [
+        f"{comd}-dev",
+        "bench",
+        "decode",
+        f"--model={model}",
+        "--requests=8",
+        "--prompt=240",
+        "--generate=16",
+    ]
     with tempfile.TemporaryDirectory() as folder:
-        show("nothing: 8 requests", 1, info["generation"]["total_bytes"], peak([*decode, "--runs=1"], pathlib.Path(folder)))
+        show(
+            "nothing: 8 requests",
+            1,
+            info["generation"]["total_bytes"],
+            peak([*decode, "--runs=1"], pathlib.Path(folder)),
+        )
     for trained, tune in {"all": {}, "lora": {"lora": {"rank": 16}}}.items():
         command = [comd, "model", "info", model, f"--train={trained}", f"--rows={ROWS}", "--json"]
         info = json.loads(subprocess.check_output(command))
         for row in info["training"]["workers"][:3]:
-            workers, said = row["workers"], row["bytes_per_worker"] + info["generation"]["weight_bytes"]
+            workers, said = (
+                row["workers"],
+                row["bytes_per_worker"] + info["generation"]["weight_bytes"],
+            )
             with tempfile.TemporaryDirectory() as folder:
                 taken = measured(comd, os.path.abspath(model), tune, workers, pathlib.Path(folder))
             show(trained, workers, said, taken)
@@ -73,7 +104,9 @@ def main(model, comd=TOP / ".build/release/comd"):
 
 def measured_seeing(comd, model, image, tune, folder):
     """The peak resident memory of a worker, in bytes."""
-    (folder / "questions.json").write_text(json.dumps([{"image": image.name, "conversations": [{"from": "human", "value": "a"}]}]))
+    (folder / "questions.json").write_text(
+        json.dumps([{"image": image.name, "conversations": [{"from": "human", "value": "a"}]}])
+    )
     (folder / "system.txt").write_text("")
     (folder / "cluster.yaml").write_text(json.dumps({
         "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
@@ -83,13 +116,17 @@ def measured_seeing(comd, model, image, tune, folder):
         "tune": {"epochs": 1000} | tune,
     }))  # fmt: skip
     command = [comd, "run", f"--config={folder}/cluster.yaml", f"--dir={folder}/run", "--workers=1"]
-    process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=os.environ | {"COMD_LOG": "trace"})
+    process = subprocess.Popen(
+        command, stderr=subprocess.PIPE, text=True, env=os.environ | {"COMD_LOG": "trace"}
+    )
     taken, lines = None, []
     for line in process.stderr:
         lines.append(line)
         if taken is None and "tuning 1 step 1 committed" in line:
             worker = re.search(r'"w1": *(\d+)', (folder / "run/pids.json").read_text())[1]
-            taken = 1024 * int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[1])
+            taken = 1024 * int(
+                re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[1]
+            )
             process.send_signal(signal.SIGTERM)
     process.wait()
     return taken or sys.exit("".join(lines[-20:]))
@@ -97,17 +134,31 @@ def measured_seeing(comd, model, image, tune, folder):
 
 def main_seeing(image, trained, model, comd=TOP / ".build/release/comd"):
     def forecast(*options):
-        return json.loads(subprocess.check_output([comd, "model", "info", model, f"--train={trained}", "--json", *options]))
+        return json.loads(
+            subprocess.check_output(
+                [comd, "model", "info", model, f"--train={trained}", "--json", *options]
+            )
+        )
 
     rows = forecast()["image_tokens"] + ROWS
     info = forecast(f"--rows={rows}", f"--context={rows}")
-    prefill = [f"{comd}-dev", "bench", "prefill", f"--model={model}", f"--image={image}", f"--length={ROWS}", "--runs=1"]
+    prefill = [
+        f"{comd}-dev",
+        "bench",
+        "prefill",
+        f"--model={model}",
+        f"--image={image}",
+        f"--length={ROWS}",
+        "--runs=1",
+    ]
     with tempfile.TemporaryDirectory() as folder:
         folder, tune = pathlib.Path(folder), {"lora": {"rank": 16}} if trained == "lora" else {}
         # One picture does not fill the cache of features.
         said = info["generation"]["total_bytes"] - info["generation"]["feature_bytes"]
         show("nothing: 1 request", 1, said, peak(prefill, folder))
-        taken = measured_seeing(comd, os.path.abspath(model), pathlib.Path(image).resolve(), tune, folder)
+        taken = measured_seeing(
+            comd, os.path.abspath(model), pathlib.Path(image).resolve(), tune, folder
+        )
     show(trained, 1, info["training"]["workers"][0]["bytes_per_worker"], taken)
 
 

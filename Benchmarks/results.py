@@ -155,9 +155,7 @@ def write(source, target):
     for line in lines:
         if not any(same_machine(line, first) for first in firsts):
             firsts.append(line)
-    target.write_text(
-        PAGE.format(parts="\n".join(part(first, read(source)) for first in firsts))
-    )
+    target.write_text(PAGE.format(parts="\n".join(part(first, read(source)) for first in firsts)))
 
 
 def part(first, lines):

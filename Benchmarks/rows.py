@@ -135,16 +135,34 @@ def seeing_model(model, picture, threads):
         sides = [
             Side(OURS, work, ["f32" if work == "train" else "int8", *bf16], own + options),
             Side("transformers", "torch_vlm.py", ["f32", *bf16], [work, *own, *options], aim),
-            Side("llama.cpp", "llama_server.py", ["q8_0"], [work, "--model", model.folder + "/gguf", *options], aim),
+            Side(
+                "llama.cpp",
+                "llama_server.py",
+                ["q8_0"],
+                [work, "--model", model.folder + "/gguf", *options],
+                aim,
+            ),
         ]
         sides = sides[: 2 if work == "train" else 3]
-        return Row(f"vlm-{model.name}-{work}", f"{title}, {model.title}", threads, sides, needs=[model.folder, picture], **more)
+        return Row(
+            f"vlm-{model.name}-{work}",
+            f"{title}, {model.title}",
+            threads,
+            sides,
+            needs=[model.folder, picture],
+            **more,
+        )
 
     trained = ["--lora", "16", "--batch", "1"] if model.has_adapters else ["--batch", "2"]
     samples = "LoRA, one photograph" if model.has_adapters else "two photographs, each"
     answers = ["--requests", "32", "--prompt", "4", "--generate", "16"]
     return [
-        row("train", f"forward and backward, {samples} with 128 tokens", [*shown, "--length", "128", *trained], 1.7),
+        row(
+            "train",
+            f"forward and backward, {samples} with 128 tokens",
+            [*shown, "--length", "128", *trained],
+            1.7,
+        ),
         row("prefill", "prefill of a photograph and 128 tokens", [*shown, "--length", "128"], 3),
         row("decode", "decode, 32 at once, 16 tokens each", answers, 4, key="generating"),
     ]

@@ -136,9 +136,7 @@ def measure_row(places, row, rounds):
     """All rounds of a row; one line for each side that works."""
     say(f"{row.name}: {row.work}")
     chosen = [(side, *quickest(places, row, side)) for side in row.sides]
-    lines = {
-        side.name: results.line(row, side, variant, tried) for side, variant, tried in chosen
-    }
+    lines = {side.name: results.line(row, side, variant, tried) for side, variant, tried in chosen}
     for turn in range(rounds):
         for side, variant, _ in chosen:
             if variant is not None:
@@ -165,7 +163,9 @@ def convert_models(places):
             start([places.comd, "model", "convert", model.gguf, "--to", "hf", "--out", folder], 1)
             start([*peer, "--convert", folder, unchecked], 1)
             prompt = ["--model", model.gguf, "--json"]
-            ids = json.loads(start([places.comd + "-dev", "parity", "tokens", *prompt, "--text", TEXT], 1))
+            ids = json.loads(
+                start([places.comd + "-dev", "parity", "tokens", *prompt, "--text", TEXT], 1)
+            )
             prompt += ["--raw", "--max-tokens", "24", "--prompt", TEXT]
             ours = json.loads(start([places.comd, "generate", *prompt], 1))["tokens"]
             check = ["--check", ",".join(map(str, ids["tokens"])), "--generate", "24"]
@@ -202,7 +202,10 @@ def make_seeing_model(places, model):
     unfinished = model.folder + ".unfinished"
     shutil.rmtree(unfinished, ignore_errors=True)
     try:
-        start([places.python, str(HERE / "peers/vlm_shapes.py"), model.name, unfinished, places.comd], 2)
+        start(
+            [places.python, str(HERE / "peers/vlm_shapes.py"), model.name, unfinished, places.comd],
+            2,
+        )
     except (Failure, subprocess.TimeoutExpired, OSError) as problem:
         return say(f"not made: {problem}")
     os.rename(unfinished, model.folder)

@@ -55,11 +55,15 @@ def dialogues(count, words=None, same=False):
     folder = pathlib.Path(os.environ["COMD_DATA_DIR"]) / "llava_text"
 
     def lines(name):
-        return [json.loads(line) for line in (folder / name).read_text().splitlines() if line.strip()]
+        return [
+            json.loads(line) for line in (folder / name).read_text().splitlines() if line.strip()
+        ]
 
     asked = {line["question_id"]: line["text"] for line in lines("qa90_questions.jsonl")}
     pairs = [(asked[line["question_id"]], line["text"]) for line in lines("qa90_gpt4_answer.jsonl")]
-    pairs += [(line["instruction"], line["output"]) for line in lines("coco2014_val_gpt4_qa_30x3.jsonl")]
+    pairs += [
+        (line["instruction"], line["output"]) for line in lines("coco2014_val_gpt4_qa_30x3.jsonl")
+    ]
     if words:
         pairs = [(question, " ".join(answer.split()[:words])) for question, answer in pairs]
     if same:
@@ -172,7 +176,8 @@ pretrain: {{ {recipe} }}
         while not self.ended.wait(0.01):
             try:
                 store = store or sqlite3.connect(
-                    f"file:{self.run}/run.sqlite?mode=ro", uri=True, timeout=1)
+                    f"file:{self.run}/run.sqlite?mode=ro", uri=True, timeout=1
+                )
                 steps = store.execute(STEPS).fetchone()[0]
             except sqlite3.Error:
                 store = None
@@ -352,10 +357,14 @@ def pair(options, folder):
                 taken[side] += training.step_seconds(2, 7)
                 say(f"{side}: {[round(t, 2) for t in training.step_seconds(2, 7)]}")
     found = {side: spread(times) for side, times in taken.items()}
-    return found | {"words": options.words} | {
-        f"ratio of {side}": round(found[side]["median"] / found["one"]["median"], 4)
-        for side in list(sides)[1:]
-    }
+    return (
+        found
+        | {"words": options.words}
+        | {
+            f"ratio of {side}": round(found[side]["median"] / found["one"]["median"], 4)
+            for side in list(sides)[1:]
+        }
+    )
 
 
 def checkpoint(options, folder):
@@ -418,7 +427,9 @@ def goodput(options, folder):
     records = dialogues(160, words=48)
     turns, kills = options.turns, 0
     taken = {"undisturbed": [], "disturbed": []}  # (steps, seconds) of each turn
-    with Training(options, folder, recipe(8, 8000, 160), options.model, records).begin(4) as training:
+    with Training(options, folder, recipe(8, 8000, 160), options.model, records).begin(
+        4
+    ) as training:
         training.wait(6)
         for turn in range(turns):
             for kind, found in taken.items():
@@ -436,11 +447,15 @@ def goodput(options, folder):
                     time.sleep(seconds * 0.6)
                 last, steps = training.commits[-1]
                 found.append((steps - first, last - begun))
-                say(f"{kind}: {steps - first} steps, {(steps - first) / (last - begun):.4f} a second")
+                say(
+                    f"{kind}: {steps - first} steps, {(steps - first) / (last - begun):.4f} a second"
+                )
         fences = len(training.logged("is void"))
         backs = len(training.logged("is lost, going on from"))
     time.sleep(10)
-    rates = {kind: sum(s for s, _ in found) / sum(t for _, t in found) for kind, found in taken.items()}
+    rates = {
+        kind: sum(s for s, _ in found) / sum(t for _, t in found) for kind, found in taken.items()
+    }
     each = [(d[0] / d[1]) / (u[0] / u[1]) for u, d in zip(taken["undisturbed"], taken["disturbed"])]
     return {kind: round(rate, 4) for kind, rate in rates.items()} | {
         "goodput": round(rates["disturbed"] / rates["undisturbed"], 4), "turns": spread(each),
@@ -467,7 +482,8 @@ def memory(options, folder):
                       records).begin(4) as training:  # fmt: skip
             training.wait(8)
             found[replication] = statistics.median(
-                resident(training.processes[name].pid) for name in training.workers())
+                resident(training.processes[name].pid) for name in training.workers()
+            )
             say(f"replication {replication}: {found[replication] / 2**20:.0f} MiB a worker")
     return {"two copies": round(found[2] / 2**20), "all": round(found[0] / 2**20),
             "saved": round((found[0] - found[2]) / 2**20)}  # fmt: skip
@@ -494,7 +510,8 @@ def main():
     measures = dict(histories=histories, resume=resume, curves=curves, pair=pair, checkpoint=checkpoint, kill=kill,
                     goodput=goodput, memory=memory)  # fmt: skip
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     parser.add_argument("--model")
     parser.add_argument("--only", default=",".join(measures))

@@ -35,16 +35,28 @@ def plain(network, options, count):
     """Bytes a second of each of the connections, all at once."""
     members = range(1, options.workers + 1)
     senders = [
-        subprocess.Popen(in_node(network, node, sys.executable, "-c", SENDER, str(count)),
-                         stdout=subprocess.PIPE, text=True)  # fmt: skip
+        subprocess.Popen(
+            in_node(network, node, sys.executable, "-c", SENDER, str(count)),
+            stdout=subprocess.PIPE,
+            text=True,
+        )  # fmt: skip
         for node in members
     ]
     for sender in senders:
         sender.stdout.readline()
     takers = [
         subprocess.Popen(
-            in_node(network, node % options.workers + 1, sys.executable, "-c", TAKER,
-                    network.address(node)), stdout=subprocess.PIPE, text=True)  # fmt: skip
+            in_node(
+                network,
+                node % options.workers + 1,
+                sys.executable,
+                "-c",
+                TAKER,
+                network.address(node),
+            ),
+            stdout=subprocess.PIPE,
+            text=True,
+        )  # fmt: skip
         for node in members
     ]
     rates = [float(taker.communicate(timeout=600)[0]) for taker in takers]
@@ -54,15 +66,35 @@ def plain(network, options, count):
 
 
 def all_reduce(network, options):
-    words = ["bench", "allreduce", "--bytes", str(options.mib << 20), "--workers", str(options.workers),
-             "--wire", options.wire]
+    words = [
+        "bench",
+        "allreduce",
+        "--bytes",
+        str(options.mib << 20),
+        "--workers",
+        str(options.workers),
+        "--wire",
+        options.wire,
+    ]
     runs = ["--runs", str(options.runs), "--json", "--listen", f"tcp://0.0.0.0:{PORT}"]
     desk = subprocess.Popen(in_node(network, DESK, options.comd, *words, *runs),
                             stdout=subprocess.PIPE, text=True)  # fmt: skip
     members = [
         subprocess.Popen(
-            in_node(network, node, options.comd, *words, "--tcp", "--threads", "1", "--member",
-                    str(node - 1), "--join", f"tcp://{network.address(DESK)}:{PORT}"))  # fmt: skip
+            in_node(
+                network,
+                node,
+                options.comd,
+                *words,
+                "--tcp",
+                "--threads",
+                "1",
+                "--member",
+                str(node - 1),
+                "--join",
+                f"tcp://{network.address(DESK)}:{PORT}",
+            )
+        )  # fmt: skip
         for node in range(1, options.workers + 1)
     ]
     try:
@@ -75,7 +107,8 @@ def all_reduce(network, options):
 
 def main():
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     for name, value in dict(mib=50, mbit=100, milliseconds=80, workers=2, runs=3).items():
         parser.add_argument(f"--{name}", type=int, default=value)

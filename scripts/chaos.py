@@ -262,9 +262,18 @@ class Cluster:
             Process(
                 f"w{number}",
                 in_node(
-                    number, "worker", "--access", str(folder / f"keys/workers/w{number}.access"),
-                    "--dir", str(folder / f"w{number}"), "--threads", "1"),  # fmt: skip
-                folder / f"w{number}.log", self.clock_library)  # fmt: skip
+                    number,
+                    "worker",
+                    "--access",
+                    str(folder / f"keys/workers/w{number}.access"),
+                    "--dir",
+                    str(folder / f"w{number}"),
+                    "--threads",
+                    "1",
+                ),  # fmt: skip
+                folder / f"w{number}.log",
+                self.clock_library,
+            )  # fmt: skip
             for number in range(1, workers + 1)
         ]
 

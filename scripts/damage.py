@@ -120,7 +120,14 @@ class Run:
         if os.geteuid() == 0 and shutil.which("setpriv"):
             # Root, too, is to be refused a file that nobody may read.
             rights = "-dac_override,-dac_read_search"
-            self.command = ["setpriv", "--bounding-set", rights, "--inh-caps", rights, *self.command]
+            self.command = [
+                "setpriv",
+                "--bounding-set",
+                rights,
+                "--inh-caps",
+                rights,
+                *self.command,
+            ]
         self.status = self.watch(limit, damage, usual)
         self.seconds = time.monotonic() - self.begun
         self.text = (folder / "run.txt").read_text(errors="replace")
@@ -290,7 +297,8 @@ class Trial:
         place = f"{damage.file} {damage.place}".strip()
         return (
             f"{verdict} seed {seed}, {name}: {place}; {ended}, said: {said}\n"
-            f"    {sys.argv[0]} --comd {self.options.comd} --kind {name} --seeds {seed}..{seed} --keep")
+            f"    {sys.argv[0]} --comd {self.options.comd} --kind {name} --seeds {seed}..{seed} --keep"
+        )
 
     def all(self, seeds):
         """Runs all seeds. Whether each was right."""

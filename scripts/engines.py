@@ -151,7 +151,9 @@ def killed(site):
 # without them so small a model cannot be the judge.
 SITUATIONS = {
     "transformers serve, TRL": (
-        ["transformers[serving]", "trl"], example("transformers", scores="agreement")),
+        ["transformers[serving]", "trl"],
+        example("transformers", scores="agreement"),
+    ),
     "vLLM, TRL": (["vllm", "trl"], example("vllm-trl")),
     "llama.cpp, comd's own training": (["xllamacpp"], example("llama-server")),
     "teacher at llama.cpp's server, killed": (["xllamacpp"], killed),

@@ -46,7 +46,10 @@ def save(content, folder, number, place):
 def messages(texts):
     """FineVision's turns as messages."""
     return [
-        {"role": role, "content": turn[role]} for turn in texts for role in ("user", "assistant") if turn.get(role)
+        {"role": role, "content": turn[role]}
+        for turn in texts
+        for role in ("user", "assistant")
+        if turn.get(role)
     ]
 
 
@@ -55,14 +58,19 @@ def record(row, folder, number):
     written, images = {}, []
     for column, value in row.items():
         if found := pictures(value):
-            images += [save(content, folder, number, len(images) + place) for place, content in enumerate(found)]
+            images += [
+                save(content, folder, number, len(images) + place)
+                for place, content in enumerate(found)
+            ]
         elif column == "texts" and isinstance(value, list):
             written["messages"] = messages(value)
         elif value is not None and not isinstance(value, bytes):
             written[column] = value
     written.pop("images", None)
     if images:
-        written["image" if len(images) == 1 else "images"] = images[0] if len(images) == 1 else images
+        written["image" if len(images) == 1 else "images"] = (
+            images[0] if len(images) == 1 else images
+        )
     return written
 
 
@@ -90,7 +98,9 @@ def load(options, datasets):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("name")
     parser.add_argument("--out", required=True, type=pathlib.Path)
     parser.add_argument("--subset", help="the data set's configuration")
@@ -108,12 +118,17 @@ def main():
     count = 0
     with open(options.out / "records.jsonl", "w", encoding="utf-8") as file:
         for number, row in enumerate(rows if options.limit is None else rows.take(options.limit)):
-            json.dump(record(row, options.out / "images", number), file, ensure_ascii=False, default=str)
+            json.dump(
+                record(row, options.out / "images", number), file, ensure_ascii=False, default=str
+            )
             file.write("\n")
             count = number + 1
             if count % 1000 == 0:
                 print(f"\r{count} records", end="", file=sys.stderr, flush=True)
-    print(f"\r{count} records: {options.out}/records.jsonl, pictures in {options.out}/images", file=sys.stderr)
+    print(
+        f"\r{count} records: {options.out}/records.jsonl, pictures in {options.out}/images",
+        file=sys.stderr,
+    )
 
 
 if __name__ == "__main__":

@@ -112,7 +112,8 @@ class Run:
 
         with open(self.folder / f"{name}.log", "wb") as log:
             self.processes[name] = subprocess.Popen(
-                [self.comd, *words], cwd=self.folder, stdout=log, stderr=log, preexec_fn=limit)
+                [self.comd, *words], cwd=self.folder, stdout=log, stderr=log, preexec_fn=limit
+            )
 
     def start_worker(self, name):
         self.start(name, "worker", "--access", self.access(name), "--dir", name, "--threads", "1")
@@ -141,7 +142,9 @@ class Run:
         for name, process in self.processes.items():
             if name.startswith("w") and process.wait(20):
                 fail(f"{name} ends with exit code {process.returncode}", self.log(name))
-        return json.loads((self.folder / "run/report.json").read_text())["student"]["weights_sha256"]
+        return json.loads((self.folder / "run/report.json").read_text())["student"][
+            "weights_sha256"
+        ]
 
     def ports(self):
         """The TCP ports on which each process and its children listen."""
@@ -201,7 +204,8 @@ def messages(run, options):
     run.wait_for("coordinator", "w2#")
     with open(run.folder / "peer.log", "wb") as log:
         run.processes["peer"] = subprocess.Popen(
-            [options.peer, run.access("w3"), str(RUN_SECONDS_MAX)], stdout=log, stderr=log)
+            [options.peer, run.access("w3"), str(RUN_SECONDS_MAX)], stdout=log, stderr=log
+        )
     student = run.student()
     if run.processes["peer"].poll():
         fail("the hostile worker fails", run.log("peer"))
@@ -241,7 +245,10 @@ def connections(run, options):
             answers(port, run, owner)
     run.processes.pop("serve").terminate()
     opened = sum(stranger.opened for stranger in strangers)
-    return run.student(), f"{opened} connections to {len(ports)} ports; a new worker got in after {joined:.1f} s"
+    return (
+        run.student(),
+        f"{opened} connections to {len(ports)} ports; a new worker got in after {joined:.1f} s",
+    )
 
 
 def answers(port, run, owner):
@@ -273,11 +280,18 @@ def undisturbed(options, place):
 
 def main():
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--comd", required=True, type=lambda path: str(pathlib.Path(path).resolve()))
-    parser.add_argument("--peer", required=True, type=lambda path: str(pathlib.Path(path).resolve()))
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--comd", required=True, type=lambda path: str(pathlib.Path(path).resolve())
+    )
+    parser.add_argument(
+        "--peer", required=True, type=lambda path: str(pathlib.Path(path).resolve())
+    )
     parser.add_argument("--only", default="", help="the attacks whose name has this word")
-    parser.add_argument("--epochs", type=int, default=20, help="of stage 1, at least: how long a run is")
+    parser.add_argument(
+        "--epochs", type=int, default=20, help="of stage 1, at least: how long a run is"
+    )
     parser.add_argument("--connections", type=int, default=1200, help="held to each port")
     parser.add_argument("--keep", action="store_true", help="keep the folder of the runs")
     options = parser.parse_args()

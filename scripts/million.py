@@ -67,8 +67,12 @@ def views(first, count):
         "the run": lambda: "/status.json",
         "its history": lambda: "/history.json",
         "questions in their order": lambda: examples(offset=random.randrange(50) * 20),
-        "the most difficult ones": lambda: examples(order="difficulty", offset=random.randrange(50) * 20),
-        "where the orders disagree": lambda: examples(order="disagreement", offset=random.randrange(50) * 20),
+        "the most difficult ones": lambda: examples(
+            order="difficulty", offset=random.randrange(50) * 20
+        ),
+        "where the orders disagree": lambda: examples(
+            order="disagreement", offset=random.randrange(50) * 20
+        ),
         "difficult ones only": lambda: examples(difficult=1, order="difficulty"),
         "of one kind": lambda: examples(task="conversation"),
         "with a frequent word": lambda: examples(text="number"),
@@ -93,7 +97,8 @@ def main():
         size = (copy / "run.sqlite").stat().st_size
         print(f"{chosen.questions:,} made-up questions, a database of {size >> 20} MiB")
         page = subprocess.Popen(
-            [chosen.comd, "dashboard", "--dir", folder], stdout=subprocess.PIPE, text=True)
+            [chosen.comd, "dashboard", "--dir", folder], stdout=subprocess.PIPE, text=True
+        )
         try:
             address = page.stdout.readline().split("/#")[0]
             for name, make in views(first, chosen.questions).items():
@@ -103,7 +108,9 @@ def main():
                     with urllib.request.urlopen(address + make(), timeout=60) as reply:
                         json.load(reply)
                     times.append((time.perf_counter() - start) * 1000)
-                print(f"{name:28}{statistics.median(times):8.1f} ms at the median {max(times):8.1f} at most")
+                print(
+                    f"{name:28}{statistics.median(times):8.1f} ms at the median {max(times):8.1f} at most"
+                )
         finally:
             page.terminate()
             page.wait(10)

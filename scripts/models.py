@@ -55,10 +55,14 @@ def agreement(found, expected):
 def load(folder, image):
     """The model, and its inputs for the question."""
     config = transformers.AutoConfig.from_pretrained(folder)
-    model = getattr(transformers, config.architectures[0]).from_pretrained(folder, dtype=torch.float32)
+    model = getattr(transformers, config.architectures[0]).from_pretrained(
+        folder, dtype=torch.float32
+    )
     processor, content = transformers.AutoProcessor.from_pretrained(folder), QUESTION
     if hasattr(config, "vision_config"):
-        processor.image_processor = transformers.AutoImageProcessor.from_pretrained(folder, backend="pil")
+        processor.image_processor = transformers.AutoImageProcessor.from_pretrained(
+            folder, backend="pil"
+        )
         content = [{"type": "image", "path": str(image)}, {"type": "text", "text": QUESTION}]
     more = {"enable_thinking": False} if "enable_thinking" in processor.chat_template else {}
     return model, processor.apply_chat_template(
@@ -89,8 +93,12 @@ def llama_server(folder, program):
         return
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
-    options = f"--port {port} --parallel 1 --ctx-size 2048 --threads 1 --no-warmup --verbosity 1".split()
-    with subprocess.Popen([program, "--model", model, *options, *(["--mmproj", tower] if tower.exists() else [])]) as process:
+    options = (
+        f"--port {port} --parallel 1 --ctx-size 2048 --threads 1 --no-warmup --verbosity 1".split()
+    )
+    with subprocess.Popen(
+        [program, "--model", model, *options, *(["--mmproj", tower] if tower.exists() else [])]
+    ) as process:
         try:
             wait_for(f"http://127.0.0.1:{port}/health", process)
             yield f"http://127.0.0.1:{port}"
@@ -116,14 +124,27 @@ def llama_tokens(server, image):
         "messages": [{"role": "user", "content": content}], "max_tokens": TOKENS, "temperature": 0,
         "logprobs": True, "chat_template_kwargs": {"enable_thinking": False},
     }  # fmt: skip
-    request = urllib.request.Request(f"{server}/v1/chat/completions", json.dumps(body).encode(), {"Content-Type": "application/json"})
+    request = urllib.request.Request(
+        f"{server}/v1/chat/completions",
+        json.dumps(body).encode(),
+        {"Content-Type": "application/json"},
+    )
     with urllib.request.urlopen(request, timeout=3600) as reply:
-        return [(token["id"], token["logprob"]) for token in json.load(reply)["choices"][0]["logprobs"]["content"]]
+        return [
+            (token["id"], token["logprob"])
+            for token in json.load(reply)["choices"][0]["logprobs"]["content"]
+        ]
 
 
 def greedy(model, inputs):
     """Tokens with their log-probabilities."""
-    reply = model.generate(**inputs, max_new_tokens=TOKENS, do_sample=False, output_logits=True, return_dict_in_generate=True)
+    reply = model.generate(
+        **inputs,
+        max_new_tokens=TOKENS,
+        do_sample=False,
+        output_logits=True,
+        return_dict_in_generate=True,
+    )
     best = [logits[0].log_softmax(0).max(0) for logits in reply.logits]
     return [(token.item(), value.item()) for value, token in best]
 
@@ -144,8 +165,28 @@ def compare(comd, llama, folder, image, work):
     given = ["--model", folder, "--tokens", ",".join(map(str, ids.tolist())), *shown]
     output(f"{comd}-dev", "parity", "logits", *given, "--out", work / "logits")
     mask = ",".join("0" * (len(ids) - 6) + "1" * 6)
-    output(f"{comd}-dev", "parity", "gradients", *given, "--mask", mask, "--train=all", "--out", work / "own")
-    ask = [comd, "generate", "--model", folder, "--prompt", QUESTION, "--max-tokens", TOKENS, "--json"]
+    output(
+        f"{comd}-dev",
+        "parity",
+        "gradients",
+        *given,
+        "--mask",
+        mask,
+        "--train=all",
+        "--out",
+        work / "own",
+    )
+    ask = [
+        comd,
+        "generate",
+        "--model",
+        folder,
+        "--prompt",
+        QUESTION,
+        "--max-tokens",
+        TOKENS,
+        "--json",
+    ]
     own = json.loads(output(*ask, *shown))
     expected = greedy(model, inputs)
     written = [token for token, _ in expected]
@@ -157,14 +198,21 @@ def compare(comd, llama, folder, image, work):
     deviations = [
         deviation(load_file(work / "logits")["logits"], logits),
         # Some gradients are 0 but for rounding.
-        max(deviation(found[name], tensor, least=1e-3) for name, tensor in gradients(model, work).items()),
+        max(
+            deviation(found[name], tensor, least=1e-3)
+            for name, tensor in gradients(model, work).items()
+        ),
         deviation(again.requires_grad_(False)(**inputs_again).logits[0], logits),
     ]
     output(comd, "model", "export", folder, "--gguf", "--out", work / "gguf")
-    cells = [f"{value:.0e}" if value else "0" for value in deviations] + [agreement(own["tokens"], written)]
+    cells = [f"{value:.0e}" if value else "0" for value in deviations] + [
+        agreement(own["tokens"], written)
+    ]
     with llama_server(work / "gguf", llama) as server:
         cells += llama_cells(llama_tokens(server, None), json.loads(output(*ask))["tokens"], [])[:1]
-        cells += llama_cells(llama_tokens(server, image if shown else None), own["tokens"], expected)
+        cells += llama_cells(
+            llama_tokens(server, image if shown else None), own["tokens"], expected
+        )
     is_equal = own["prompt_tokens"] == len(ids) and own["tokens"] == written[: len(own["tokens"])]
     return cells, is_equal and max(deviations) < 1e-3
 
@@ -185,8 +233,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("models", nargs="*", default=[FIXTURES / name for name in NAMES])
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
-    parser.add_argument("--image", type=pathlib.Path, help="default: one that the small models need not scale")
-    parser.add_argument("--llama-server", help="a build of llama.cpp's server, in place of the one in xllamacpp")
+    parser.add_argument(
+        "--image", type=pathlib.Path, help="default: one that the small models need not scale"
+    )
+    parser.add_argument(
+        "--llama-server", help="a build of llama.cpp's server, in place of the one in xllamacpp"
+    )
     chosen = parser.parse_args()
     transformers.logging.disable_progress_bar()
     print("| model | logits | gradients | folder | generation | llama.cpp | with picture | log p |")
@@ -195,9 +247,13 @@ def main():
     for folder in chosen.models:
         with tempfile.TemporaryDirectory() as work:
             work = pathlib.Path(work)
-            Image.open(FIXTURES / "smolvlm/picture-0.png").resize((48, 32)).save(work / "picture.png")
+            Image.open(FIXTURES / "smolvlm/picture-0.png").resize((48, 32)).save(
+                work / "picture.png"
+            )
             image = chosen.image or work / "picture.png"
-            cells, agrees = compare(chosen.comd, chosen.llama_server, comparable(folder, work), image, work)
+            cells, agrees = compare(
+                chosen.comd, chosen.llama_server, comparable(folder, work), image, work
+            )
         print("|", " | ".join([pathlib.Path(folder).name, *cells]), "|", flush=True)
         failed += [] if agrees else [str(folder)]
     if failed:

@@ -89,13 +89,18 @@ class Site:
     def start(self, node, name, *words):
         with open(self.folder / f"{name}.log", "ab") as log:
             process = subprocess.Popen(
-                self.in_node(node, self.comd, *words), stdout=log, stderr=log, start_new_session=True)
+                self.in_node(node, self.comd, *words),
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
         self.processes.append(process)
         return process
 
     def coordinator(self, node=0):
         return self.start(
-            node, "coordinator", "coordinator", "--config", str(self.config), "--dir", str(self.run))
+            node, "coordinator", "coordinator", "--config", str(self.config), "--dir", str(self.run)
+        )
 
     def comd_call(self, *words):
         call(*self.in_node(0, self.comd, *words))
@@ -113,7 +118,9 @@ class Site:
         end = time.monotonic() + seconds
         while text not in self.log(name):
             if time.monotonic() > end:
-                raise SystemExit(f"operations: {name} never said {text!r}:\n{self.log(name)[-2000:]}")
+                raise SystemExit(
+                    f"operations: {name} never said {text!r}:\n{self.log(name)[-2000:]}"
+                )
             time.sleep(0.05)
 
     def worker(self, node, name, *options):
@@ -132,7 +139,9 @@ class Site:
                     tcp dport {{ {ports} }} accept
                 }}
             }}"""
-        done = subprocess.run(self.in_node(node, "nft", "-f", "-"), input=rules, text=True, capture_output=True)
+        done = subprocess.run(
+            self.in_node(node, "nft", "-f", "-"), input=rules, text=True, capture_output=True
+        )
         if done.returncode:
             raise SystemExit(f"operations: nft: {done.stderr.strip()}")
 
@@ -365,8 +374,11 @@ def main():
         late = any(word in name for word in USUAL) and seconds > 1.5 * usual[is_long]
         same = result == expected[is_long] and re.fullmatch("[0-9a-f]{64}", result)
         good = good and bool(same) and not late
-        print(f"{name:52} {'the same' if same else result[:22]:22} {seconds:.0f}"
-              + (" too long" if late else ""), flush=True)
+        print(
+            f"{name:52} {'the same' if same else result[:22]:22} {seconds:.0f}"
+            + (" too long" if late else ""),
+            flush=True,
+        )
     if good and not options.keep:
         shutil.rmtree(place)
     else:

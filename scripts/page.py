@@ -98,8 +98,11 @@ def wait(page, condition, seconds=WAIT / 1000):
 
 def settle(page):
     """Waits until the examples are there and all their pictures are loaded."""
-    wait(page, """document.querySelector('#examples-count').textContent !== '…'
-        && [...document.querySelectorAll('.picture')].every(each => each.firstChild)""")
+    wait(
+        page,
+        """document.querySelector('#examples-count').textContent !== '…'
+        && [...document.querySelectorAll('.picture')].every(each => each.firstChild)""",
+    )
 
 
 def figures(site):

@@ -115,7 +115,11 @@ class Run:
         if self.data == "finished":
             for name in ["run_eta_seconds", "eta_seconds", "jobs_per_second", "troubles"]:
                 del status[name]
-            status |= {"phase": "finished", "run_progress": 1, "waiting_for": "4 iterations are done"}
+            status |= {
+                "phase": "finished",
+                "run_progress": 1,
+                "waiting_for": "4 iterations are done",
+            }
         if self.data == "odd":
             status |= {"run": ODD, "troubles": [ODD], "waiting_for": ODD, "away": None,
                        "servers": None}  # fmt: skip

@@ -21,7 +21,9 @@ class Run:
         self.comd, self.folder = str(pathlib.Path(comd).resolve()), folder / "run"
         data = folder / "data"
         sizes = ["--count", "600", "--questions", "6", "--captions", "600", "--evaluation", "6"]
-        subprocess.run([self.comd, "shapes", "sample", *sizes, "--out", data], check=True, capture_output=True)
+        subprocess.run(
+            [self.comd, "shapes", "sample", *sizes, "--out", data], check=True, capture_output=True
+        )
         text = (TOP / "Examples/shapes/cluster.yaml").read_text()
         text = text.replace("dashboard: none", 'dashboard: "127.0.0.1:0"')
         text = text.replace("../../runs/shapes-data", str(data)).replace("../..", str(TOP))
@@ -30,14 +32,19 @@ class Run:
         config.write_text(re.sub(r"epochs: \d+", "epochs: 1", text))
         log = open(folder / "log.txt", "w")
         self.process = subprocess.Popen(
-            [self.comd, "run", "--config", config, "--dir", self.folder, "--workers", "3"], stderr=log, stdout=log)
+            [self.comd, "run", "--config", config, "--dir", self.folder, "--workers", "3"],
+            stderr=log,
+            stdout=log,
+        )
 
     def until(self, what, is_there):
         """Waits for something that the run brings about."""
         end = time.monotonic() + WAIT_MAX
         while not is_there():
             if self.process.poll() is not None or time.monotonic() > end:
-                raise SystemExit(f"page.py: the run ended or stood still before {what}; see {self.folder.parent}/log.txt")
+                raise SystemExit(
+                    f"page.py: the run ended or stood still before {what}; see {self.folder.parent}/log.txt"
+                )
             time.sleep(0.2)
 
     @property
@@ -49,12 +56,18 @@ class Run:
 
     def status(self):
         told = subprocess.run(
-            [self.comd, "status", "--dir", self.folder, "--json"], capture_output=True, text=True, timeout=60)
+            [self.comd, "status", "--dir", self.folder, "--json"],
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         return json.loads(told.stdout or "{}")
 
     def kill(self, worker):
         """Kills a worker's process, and returns when."""
-        os.kill(json.loads((self.folder / "pids.json").read_text())["workers"][worker], signal.SIGKILL)
+        os.kill(
+            json.loads((self.folder / "pids.json").read_text())["workers"][worker], signal.SIGKILL
+        )
         return time.monotonic()
 
 

@@ -64,7 +64,9 @@ class Model:
     """A LLaVA model in the dialogue form `plain`. Its tower is frozen, and sees each picture once."""
 
     def __init__(self, folder):
-        self.llava = transformers.LlavaForConditionalGeneration.from_pretrained(folder, dtype=torch.float32)
+        self.llava = transformers.LlavaForConditionalGeneration.from_pretrained(
+            folder, dtype=torch.float32
+        )
         self.llava.model.vision_tower.requires_grad_(False)
         self.processor = transformers.AutoImageProcessor.from_pretrained(folder)
         self.features = {}
@@ -72,10 +74,14 @@ class Model:
     def pictures(self, paths):
         """(pictures, patches, width)"""
         if new := [path for path in dict.fromkeys(paths) if path not in self.features]:
-            pixels = self.processor([Image.open(path) for path in new], return_tensors="pt").pixel_values
+            pixels = self.processor(
+                [Image.open(path) for path in new], return_tensors="pt"
+            ).pixel_values
             layers = self.llava.model.vision_tower(pixels, output_hidden_states=True).hidden_states
             self.features.update(zip(new, layers[self.llava.config.vision_feature_layer][:, 1:]))
-        return self.llava.model.multi_modal_projector(torch.stack([self.features[path] for path in paths]))
+        return self.llava.model.multi_modal_projector(
+            torch.stack([self.features[path] for path in paths])
+        )
 
     def embedded(self, paths, tokens):
         return torch.cat([self.pictures(paths), self.llava.get_input_embeddings()(tokens)], 1)
@@ -90,7 +96,9 @@ class Model:
             for branch, answer in enumerate(group, 1):
                 read = answer.question + answer.tokens[:-1]
                 row += [(token, position, branch) for position, token in enumerate(read, patches)]
-                places += [(number, place) for place in range(len(row) - len(answer.tokens), len(row))]
+                places += [
+                    (number, place) for place in range(len(row) - len(answer.tokens), len(row))
+                ]
             rows.append(torch.tensor(row))
         tokens, positions, branches = pad_sequence(rows, batch_first=True).unbind(2)
         sees = ((branches[:, :, None] == branches[:, None]) | (branches[:, None] == 0)).tril()
@@ -132,12 +140,17 @@ class Model:
 def cross_entropy(logits, answers):
     """Summed over the tokens."""
     tokens = torch.tensor([token for answer in answers for token in answer.tokens])
-    return functional.cross_entropy(torch.cat([logits[answer] for answer in answers]), tokens, reduction="sum")
+    return functional.cross_entropy(
+        torch.cat([logits[answer] for answer in answers]), tokens, reduction="sum"
+    )
 
 
 def divergence(teacher, student, answers, temperature):
     """Summed over the tokens, and scaled so that its gradient is as large at any temperature."""
-    p, q = (torch.cat([logits[answer] for answer in answers]) / temperature for logits in (teacher, student))
+    p, q = (
+        torch.cat([logits[answer] for answer in answers]) / temperature
+        for logits in (teacher, student)
+    )
     return temperature**2 * functional.kl_div(q.log_softmax(1), p.softmax(1), reduction="sum")
 
 
@@ -153,7 +166,9 @@ def batch_loss(name, student, answers, own, fixed):
         loss = loss + divergence(fixed, logits, wrong, 1)
     elif name == "preference":
         for pair in pairs:
-            better, worse = (cross_entropy(fixed, [one]) - cross_entropy(logits, [one]) for one in pair)
+            better, worse = (
+                cross_entropy(fixed, [one]) - cross_entropy(logits, [one]) for one in pair
+            )
             loss = loss - functional.logsigmoid(DPO_BETA * (better - worse))
     return loss / sum(len(answer.tokens) for answer in answers)
 
@@ -163,7 +178,9 @@ def train(name, student, teacher, answers, tune, epochs):
     steps = epochs * math.ceil(len(samples) / tune["batch"])
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
     optimizer = torch.optim.AdamW(weights, tune["learning_rate"], weight_decay=0, fused=True)
-    schedule = transformers.get_cosine_schedule_with_warmup(optimizer, math.ceil(0.03 * steps), steps)
+    schedule = transformers.get_cosine_schedule_with_warmup(
+        optimizer, math.ceil(0.03 * steps), steps
+    )
     own, fixed = {}, teacher.all_logits(answers) if name.startswith("soft") else {}
     for epoch in range(epochs):
         if epoch > 0 and name == "on-policy":
@@ -184,7 +201,9 @@ def train(name, student, teacher, answers, tune, epochs):
 def accuracy(model, right):
     """The share of the right answers that greedy decoding writes."""
     logits = model.all_logits(right)
-    return sum(tuple(logits[answer].argmax(1).tolist()) == answer.tokens for answer in right) / len(right)
+    return sum(tuple(logits[answer].argmax(1).tolist()) == answer.tokens for answer in right) / len(
+        right
+    )
 
 
 def read(trial, settings):
@@ -196,7 +215,10 @@ def read(trial, settings):
         return Answer(picture, *((*some, tokenizer.eos_token_id) for some in tokens))
 
     records = json.loads(pathlib.Path(settings["data"]["instructions"]).read_text())
-    pictures = {record["id"]: pathlib.Path(settings["data"]["images"], record["image"]) for record in records}
+    pictures = {
+        record["id"]: pathlib.Path(settings["data"]["images"], record["image"])
+        for record in records
+    }
     rows = sqlite3.connect(f"file:{trial}/run/run.sqlite?mode=ro", uri=True).execute(FIRST_ANSWERS)
     evaluation = pathlib.Path(settings["evaluate"][0]["path"])
     return [answer(pictures[record], *texts) for record, *texts in rows], [
@@ -222,10 +244,15 @@ def main():
         transformers.set_seed(seed)
         student, began = Model(chosen.trial / "run/students/0"), time.process_time()
         train(name, student, teacher, answers, settings["tune"], chosen.epochs)
-        line |= {"minutes": round((time.process_time() - began) / 60, 1), "accuracy": accuracy(student, right)}
+        line |= {
+            "minutes": round((time.process_time() - began) / 60, 1),
+            "accuracy": accuracy(student, right),
+        }
         with LINES.open("a") as file:
             print(json.dumps(line), file=file)
-        print(f"{name}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes")
+        print(
+            f"{name}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes"
+        )
 
 
 if __name__ == "__main__":

@@ -43,7 +43,9 @@ def is_difficult(pair):
 
 
 def share(facts):
-    return "{:.1f} ({:.1f}–{:.1f})".format(*(100 * x for x in report.interval([sum(facts) / len(facts)], len(facts))))
+    return "{:.1f} ({:.1f}–{:.1f})".format(
+        *(100 * x for x in report.interval([sum(facts) / len(facts)], len(facts)))
+    )
 
 
 if __name__ == "__main__":
@@ -51,7 +53,13 @@ if __name__ == "__main__":
     if not trials or not all((trial / "run/run.sqlite").exists() for trial in trials):
         sys.exit(__doc__)
     questions = [scores for trial in trials for scores in judged(trial)]
-    print(f"| % of {len(questions)} questions | the right answer scores higher | the question counts as difficult |")
+    print(
+        f"| % of {len(questions)} questions | the right answer scores higher | the question counts as difficult |"
+    )
     print("|---|---|---|")
-    for name, pairs in zip(["the teacher's answer first", "the student's first", "both orders"], zip(*questions)):
-        print(f"| {name} | {share([a > b for a, b in pairs])} | {share(list(map(is_difficult, pairs)))} |")
+    for name, pairs in zip(
+        ["the teacher's answer first", "the student's first", "both orders"], zip(*questions)
+    ):
+        print(
+            f"| {name} | {share([a > b for a, b in pairs])} | {share(list(map(is_difficult, pairs)))} |"
+        )

@@ -42,8 +42,13 @@ def read_rounds(trial, settings):
     files = pathlib.Path(settings["data"]["images"]).rglob("*.png")
     pictures = {hashlib.sha256(file.read_bytes()).digest(): file for file in files}
     rounds = collections.defaultdict(list)
-    for number, image, *texts in sqlite3.connect(f"file:{trial}/run/run.sqlite?mode=ro", uri=True).execute(ANSWERS):
-        tokens = ((*tokenizer.encode(text, add_special_tokens=False), tokenizer.eos_token_id) for text in texts)
+    for number, image, *texts in sqlite3.connect(
+        f"file:{trial}/run/run.sqlite?mode=ro", uri=True
+    ).execute(ANSWERS):
+        tokens = (
+            (*tokenizer.encode(text, add_special_tokens=False), tokenizer.eos_token_id)
+            for text in texts
+        )
         rounds[number].append(losses.Answer(pictures[image], *tokens))
     return [rounds[number] for number in sorted(rounds)]
 
@@ -53,7 +58,9 @@ def replayed(way, student, earlier):
         return random.sample(earlier, len(earlier) // 2)
     if way == "difficult":
         logits = student.all_logits(earlier)
-        return sorted(earlier, key=lambda one: losses.cross_entropy(logits, [one]).item())[len(earlier) // 2 :]
+        return sorted(earlier, key=lambda one: losses.cross_entropy(logits, [one]).item())[
+            len(earlier) // 2 :
+        ]
     return earlier
 
 
@@ -61,12 +68,19 @@ def train(way, student, rounds, tune, epochs):
     """The number of steps."""
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
     so_far = [sum(rounds[:number], []) for number in range(len(rounds) + 1)]
-    steps = [epochs * math.ceil(len(losses.by_picture(answers)) / tune["batch"]) for answers in so_far[1:]]
+    steps = [
+        epochs * math.ceil(len(losses.by_picture(answers)) / tune["batch"])
+        for answers in so_far[1:]
+    ]
     for earlier, new, count in zip(so_far, rounds, steps):
         if way != "one-course" or not earlier:
             length = sum(steps) if way == "one-course" else count
-            optimizer = torch.optim.AdamW(weights, tune["learning_rate"], weight_decay=0, fused=True)
-            schedule = transformers.get_cosine_schedule_with_warmup(optimizer, math.ceil(0.03 * length), length)
+            optimizer = torch.optim.AdamW(
+                weights, tune["learning_rate"], weight_decay=0, fused=True
+            )
+            schedule = transformers.get_cosine_schedule_with_warmup(
+                optimizer, math.ceil(0.03 * length), length
+            )
         samples, batches = losses.by_picture(replayed(way, student, earlier) + new), []
         while len(batches) < count:
             batches += losses.batches(random.sample(samples, len(samples)), tune["batch"])
@@ -80,15 +94,23 @@ def train(way, student, rounds, tune, epochs):
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Tries other ways to learn earlier questions again.")
+    parser = argparse.ArgumentParser(
+        description="Tries other ways to learn earlier questions again."
+    )
     parser.add_argument("trial", type=pathlib.Path, help="such as runs/experiments/rounds-1")
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
-    parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2], help="for the order of the samples")
+    parser.add_argument(
+        "--seeds", nargs="+", type=int, default=[1, 2], help="for the order of the samples"
+    )
     parser.add_argument("--epochs", type=int, default=1)
     chosen = parser.parse_args()
     torch.set_flush_denormal(True)
     settings = json.loads((chosen.trial / "settings.json").read_text())
-    rounds, (_, right), features = read_rounds(chosen.trial, settings), losses.read(chosen.trial, settings), {}
+    rounds, (_, right), features = (
+        read_rounds(chosen.trial, settings),
+        losses.read(chosen.trial, settings),
+        {},
+    )
     print("new questions by round:", *map(len, rounds))
     for seed, way in ((seed, way) for seed in chosen.seeds for way in chosen.ways):
         line = {"way": way, "epochs": chosen.epochs, "seed": seed}
@@ -98,10 +120,15 @@ def main():
         student, began = losses.Model(chosen.trial / "run/students/0"), time.process_time()
         student.features = features
         line["steps"] = train(way, student, rounds, settings["tune"], chosen.epochs)
-        line |= {"minutes": round((time.process_time() - began) / 60, 1), "accuracy": losses.accuracy(student, right)}
+        line |= {
+            "minutes": round((time.process_time() - began) / 60, 1),
+            "accuracy": losses.accuracy(student, right),
+        }
         with LINES.open("a") as file:
             print(json.dumps(line), file=file)
-        print(f"{way}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes")
+        print(
+            f"{way}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes"
+        )
 
 
 if __name__ == "__main__":

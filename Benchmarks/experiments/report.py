@@ -67,7 +67,9 @@ def summary(lines):
     arms = []
     for name in dict.fromkeys(line["arm"] for line in lines):
         own = [line for line in lines if line["arm"] == name]
-        costs = (statistics.mean(line[key] for line in own) for key in ("steps", "minutes", "reused"))
+        costs = (
+            statistics.mean(line[key] for line in own) for key in ("steps", "minutes", "reused")
+        )
         by_round = zip(*(line["accuracy"] for line in own))
         rounds = [interval(shares, own[0]["evaluation_questions"]) for shares in by_round]
         arms.append(Arm(name, own[-1]["tries"], len(own), *costs, rounds))
@@ -79,7 +81,9 @@ def table(arms):
     head = ["arm", "what is tried", "seeds", "before", *(f"round {n}" for n in range(1, rounds))]
     rows = [[*head, "steps", "minutes", "reused"], ["---"] * (len(head) + 3)]
     for arm in arms:
-        cells = [f"{100 * mean:.1f} ({100 * low:.0f}–{100 * high:.0f})" for mean, low, high in arm.rounds]
+        cells = [
+            f"{100 * mean:.1f} ({100 * low:.0f}–{100 * high:.0f})" for mean, low, high in arm.rounds
+        ]
         cells += ["–"] * (rounds - len(cells))
         cells += [f"{arm.steps:.0f}", f"{arm.minutes:.0f}", f"{100 * arm.reused:.0f} %"]
         rows.append([arm.name, arm.tries.replace("|", "/"), str(arm.seeds), *cells])
@@ -132,13 +136,17 @@ def plot(arms):
         # Lines without length have round ends: dots.
         dots = "".join(f"M{point}h0" for point in points)
         parts.append(f'<g fill="none" stroke="{colour}"><path d="{bars}" stroke-width="1.5"/>')
-        parts.append(f'<path d="M{"L".join(points)}" stroke-width="2.5" stroke-dasharray="{dashes}"/>')
+        parts.append(
+            f'<path d="M{"L".join(points)}" stroke-width="2.5" stroke-dasharray="{dashes}"/>'
+        )
         parts.append(f'<path d="{dots}" stroke-width="8" stroke-linecap="round"/></g>')
         ends.setdefault(len(marks), []).append((marks[-1][1], points[-1], colour, arm.name))
     # Names stand above all lines, and make room for those that end in the same round.
     for count, ending in ends.items():
         beside = x(count - 1, len(arms)) + 12
-        for (_, end, colour, name), height in zip(ending, apart([height for height, *_ in ending], bottom)):
+        for (_, end, colour, name), height in zip(
+            ending, apart([height for height, *_ in ending], bottom)
+        ):
             parts.append(f'<path stroke="{colour}" d="M{end}L{beside:.1f} {height:.1f}"/>')
             parts.append(text(beside + 4, height + 4, name, "name"))
     return SVG.format(width=WIDTH, height=bottom + 40, parts="\n".join(parts))
@@ -154,14 +162,25 @@ def write(lines, docs):
         own = [line for arm in names.split() for line in lines if line["arm"] == arm]
         (docs / "results").mkdir(exist_ok=True)
         (docs / f"results/{name}.svg").write_text(plot(summary(own)))
-        questions, teacher = own[0]["evaluation_questions"], statistics.mean(line["teacher"] for line in own)
-        return begin + PART.format(table=table(summary(own)), questions=questions, teacher=100 * teacher, plot=name) + end
+        questions, teacher = (
+            own[0]["evaluation_questions"],
+            statistics.mean(line["teacher"] for line in own),
+        )
+        return (
+            begin
+            + PART.format(
+                table=table(summary(own)), questions=questions, teacher=100 * teacher, plot=name
+            )
+            + end
+        )
 
     page = docs / "results.md"
     old = page.read_text()
     new, count = MARKS.subn(part, old)
     if count == 0 or count != old.count("<!-- trials"):
-        sys.exit(f"{page}: each table needs the lines <!-- trials PLOT: ARM ARM… --> and <!-- end -->")
+        sys.exit(
+            f"{page}: each table needs the lines <!-- trials PLOT: ARM ARM… --> and <!-- end -->"
+        )
     page.write_text(new)
 
 

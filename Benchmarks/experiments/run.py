@@ -43,7 +43,11 @@ SIZE = {"count": 1050, "questions": 6, "captions": 4200, "evaluation": 120}
 TRAINING = {"batch": 16, "virtual_ranks": 8, "checkpoint_every": 50}
 SHAPES = {
     "run": "shapes",
-    "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
+    "coordinator": {
+        "control": "tcp://127.0.0.1:0",
+        "bulk": "tcp://127.0.0.1:0",
+        "dashboard": "none",
+    },
     "models": {"teacher": {"conversation": "plain"}, "student": {"conversation": "plain"}},
     # The evaluation set measures the rounds.
     "data": {"held_out": 0},
@@ -63,7 +67,12 @@ PHOTOGRAPHS = {
     "data": {"held_out": 0},
     "method": {"iterations": 3, "new_questions": 5000, "scores": "agreement", "rouge_l_max": 1},
     "tokens_max": {"answer": 8, "instruction": 32},
-    "pretrain": {"batch": 16, "learning_rate": 1e-3, "virtual_ranks": 2, "trainable": "projector-and-language"},
+    "pretrain": {
+        "batch": 16,
+        "learning_rate": 1e-3,
+        "virtual_ranks": 2,
+        "trainable": "projector-and-language",
+    },
     "tune": {"batch": 16, "learning_rate": 1e-3, "epochs": 3, "virtual_ranks": 2},
 }
 # Examples/real-text.yaml with a larger student, cut down to what one core can do in about an hour.
@@ -77,7 +86,13 @@ TEXT = {
     "data": {"held_out": 0, "instructions_limit": 128},
     "method": {"iterations": 2, "scores": "agreement", "temperature": 0, "rouge_l_max": 1},
     "tokens_max": {"answer": 16, "instruction": 64},
-    "tune": {"batch": 8, "learning_rate": 2e-4, "epochs": 1, "virtual_ranks": 1, "lora": {"rank": 16}},
+    "tune": {
+        "batch": 8,
+        "learning_rate": 2e-4,
+        "epochs": 1,
+        "virtual_ranks": 1,
+        "lora": {"rank": 16},
+    },
 }
 SETTINGS = {"shapes": SHAPES, "photographs": PHOTOGRAPHS, "real-text": TEXT}
 # Only trials with the same one can be compared.
@@ -109,7 +124,9 @@ def places(example, comd, work):
         }
     if example == "shapes":
         data = make_data(comd, work)
-        models = {f"models.{role}.path": f"{TOP}/Models/shapes/{role}" for role in ("teacher", "student")}
+        models = {
+            f"models.{role}.path": f"{TOP}/Models/shapes/{role}" for role in ("teacher", "student")
+        }
     else:
         data = TOP / "models" / example
         if not (data / "student").exists():
@@ -205,7 +222,9 @@ def results(run):
     scores = [score(first, "student"), *(score(one["evaluations"], "student") for one in rounds)]
     return {
         "accuracy": [one["accuracy"] for one in scores],
-        "by_kind": {kind: [one["by_category"][kind] for one in scores] for kind in scores[0]["by_category"]},
+        "by_kind": {
+            kind: [one["by_category"][kind] for one in scores] for kind in scores[0]["by_category"]
+        },
         "evaluation_questions": scores[0]["items"],
         "teacher": score(first, "teacher")["accuracy"],
         "questions": [one["tuning"]["instructions"] for one in rounds],
@@ -224,7 +243,9 @@ def graded_by_letter(run, questions):
         SELECT subject, iteration, item, text FROM jobs JOIN results USING (address)
         WHERE subject IN ('student', 'teacher') ORDER BY iteration, item""")
     for subject, iteration, item, text in replies:
-        right.setdefault((subject, iteration), []).append(re.findall(r"\w+", text)[:1] == [expected[item]])
+        right.setdefault((subject, iteration), []).append(
+            re.findall(r"\w+", text)[:1] == [expected[item]]
+        )
     return {
         "teacher": statistics.fmean(right.pop(("teacher", 0))),
         "accuracy": [statistics.fmean(grades) for grades in right.values()],
@@ -262,7 +283,9 @@ def incomparable(arms, lines):
         if line["base"] not in BASES.values():
             return "trials.jsonl has trials with other SETTINGS or another SIZE: move it away first"
         if line["arm"] in arms and arms[line["arm"]]["settings"] != line["settings"]:
-            return f"{line['arm']} has other settings in trials.jsonl: give the new arm another name"
+            return (
+                f"{line['arm']} has other settings in trials.jsonl: give the new arm another name"
+            )
     return None
 
 
@@ -278,11 +301,17 @@ def time_left(trials, lines):
 def main():
     parser = argparse.ArgumentParser(description="Compares ways to teach a student.")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
-    parser.add_argument("--arms", nargs="+", metavar="NAME", help="of arms.json (default: all on Shapes)")
+    parser.add_argument(
+        "--arms", nargs="+", metavar="NAME", help="of arms.json (default: all on Shapes)"
+    )
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], metavar="N")
-    parser.add_argument("--workers", type=int, default=2, metavar="N", help="results do not depend on it")
+    parser.add_argument(
+        "--workers", type=int, default=2, metavar="N", help="results do not depend on it"
+    )
     parser.add_argument("--minutes-max", type=float, default=240, metavar="M", help="of one trial")
-    parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/experiments", metavar="DIR")
+    parser.add_argument(
+        "--work", type=pathlib.Path, default=TOP / "runs/experiments", metavar="DIR"
+    )
     chosen = parser.parse_args()
     chosen.work = chosen.work.resolve()
     arms = json.loads((HERE / "arms.json").read_text())
@@ -309,7 +338,9 @@ def main():
             continue
         with report.TRIALS.open("a") as file:
             file.write(json.dumps(line, ensure_ascii=False) + "\n")
-        say(f"  {100 * line['accuracy'][-1]:.1f} % right answers, {line['minutes']:.0f} processor minutes")
+        say(
+            f"  {100 * line['accuracy'][-1]:.1f} % right answers, {line['minutes']:.0f} processor minutes"
+        )
     sys.exit(1 if failed else 0)
 
 

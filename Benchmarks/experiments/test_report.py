@@ -85,14 +85,20 @@ class Pages(unittest.TestCase):
     def test_each_table_has_the_arms_that_its_mark_names(self):
         with tempfile.TemporaryDirectory() as folder:
             page = pathlib.Path(folder) / "results.md"
-            page.write_text("<!-- trials one: b -->\n<!-- end -->\n<!-- trials two: a<b b -->\n<!-- end -->\n")
+            page.write_text(
+                "<!-- trials one: b -->\n<!-- end -->\n<!-- trials two: a<b b -->\n<!-- end -->\n"
+            )
             report.write(self.lines, page.parent)
             rows = [row.split()[1] for row in page.read_text().splitlines() if "| tries" in row]
             self.assertEqual(rows, ["b", "a<b", "b"])
 
     def test_a_page_with_missing_marks_or_trials_is_left_alone(self):
         whole = "<!-- trials one: b -->\n<!-- end -->\n"
-        for text in ("mine\n", "<!-- trials two: b -->\nmine\n" + whole, whole.replace(": b", ": c")):
+        for text in (
+            "mine\n",
+            "<!-- trials two: b -->\nmine\n" + whole,
+            whole.replace(": b", ": c"),
+        ):
             with tempfile.TemporaryDirectory() as folder:
                 page = pathlib.Path(folder) / "results.md"
                 page.write_text(text)
@@ -111,13 +117,20 @@ class Trials(unittest.TestCase):
         self.assertEqual(settings, {"tune": {"epochs": 4, "batch": 16}})
 
     def test_null_in_a_patch_removes_a_key(self):
-        self.assertEqual(run.patched({"data": {"a": 1, "b": 2}}, {"data.a": None}), {"data": {"b": 2}})
+        self.assertEqual(
+            run.patched({"data": {"a": 1, "b": 2}}, {"data.a": None}), {"data": {"b": 2}}
+        )
 
     def test_a_line_has_the_students_scores_and_not_the_others(self):
         def scores(*accuracies):
             subjects = zip(("student-blind", "student", "teacher"), accuracies)
             return [
-                {"subject": subject, "accuracy": share, "items": 8, "by_category": {"count": share / 2}}
+                {
+                    "subject": subject,
+                    "accuracy": share,
+                    "items": 8,
+                    "by_category": {"count": share / 2},
+                }
                 for subject, share in subjects
             ]
 
@@ -143,12 +156,16 @@ class Trials(unittest.TestCase):
         arms = {"a": {"settings": {}}}
         gone = line("gone", 1, [0.5], settings={"x": 1})
         self.assertIsNone(run.incomparable(arms, [line("a", 1, [0.5]), gone]))
-        self.assertIn("another name", run.incomparable(arms, [line("a", 1, [0.5], settings={"x": 1})]))
+        self.assertIn(
+            "another name", run.incomparable(arms, [line("a", 1, [0.5], settings={"x": 1})])
+        )
         self.assertIn("SETTINGS", run.incomparable(arms, [gone | {"base": "other"}]))
 
     def test_the_time_left_is_that_of_the_same_arm_or_of_all(self):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
-        self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of processor time")
+        self.assertEqual(
+            run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of processor time"
+        )
         self.assertEqual(run.time_left([("a", 2)], []), "time unknown")
 
 

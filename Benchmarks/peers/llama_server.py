@@ -31,9 +31,17 @@ def main():
     greedy = {"temperature": 0, "cache_prompt": False, "ignore_eos": True}
 
     def read():
-        url = "data:image/jpeg;base64," + base64.b64encode(pathlib.Path(chosen.image).read_bytes()).decode()
-        content = [{"type": "image_url", "image_url": {"url": url}}, {"type": "text", "text": "a" * chosen.length}]
-        reply = server.handle_chat_completions({"messages": [{"role": "user", "content": content}], "max_tokens": 1} | greedy)
+        url = (
+            "data:image/jpeg;base64,"
+            + base64.b64encode(pathlib.Path(chosen.image).read_bytes()).decode()
+        )
+        content = [
+            {"type": "image_url", "image_url": {"url": url}},
+            {"type": "text", "text": "a" * chosen.length},
+        ]
+        reply = server.handle_chat_completions(
+            {"messages": [{"role": "user", "content": content}], "max_tokens": 1} | greedy
+        )
         assert reply["timings"]["prompt_n"] > chosen.length, reply
 
     def answer(prompts, count):

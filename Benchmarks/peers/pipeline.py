@@ -57,7 +57,10 @@ class LlamaServer:
         for slot in range(slots):
             self.slots.put(slot)
         by_question = sorted(requests, key=lambda request: request["question"])
-        groups = [list(group) for _, group in itertools.groupby(by_question, lambda request: request["question"])]
+        groups = [
+            list(group)
+            for _, group in itertools.groupby(by_question, lambda request: request["question"])
+        ]
         with concurrent.futures.ThreadPoolExecutor(slots) as pool:
             list(pool.map(self.answer_in_one_slot, groups))
 
@@ -66,7 +69,9 @@ class LlamaServer:
         for request in requests:
             body = {"prompt": request["prompt"], "n_predict": length(request), "ignore_eos": True}
             body |= {"temperature": TEMPERATURE, "cache_prompt": True, "id_slot": slot}
-            asked = urllib.request.Request(f"{self.server.listening_address}/completion", json.dumps(body).encode())
+            asked = urllib.request.Request(
+                f"{self.server.listening_address}/completion", json.dumps(body).encode()
+            )
             with urllib.request.urlopen(asked) as reply:
                 assert json.load(reply)["tokens_predicted"] == length(request)
         self.slots.put(slot)
@@ -75,7 +80,9 @@ class LlamaServer:
 class Transformers:
     def __init__(self, folder):
         config = transformers.AutoConfig.from_pretrained(folder)
-        self.model = getattr(transformers, config.architectures[0]).from_pretrained(folder, dtype=torch.float32)
+        self.model = getattr(transformers, config.architectures[0]).from_pretrained(
+            folder, dtype=torch.float32
+        )
         self.tokenizer = transformers.AutoTokenizer.from_pretrained(folder)
         self.features = {}
         if hasattr(config, "vision_config"):
@@ -86,19 +93,25 @@ class Transformers:
         """The frozen tower sees each picture once."""
         if picture not in self.features:
             given = self.processor(Image.open(picture).convert("RGB"), return_tensors="pt")
-            layers = self.model.model.vision_tower(given["pixel_values"], output_hidden_states=True).hidden_states
+            layers = self.model.model.vision_tower(
+                given["pixel_values"], output_hidden_states=True
+            ).hidden_states
             self.features[picture] = layers[self.model.config.vision_feature_layer][0, 1:]
         return self.features[picture]
 
     def embed(self, text, picture):
         """What stands at each position (a token, or the picture's file), and its embedding: [positions, width]."""
-        before, *after = (self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>"))
+        before, *after = (
+            self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>")
+        )
         table = self.model.get_input_embeddings()
         if not picture:
             return before, table(torch.tensor(before))
         seen = self.model.model.multi_modal_projector(self.features_of(picture))
         words = table(torch.tensor(before + after[0]))
-        return before + [picture] * len(seen) + after[0], torch.cat([words[: len(before)], seen, words[len(before) :]])
+        return before + [picture] * len(seen) + after[0], torch.cat(
+            [words[: len(before)], seen, words[len(before) :]]
+        )
 
     def prefill(self, requests):
         """Yields each request with its keys and values by layer, and its first logits. What a prompt has in common
@@ -107,9 +120,13 @@ class Transformers:
         for request in requests:
             positions, rows = self.embed(request["prompt"], request["picture"])
             assert len(positions) == request["read"]
-            common = sum(1 for _ in itertools.takewhile(bool, map(operator.eq, cached, positions[:-1])))
+            common = sum(
+                1 for _ in itertools.takewhile(bool, map(operator.eq, cached, positions[:-1]))
+            )
             cache.crop(common - len(cached))
-            logits = self.model(inputs_embeds=rows[None, common:], cache=cache, use_cache=True, logits_to_keep=1).logits
+            logits = self.model(
+                inputs_embeds=rows[None, common:], cache=cache, use_cache=True, logits_to_keep=1
+            ).logits
             cached = positions
             yield request, [(layer.keys, layer.values) for layer in cache.layers], logits[:, -1]
 
@@ -117,12 +134,20 @@ class Transformers:
         """Answers leave the batch when they end."""
         requests, caches, logits = zip(*batch)
         read = torch.tensor([request["read"] for request in requests])
-        left, width, logits = torch.tensor([length(request) for request in requests]), int(read.max()), torch.cat(logits)
+        left, width, logits = (
+            torch.tensor([length(request) for request in requests]),
+            int(read.max()),
+            torch.cat(logits),
+        )
 
         def padded(tensors):
-            return torch.cat([torch.nn.functional.pad(one, (0, 0, width - one.shape[2], 0)) for one in tensors])
+            return torch.cat(
+                [torch.nn.functional.pad(one, (0, 0, width - one.shape[2], 0)) for one in tensors]
+            )
 
-        cache = transformers.DynamicCache([tuple(map(padded, zip(*layer))) for layer in zip(*caches)])
+        cache = transformers.DynamicCache(
+            [tuple(map(padded, zip(*layer))) for layer in zip(*caches)]
+        )
         while True:
             tokens = torch.multinomial((logits / TEMPERATURE).softmax(-1), 1)
             left -= 1
@@ -134,14 +159,18 @@ class Transformers:
                 tokens, read, left = tokens[going], read[going], left[going]
             width += 1
             mask = torch.arange(width) >= width - 1 - read[:, None]
-            logits = self.model(tokens, attention_mask=mask, position_ids=read[:, None], cache=cache, use_cache=True).logits[:, -1]
+            logits = self.model(
+                tokens, attention_mask=mask, position_ids=read[:, None], cache=cache, use_cache=True
+            ).logits[:, -1]
             read = read + 1
 
     @torch.no_grad()
     def answer(self, requests, slots=None):
         """Prompts are read one by one, without padding; those about one picture follow each other."""
         self.model.eval()
-        prefilled = self.prefill(sorted(requests, key=lambda request: (request["picture"] or "", request["prompt"])))
+        prefilled = self.prefill(
+            sorted(requests, key=lambda request: (request["picture"] or "", request["prompt"]))
+        )
         size = DECODE_BATCH if any(request["written"] for request in requests) else JUDGE_BATCH
         while batch := list(itertools.islice(prefilled, size)):
             self.decode(batch)
@@ -151,7 +180,9 @@ class Transformers:
         weights = [weight for weight in self.model.parameters() if weight.requires_grad]
         optimizer = torch.optim.AdamW(weights, lr=2e-5, weight_decay=0, fused=True)
         for batch in batches(samples, BATCH):
-            batch.sort(key=lambda sample: sample["read"] + len(self.tokenizer.tokenize(sample["answer"])))
+            batch.sort(
+                key=lambda sample: sample["read"] + len(self.tokenizer.tokenize(sample["answer"]))
+            )
             for some in batches(batch, MICRO_BATCH):
                 self.loss(some).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
@@ -162,12 +193,26 @@ class Transformers:
     def loss(self, samples):
         """Padding is at the end, so that attention needs no mask. Logits are computed for the answers only."""
         answers = [sample["answer"] + "<|im_end|>" for sample in samples]
-        embedded = [self.embed(sample["prompt"] + answer, sample["picture"]) for sample, answer in zip(samples, answers)]
+        embedded = [
+            self.embed(sample["prompt"] + answer, sample["picture"])
+            for sample, answer in zip(samples, answers)
+        ]
         given = torch.nn.utils.rnn.pad_sequence([rows for _, rows in embedded], batch_first=True)
         hidden = self.model.model(inputs_embeds=given, use_cache=False).last_hidden_state
-        rows = torch.cat([one[sample["read"] - 1 : len(positions) - 1] for one, sample, (positions, _) in zip(hidden, samples, embedded)])
-        targets = [token for sample, (positions, _) in zip(samples, embedded) for token in positions[sample["read"] :]]
-        return torch.nn.functional.cross_entropy(self.model.lm_head(rows), torch.tensor(targets), reduction="sum")
+        rows = torch.cat(
+            [
+                one[sample["read"] - 1 : len(positions) - 1]
+                for one, sample, (positions, _) in zip(hidden, samples, embedded)
+            ]
+        )
+        targets = [
+            token
+            for sample, (positions, _) in zip(samples, embedded)
+            for token in positions[sample["read"] :]
+        ]
+        return torch.nn.functional.cross_entropy(
+            self.model.lm_head(rows), torch.tensor(targets), reduction="sum"
+        )
 
 
 def main(file, tuned):
@@ -177,7 +222,9 @@ def main(file, tuned):
     work = json.loads(pathlib.Path(file).read_text())
     requests, loaded = work["requests"], {}
     answers = {request["question"]: request["answer"] for request in requests["teacher"]}
-    samples = [request | {"answer": answers[request["question"]]} for request in requests["student"]]
+    samples = [
+        request | {"answer": answers[request["question"]]} for request in requests["student"]
+    ]
 
     def model(role):
         path = work["models"][role]

@@ -15,18 +15,28 @@ PROJECTIONS = r".*(language|text)_model\..*_proj"
 
 def inputs(processor, chosen, vocabulary, count):
     """So many sequences, each a picture and then `length` tokens."""
-    marked = getattr(processor, "vision_start_token", "") + processor.image_token + getattr(processor, "vision_end_token", "")
+    marked = (
+        getattr(processor, "vision_start_token", "")
+        + processor.image_token
+        + getattr(processor, "vision_end_token", "")
+    )
     pictures = [[Image.open(chosen.image)] for _ in range(count)]
-    given = processor(text=[marked + "a" * chosen.length] * count, images=pictures, return_tensors="pt")
+    given = processor(
+        text=[marked + "a" * chosen.length] * count, images=pictures, return_tensors="pt"
+    )
     for row in range(count):
         # The first ids are those of control tokens.
-        given.input_ids[row, -chosen.length :] = torch.tensor(measuring.tokens(chosen.length, vocabulary, row)).clamp(min=32)
+        given.input_ids[row, -chosen.length :] = torch.tensor(
+            measuring.tokens(chosen.length, vocabulary, row)
+        ).clamp(min=32)
     return given
 
 
 def prepare_training(model, rank):
     if rank:
-        peft.inject_adapter_in_model(peft.LoraConfig(r=rank, lora_alpha=rank, target_modules=PROJECTIONS), model)
+        peft.inject_adapter_in_model(
+            peft.LoraConfig(r=rank, lora_alpha=rank, target_modules=PROJECTIONS), model
+        )
     for name, weight in model.named_parameters():
         is_language = "visual" not in name and "vision_model" not in name
         is_projector = "merger" in name or "connector" in name
@@ -52,7 +62,9 @@ def main():
         given = inputs(processor, chosen, chosen.vocabulary, chosen.batch).to(dtype)
         logits = model(**given, use_cache=False, logits_to_keep=chosen.length + 1).logits[:, :-1]
         targets = given.input_ids[:, -chosen.length :]
-        torch.nn.functional.cross_entropy(logits.flatten(0, 1).float(), targets.flatten()).backward()
+        torch.nn.functional.cross_entropy(
+            logits.flatten(0, 1).float(), targets.flatten()
+        ).backward()
 
     @torch.inference_mode()
     def read():
@@ -61,7 +73,13 @@ def main():
     @torch.inference_mode()
     def answer(prompts, count):
         ids = torch.tensor(prompts).clamp(min=32)
-        model.generate(ids, attention_mask=torch.ones_like(ids), max_new_tokens=count, do_sample=False, eos_token_id=None)
+        model.generate(
+            ids,
+            attention_mask=torch.ones_like(ids),
+            max_new_tokens=count,
+            do_sample=False,
+            eos_token_id=None,
+        )
 
     if chosen.work == "train":
         prepare_training(model, chosen.lora)

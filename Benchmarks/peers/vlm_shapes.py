@@ -51,7 +51,8 @@ def save_weights(config, file):
     # Drawing billions of numbers takes minutes, and no kernel's time depends on them.
     drawn = (0.02 * torch.randn(1_000_003, generator=torch.manual_seed(1))).bfloat16()
     tensors = {
-        name: drawn.repeat(weight.numel() // len(drawn) + 1)[: weight.numel()].view(weight.shape) + ("norm" in name)
+        name: drawn.repeat(weight.numel() // len(drawn) + 1)[: weight.numel()].view(weight.shape)
+        + ("norm" in name)
         for name, weight in model.named_parameters()
     }
     safetensors.torch.save_file(tensors, file, {"format": "pt"})
@@ -85,7 +86,10 @@ def main(name, folder, comd):
     config.save_pretrained(folder)
     processor.save_pretrained(folder)
     save_weights(config, f"{folder}/model.safetensors")
-    subprocess.run([comd, "model", "export", folder, "--gguf", "--precision=f16", f"--out={folder}/gguf"], check=True)
+    subprocess.run(
+        [comd, "model", "export", folder, "--gguf", "--precision=f16", f"--out={folder}/gguf"],
+        check=True,
+    )
     for file in list(pathlib.Path(folder, "gguf").iterdir()):
         quantise(file)
 

@@ -39,7 +39,9 @@ def main():
     parser.add_argument("--batch", type=int, default=16)
     parser.add_argument("--learning-rate", type=float, default=2e-5)
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument("--lora", type=int, metavar="RANK", help="train adapters of this rank, and merge them")
+    parser.add_argument(
+        "--lora", type=int, metavar="RANK", help="train adapters of this rank, and merge them"
+    )
     chosen = parser.parse_args()
 
     with open(chosen.data, encoding="utf-8") as lines:
@@ -51,7 +53,9 @@ def main():
     if chosen.lora:
         from peft import LoraConfig
 
-        adapters = LoraConfig(r=chosen.lora, lora_alpha=2 * chosen.lora, target_modules="all-linear")
+        adapters = LoraConfig(
+            r=chosen.lora, lora_alpha=2 * chosen.lora, target_modules="all-linear"
+        )
     kind = AutoProcessor if with_pictures else AutoTokenizer
     trainer = SFTTrainer(
         model=chosen.model,

@@ -59,7 +59,11 @@ def find(photos, out):
                 for label, box in zip(boxes["labels"].tolist(), boxes["boxes"].tolist())
             ]
             digest = hashlib.sha256(path.read_bytes()).hexdigest()
-            print(json.dumps({"file": path.name, "sha256": digest, "objects": objects}), file=lines, flush=True)
+            print(
+                json.dumps({"file": path.name, "sha256": digest, "objects": objects}),
+                file=lines,
+                flush=True,
+            )
             print(f"\r{number} of {len(left)} photographs", end="", file=sys.stderr)
 
 
@@ -100,7 +104,11 @@ def answer(question, objects):
         return NUMBERS[min(10, sum(plural(name) == match[1] for name in names))]
     if match := re.fullmatch(r"where is the (.+): left, middle or right", words):
         places = [(left + right) / 2 for name, left, _, right, _ in objects if name == match[1]]
-        return ["left", "middle", "right"][int(min(0.99, max(0, places[0])) * 3)] if len(places) == 1 else ""
+        return (
+            ["left", "middle", "right"][int(min(0.99, max(0, places[0])) * 3)]
+            if len(places) == 1
+            else ""
+        )
     if words == "what is the largest thing in this picture":
         return max(objects, key=size)[0] if objects else ""
     return ""
@@ -111,11 +119,15 @@ def questions(objects, usual, rng):
     about, drawn from `usual`, the things in all photographs: their names give less away."""
     names = collections.Counter(item[0] for item in objects)
     absent = [name for name in rng.sample(usual, min(len(usual), 100)) if name not in names]
-    absent = list(dict.fromkeys(absent))[:max(1, len(names))]
+    absent = list(dict.fromkeys(absent))[: max(1, len(names))]
     return {
         THERE: [f"Is there {one(name)} in this picture?" for name in [*names, *absent]],
         COUNT: [f"How many {plural(name)} can be seen?" for name in names],
-        PLACE: [f"Where is the {name}: left, middle or right?" for name, count in names.items() if count == 1],
+        PLACE: [
+            f"Where is the {name}: left, middle or right?"
+            for name, count in names.items()
+            if count == 1
+        ],
         LARGEST: ["What is the largest thing in this picture?"] if objects else [],
     }
 
@@ -132,7 +144,10 @@ def some(objects, usual, rng, count):
 
 def caption(objects):
     names = collections.Counter(item[0] for item in sorted(objects, key=size, reverse=True))
-    things = [one(name) if count == 1 else f"{NUMBERS[min(10, count)]} {plural(name)}" for name, count in names.items()]
+    things = [
+        one(name) if count == 1 else f"{NUMBERS[min(10, count)]} {plural(name)}"
+        for name, count in names.items()
+    ]
     return ", ".join(things) + "." if things else "nothing that has a name."
 
 
@@ -145,7 +160,9 @@ def guessed(instructions, items):
             for key in (text, kind_of(text)):
                 counts[key][reply["value"]] += 1
     seen = [counts[item["question"]] or counts[item["category"]] for item in items]
-    return sum(max(count, key=count.get, default="") == item["answer"] for count, item in zip(seen, items)) / len(items)
+    return sum(
+        max(count, key=count.get, default="") == item["answer"] for count, item in zip(seen, items)
+    ) / len(items)
 
 
 def ask(photos, out):
@@ -167,8 +184,12 @@ def ask(photos, out):
         ]
         if turns:
             turns[0]["value"] = "<image>\n" + turns[0]["value"]
-            instructions.append({"id": record["file"], "image": record["file"], "conversations": turns})
-    captions = [{"image": record["file"], "caption": caption(record["objects"])} for record in learnt]
+            instructions.append(
+                {"id": record["file"], "image": record["file"], "conversations": turns}
+            )
+    captions = [
+        {"image": record["file"], "caption": caption(record["objects"])} for record in learnt
+    ]
     (out / "instructions.json").write_text(json.dumps(instructions))
     (out / "captions.json").write_text(json.dumps(captions))
     items = []
@@ -181,10 +202,14 @@ def ask(photos, out):
                 }  # fmt: skip
                 items.append(item)
                 print(json.dumps(item), file=lines)
-    print(f"{len(instructions)} photographs with questions, {len(captions)} with captions, {len(examined)} examined")
+    print(
+        f"{len(instructions)} photographs with questions, {len(captions)} with captions, {len(examined)} examined"
+    )
     for kind in ["all", THERE, LARGEST, COUNT, PLACE]:
         if own := [item for item in items if kind in ("all", item["category"])]:
-            print(f"guessing without the photograph, {kind}: {100 * guessed(instructions, own):.1f} % of {len(own)}")
+            print(
+                f"guessing without the photograph, {kind}: {100 * guessed(instructions, own):.1f} % of {len(own)}"
+            )
 
 
 # MARK: the teacher
@@ -224,7 +249,11 @@ class Teacher(http.server.BaseHTTPRequestHandler):
             return self.send_error(400, "a photograph that objects.jsonl does not have")
         # prompts/augmentor.txt asks for a new question by an old one, and words about it.
         question, _, wish = text.strip().partition("\n")
-        words = self.another(question, objects, request.get("seed")) if wish else answer(question, objects)
+        words = (
+            self.another(question, objects, request.get("seed"))
+            if wish
+            else answer(question, objects)
+        )
         message = {"role": "assistant", "content": words}
         self.reply({
             "id": "1", "object": "chat.completion", "created": 0, "model": "specialist",

@@ -44,7 +44,8 @@ def main():
     question = sys.argv[3] if len(sys.argv) == 4 else "What is shown in this picture?"
     logging.disable_progress_bar()
     model, report = LlavaForConditionalGeneration.from_pretrained(
-        student, dtype=torch.float32, output_loading_info=True)
+        student, dtype=torch.float32, output_loading_info=True
+    )
     problems = {name: found for name, found in report.items() if found}
     print("tensors missing or left over:", problems or "none")
 
@@ -54,8 +55,12 @@ def main():
     place = tokenizer.convert_ids_to_tokens(image_token)
     text = f"<|im_start|>user\n{place}\n{question}<|im_end|>\n<|im_start|>assistant\n"
     tokens = tokenizer(text, add_special_tokens=False)["input_ids"]
-    same_tokens = tokens == json.loads(
-        comd("parity", "tokens", "--model", student, "--text", text, "--json"))["tokens"]
+    same_tokens = (
+        tokens
+        == json.loads(comd("parity", "tokens", "--model", student, "--text", text, "--json"))[
+            "tokens"
+        ]
+    )
     print(f"{len(tokens)} tokens:", "equal" if same_tokens else "DIFFERENT")
     patches = model.config.image_seq_length
     repeated = [t for token in tokens for t in [token] * (patches if token == image_token else 1)]
@@ -65,8 +70,18 @@ def main():
     with tempfile.TemporaryDirectory() as scratch:
         seen, found = f"{scratch}/pixels.safetensors", f"{scratch}/logits.safetensors"
         comd("parity", "image", "--model", student, "--image", picture, "--out", seen)
-        comd("parity", "logits", "--model", student, "--image", picture, "--out", found,
-             "--tokens", ",".join(map(str, tokens)))
+        comd(
+            "parity",
+            "logits",
+            "--model",
+            student,
+            "--image",
+            picture,
+            "--out",
+            found,
+            "--tokens",
+            ",".join(map(str, tokens)),
+        )
         seen, found = load_file(seen)["pixel_values"], load_file(found)["logits"]
     pixel_difference = (seen - pixels["pixel_values"][0]).abs().max().item()
     print(f"{tuple(seen.shape)} pixel values: largest difference {pixel_difference:.2e}")
@@ -74,8 +89,11 @@ def main():
     with torch.no_grad():
         expected = model(input_ids=torch.tensor([repeated]), **pixels).logits[0]
         said = model.generate(
-            input_ids=torch.tensor([repeated]), **pixels, max_new_tokens=ANSWER_TOKENS,
-            do_sample=False)[0, len(repeated):]
+            input_ids=torch.tensor([repeated]),
+            **pixels,
+            max_new_tokens=ANSWER_TOKENS,
+            do_sample=False,
+        )[0, len(repeated) :]
     difference = ((found - expected).abs().max() / expected.abs().max()).item()
     print(f"{tuple(found.shape)} logits: largest relative difference {difference:.2e}")
     print("transformers answers:", repr(tokenizer.decode(said, skip_special_tokens=True)))

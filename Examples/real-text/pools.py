@@ -56,21 +56,30 @@ def main():
         )
     out.mkdir(parents=True, exist_ok=True)
     (out / "images").mkdir(exist_ok=True)
-    (out / "instructions.json").write_text(json.dumps([
-        {
-            "id": record["id"],
-            "type": "school",
-            "conversations": [{"from": "human", "value": record["question"] + ENDING}],
-        }
-        for record in sorted(pool, key=lambda record: int(record["id"]))
-    ]))
+    (out / "instructions.json").write_text(
+        json.dumps(
+            [
+                {
+                    "id": record["id"],
+                    "type": "school",
+                    "conversations": [{"from": "human", "value": record["question"] + ENDING}],
+                }
+                for record in sorted(pool, key=lambda record: int(record["id"]))
+            ]
+        )
+    )
     with open(out / "test.jsonl", "w", encoding="utf-8") as lines:
         for record in sorted(examination, key=lambda record: int(record["id"])):
-            lines.write(json.dumps({key: record[key] for key in ("id", "question", "answer")}) + "\n")
+            lines.write(
+                json.dumps({key: record[key] for key in ("id", "question", "answer")}) + "\n"
+            )
     # The same for `exact-match`, which asks each once; `scienceqa` also asks for the likeliest letter.
     with open(out / "letters.jsonl", "w", encoding="utf-8") as lines:
         for record in sorted(examination, key=lambda record: int(record["id"])):
-            lines.write(json.dumps({"question": record["question"] + ENDING, "answer": record["answer"]}) + "\n")
+            lines.write(
+                json.dumps({"question": record["question"] + ENDING, "answer": record["answer"]})
+                + "\n"
+            )
     print(f"{len(pool)} instructions, {len(examination)} questions in the examination")
 
 

@@ -201,7 +201,9 @@ def odd_setting(world):
     """a setting has an absurd value"""
     text = world.read("cluster.yaml").decode()
     match = world.random.choice(list(re.finditer(r"(\w+): ([^\s{}\[\],]+)", text)))
-    value = world.random.choice(["-1", "nonsense", "1e99", "9" * 30, "[]", "{}", "~", "''", "0.5", ".nan"])
+    value = world.random.choice(
+        ["-1", "nonsense", "1e99", "9" * 30, "[]", "{}", "~", "''", "0.5", ".nan"]
+    )
     text = text[: match.start(2)] + value + text[match.end(2) :]
     return world.write("cluster.yaml", text.encode(), f"{match[1]}: {value}", words=(match[1],))
 

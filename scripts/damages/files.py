@@ -289,5 +289,4 @@ def removed_between(world):
 @kind
 def cut_between(world):
     """a file becomes shorter between two starts of the run"""
-    return later(
-        world, lambda path: os.truncate(path, path.stat().st_size // 3), starts_again=True)
+    return later(world, lambda path: os.truncate(path, path.stat().st_size // 3), starts_again=True)

@@ -56,7 +56,9 @@ class World:
         if group == "weights":
             return [f"{model}/model.safetensors" for model in MODELS]
         folders = {"pictures": ["data/images"], "models": MODELS, "prompts": ["prompts"]}[group]
-        return [f"{name}/{file}" for name in folders for file in sorted(os.listdir(self.path(name)))]
+        return [
+            f"{name}/{file}" for name in folders for file in sorted(os.listdir(self.path(name)))
+        ]
 
     def pick(self, *groups):
         """A file of one of the groups; of any without one."""
@@ -88,7 +90,9 @@ class World:
         """Replaces the records of a file; the one of this number, from 0, is damaged."""
         lines = [json.dumps(record) for record in records]
         text = "\n".join(lines) if file.endswith(".jsonl") else "[" + ",\n".join(lines) + "]"
-        places = ["all records" if number is None else f"record {number + 1}"] + [where] * bool(where)
+        places = ["all records" if number is None else f"record {number + 1}"] + [where] * bool(
+            where
+        )
         return self.write(file, (text + "\n").encode(), ", ".join(places), **facts)
 
     def pick_record(self, file=None):

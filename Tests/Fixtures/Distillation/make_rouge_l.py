@@ -1,8 +1,9 @@
 """Writes rouge-l.json: what the rouge-score package says of texts in ASCII, for RougeLTests.
 
-    python3 -m pip install rouge-score==0.1.2
-    python3 make_rouge_l.py > rouge-l.json
+python3 -m pip install rouge-score==0.1.2
+python3 make_rouge_l.py > rouge-l.json
 """
+
 import importlib.metadata
 import json
 import random
@@ -18,14 +19,23 @@ def f_measure(candidate, reference):
 
 
 by_hand = [
-    ["", ""], ["", "a"], ["a", ""], ["!?", "!?"], ["a", "a"], ["a b", "b a"],
+    ["", ""],
+    ["", "a"],
+    ["a", ""],
+    ["!?", "!?"],
+    ["a", "a"],
+    ["a b", "b a"],
     ["What is the man doing?", "What is the woman doing?"],
     ["What is the man doing?", "what is THE man doing"],
     ["What color is the dog's collar?", "What colour is the dogs collar"],
     ["police killed the gunman", "police kill the gunman"],
     ["the gunman kill police", "police kill the gunman"],
-    ["well-known", "well known"], ["don't", "don t"], ["3.5 cm", "35 cm"], ["a_b", "a b"],
-    ["a\tb\r\nc", "a b c"], ["\u0000a\u0000", "a"],
+    ["well-known", "well known"],
+    ["don't", "don t"],
+    ["3.5 cm", "35 cm"],
+    ["a_b", "a b"],
+    ["a\tb\r\nc", "a b c"],
+    ["\u0000a\u0000", "a"],
 ]
 words = "the a dog cat man is on red what how many where in of car street two are there".split()
 draw = random.Random(7)

@@ -5,6 +5,7 @@ Writes small files into images/, and images/decoded.safetensors for these and fo
 before: what Pillow shows, turned by exif_transpose, on white. Files that Pillow refuses go into images/refused/.
 Made with Pillow 13.0.0, numpy 2.4.6, safetensors 0.8.0. Run: python make_pictures.py
 """
+
 import io
 import os
 import struct
@@ -27,7 +28,9 @@ def shown(data):
     """What Pillow shows of a file."""
     image = Image.open(io.BytesIO(data))
     image = ImageOps.exif_transpose(image)
-    if image.mode == "I;16":  # convert("RGB") would clip; the upper byte is what Pillow takes of 16-bit colour
+    if (
+        image.mode == "I;16"
+    ):  # convert("RGB") would clip; the upper byte is what Pillow takes of 16-bit colour
         image = Image.fromarray((np.array(image) >> 8).astype(np.uint8))
     if image.has_transparency_data:
         image = image.convert("RGBA")
@@ -73,8 +76,12 @@ def noise(bytes_per_row):
     return [random.integers(0, 256, bytes_per_row, dtype=np.uint8).tobytes() for _ in range(HEIGHT)]
 
 
-rgb = Image.fromarray(np.stack(np.meshgrid(np.arange(WIDTH) * 40, np.arange(HEIGHT) * 60), -1).astype(np.uint8)[
-    ..., [0, 1, 1]] ^ np.array([0, 0, 255], np.uint8))
+rgb = Image.fromarray(
+    np.stack(np.meshgrid(np.arange(WIDTH) * 40, np.arange(HEIGHT) * 60), -1).astype(np.uint8)[
+        ..., [0, 1, 1]
+    ]
+    ^ np.array([0, 0, 255], np.uint8)
+)
 alpha = rgb.copy()
 alpha.putalpha(Image.fromarray(random.integers(0, 256, (HEIGHT, WIDTH), dtype=np.uint8)))
 plain = [row.tobytes() for row in np.array(rgb)]
@@ -94,17 +101,26 @@ def exif(order="<", kind=3, value=None, entries=None, magic=None, count=1):
 for orientation in range(1, 9):
     tag = Image.Exif()
     tag[274] = orientation
-    write(f"turned-{orientation}.jpg", saved(rgb, "JPEG", quality=60, subsampling=0, optimize=True, exif=tag))
+    write(
+        f"turned-{orientation}.jpg",
+        saved(rgb, "JPEG", quality=60, subsampling=0, optimize=True, exif=tag),
+    )
     write(f"turned-{orientation}.png", png(8, 2, plain, before=chunk(b"eXIf", tag.tobytes()[6:])))
 write("turned.webp", saved(rgb, "WEBP", quality=60, exif=exif()))
 write("turned-alpha.webp", saved(alpha, "WEBP", lossless=True, exif=b"Exif\0\0" + exif(">")))
 packet = b'<x:xmpmeta xmlns:x="adobe:ns:meta/"><rdf:Description %s/></x:xmpmeta>'
-for name, text in [("attribute", b'tiff:Orientation="8"'), ("element", b"><tiff:Orientation>5</tiff:Orientation>")]:
+for name, text in [
+    ("attribute", b'tiff:Orientation="8"'),
+    ("element", b"><tiff:Orientation>5</tiff:Orientation>"),
+]:
     itxt = chunk(b"iTXt", b"XML:com.adobe.xmp\0\0\0\0\0" + packet % text)
     write(f"xmp-{name}.png", png(8, 2, plain, before=itxt))
     write(f"xmp-{name}.webp", saved(rgb, "WEBP", quality=60, xmp=packet % text))
     write(f"xmp-{name}.jpg", saved(rgb, "JPEG", quality=60, optimize=True, xmp=packet % text))
-write("xmp-beside-exif.webp", saved(rgb, "WEBP", quality=60, xmp=packet % b'tiff:Orientation="8"', exif=exif()))
+write(
+    "xmp-beside-exif.webp",
+    saved(rgb, "WEBP", quality=60, xmp=packet % b'tiff:Orientation="8"', exif=exif()),
+)
 
 # --- Odd EXIF never costs a picture.
 date = struct.pack("<HHI", 306, 2, 20) + struct.pack("<I", 9999)
@@ -139,15 +155,22 @@ write("exif-behind-pixels.png", png(8, 2, plain, behind=chunk(b"eXIf", exif())))
 # --- Transparency and depths.
 key = random.integers(0, 256, 3, dtype=np.uint8).tobytes()
 grey_key = chunk(b"tRNS", b"\0" + plain[2][:1])
-rgb_key = chunk(b"tRNS", b"".join(b"\0" + plain[1][i:i + 1] for i in range(3, 6)))
+rgb_key = chunk(b"tRNS", b"".join(b"\0" + plain[1][i : i + 1] for i in range(3, 6)))
 write("grey-key.png", png(8, 0, [row[::3] for row in plain], before=grey_key))
 write("rgb-key.png", png(8, 2, plain, before=rgb_key))
 write("bilevel-key.png", png(1, 0, noise(1), before=chunk(b"tRNS", b"\0\1")))
 for depth in (1, 2, 4, 8):
-    colors = chunk(b"PLTE", random.integers(0, 256, 3 * min(1 << depth, 40), dtype=np.uint8).tobytes())
-    rows = [bytes(b % 40 for b in row) if depth == 8 else row for row in noise((WIDTH * depth + 7) // 8)]
+    colors = chunk(
+        b"PLTE", random.integers(0, 256, 3 * min(1 << depth, 40), dtype=np.uint8).tobytes()
+    )
+    rows = [
+        bytes(b % 40 for b in row) if depth == 8 else row for row in noise((WIDTH * depth + 7) // 8)
+    ]
     write(f"palette-{depth}bit-opaque.png", png(depth, 3, rows, before=colors))
-    write(f"palette-{depth}bit-alpha.png", png(depth, 3, rows, before=colors + chunk(b"tRNS", b"\0\x60")))
+    write(
+        f"palette-{depth}bit-alpha.png",
+        png(depth, 3, rows, before=colors + chunk(b"tRNS", b"\0\x60")),
+    )
 write("grey-2bit.png", png(2, 0, noise(2)))
 write("grey-4bit.png", png(4, 0, noise(4)))
 write("grey-alpha-16bit.png", png(16, 4, noise(4 * WIDTH)))
@@ -158,7 +181,10 @@ write("lossy.webp", saved(rgb, "WEBP", quality=60))
 write("lossless.webp", saved(rgb, "WEBP", lossless=True))
 write("lossy-alpha.webp", saved(alpha, "WEBP", quality=60))
 write("lossless-alpha.webp", saved(alpha, "WEBP", lossless=True))
-write("animated.webp", saved(alpha, "WEBP", save_all=True, append_images=[rgb.convert("RGBA")], lossless=True))
+write(
+    "animated.webp",
+    saved(alpha, "WEBP", save_all=True, append_images=[rgb.convert("RGBA")], lossless=True),
+)
 
 # --- JPEG as odd programs write it.
 write("adobe-rgb.jpg", saved(rgb, "JPEG", quality=60, optimize=True, keep_rgb=True))
@@ -174,7 +200,9 @@ write("no-end.png", png(8, 2, plain)[:-12])
 header = struct.pack(">IIBBBBB", WIDTH, HEIGHT, 8, 2, 0, 0, 0)
 refuse("header-checksum.png", png(8, 2, plain, header=chunk(b"IHDR", header, checksum=1)))
 refuse("note-checksum.png", png(8, 2, plain, before=chunk(b"tEXt", note, checksum=1)))
-refuse("stream-checksum.png", png(8, 2, plain, data=chunk(b"IDAT", idat[:-1] + bytes([idat[-1] ^ 1]))))
+refuse(
+    "stream-checksum.png", png(8, 2, plain, data=chunk(b"IDAT", idat[:-1] + bytes([idat[-1] ^ 1])))
+)
 refuse("no-pixels.png", png(8, 2, plain, header=chunk(b"IHDR", bytes(4) + header[4:])))
 refuse("cut.png", png(8, 2, plain)[:-30])
 refuse("cut.jpg", jpeg[:-2])
@@ -183,7 +211,11 @@ refuse("no-pixels.jpg", jpeg.replace(struct.pack(">HH", HEIGHT, WIDTH), bytes(4)
 
 expected = {}
 for name in sorted(os.listdir(HERE)):
-    if name.endswith((".png", ".jpg", ".webp")) and name not in ("wide.png", "tall.png", "tiny.png"):
+    if name.endswith((".png", ".jpg", ".webp")) and name not in (
+        "wide.png",
+        "tall.png",
+        "tiny.png",
+    ):
         with open(os.path.join(HERE, name), "rb") as file:
             expected[name] = shown(file.read()).astype(np.float16)
 save_file(expected, os.path.join(HERE, "decoded.safetensors"))

@@ -5,6 +5,7 @@ Makes quantised.gguf + quantised-expected.safetensors, plain.safetensors, and bf
 `safetensors` package writes them. Made with gguf 0.19.0, safetensors 0.8.0, torch 2.15.0.
 Run: python make_tensors.py (beside this file).
 """
+
 import json
 import os
 
@@ -21,7 +22,9 @@ random = np.random.default_rng(20260)
 
 def half(count):
     """Finite halves of both signs, subnormal ones among them."""
-    values = (random.standard_normal(count) * 10.0 ** random.integers(-7, 2, count)).astype(np.float16)
+    values = (random.standard_normal(count) * 10.0 ** random.integers(-7, 2, count)).astype(
+        np.float16
+    )
     return values.view(np.uint8).reshape(count, 2)
 
 
@@ -29,10 +32,18 @@ def blocks(kind, count):
     """Random blocks; the places of the f16 scales get finite numbers."""
     size = gguf.GGML_QUANT_SIZES[kind][1]
     data = random.integers(0, 256, (count, size), dtype=np.uint8)
-    scales = {Q.Q4_0: [0], Q.Q4_1: [0, 2], Q.Q5_0: [0], Q.Q5_1: [0, 2], Q.Q8_0: [0], Q.Q4_K: [0, 2],
-              Q.Q5_K: [0, 2], Q.Q6_K: [208]}[kind]
+    scales = {
+        Q.Q4_0: [0],
+        Q.Q4_1: [0, 2],
+        Q.Q5_0: [0],
+        Q.Q5_1: [0, 2],
+        Q.Q8_0: [0],
+        Q.Q4_K: [0, 2],
+        Q.Q5_K: [0, 2],
+        Q.Q6_K: [208],
+    }[kind]
     for offset in scales:
-        data[:, offset:offset + 2] = half(count)
+        data[:, offset : offset + 2] = half(count)
     return data
 
 
@@ -46,8 +57,16 @@ def quantised():
     writer.add_array("test.strings", ["a", "", "ж"])
     writer.add_array("test.integers", [1, -2, 3])
     expected = {}
-    shapes = {Q.Q4_0: (3, 32), Q.Q4_1: (5, 96), Q.Q5_0: (7, 64), Q.Q5_1: (1, 32), Q.Q8_0: (3, 160),
-              Q.Q4_K: (5, 256), Q.Q5_K: (3, 256), Q.Q6_K: (3, 512)}
+    shapes = {
+        Q.Q4_0: (3, 32),
+        Q.Q4_1: (5, 96),
+        Q.Q5_0: (7, 64),
+        Q.Q5_1: (1, 32),
+        Q.Q8_0: (3, 160),
+        Q.Q4_K: (5, 256),
+        Q.Q5_K: (3, 256),
+        Q.Q6_K: (3, 512),
+    }
     for kind, (rows, columns) in shapes.items():
         elements, size = gguf.GGML_QUANT_SIZES[kind]
         data = blocks(kind, rows * columns // elements).reshape(rows, columns // elements * size)
@@ -69,25 +88,58 @@ def quantised():
 
 def plain():
     """One file per width, from values that rounding treats in every way."""
-    values = torch.tensor([0.0, -0.0, 1.0, -2.5, 1e-8, 6e-8, 65504.0, 65520.0, 3.0e38, 1e-40,
-                           1.00390625, 1.01171875, 1.0048828125, 1.00048828125, 1.00146484375,
-                           float("inf"), float("-inf")])
+    values = torch.tensor(
+        [
+            0.0,
+            -0.0,
+            1.0,
+            -2.5,
+            1e-8,
+            6e-8,
+            65504.0,
+            65520.0,
+            3.0e38,
+            1e-40,
+            1.00390625,
+            1.01171875,
+            1.0048828125,
+            1.00048828125,
+            1.00146484375,
+            float("inf"),
+            float("-inf"),
+        ]
+    )
     noise = torch.randn(5, 7, generator=torch.Generator().manual_seed(2)) * 3
-    tensors = {"b.values": values, "a.noise": noise, "c.scalar": torch.tensor(0.1), "d.empty": torch.zeros(0, 4)}
+    tensors = {
+        "b.values": values,
+        "a.noise": noise,
+        "c.scalar": torch.tensor(0.1),
+        "d.empty": torch.zeros(0, 4),
+    }
     for name, dtype in [("f32", torch.float32), ("f16", torch.float16), ("bf16", torch.bfloat16)]:
-        save_torch({k: v.to(dtype) for k, v in tensors.items()}, os.path.join(HERE, f"plain-{name}.safetensors"),
-                   metadata={"format": "pt"})
+        save_torch(
+            {k: v.to(dtype) for k, v in tensors.items()},
+            os.path.join(HERE, f"plain-{name}.safetensors"),
+            metadata={"format": "pt"},
+        )
 
 
 def sharded():
     folder = os.path.join(HERE, "sharded")
     os.makedirs(folder, exist_ok=True)
-    files = {"model-00001-of-00002.safetensors": {"a": torch.arange(6.0).reshape(2, 3)},
-             "model-00002-of-00002.safetensors": {"b": torch.arange(4.0).to(torch.bfloat16),
-                                                  "ids": torch.arange(3)}}
+    files = {
+        "model-00001-of-00002.safetensors": {"a": torch.arange(6.0).reshape(2, 3)},
+        "model-00002-of-00002.safetensors": {
+            "b": torch.arange(4.0).to(torch.bfloat16),
+            "ids": torch.arange(3),
+        },
+    }
     for name, tensors in files.items():
         save_torch(tensors, os.path.join(folder, name), metadata={"format": "pt"})
-    index = {"metadata": {"total_size": 56}, "weight_map": {t: f for f, ts in files.items() for t in ts}}
+    index = {
+        "metadata": {"total_size": 56},
+        "weight_map": {t: f for f, ts in files.items() for t in ts},
+    }
     with open(os.path.join(folder, "model.safetensors.index.json"), "w") as f:
         json.dump(index, f, indent=2)
 
@@ -110,8 +162,11 @@ def llama_gguf():
     expected = {}
 
     def permute(weights, heads):
-        return (weights.reshape(heads, 2, weights.shape[0] // heads // 2, *weights.shape[1:]).swapaxes(1, 2)
-                .reshape(weights.shape))
+        return (
+            weights.reshape(heads, 2, weights.shape[0] // heads // 2, *weights.shape[1:])
+            .swapaxes(1, 2)
+            .reshape(weights.shape)
+        )
 
     def add(name, hf, shape, heads=None):
         value = random.standard_normal(shape).astype(np.float32)
@@ -124,7 +179,12 @@ def llama_gguf():
     add("blk.0.attn_norm.weight", layer + "input_layernorm.weight", (hidden,))
     add("blk.0.ffn_norm.weight", layer + "post_attention_layernorm.weight", (hidden,))
     add("blk.0.attn_q.weight", layer + "self_attn.q_proj.weight", (heads * size, hidden), heads)
-    add("blk.0.attn_k.weight", layer + "self_attn.k_proj.weight", (kv_heads * size, hidden), kv_heads)
+    add(
+        "blk.0.attn_k.weight",
+        layer + "self_attn.k_proj.weight",
+        (kv_heads * size, hidden),
+        kv_heads,
+    )
     add("blk.0.attn_v.weight", layer + "self_attn.v_proj.weight", (kv_heads * size, hidden))
     add("blk.0.attn_output.weight", layer + "self_attn.o_proj.weight", (hidden, heads * size))
     add("blk.0.ffn_gate.weight", layer + "mlp.gate_proj.weight", (10, hidden))

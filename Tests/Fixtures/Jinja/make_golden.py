@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Writes golden.json beside itself: what jinja2, set up as in transformers, makes of some templates."""
+
 import json, pathlib
 import jinja2.sandbox
 
@@ -26,7 +27,8 @@ TEMPLATES = [
     "{% if false %}{{ tools | tojson(indent=4) }}{% endif %}",
 ]
 environment = jinja2.sandbox.ImmutableSandboxedEnvironment(
-    trim_blocks=True, lstrip_blocks=True, extensions=["jinja2.ext.loopcontrols"])
+    trim_blocks=True, lstrip_blocks=True, extensions=["jinja2.ext.loopcontrols"]
+)
 cases = {template: environment.from_string(template).render() for template in TEMPLATES}
 golden = {"generator": f"make_golden.py, jinja2 {jinja2.__version__}", "cases": cases}
 pathlib.Path(__file__).with_name("golden.json").write_text(json.dumps(golden, indent=1) + "\n")

@@ -10,20 +10,28 @@ tiles, `image_sizes`.
 Prints the largest difference relative to the largest logit; fails from 1e-4, and when a tensor of
 the folder is missing or left over.
 """
+
 import os
 import sys
 import torch
 from safetensors.torch import load_file
 from transformers import (
-    AutoConfig, AutoImageProcessor, AutoModelForCausalLM, AutoTokenizer,
-    LlavaForConditionalGeneration, LlavaNextForConditionalGeneration)
-
+    AutoConfig,
+    AutoImageProcessor,
+    AutoModelForCausalLM,
+    AutoTokenizer,
+    LlavaForConditionalGeneration,
+    LlavaNextForConditionalGeneration,
+)
 
 
 def check(folder, logits_path, tokens, image=None):
     tokens = [int(t) for t in tokens.split(",")]
     config = AutoConfig.from_pretrained(folder)
-    kinds = {"llava": LlavaForConditionalGeneration, "llava_next": LlavaNextForConditionalGeneration}
+    kinds = {
+        "llava": LlavaForConditionalGeneration,
+        "llava_next": LlavaNextForConditionalGeneration,
+    }
     kind = kinds.get(config.model_type, AutoModelForCausalLM)
     model, report = kind.from_pretrained(folder, dtype=torch.float32, output_loading_info=True)
     problems = {k: v for k, v in report.items() if v}
@@ -42,6 +50,7 @@ def check(folder, logits_path, tokens, image=None):
             inputs["image_sizes"] = inputs["image_sizes"].long()
     elif image:
         from PIL import Image
+
         processor = AutoImageProcessor.from_pretrained(folder)
         inputs = processor(images=Image.open(image).convert("RGB"), return_tensors="pt")
     if os.path.exists(os.path.join(folder, "tokenizer.json")):
@@ -50,8 +59,10 @@ def check(folder, logits_path, tokens, image=None):
     with torch.no_grad():
         expected = model(input_ids=torch.tensor([tokens]), **inputs).logits[0]
     difference = (found - expected).abs().max() / expected.abs().max()
-    print(f"{config.model_type}: {tuple(found.shape)} logits, "
-          f"largest relative difference {difference:.2e}")
+    print(
+        f"{config.model_type}: {tuple(found.shape)} logits, "
+        f"largest relative difference {difference:.2e}"
+    )
     return difference < 1e-4 and not problems
 
 

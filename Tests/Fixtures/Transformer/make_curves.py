@@ -12,6 +12,7 @@ FOLDER is a model as make_golden.py writes it. Needs torch, transformers, safete
   bf16 (steps)         the same with the linear layers in bf16 (autocast), weights and sums in f32
 The versions that made them are in the file's metadata.
 """
+
 import math, sys
 import torch
 import transformers
@@ -19,8 +20,11 @@ from safetensors.torch import save_file
 
 STEPS, BATCH, WARMUP_RATIO, RATE, CLIP, DECAY = 50, 4, 0.1, 2e-3, 1.0, 0.01
 LENGTHS = [5, 31, 17, 64, 2, 47, 23, 11, 58, 3, 29]
-VERSIONS = {"torch": torch.__version__, "transformers": transformers.__version__,
-            "generator": "make_curves.py"}
+VERSIONS = {
+    "torch": torch.__version__,
+    "transformers": transformers.__version__,
+    "generator": "make_curves.py",
+}
 
 torch.set_num_threads(1)
 torch.use_deterministic_algorithms(True)
@@ -40,7 +44,8 @@ def losses(folder, bf16):
     samples = list(conversations(model.config.vocab_size))
     optimizer = torch.optim.AdamW(model.parameters(), lr=RATE, weight_decay=DECAY)
     schedule = transformers.get_cosine_schedule_with_warmup(
-        optimizer, math.ceil(WARMUP_RATIO * STEPS), STEPS)
+        optimizer, math.ceil(WARMUP_RATIO * STEPS), STEPS
+    )
     found = []
     for step in range(STEPS):
         batch = [samples[(BATCH * step + i) % len(samples)] for i in range(BATCH)]
@@ -50,7 +55,8 @@ def losses(folder, bf16):
                 logits = model(input_ids=tokens[None], use_cache=False).logits[0].float()
             chosen = mask[1:].bool()
             total = total + torch.nn.functional.cross_entropy(
-                logits[:-1][chosen], tokens[1:][chosen], reduction="sum")
+                logits[:-1][chosen], tokens[1:][chosen], reduction="sum"
+            )
             count += int(chosen.sum())
         loss = total / count
         optimizer.zero_grad()
@@ -72,5 +78,11 @@ curves = {
     "bf16": losses(folder, True),
 }
 save_file(curves, out, metadata=VERSIONS)
-print("f32", curves["f32"][0].item(), "->", curves["f32"][-1].item(),
-      "bf16 off by at most", (curves["bf16"] - curves["f32"]).abs().max().item())
+print(
+    "f32",
+    curves["f32"][0].item(),
+    "->",
+    curves["f32"][-1].item(),
+    "bf16 off by at most",
+    (curves["bf16"] - curves["f32"]).abs().max().item(),
+)

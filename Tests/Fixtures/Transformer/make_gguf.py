@@ -12,6 +12,7 @@ projections of the feed-forward network in Q8_0, all else in F32. Beside each NA
                      all in F32
 The versions that made them are in each file's metadata.
 """
+
 import json
 import math
 import os
@@ -26,29 +27,50 @@ import xllamacpp
 from gguf import GGMLQuantizationType as Q
 from safetensors.torch import save_file
 from transformers import (
-    Gemma3ForCausalLM, Gemma3TextConfig, LlamaConfig, LlamaForCausalLM, Qwen2Config,
-    Qwen2ForCausalLM)
+    Gemma3ForCausalLM,
+    Gemma3TextConfig,
+    LlamaConfig,
+    LlamaForCausalLM,
+    Qwen2Config,
+    Qwen2ForCausalLM,
+)
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "gguf")
 VERSIONS = {"generator": "make_gguf.py"} | {
-    name: version(name) for name in ("torch", "transformers", "gguf", "xllamacpp")}
+    name: version(name) for name in ("torch", "transformers", "gguf", "xllamacpp")
+}
 TEXT = "the cat<|sep|> that the hat"
 MERGES = ["t h", "a t", "th e", "\u0120 the", "c at", "h at", "\u0120 th", "\u0120th at"]
 CONTROLS = ["<|end|>", "<|sep|>"]
 # The alphabet of byte-level BPE, as far as it is needed, then what the merges make.
-TOKENS = CONTROLS + [chr(c) for c in range(ord("a"), ord("z") + 1)] + ["\u0120", "\u010a"] + [
-    m.replace(" ", "") for m in MERGES]
+TOKENS = (
+    CONTROLS
+    + [chr(c) for c in range(ord("a"), ord("z") + 1)]
+    + ["\u0120", "\u010a"]
+    + [m.replace(" ", "") for m in MERGES]
+)
 TOKENS += [f"unused{n}" for n in range(48 - len(TOKENS))]
 NAMES = {
-    "model.embed_tokens": "token_embd", "model.norm": "output_norm", "lm_head": "output",
-    "input_layernorm": "attn_norm", "post_attention_layernorm": "ffn_norm",
-    "self_attn.q_proj": "attn_q", "self_attn.k_proj": "attn_k", "self_attn.v_proj": "attn_v",
-    "self_attn.o_proj": "attn_output", "mlp.gate_proj": "ffn_gate", "mlp.up_proj": "ffn_up",
-    "mlp.down_proj": "ffn_down"}
+    "model.embed_tokens": "token_embd",
+    "model.norm": "output_norm",
+    "lm_head": "output",
+    "input_layernorm": "attn_norm",
+    "post_attention_layernorm": "ffn_norm",
+    "self_attn.q_proj": "attn_q",
+    "self_attn.k_proj": "attn_k",
+    "self_attn.v_proj": "attn_v",
+    "self_attn.o_proj": "attn_output",
+    "mlp.gate_proj": "ffn_gate",
+    "mlp.up_proj": "ffn_up",
+    "mlp.down_proj": "ffn_down",
+}
 GEMMA_NAMES = NAMES | {
-    "self_attn.q_norm": "attn_q_norm", "self_attn.k_norm": "attn_k_norm",
-    "post_attention_layernorm": "post_attention_norm", "pre_feedforward_layernorm": "ffn_norm",
-    "post_feedforward_layernorm": "post_ffw_norm"}
+    "self_attn.q_norm": "attn_q_norm",
+    "self_attn.k_norm": "attn_k_norm",
+    "post_attention_layernorm": "post_attention_norm",
+    "pre_feedforward_layernorm": "ffn_norm",
+    "post_feedforward_layernorm": "post_ffw_norm",
+}
 
 torch.set_num_threads(1)
 
@@ -75,7 +97,8 @@ def divisors(config):
     values = []
     for pair in range(pairs):
         turns = rope["original_max_position_embeddings"] / (
-            2 * math.pi * rope["rope_theta"] ** (pair / pairs))
+            2 * math.pi * rope["rope_theta"] ** (pair / pairs)
+        )
         kept = min(max((turns - low) / (high - low), 0), 1)
         values.append(1 / ((1 - kept) / factor + kept))
     return np.array(values, dtype=np.float32)
@@ -118,12 +141,17 @@ def write(path, model, quantised):
         if is_gemma and name.endswith("norm.weight"):
             values = values + 1
         if architecture == "llama" and ("q_proj" in name or "k_proj" in name):
-            values = permute(values, config.num_attention_heads if "q_proj" in name
-                             else config.num_key_value_heads)
+            values = permute(
+                values,
+                config.num_attention_heads if "q_proj" in name else config.num_key_value_heads,
+            )
         values = np.ascontiguousarray(values)
         if quantised and ".mlp." in name:
             writer.add_tensor(
-                gguf_name(name, GEMMA_NAMES if is_gemma else NAMES), gguf.quantize(values, Q.Q8_0), raw_dtype=Q.Q8_0)
+                gguf_name(name, GEMMA_NAMES if is_gemma else NAMES),
+                gguf.quantize(values, Q.Q8_0),
+                raw_dtype=Q.Q8_0,
+            )
         else:
             writer.add_tensor(gguf_name(name, GEMMA_NAMES if is_gemma else NAMES), values)
     writer.write_header_to_file()
@@ -143,14 +171,23 @@ def by_llama_cpp(path, count):
     params.warmup = False
     server = xllamacpp.Server(params)
     request = urllib.request.Request(
-        server.listening_address + "/tokenize", method="POST",
+        server.listening_address + "/tokenize",
+        method="POST",
         data=json.dumps({"content": TEXT, "parse_special": True}).encode(),
-        headers={"Content-Type": "application/json"})
+        headers={"Content-Type": "application/json"},
+    )
     with urllib.request.urlopen(request) as reply:
         ids = json.load(reply)["tokens"]
-    answer = server.handle_completions({
-        "prompt": TEXT, "temperature": 0, "n_predict": count, "cache_prompt": False,
-        "ignore_eos": True, "n_probs": 2})
+    answer = server.handle_completions(
+        {
+            "prompt": TEXT,
+            "temperature": 0,
+            "n_predict": count,
+            "cache_prompt": False,
+            "ignore_eos": True,
+            "n_probs": 2,
+        }
+    )
     return ids, [step["id"] for step in answer["choices"][0]["logprobs"]["content"]]
 
 
@@ -165,8 +202,9 @@ def golden(name, model, seed):
             else:
                 p.copy_(noise * (0.1 if "embed" in parameter else 2 / p.shape[1] ** 0.5))
                 if ".mlp." in parameter:
-                    p.copy_(torch.from_numpy(
-                        gguf.dequantize(gguf.quantize(p.numpy(), Q.Q8_0), Q.Q8_0)))
+                    p.copy_(
+                        torch.from_numpy(gguf.dequantize(gguf.quantize(p.numpy(), Q.Q8_0), Q.Q8_0))
+                    )
     write(os.path.join(HERE, name + ".gguf"), model, quantised=True)
     with tempfile.TemporaryDirectory() as folder:
         exact = os.path.join(folder, "f32.gguf")
@@ -175,34 +213,91 @@ def golden(name, model, seed):
     with torch.no_grad():
         logits = model.eval()(torch.tensor([ids])).logits[0]
         own = model.generate(
-            torch.tensor([ids]), attention_mask=torch.ones(1, len(ids)), do_sample=False,
-            max_new_tokens=8, min_new_tokens=8, eos_token_id=None, pad_token_id=0,
-            suppress_tokens=[0])[0][len(ids):]
+            torch.tensor([ids]),
+            attention_mask=torch.ones(1, len(ids)),
+            do_sample=False,
+            max_new_tokens=8,
+            min_new_tokens=8,
+            eos_token_id=None,
+            pad_token_id=0,
+            suppress_tokens=[0],
+        )[0][len(ids) :]
     assert own.tolist() == greedy, (own.tolist(), greedy)
     save_file(
-        {"input_ids": torch.tensor(ids).float(), "logits": logits.contiguous(),
-         "greedy": torch.tensor(greedy).float()},
-        os.path.join(HERE, name + "-golden.safetensors"), metadata=VERSIONS)
+        {
+            "input_ids": torch.tensor(ids).float(),
+            "logits": logits.contiguous(),
+            "greedy": torch.tensor(greedy).float(),
+        },
+        os.path.join(HERE, name + "-golden.safetensors"),
+        metadata=VERSIONS,
+    )
     print(name, [TOKENS[i] for i in ids], greedy)
 
 
 os.makedirs(HERE, exist_ok=True)
 shape = dict(
-    vocab_size=len(TOKENS), hidden_size=32, intermediate_size=64, num_hidden_layers=2,
-    num_attention_heads=4, num_key_value_heads=2, max_position_embeddings=64)
-golden("llama", LlamaForCausalLM(LlamaConfig(
-    **shape, rms_norm_eps=1e-5, rope_theta=1000.0, tie_word_embeddings=True)), 11)
-golden("qwen2", Qwen2ForCausalLM(Qwen2Config(
-    **shape, rms_norm_eps=1e-6, rope_theta=1e4, tie_word_embeddings=False)), 12)
-golden("llama3", LlamaForCausalLM(LlamaConfig(
-    **{**shape, "num_attention_heads": 2, "num_key_value_heads": 1}, rms_norm_eps=1e-5,
-    tie_word_embeddings=True, rope_parameters={
-        "rope_type": "llama3", "rope_theta": 500.0, "factor": 8.0, "low_freq_factor": 1.0,
-        "high_freq_factor": 4.0, "original_max_position_embeddings": 32})), 13)
+    vocab_size=len(TOKENS),
+    hidden_size=32,
+    intermediate_size=64,
+    num_hidden_layers=2,
+    num_attention_heads=4,
+    num_key_value_heads=2,
+    max_position_embeddings=64,
+)
+golden(
+    "llama",
+    LlamaForCausalLM(
+        LlamaConfig(**shape, rms_norm_eps=1e-5, rope_theta=1000.0, tie_word_embeddings=True)
+    ),
+    11,
+)
+golden(
+    "qwen2",
+    Qwen2ForCausalLM(
+        Qwen2Config(**shape, rms_norm_eps=1e-6, rope_theta=1e4, tie_word_embeddings=False)
+    ),
+    12,
+)
+golden(
+    "llama3",
+    LlamaForCausalLM(
+        LlamaConfig(
+            **{**shape, "num_attention_heads": 2, "num_key_value_heads": 1},
+            rms_norm_eps=1e-5,
+            tie_word_embeddings=True,
+            rope_parameters={
+                "rope_type": "llama3",
+                "rope_theta": 500.0,
+                "factor": 8.0,
+                "low_freq_factor": 1.0,
+                "high_freq_factor": 4.0,
+                "original_max_position_embeddings": 32,
+            },
+        )
+    ),
+    13,
+)
 # Seven layers: llama.cpp lets every sixth see everything.
-golden("gemma3", Gemma3ForCausalLM(Gemma3TextConfig(
-    **{**shape, "num_hidden_layers": 7, "num_attention_heads": 2, "num_key_value_heads": 1,
-       "intermediate_size": 32}, head_dim=12, query_pre_attn_scalar=12, sliding_window=4,
-    rope_parameters={
-        "sliding_attention": {"rope_type": "default", "rope_theta": 1e4},
-        "full_attention": {"rope_type": "linear", "rope_theta": 1e5, "factor": 4.0}})), 20)
+golden(
+    "gemma3",
+    Gemma3ForCausalLM(
+        Gemma3TextConfig(
+            **{
+                **shape,
+                "num_hidden_layers": 7,
+                "num_attention_heads": 2,
+                "num_key_value_heads": 1,
+                "intermediate_size": 32,
+            },
+            head_dim=12,
+            query_pre_attn_scalar=12,
+            sliding_window=4,
+            rope_parameters={
+                "sliding_attention": {"rope_type": "default", "rope_theta": 1e4},
+                "full_attention": {"rope_type": "linear", "rope_theta": 1e5, "factor": 4.0},
+            },
+        )
+    ),
+    20,
+)

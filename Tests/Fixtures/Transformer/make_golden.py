@@ -23,26 +23,49 @@ in plain torch, its own weights frozen but the projector's:
   logits, loss, gradient/NAME, curve, rates, after/NAME, as above, of adapters and projector
 The versions that made them are in each file's metadata.
 """
+
 import math, os, shutil, sys
 import torch
 import transformers
 from safetensors import safe_open
 from safetensors.torch import save_file
 from transformers import (
-    AutoConfig, CLIPVisionConfig, Dinov2Config, Dinov2Model, Gemma3ForCausalLM, Gemma3TextConfig, LlamaConfig,
-    LlamaForCausalLM, LlavaConfig, LlavaForConditionalGeneration, LlavaNextConfig,
-    LlavaNextForConditionalGeneration, MistralConfig, MistralForCausalLM,
-    Qwen2Config, Qwen2ForCausalLM, SiglipVisionConfig, get_cosine_schedule_with_warmup)
+    AutoConfig,
+    CLIPVisionConfig,
+    Dinov2Config,
+    Dinov2Model,
+    Gemma3ForCausalLM,
+    Gemma3TextConfig,
+    LlamaConfig,
+    LlamaForCausalLM,
+    LlavaConfig,
+    LlavaForConditionalGeneration,
+    LlavaNextConfig,
+    LlavaNextForConditionalGeneration,
+    MistralConfig,
+    MistralForCausalLM,
+    Qwen2Config,
+    Qwen2ForCausalLM,
+    SiglipVisionConfig,
+    get_cosine_schedule_with_warmup,
+)
 
 import processors
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-VERSIONS = {"torch": torch.__version__, "transformers": transformers.__version__,
-            "generator": "make_golden.py"}
+VERSIONS = {
+    "torch": torch.__version__,
+    "transformers": transformers.__version__,
+    "generator": "make_golden.py",
+}
 STEPS, WARMUP_RATIO, RATE, CLIP, DECAY = 20, 0.15, 5e-3, 1.0, 0.01
 IMAGE_TOKEN = 5
 AFTER = [
-    "norm.weight", "layers.1.self_attn.q_proj.weight", "linear_1.weight", "embed_tokens.weight"]
+    "norm.weight",
+    "layers.1.self_attn.q_proj.weight",
+    "linear_1.weight",
+    "embed_tokens.weight",
+]
 
 torch.set_num_threads(1)
 torch.use_deterministic_algorithms(True)
@@ -57,7 +80,10 @@ def randomise(model, seed):
         with torch.no_grad():
             if scale_like:
                 # Gemma keeps the distance from 1.
-                p.copy_((0 if "gemma" in model.config.model_type and "vision_tower" not in name else 1) + 0.2 * noise)
+                p.copy_(
+                    (0 if "gemma" in model.config.model_type and "vision_tower" not in name else 1)
+                    + 0.2 * noise
+                )
             elif p.ndim == 1:
                 p.copy_(0.1 * noise)
             elif p.ndim == 2 and "embed" not in name:
@@ -116,11 +142,18 @@ def golden(case, model, inputs, mask, curve_parts):
     for name, p in model.named_parameters():
         if any(name.endswith(a) for a in AFTER) and p.requires_grad and ".head." not in name:
             tensors["after/" + names[name]] = p.detach().clone()
-    save_file({k: v.contiguous() for k, v in tensors.items()},
-              os.path.join(folder, "golden.safetensors"), metadata=VERSIONS)
+    save_file(
+        {k: v.contiguous() for k, v in tensors.items()},
+        os.path.join(folder, "golden.safetensors"),
+        metadata=VERSIONS,
+    )
     curve = tensors["curve"]
-    print(case, f"loss {tensors['loss'].item():.5f}", f"curve {curve[0]} -> {curve[-1]}",
-          {n: os.path.getsize(os.path.join(folder, n)) for n in sorted(os.listdir(folder))})
+    print(
+        case,
+        f"loss {tensors['loss'].item():.5f}",
+        f"curve {curve[0]} -> {curve[-1]}",
+        {n: os.path.getsize(os.path.join(folder, n)) for n in sorted(os.listdir(folder))},
+    )
 
 
 def course(model, inputs, mask, trained):
@@ -148,7 +181,8 @@ class Adapted(torch.nn.Module):
         self.linear, self.scale = linear, alpha / rank
         inputs, outputs = linear.in_features, linear.out_features
         self.lora_A = torch.nn.Parameter(
-            (2 * torch.rand((rank, inputs), generator=generator) - 1) / inputs ** 0.5)
+            (2 * torch.rand((rank, inputs), generator=generator) - 1) / inputs**0.5
+        )
         # Not 0, as a training begins, or A would have no gradient.
         self.lora_B = torch.nn.Parameter(0.3 * torch.randn((outputs, rank), generator=generator))
 
@@ -169,8 +203,11 @@ def lora(case, seed, rank, alpha, targets, more_inputs={}):
         if "pixel_values" in f.keys():
             inputs["pixel_values"] = f.get_tensor("pixel_values")
     model.requires_grad_(False)
-    trained = {names[n]: p for n, p in model.named_parameters()
-               if any(part in n for part in ("multi_modal_projector", "connector", "merger"))}
+    trained = {
+        names[n]: p
+        for n, p in model.named_parameters()
+        if any(part in n for part in ("multi_modal_projector", "connector", "merger"))
+    }
     tensors, generator = {}, torch.Generator().manual_seed(seed)
     for name, module in list(model.named_modules()):
         parent, _, last = name.rpartition(".")
@@ -192,10 +229,11 @@ def lora(case, seed, rank, alpha, targets, more_inputs={}):
     tensors["curve"], tensors["rates"] = course(model, inputs, mask, list(trained.values()))
     for name, p in trained.items():
         tensors["after/" + name] = p.detach().clone()
-    save_file({k: v.contiguous() for k, v in tensors.items()},
-              os.path.join(folder, "lora.safetensors"),
-              metadata={**VERSIONS, "rank": str(rank), "alpha": str(alpha),
-                        "targets": " ".join(targets)})
+    save_file(
+        {k: v.contiguous() for k, v in tensors.items()},
+        os.path.join(folder, "lora.safetensors"),
+        metadata={**VERSIONS, "rank": str(rank), "alpha": str(alpha), "targets": " ".join(targets)},
+    )
     curve = tensors["curve"]
     print(case, "lora", f"loss {loss.item():.5f}", f"curve {curve[0]} -> {curve[-1]}", len(trained))
 
@@ -215,45 +253,90 @@ def text_inputs(seed, vocabulary, length, patches_of=()):
 
 
 llama = dict(
-    vocab_size=67, hidden_size=36, intermediate_size=44, num_hidden_layers=2, num_attention_heads=6,
-    num_key_value_heads=2, head_dim=8, rms_norm_eps=1e-5, rope_theta=1000.0,
-    max_position_embeddings=128, tie_word_embeddings=True)
+    vocab_size=67,
+    hidden_size=36,
+    intermediate_size=44,
+    num_hidden_layers=2,
+    num_attention_heads=6,
+    num_key_value_heads=2,
+    head_dim=8,
+    rms_norm_eps=1e-5,
+    rope_theta=1000.0,
+    max_position_embeddings=128,
+    tie_word_embeddings=True,
+)
 qwen2 = dict(
-    vocab_size=59, hidden_size=40, intermediate_size=36, num_hidden_layers=2, num_attention_heads=5,
-    num_key_value_heads=1, rms_norm_eps=1e-6, rope_theta=1e6, max_position_embeddings=128,
-    tie_word_embeddings=False)
+    vocab_size=59,
+    hidden_size=40,
+    intermediate_size=36,
+    num_hidden_layers=2,
+    num_attention_heads=5,
+    num_key_value_heads=1,
+    rms_norm_eps=1e-6,
+    rope_theta=1e6,
+    max_position_embeddings=128,
+    tie_word_embeddings=False,
+)
 clip = CLIPVisionConfig(
-    hidden_size=21, intermediate_size=33, num_hidden_layers=3, num_attention_heads=3, image_size=15,
-    patch_size=5)
+    hidden_size=21,
+    intermediate_size=33,
+    num_hidden_layers=3,
+    num_attention_heads=3,
+    image_size=15,
+    patch_size=5,
+)
 dino = Dinov2Config(
-    hidden_size=24, mlp_ratio=2, num_hidden_layers=2, num_attention_heads=3, image_size=30,
-    patch_size=6)
+    hidden_size=24,
+    mlp_ratio=2,
+    num_hidden_layers=2,
+    num_attention_heads=3,
+    image_size=30,
+    patch_size=6,
+)
 
 inputs, mask = text_inputs(1, 67, 23)
 golden("llama", randomise(LlamaForCausalLM(LlamaConfig(**llama)), 1), inputs, mask, [""])
 inputs, mask = text_inputs(2, 59, 19)
 golden("qwen2", randomise(Qwen2ForCausalLM(Qwen2Config(**qwen2)), 2), inputs, mask, [""])
 
-model = LlavaForConditionalGeneration(LlavaConfig(
-    vision_config=clip, text_config=LlamaConfig(**llama), image_token_index=IMAGE_TOKEN,
-    image_seq_length=9))
+model = LlavaForConditionalGeneration(
+    LlavaConfig(
+        vision_config=clip,
+        text_config=LlamaConfig(**llama),
+        image_token_index=IMAGE_TOKEN,
+        image_seq_length=9,
+    )
+)
 inputs, mask = text_inputs(3, 67, 14, [9])
 inputs["pixel_values"] = torch.randn((1, 3, 15, 15), generator=torch.Generator().manual_seed(3))
 golden("llava-clip", randomise(model, 3), inputs, mask, ["multi_modal_projector", "language_model"])
 
-model = LlavaForConditionalGeneration(LlavaConfig(
-    vision_config=dino, text_config=Qwen2Config(**qwen2), image_token_index=IMAGE_TOKEN,
-    image_seq_length=16, vision_feature_layer=-1))
+model = LlavaForConditionalGeneration(
+    LlavaConfig(
+        vision_config=dino,
+        text_config=Qwen2Config(**qwen2),
+        image_token_index=IMAGE_TOKEN,
+        image_seq_length=16,
+        vision_feature_layer=-1,
+    )
+)
 inputs, mask = text_inputs(4, 59, 12, [16, 16])
 inputs["pixel_values"] = torch.randn((2, 3, 24, 24), generator=torch.Generator().manual_seed(4))
 golden("llava-dinov2", randomise(model, 4), inputs, mask, [""])
 
 # A projector of one layer, the way a folder can hold it that transformers opens: no activation, and
 # a second layer that does nothing. The tower has no mask token, as every tower that is saved here.
-model = LlavaForConditionalGeneration(LlavaConfig(
-    vision_config=Dinov2Config(**{**dino.to_dict(), "use_mask_token": False}),
-    text_config=LlamaConfig(**llama), image_token_index=IMAGE_TOKEN, image_seq_length=16,
-    vision_feature_layer=-1, mm_projector_type="linear", projector_hidden_act="linear"))
+model = LlavaForConditionalGeneration(
+    LlavaConfig(
+        vision_config=Dinov2Config(**{**dino.to_dict(), "use_mask_token": False}),
+        text_config=LlamaConfig(**llama),
+        image_token_index=IMAGE_TOKEN,
+        image_seq_length=16,
+        vision_feature_layer=-1,
+        mm_projector_type="linear",
+        projector_hidden_act="linear",
+    )
+)
 inputs, mask = text_inputs(6, 67, 11, [16])
 inputs["pixel_values"] = torch.randn((1, 3, 24, 24), generator=torch.Generator().manual_seed(6))
 randomise(model, 6)
@@ -264,75 +347,173 @@ golden("llava-linear", model, inputs, mask, ["linear_1", "language_model"])
 
 # Biases wherever Llama can have them, and a separate output.
 inputs, mask = text_inputs(7, 61, 21)
-biased = {**llama, "vocab_size": 61, "attention_bias": True, "mlp_bias": True,
-          "tie_word_embeddings": False}
+biased = {
+    **llama,
+    "vocab_size": 61,
+    "attention_bias": True,
+    "mlp_bias": True,
+    "tie_word_embeddings": False,
+}
 golden("llama-bias", randomise(LlamaForCausalLM(LlamaConfig(**biased)), 7), inputs, mask, [""])
 
 # The class token among the features, and those of the last layer but one of DINOv2.
-model = LlavaForConditionalGeneration(LlavaConfig(
-    vision_config=dino, text_config=LlamaConfig(**biased), image_token_index=IMAGE_TOKEN,
-    image_seq_length=17, vision_feature_layer=-2, vision_feature_select_strategy="full"))
+model = LlavaForConditionalGeneration(
+    LlavaConfig(
+        vision_config=dino,
+        text_config=LlamaConfig(**biased),
+        image_token_index=IMAGE_TOKEN,
+        image_seq_length=17,
+        vision_feature_layer=-2,
+        vision_feature_select_strategy="full",
+    )
+)
 inputs, mask = text_inputs(8, 61, 13, [17])
 inputs["pixel_values"] = torch.randn((1, 3, 24, 24), generator=torch.Generator().manual_seed(8))
-golden("llava-full", randomise(model, 8), inputs, mask,
-       ["multi_modal_projector", "language_model", "lm_head"])
+golden(
+    "llava-full",
+    randomise(model, 8),
+    inputs,
+    mask,
+    ["multi_modal_projector", "language_model", "lm_head"],
+)
 
 # Angles stretched as Llama 3.1 does it: of the eight pairs of a head some are kept, some blended,
 # some divided by the factor.
 inputs, mask = text_inputs(9, 53, 26)
 stretched = dict(
-    vocab_size=53, hidden_size=28, intermediate_size=36, num_hidden_layers=2, num_attention_heads=2,
-    num_key_value_heads=1, head_dim=16, rms_norm_eps=1e-5, max_position_embeddings=128,
-    tie_word_embeddings=True, rope_parameters={
-        "rope_type": "llama3", "rope_theta": 500.0, "factor": 8.0, "low_freq_factor": 1.0,
-        "high_freq_factor": 4.0, "original_max_position_embeddings": 64})
+    vocab_size=53,
+    hidden_size=28,
+    intermediate_size=36,
+    num_hidden_layers=2,
+    num_attention_heads=2,
+    num_key_value_heads=1,
+    head_dim=16,
+    rms_norm_eps=1e-5,
+    max_position_embeddings=128,
+    tie_word_embeddings=True,
+    rope_parameters={
+        "rope_type": "llama3",
+        "rope_theta": 500.0,
+        "factor": 8.0,
+        "low_freq_factor": 1.0,
+        "high_freq_factor": 4.0,
+        "original_max_position_embeddings": 64,
+    },
+)
 golden("llama3", randomise(LlamaForCausalLM(LlamaConfig(**stretched)), 9), inputs, mask, [""])
 
 # A window in all layers, much shorter than the text.
 inputs, mask = text_inputs(10, 53, 27)
 windowed = dict(
-    vocab_size=53, hidden_size=28, intermediate_size=36, num_hidden_layers=2, num_attention_heads=4,
-    num_key_value_heads=2, max_position_embeddings=128)
-golden("mistral", randomise(MistralForCausalLM(MistralConfig(
-    **windowed, head_dim=10, rms_norm_eps=1e-5, sliding_window=5)), 10), inputs, mask, [""])
+    vocab_size=53,
+    hidden_size=28,
+    intermediate_size=36,
+    num_hidden_layers=2,
+    num_attention_heads=4,
+    num_key_value_heads=2,
+    max_position_embeddings=128,
+)
+golden(
+    "mistral",
+    randomise(
+        MistralForCausalLM(
+            MistralConfig(**windowed, head_dim=10, rms_norm_eps=1e-5, sliding_window=5)
+        ),
+        10,
+    ),
+    inputs,
+    mask,
+    [""],
+)
 
 # A window behind the first layer only, and positions divided by a factor.
 inputs, mask = text_inputs(11, 53, 25)
-golden("qwen2-window", randomise(Qwen2ForCausalLM(Qwen2Config(
-    **{**windowed, "hidden_size": 32}, rms_norm_eps=1e-6, use_sliding_window=True, sliding_window=6,
-    max_window_layers=1, rope_parameters={
-        "rope_type": "linear", "rope_theta": 1000.0, "factor": 2.5})), 11), inputs, mask, [""])
+golden(
+    "qwen2-window",
+    randomise(
+        Qwen2ForCausalLM(
+            Qwen2Config(
+                **{**windowed, "hidden_size": 32},
+                rms_norm_eps=1e-6,
+                use_sliding_window=True,
+                sliding_window=6,
+                max_window_layers=1,
+                rope_parameters={"rope_type": "linear", "rope_theta": 1000.0, "factor": 2.5},
+            )
+        ),
+        11,
+    ),
+    inputs,
+    mask,
+    [""],
+)
 
 # Layers with and without a window, each kind with angles of its own.
 inputs, mask = text_inputs(12, 53, 24)
-golden("gemma3", randomise(Gemma3ForCausalLM(Gemma3TextConfig(
-    vocab_size=53, hidden_size=28, intermediate_size=36, num_hidden_layers=3, num_attention_heads=4,
-    num_key_value_heads=2, head_dim=10, query_pre_attn_scalar=14, max_position_embeddings=128,
-    sliding_window=7, layer_types=["sliding_attention", "full_attention", "sliding_attention"],
-    rope_parameters={
-        "sliding_attention": {"rope_type": "default", "rope_theta": 100.0},
-        "full_attention": {"rope_type": "linear", "rope_theta": 1000.0, "factor": 4.0}})), 12),
-    inputs, mask, [""])
+golden(
+    "gemma3",
+    randomise(
+        Gemma3ForCausalLM(
+            Gemma3TextConfig(
+                vocab_size=53,
+                hidden_size=28,
+                intermediate_size=36,
+                num_hidden_layers=3,
+                num_attention_heads=4,
+                num_key_value_heads=2,
+                head_dim=10,
+                query_pre_attn_scalar=14,
+                max_position_embeddings=128,
+                sliding_window=7,
+                layer_types=["sliding_attention", "full_attention", "sliding_attention"],
+                rope_parameters={
+                    "sliding_attention": {"rope_type": "default", "rope_theta": 100.0},
+                    "full_attention": {"rope_type": "linear", "rope_theta": 1000.0, "factor": 4.0},
+                },
+            )
+        ),
+        12,
+    ),
+    inputs,
+    mask,
+    [""],
+)
 
 # SigLIP's tower, which has no class token, so that all of its rows are patches; with its pooling
 # head, which no language model reads.
 siglip = SiglipVisionConfig(
-    hidden_size=21, intermediate_size=29, num_hidden_layers=2, num_attention_heads=3, image_size=20,
-    patch_size=5)
-model = LlavaForConditionalGeneration(LlavaConfig(
-    vision_config=siglip, text_config=Qwen2Config(**qwen2), image_token_index=IMAGE_TOKEN,
-    image_seq_length=16, vision_feature_layer=-1, vision_feature_select_strategy="full"))
+    hidden_size=21,
+    intermediate_size=29,
+    num_hidden_layers=2,
+    num_attention_heads=3,
+    image_size=20,
+    patch_size=5,
+)
+model = LlavaForConditionalGeneration(
+    LlavaConfig(
+        vision_config=siglip,
+        text_config=Qwen2Config(**qwen2),
+        image_token_index=IMAGE_TOKEN,
+        image_seq_length=16,
+        vision_feature_layer=-1,
+        vision_feature_select_strategy="full",
+    )
+)
 inputs, mask = text_inputs(13, 59, 12, [16, 16])
 inputs["pixel_values"] = torch.randn((2, 3, 20, 20), generator=torch.Generator().manual_seed(13))
 golden("llava-siglip", randomise(model, 13), inputs, mask, [""])
 
 # Any resolution: a wide picture in three tiles and a tall one in two, each behind the whole picture;
 # both have lines or columns that only padding fills.
-model = LlavaNextForConditionalGeneration(LlavaNextConfig(
-    vision_config=clip, text_config=MistralConfig(
-        **windowed, head_dim=10, rms_norm_eps=1e-5, sliding_window=31),
-    image_token_index=IMAGE_TOKEN, image_seq_length=9,
-    image_grid_pinpoints=[[15, 30], [30, 15], [30, 30], [15, 45]]))
+model = LlavaNextForConditionalGeneration(
+    LlavaNextConfig(
+        vision_config=clip,
+        text_config=MistralConfig(**windowed, head_dim=10, rms_norm_eps=1e-5, sliding_window=31),
+        image_token_index=IMAGE_TOKEN,
+        image_seq_length=9,
+        image_grid_pinpoints=[[15, 30], [30, 15], [30, 30], [15, 45]],
+    )
+)
 randomise(model, 14)
 sizes = torch.tensor([[11, 40], [60, 17]])
 pixels = torch.randn((2, 4, 3, 15, 15), generator=torch.Generator().manual_seed(14))
@@ -341,8 +522,13 @@ features = model.model.get_image_features(pixels, sizes).pooler_output
 inputs, mask = text_inputs(14, 53, 12, [len(feature) for feature in features])
 print("llava-next features", [len(feature) for feature in features])
 inputs |= {"pixel_values": pixels, "image_sizes": sizes}
-golden("llava-next", model, inputs, mask,
-       ["multi_modal_projector", "language_model", "lm_head", "image_newline"])
+golden(
+    "llava-next",
+    model,
+    inputs,
+    mask,
+    ["multi_modal_projector", "language_model", "lm_head", "image_newline"],
+)
 
 # Adapters: everywhere, beside biases and a projector or none, and at some layers only.
 ALL = ["q_proj", "k_proj", "v_proj", "o_proj", "gate_proj", "up_proj", "down_proj"]
@@ -358,23 +544,32 @@ for seed, (case, make) in enumerate(processors.CASES.items(), 31):
     golden(case, randomise(model, seed), inputs, (torch.arange(length) >= length - 30).int(), [""])
     if case in (sys.argv[1:] or [case]):
         processors.save(processor, os.path.join(HERE, case))
-    lora(case, seed, rank=2, alpha=3.0, targets=["q_proj", "v_proj", "down_proj"], more_inputs=inputs)
+    lora(
+        case, seed, rank=2, alpha=3.0, targets=["q_proj", "v_proj", "down_proj"], more_inputs=inputs
+    )
 
 # The position table of DINOv2 at other sizes: bicubic as torch does it, and its gradient.
 generator = torch.Generator().manual_seed(5)
 table = torch.randn((1, 1 + 25, 3), generator=generator, requires_grad=True)
 tensors = {"table": table.detach()[0].clone()}
-embeddings = Dinov2Model(Dinov2Config(hidden_size=3, num_attention_heads=1, num_hidden_layers=1,
-                                      image_size=10, patch_size=2)).embeddings
+embeddings = Dinov2Model(
+    Dinov2Config(
+        hidden_size=3, num_attention_heads=1, num_hidden_layers=1, image_size=10, patch_size=2
+    )
+).embeddings
 embeddings.position_embeddings = torch.nn.Parameter(table.detach().clone())
 for rows, columns in ((4, 4), (7, 7), (3, 6), (1, 2)):
     embeddings.zero_grad()
     out = embeddings.interpolate_pos_encoding(
-        torch.zeros(1, 1 + rows * columns, 3), rows * 2, columns * 2)
+        torch.zeros(1, 1 + rows * columns, 3), rows * 2, columns * 2
+    )
     weights = torch.randn(out.shape, generator=generator)
     (out * weights).sum().backward()
     tensors[f"{rows}x{columns}"] = out.detach()[0].clone()
     tensors[f"{rows}x{columns}/weights"] = weights[0].clone()
     tensors[f"{rows}x{columns}/gradient"] = embeddings.position_embeddings.grad[0].clone()
-save_file({k: v.contiguous() for k, v in tensors.items()},
-          os.path.join(HERE, "positions.safetensors"), metadata=VERSIONS)
+save_file(
+    {k: v.contiguous() for k, v in tensors.items()},
+    os.path.join(HERE, "positions.safetensors"),
+    metadata=VERSIONS,
+)

@@ -8,6 +8,7 @@ not what the weights say. So the GGUF is first dequantised to F32, and llama.cpp
 an F32 cache: then both sides compute the same function. For the record the file also holds what
 llama.cpp answers on the quantised file itself.
 """
+
 import json, os, sys, tempfile
 from importlib.metadata import version
 import gguf, numpy as np, xllamacpp
@@ -56,9 +57,16 @@ def greedy(path):
     server = xllamacpp.Server(params)
     answers = []
     for prompt in PROMPTS:
-        answer = server.handle_completions({
-            "prompt": prompt, "temperature": 0, "n_predict": TOKENS,
-            "cache_prompt": False, "return_tokens": True, "n_probs": 2})
+        answer = server.handle_completions(
+            {
+                "prompt": prompt,
+                "temperature": 0,
+                "n_predict": TOKENS,
+                "cache_prompt": False,
+                "return_tokens": True,
+                "n_probs": 2,
+            }
+        )
         answers.append(answer)
     return answers
 
@@ -85,11 +93,17 @@ def margin(answer):
     return round(min(top[0]["logprob"] - top[1]["logprob"] for top in tops), 5)
 
 
-cases = [{
-    "prompt": prompt, "prompt_tokens": exact["usage"]["prompt_tokens"], "tokens": tokens(exact),
-    "text": exact["choices"][0]["text"], "margin_min": margin(exact),
-    "tokens_of_quantised": tokens(quantised)}
-    for prompt, exact, quantised in zip(PROMPTS, exact_answers, quantised_answers)]
+cases = [
+    {
+        "prompt": prompt,
+        "prompt_tokens": exact["usage"]["prompt_tokens"],
+        "tokens": tokens(exact),
+        "text": exact["choices"][0]["text"],
+        "margin_min": margin(exact),
+        "tokens_of_quantised": tokens(quantised),
+    }
+    for prompt, exact, quantised in zip(PROMPTS, exact_answers, quantised_answers)
+]
 with open(os.path.join(HERE, "smollm2.json"), "w") as f:
     made_by = f"make_smollm2.py, xllamacpp {version('xllamacpp')}, gguf {version('gguf')}"
     f.write('{"made_by": "%s", "model": "%s", "cases": [\n' % (made_by, NAME))
