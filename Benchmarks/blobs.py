@@ -55,7 +55,9 @@ def link_rate(network, mib):
     """Bytes a second of a plain connection from node 1 to the newcomer."""
     sender = subprocess.Popen(
         in_node(network, 1, sys.executable, "-c", SENDER, str(mib << 20)),
-        stdout=subprocess.PIPE, text=True)  # fmt: skip
+        stdout=subprocess.PIPE,
+        text=True,
+    )
     sender.stdout.readline()
     rate = subprocess.check_output(
         in_node(network, NEWCOMER, sys.executable, "-c", TAKER, network.address(1)), text=True
@@ -94,8 +96,9 @@ def configure(folder, network, comd, mib):
     text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
     text = re.sub(r"\n *captions: .*", "", re.sub(r"\npretrain: .*", "", text))
     (folder / "cluster.yaml").write_text(text)
-    chaos.call(comd, "init", "--dir", str(folder), "--workers", str(NEWCOMER), "--host",
-               network.address(0))  # fmt: skip
+    chaos.call(
+        comd, "init", "--dir", str(folder), "--workers", str(NEWCOMER), "--host", network.address(0)
+    )
 
 
 class Run:
@@ -141,8 +144,9 @@ def one_round(folder, network, options):
     configure(folder, network, options.comd, options.mib)
     run = Run(folder, network, options.comd)
     try:
-        run.start(0, "coordinator", "--config", str(folder / "cluster.yaml"), "--dir",
-                  str(folder / "run"))  # fmt: skip
+        run.start(
+            0, "coordinator", "--config", str(folder / "cluster.yaml"), "--dir", str(folder / "run")
+        )
         before = sent_bytes(network, 0)
         for node in range(1, NEWCOMER):
             run.start_worker(node)
@@ -156,14 +160,18 @@ def one_round(folder, network, options):
         run.start_worker(NEWCOMER)
         mib, got, origins = run.fetched(NEWCOMER)
         own = (sent_bytes(network, 0) - before) / 1048576
-        print(f"  w{NEWCOMER}: {mib} MiB at {got} MiB/s ({origins}); the link: {rate:.1f} MiB/s; "
-              f"the coordinator sent {own:.1f} MiB meanwhile, and {copies:.2f} copies to the three "
-              "before", flush=True)  # fmt: skip
+        print(
+            f"  w{NEWCOMER}: {mib} MiB at {got} MiB/s ({origins}); the link: {rate:.1f} MiB/s; "
+            f"the coordinator sent {own:.1f} MiB meanwhile, and {copies:.2f} copies to the three "
+            "before",
+            flush=True,
+        )
         return got / rate
     finally:
         run.end()
-        chaos.call("tc", "-n", network.hub, "qdisc", "del", "dev", f"port{NEWCOMER}", "root",
-                   check=False)  # fmt: skip
+        chaos.call(
+            "tc", "-n", network.hub, "qdisc", "del", "dev", f"port{NEWCOMER}", "root", check=False
+        )
 
 
 def main():
@@ -188,8 +196,10 @@ def main():
     finally:
         network.close()
         shutil.rmtree(place, ignore_errors=True)
-    print(f"share of what the link carries: {statistics.median(shares):.2f} "
-          f"({min(shares):.2f}-{max(shares):.2f}), {len(shares)} rounds")  # fmt: skip
+    print(
+        f"share of what the link carries: {statistics.median(shares):.2f} "
+        f"({min(shares):.2f}-{max(shares):.2f}), {len(shares)} rounds"
+    )
 
 
 if __name__ == "__main__":

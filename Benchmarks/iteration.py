@@ -15,6 +15,7 @@ A turn takes about half an hour on two cores: `--record` keeps each, so that the
 
 import argparse
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -82,11 +83,22 @@ def write_settings(chosen, folder):
     ]
     (folder / "questions.json").write_text(json.dumps(questions))
     models = make_models(chosen.comd, chosen.work)
-    (folder / "cluster.yaml").write_text(json.dumps({
-        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
-        "models": models, "data": {"instructions": "questions.json", "images": str(data), "held_out": 0},
-        "method": {"iterations": 2}, "tokens_max": {"answer": 128, "instruction": 64}, "verify": 0,
-    }))  # fmt: skip
+    (folder / "cluster.yaml").write_text(
+        json.dumps(
+            {
+                "coordinator": {
+                    "control": "tcp://127.0.0.1:0",
+                    "bulk": "tcp://127.0.0.1:0",
+                    "dashboard": "none",
+                },
+                "models": models,
+                "data": {"instructions": "questions.json", "images": str(data), "held_out": 0},
+                "method": {"iterations": 2},
+                "tokens_max": {"answer": 128, "instruction": 64},
+                "verify": 0,
+            }
+        )
+    )
     files = [data / item["image"] for item in items if item.get("image")]
     return models, {hashlib.sha256(file.read_bytes()).digest(): str(file) for file in files}
 
@@ -108,7 +120,7 @@ def run_comd(comd, settings, run):
         begun = store.execute(
             "SELECT subject, at FROM events WHERE kind = 'phase' ORDER BY id"
         ).fetchall()
-    seconds = {name: (end - start) / 1000 for (name, start), (_, end) in zip(begun, begun[1:])}
+    seconds = {name: (end - start) / 1000 for (name, start), (_, end) in itertools.pairwise(begun)}
     if "augmenting 1" not in seconds:
         sys.exit("".join(lines[-20:]))
     seconds["starting 1"] = round(dict(begun)["answering 1"] / 1000 - started, 3)
@@ -186,6 +198,7 @@ def tokens_of(requests):
                 tokens["student"] + tokens["judge"],
                 tokens["augmentor"],
             ],
+            strict=True,
         )
     )
 

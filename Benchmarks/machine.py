@@ -7,8 +7,8 @@ import subprocess
 
 # Of the processor's abilities those that decide how matrices are multiplied.
 ABILITIES = {
-    "x86_64": "avx2 fma avx512f avx512_vnni avx512_bf16 amx_bf16 amx_int8".split(),
-    "aarch64": "asimd asimddp i8mm bf16".split(),
+    "x86_64": ["avx2", "fma", "avx512f", "avx512_vnni", "avx512_bf16", "amx_bf16", "amx_int8"],
+    "aarch64": ["asimd", "asimddp", "i8mm", "bf16"],
 }.get(platform.machine(), [])
 
 

@@ -33,13 +33,26 @@ def measured(comd, model, tune, workers, folder):
     ]
     (folder / "questions.json").write_text(json.dumps(questions))
     (folder / "system.txt").write_text("")
-    (folder / "cluster.yaml").write_text(json.dumps({
-        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
-        "models": {role: {"path": model, "conversation": "chatml"} for role in ("teacher", "student")},
-        "data": {"instructions": "questions.json", "images": "."}, "prompts": ".",
-        "method": {"iterations": 1, "scores": "agreement"}, "tokens_max": {"answer": 2, "instruction": 2},
-        "tune": {"epochs": 2} | tune,
-    }))  # fmt: skip
+    (folder / "cluster.yaml").write_text(
+        json.dumps(
+            {
+                "coordinator": {
+                    "control": "tcp://127.0.0.1:0",
+                    "bulk": "tcp://127.0.0.1:0",
+                    "dashboard": "none",
+                },
+                "models": {
+                    role: {"path": model, "conversation": "chatml"}
+                    for role in ("teacher", "student")
+                },
+                "data": {"instructions": "questions.json", "images": "."},
+                "prompts": ".",
+                "method": {"iterations": 1, "scores": "agreement"},
+                "tokens_max": {"answer": 2, "instruction": 2},
+                "tune": {"epochs": 2} | tune,
+            }
+        )
+    )
     command = [
         comd,
         "run",
@@ -108,13 +121,27 @@ def measured_seeing(comd, model, image, tune, folder):
         json.dumps([{"image": image.name, "conversations": [{"from": "human", "value": "a"}]}])
     )
     (folder / "system.txt").write_text("")
-    (folder / "cluster.yaml").write_text(json.dumps({
-        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
-        "models": {"teacher": {"path": str(TOP / "Tests/Fixtures/Transformer/smolvlm")}, "student": {"path": model}},
-        "data": {"instructions": "questions.json", "images": str(image.parent)}, "prompts": ".", "verify": 0,
-        "method": {"iterations": 1, "scores": "agreement"}, "tokens_max": {"answer": 4, "instruction": 2},
-        "tune": {"epochs": 1000} | tune,
-    }))  # fmt: skip
+    (folder / "cluster.yaml").write_text(
+        json.dumps(
+            {
+                "coordinator": {
+                    "control": "tcp://127.0.0.1:0",
+                    "bulk": "tcp://127.0.0.1:0",
+                    "dashboard": "none",
+                },
+                "models": {
+                    "teacher": {"path": str(TOP / "Tests/Fixtures/Transformer/smolvlm")},
+                    "student": {"path": model},
+                },
+                "data": {"instructions": "questions.json", "images": str(image.parent)},
+                "prompts": ".",
+                "verify": 0,
+                "method": {"iterations": 1, "scores": "agreement"},
+                "tokens_max": {"answer": 4, "instruction": 2},
+                "tune": {"epochs": 1000} | tune,
+            }
+        )
+    )
     command = [comd, "run", f"--config={folder}/cluster.yaml", f"--dir={folder}/run", "--workers=1"]
     process = subprocess.Popen(
         command, stderr=subprocess.PIPE, text=True, env=os.environ | {"COMD_LOG": "trace"}

@@ -97,7 +97,7 @@ def ratio_rows(ours, peers):
         cells += [f"{peer['side']}, {peer['variant']}: {spread(peer['values'])}"]
         if ours["values"] and peer["values"]:
             ratio = statistics.median(ours["values"]) / statistics.median(peer["values"])
-            pairs = [mine / its for mine, its in zip(ours["values"], peer["values"])]
+            pairs = [mine / its for mine, its in zip(ours["values"], peer["values"], strict=False)]
             cells += [f"{ratio:.2f} ({min(pairs):.2f}–{max(pairs):.2f})", f"≥ {peer['aim']}"]
             cells += [verdict(ratio >= peer["aim"])]
         else:
@@ -135,10 +135,13 @@ def memory_rows(groups):
             if ours.get("processes", 1) == 1 and ours["values"] and peer["values"]:
                 mine, its = ours["peak_memory_bytes"], peer["peak_memory_bytes"]
                 yield [
-                    ours["work"], str(ours["threads"]), f"{mine >> 20:,}",
-                    f"{peer['side']}, {peer['variant']}: {its >> 20:,}", f"{mine / its:.2f}",
+                    ours["work"],
+                    str(ours["threads"]),
+                    f"{mine >> 20:,}",
+                    f"{peer['side']}, {peer['variant']}: {its >> 20:,}",
+                    f"{mine / its:.2f}",
                     verdict(mine <= its),
-                ]  # fmt: skip
+                ]
 
 
 def tried_rows(lines):

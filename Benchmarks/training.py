@@ -94,9 +94,11 @@ class Training:
             models = f"path: {model}, conversation: chatml"
         else:
             data = TOP / "runs/shapes-data"
-            stage1 = (f"instructions: {data}/instructions.json\n  instructions_limit: 8\n"
-                      f"  images: {data}/images\n  captions: {data}/captions.json\n"
-                      f"  captions_limit: 320")  # fmt: skip
+            stage1 = (
+                f"instructions: {data}/instructions.json\n  instructions_limit: 8\n"
+                f"  images: {data}/images\n  captions: {data}/captions.json\n"
+                f"  captions_limit: 320"
+            )
             models = f"path: {TOP}/Models/shapes/student, conversation: plain"
         (self.folder / "cluster.yaml").write_text(f"""
 run: training
@@ -139,8 +141,10 @@ pretrain: {{ {recipe} }}
 
     def workers(self):
         return sorted(
-            name for name, process in self.processes.items()
-            if name != COORDINATOR and process.poll() is None)  # fmt: skip
+            name
+            for name, process in self.processes.items()
+            if name != COORDINATOR and process.poll() is None
+        )
 
     def kill(self, name):
         process = self.processes.pop(name)
@@ -213,9 +217,12 @@ pretrain: {{ {recipe} }}
 
     def step_seconds(self, first, last):
         """How long each of the steps took that were committed in between."""
-        times = dict((steps, at) for at, steps in self.commits)
-        return [times[step + 1] - times[step] for step in range(first, last)
-                if step in times and step + 1 in times]  # fmt: skip
+        times = {steps: at for at, steps in self.commits}
+        return [
+            times[step + 1] - times[step]
+            for step in range(first, last)
+            if step in times and step + 1 in times
+        ]
 
     def logged(self, pattern):
         return re.findall(pattern, (self.folder / f"{COORDINATOR}.log").read_text())
@@ -240,8 +247,9 @@ def free_port():
         return probe.getsockname()[1]
 
 
-WORLD = dict(batch=16, learning_rate="2e-3", epochs=10, virtual_ranks=8, checkpoint_every=20,
-             trainable="all")  # fmt: skip
+WORLD = dict(
+    batch=16, learning_rate="2e-3", epochs=10, virtual_ranks=8, checkpoint_every=20, trainable="all"
+)
 
 
 def histories(options, folder):
@@ -275,7 +283,8 @@ def histories(options, folder):
                         training.start(name)
                 done.append(what)
             found[f"{workers}, {', '.join(f'{done.count(w)} {w}' for w in sorted(set(done)))}"] = (
-                training.finish())  # fmt: skip
+                training.finish()
+            )
             backs = len(training.logged("is lost, going on from"))
         say(f"{workers} workers: {done}; {backs} times back")
     return {"steps": steps, "weights": found, "values": len(set(found.values()))}
@@ -331,8 +340,17 @@ def curves(options, folder):
 def recipe(batch, steps, samples, **more):
     """Of a training of so many steps or a few more."""
     epochs = -(-steps * batch // samples)
-    return dict(batch=batch, virtual_ranks=batch, learning_rate="2e-5", epochs=epochs, trainable="all",
-                checkpoint_every=NEVER) | more  # fmt: skip
+    return (
+        dict(
+            batch=batch,
+            virtual_ranks=batch,
+            learning_rate="2e-5",
+            epochs=epochs,
+            trainable="all",
+            checkpoint_every=NEVER,
+        )
+        | more
+    )
 
 
 def spread(values):
@@ -407,8 +425,10 @@ def kill(options, folder):
             training.wait(before + 4)
             after = statistics.median(training.step_seconds(before + 1, before + 4))
             found.append((usual, first, after))
-            say(f"step {usual:.2f} s, killed {name}, next commit after {first:.2f} s, "
-                f"steps of two workers {after:.2f} s")  # fmt: skip
+            say(
+                f"step {usual:.2f} s, killed {name}, next commit after {first:.2f} s, "
+                f"steps of two workers {after:.2f} s"
+            )
             training.start(name)
         fences = training.logged("is void")
         backs = training.logged("is lost, going on from")
@@ -431,7 +451,7 @@ def goodput(options, folder):
         4
     ) as training:
         training.wait(6)
-        for turn in range(turns):
+        for _ in range(turns):
             for kind, found in taken.items():
                 begun, first = training.commits[-1]
                 seconds = options.minutes * 60 / turns
@@ -456,7 +476,10 @@ def goodput(options, folder):
     rates = {
         kind: sum(s for s, _ in found) / sum(t for _, t in found) for kind, found in taken.items()
     }
-    each = [(d[0] / d[1]) / (u[0] / u[1]) for u, d in zip(taken["undisturbed"], taken["disturbed"])]
+    each = [
+        (d[0] / d[1]) / (u[0] / u[1])
+        for u, d in zip(taken["undisturbed"], taken["disturbed"], strict=True)
+    ]
     return {kind: round(rate, 4) for kind, rate in rates.items()} | {
         "goodput": round(rates["disturbed"] / rates["undisturbed"], 4), "turns": spread(each),
         "kills": kills, "fences": fences, "back": backs,
@@ -485,8 +508,11 @@ def memory(options, folder):
                 resident(training.processes[name].pid) for name in training.workers()
             )
             say(f"replication {replication}: {found[replication] / 2**20:.0f} MiB a worker")
-    return {"two copies": round(found[2] / 2**20), "all": round(found[0] / 2**20),
-            "saved": round((found[0] - found[2]) / 2**20)}  # fmt: skip
+    return {
+        "two copies": round(found[2] / 2**20),
+        "all": round(found[0] / 2**20),
+        "saved": round((found[0] - found[2]) / 2**20),
+    }
 
 
 def resident(process):
@@ -507,8 +533,16 @@ def keep(name, facts):
 
 
 def main():
-    measures = dict(histories=histories, resume=resume, curves=curves, pair=pair, checkpoint=checkpoint, kill=kill,
-                    goodput=goodput, memory=memory)  # fmt: skip
+    measures = dict(
+        histories=histories,
+        resume=resume,
+        curves=curves,
+        pair=pair,
+        checkpoint=checkpoint,
+        kill=kill,
+        goodput=goodput,
+        memory=memory,
+    )
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -39,7 +39,7 @@ def plain(network, options, count):
             in_node(network, node, sys.executable, "-c", SENDER, str(count)),
             stdout=subprocess.PIPE,
             text=True,
-        )  # fmt: skip
+        )
         for node in members
     ]
     for sender in senders:
@@ -56,7 +56,7 @@ def plain(network, options, count):
             ),
             stdout=subprocess.PIPE,
             text=True,
-        )  # fmt: skip
+        )
         for node in members
     ]
     rates = [float(taker.communicate(timeout=600)[0]) for taker in takers]
@@ -77,8 +77,9 @@ def all_reduce(network, options):
         options.wire,
     ]
     runs = ["--runs", str(options.runs), "--json", "--listen", f"tcp://0.0.0.0:{PORT}"]
-    desk = subprocess.Popen(in_node(network, DESK, options.comd, *words, *runs),
-                            stdout=subprocess.PIPE, text=True)  # fmt: skip
+    desk = subprocess.Popen(
+        in_node(network, DESK, options.comd, *words, *runs), stdout=subprocess.PIPE, text=True
+    )
     members = [
         subprocess.Popen(
             in_node(
@@ -94,7 +95,7 @@ def all_reduce(network, options):
                 "--join",
                 f"tcp://{network.address(DESK)}:{PORT}",
             )
-        )  # fmt: skip
+        )
         for node in range(1, options.workers + 1)
     ]
     try:

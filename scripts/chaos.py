@@ -116,8 +116,9 @@ class Network:
         call("ip", "-n", self.hub, "link", "set", link, *words)
 
     def blackhole(self, node, other, how):
-        call("ip", "-n", self.name(node), "route", how, "blackhole", self.address(other),
-             check=False)  # fmt: skip
+        call(
+            "ip", "-n", self.name(node), "route", how, "blackhole", self.address(other), check=False
+        )
 
     def slow(self, node, way, on):
         """Makes one direction of a node's link slow, or fast again."""
@@ -135,7 +136,7 @@ class Network:
         try:
             print(order, file=self.relay.stdin, flush=True)
         except BrokenPipeError:
-            raise SystemExit("chaos: relay.py has ended")
+            raise SystemExit("chaos: relay.py has ended") from None
         if on and not was:
             self.hub_link(f"port{node}", "master", f"side{node}")
             self.hub_link(f"far{node}", "master", "bridge")
@@ -257,7 +258,9 @@ class Cluster:
         self.coordinator = Process(
             "coordinator",
             in_node(0, "coordinator", "--config", str(config), "--dir", str(self.run)),
-            folder / "coordinator.log", self.clock_library)  # fmt: skip
+            folder / "coordinator.log",
+            self.clock_library,
+        )
         self.workers = [
             Process(
                 f"w{number}",
@@ -270,10 +273,10 @@ class Cluster:
                     str(folder / f"w{number}"),
                     "--threads",
                     "1",
-                ),  # fmt: skip
+                ),
                 folder / f"w{number}.log",
                 self.clock_library,
-            )  # fmt: skip
+            )
             for number in range(1, workers + 1)
         ]
 
@@ -327,9 +330,11 @@ class Faults:
         self.next = now + self.random.uniform(0.4, 1.6)
         name, act = self.random.choice(self.faults)
         # The coordinator's own faults are rarer, or nothing would ever be done.
-        if act in (self.kill_coordinator, self.stop_coordinator, self.fill):
-            if self.random.random() < 0.6:
-                return
+        if (
+            act in (self.kill_coordinator, self.stop_coordinator, self.fill)
+            and self.random.random() < 0.6
+        ):
+            return
         if act():
             self.counts[name] = self.counts.get(name, 0) + 1
 
@@ -388,16 +393,22 @@ class Faults:
         node, seconds = self.worker_node(), self.random.uniform(0.5, 8)
         self.hide(node, seconds + CONNECTING_SECONDS)
         return self.begin(
-            ("link", node), seconds, lambda: self.network.hub_link(f"port{node}", "down"),
-            lambda: self.network.hub_link(f"port{node}", "up"))  # fmt: skip
+            ("link", node),
+            seconds,
+            lambda: self.network.hub_link(f"port{node}", "down"),
+            lambda: self.network.hub_link(f"port{node}", "up"),
+        )
 
     def one_way(self):
         node, seconds = self.worker_node(), self.random.uniform(0.5, 8)
         ends = self.random.choice([(0, node), (node, 0)])
         self.hide(node, seconds + CONNECTING_SECONDS)
         return self.begin(
-            ("one way", *ends), seconds, lambda: self.network.blackhole(*ends, "add"),
-            lambda: self.network.blackhole(*ends, "del"))  # fmt: skip
+            ("one way", *ends),
+            seconds,
+            lambda: self.network.blackhole(*ends, "add"),
+            lambda: self.network.blackhole(*ends, "del"),
+        )
 
     def packets(self, **words):
         """Disturbs a node's packets. A connection that ends is noticed later by what is resent."""
@@ -409,8 +420,11 @@ class Faults:
                 self.network.disturb(node, way, **words)
 
         return self.begin(
-            ("packets", node, *words), seconds, lambda: act(words),
-            lambda: act(dict.fromkeys(words, 0)))  # fmt: skip
+            ("packets", node, *words),
+            seconds,
+            lambda: act(words),
+            lambda: act(dict.fromkeys(words, 0)),
+        )
 
     def slow(self):
         """Makes a node's link slow. The end of a connection waits behind what is on its way."""
@@ -440,7 +454,8 @@ class Faults:
                     pass
 
         return self.begin(
-            "disk", self.random.uniform(1, 5), act, lambda: filler.unlink(missing_ok=True))  # fmt: skip
+            "disk", self.random.uniform(1, 5), act, lambda: filler.unlink(missing_ok=True)
+        )
 
 
 def watch_departures(cluster, faults, delays, ended):
@@ -522,8 +537,11 @@ def relay_worked(counts, frames):
     """Whether relay.py disturbed packets in each way in which it was told to, some times at least."""
     if frames:
         say("relay.py: frames " + ", ".join(f"{key} {value}" for key, value in frames.items()))
-    told = {"packets lost": ["lost"], "packets late": ["late"],
-            "packets doubled and swapped": ["doubled", "swapped"]}  # fmt: skip
+    told = {
+        "packets lost": ["lost"],
+        "packets late": ["late"],
+        "packets doubled and swapped": ["doubled", "swapped"],
+    }
     expected = [word for name, words in told.items() if counts[name] >= 5 for word in words]
     return all(frames.get(word) for word in expected)
 
@@ -554,14 +572,16 @@ def runs(options, network, clock_library, place, counts):
             f"{', '.join(f'{k} {v}' for k, v in sorted(new_counts.items()))}; "
             f"coordinator started {starts} times; {jobs['attempts']} attempts, "
             f"{jobs['reassigned']} reassigned, {jobs['duplicates_compared']} twins compared, "
-            f"{jobs['duplicates_differing']} differing, {jobs['lost']} lost")  # fmt: skip
+            f"{jobs['duplicates_differing']} differing, {jobs['lost']} lost"
+        )
         seed += 1
     say("in all: " + ", ".join(f"{key} {value}" for key, value in sorted(counts.items())))
     if delays:
         say(
             f"a killed worker had left after {statistics.median(delays):.2f} s in the median, "
             f"{max(delays):.2f} s at most ({len(delays)} times, none behind a disturbed link or "
-            "while the coordinator stood still or was away)")  # fmt: skip
+            "while the coordinator stood still or was away)"
+        )
     return good
 
 

@@ -22,6 +22,7 @@ What a seed does is the same each time, except for damage done while a run is un
 import argparse
 import collections
 import concurrent.futures
+import contextlib
 import csv
 import io
 import json
@@ -35,14 +36,13 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
+import typing
 
-sys.dont_write_bytecode = True
-import damages.data  # noqa: E402
-import damages.files  # noqa: E402
-import damages.models  # noqa: E402
-from damages.world import KINDS, MODELS, STAGE_1, World  # noqa: E402
+import damages.data
+import damages.files
+import damages.models  # noqa: F401 (importing these modules fills KINDS)
+from damages.world import KINDS, MODELS, STAGE_1, World
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 # A run that takes so many times as long as the undamaged one, and as many seconds, will not end.
@@ -52,7 +52,9 @@ MEMORY_BYTES_MAX = 4 << 30
 VERDICTS = ["HANG", "CRASH", "UNNAMED", "SILENT", "EMPTY", "REFUSED", "CHANGED"]
 CRASH = re.compile(
     r"fatal error|precondition|program crashed|segmentation fault|illegal instruction|sanitizer"
-    r"|ended by signal|terminate called|stack trace|out of range", re.I)  # fmt: skip
+    r"|ended by signal|terminate called|stack trace|out of range",
+    re.I,
+)
 # The models come last: a file that lacks its end lacks them.
 SETTINGS = """\
 # A run that is as short as can be and has all phases.
@@ -110,7 +112,7 @@ def copy_inputs(inputs, folder, stage_1):
 class Run:
     """One start of `comd run` and what became of it."""
 
-    running = set()  # Of processes: all that are to be ended when this one is.
+    running: typing.ClassVar = set()  # Of processes: all that are to be ended when this one is.
 
     def __init__(self, comd, folder, limit, damage=None, usual=0):
         self.folder = folder
@@ -137,10 +139,8 @@ class Run:
         process = self.start()
         try:
             if damage and damage.act:
-                try:
+                with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(damage.moment * usual)
-                except subprocess.TimeoutExpired:
-                    pass
                 if damage.starts_again:
                     process.send_signal(signal.SIGTERM)
                     process.wait(limit)
@@ -166,10 +166,8 @@ class Run:
     def end(self, process):
         """Ends what is left of a run: its workers are in its session."""
         for member in session(process.pid):
-            try:
+            with contextlib.suppress(ProcessLookupError):
                 os.kill(member, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
         process.wait()
         self.running.discard(process)
 
@@ -269,7 +267,8 @@ class Trial:
         if run.status != 0 or not all(learned(run.report()).values()):
             raise SystemExit(
                 f"damage: the undamaged run with {stage_1} went wrong, exit code {run.status}, "
-                f"{learned(run.report())}:\n{run.text[-3000:]}")  # fmt: skip
+                f"{learned(run.report())}:\n{run.text[-3000:]}"
+            )
         return run
 
     def seed(self, seed):
@@ -314,8 +313,11 @@ class Trial:
                     now = time.monotonic()
                     if now - shown > 10:
                         left = (now - begun) / count * (len(seeds) - count)
-                        print(f"damage: {count} of {len(seeds)} runs, {failed} wrong, "
-                              f"{left // 60:.0f} min {left % 60:.0f} s left", file=sys.stderr)  # fmt: skip
+                        print(
+                            f"damage: {count} of {len(seeds)} runs, {failed} wrong, "
+                            f"{left // 60:.0f} min {left % 60:.0f} s left",
+                            file=sys.stderr,
+                        )
                         shown = now
             finally:
                 pool.shutdown(wait=False, cancel_futures=True)
@@ -333,7 +335,8 @@ class Trial:
                 print(
                     f"{name:{width}}{counts.total():6}{counts[None]:7}"
                     + "".join(f"{counts[v] or '':>9}" for v in used)
-                    + f"{self.slowest[name]:7.1f} s")  # fmt: skip
+                    + f"{self.slowest[name]:7.1f} s"
+                )
 
 
 def seed_range(text):
@@ -343,7 +346,8 @@ def seed_range(text):
 
 def main():
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)  # fmt: skip
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--comd", help="the program")
     parser.add_argument("--seeds", type=seed_range, default=range(1, 101), help="1..100")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="runs at a time")

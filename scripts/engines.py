@@ -27,10 +27,13 @@ TOP = pathlib.Path(__file__).resolve().parent.parent
 MODEL = "SmolLM2-135M-Instruct.Q4_1.gguf"
 RUN_SECONDS_MAX = 1200
 QUESTIONS = [
-    "How many legs does a horse have?", "Which is larger, the sun or the moon?",
-    "Name three colours of the rainbow.", "What do bees make?",
-    "Why does ice float on water?", "Which month comes after March?",
-]  # fmt: skip
+    "How many legs does a horse have?",
+    "Which is larger, the sun or the moon?",
+    "Name three colours of the rainbow.",
+    "What do bees make?",
+    "Why does ice float on water?",
+    "Which month comes after March?",
+]
 # Added to the settings of an example, to make the run short.
 SHORT = """
 coordinator: {{ dashboard: none }}
@@ -88,10 +91,12 @@ class Site:
     def begin(self, settings, scores="preference"):
         """Starts a run by an example's settings, with these models and questions."""
         places = {
-            "models/teacher.gguf": self.options.gguf, "models/teacher": self.options.model,
-            "models/student": self.options.model, "data/images": self.folder / "images",
+            "models/teacher.gguf": self.options.gguf,
+            "models/teacher": self.options.model,
+            "models/student": self.options.model,
+            "data/images": self.folder / "images",
             "data/instructions.json": self.folder / "instructions.json",
-        }  # fmt: skip
+        }
         for place, here in places.items():
             settings = settings.replace(f"../../{place}", str(here))
         settings = re.sub(r"batch: \d+", "batch: 2, virtual_ranks: 2", settings)

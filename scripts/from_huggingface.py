@@ -110,7 +110,7 @@ def main():
     try:
         import datasets
     except ImportError:
-        raise SystemExit("from_huggingface: `pip install datasets` first")
+        raise SystemExit("from_huggingface: `pip install datasets` first") from None
     rows = load(options, datasets)
     if rows.features:
         rows = rows.cast(datasets.Features(undecoded(dict(rows.features), datasets)))

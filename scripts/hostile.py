@@ -47,10 +47,13 @@ tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 4, checkpoint_every: 50 }
 """
 # What a stranger begins and does not finish: ZeroMQ's greeting, a request over HTTP, neither.
 BEGINNINGS = [
-    b"", b"\xff\0\0\0\0\0\0\0\x01\x7f", b"\xff\0\0\0\0\0\0\0\x01\x7f\x03\0CURVE" + bytes(45) + b"\x04\xff",
-    b"GET / HTTP/1.1\r\nHost: a\r\n", b"POST /v1/chat/completions HTTP/1.1\r\nContent-Length: 9999\r\n\r\n{",
+    b"",
+    b"\xff\0\0\0\0\0\0\0\x01\x7f",
+    b"\xff\0\0\0\0\0\0\0\x01\x7f\x03\0CURVE" + bytes(45) + b"\x04\xff",
+    b"GET / HTTP/1.1\r\nHost: a\r\n",
+    b"POST /v1/chat/completions HTTP/1.1\r\nContent-Length: 9999\r\n\r\n{",
     bytes(range(256)),
-]  # fmt: skip
+]
 
 
 def fail(what, log=""):
@@ -77,8 +80,11 @@ class Run:
         ports = free_ports(3)
         self.page = ports[2]
         settings = SETTINGS.format(
-            *ports, models=TOP / "Models/shapes", prompts=TOP / "Examples/shapes/prompts",
-            epochs=options.epochs)  # fmt: skip
+            *ports,
+            models=TOP / "Models/shapes",
+            prompts=TOP / "Examples/shapes/prompts",
+            epochs=options.epochs,
+        )
         (self.folder / "cluster.yaml").write_text(settings)
         self.processes = {}
 
@@ -302,8 +308,24 @@ def main():
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-hostile-"))
     try:
         done = subprocess.run(
-            [options.comd, "shapes", "sample", "--count", "6", "--questions", "2", "--captions", "16",
-             "--evaluation", "0", "--out", str(place / "data")], capture_output=True, text=True)  # fmt: skip
+            [
+                options.comd,
+                "shapes",
+                "sample",
+                "--count",
+                "6",
+                "--questions",
+                "2",
+                "--captions",
+                "16",
+                "--evaluation",
+                "0",
+                "--out",
+                str(place / "data"),
+            ],
+            capture_output=True,
+            text=True,
+        )
         if done.returncode:
             fail("the data cannot be made", done.stderr)
         student, seconds = undisturbed(options, place)

@@ -111,7 +111,7 @@ def page(comd):
         return subprocess.run([comd, option], check=True, capture_output=True, text=True).stdout
 
     root = json.loads(output("--experimental-dump-help"))["command"]
-    date = datetime.datetime.fromtimestamp(os.stat(comd).st_mtime, datetime.timezone.utc).date()
+    date = datetime.datetime.fromtimestamp(os.stat(comd).st_mtime, datetime.UTC).date()
     yield f'.TH COMD 1 {date} "{output("--version").strip()}" "User Commands"'
     yield from [".SH NAME", rf"comd \- {roff(root['abstract'].rstrip('.'))}"]
     yield from [".SH SYNOPSIS", r"\fBcomd\fP \fIcommand\fP [\fIoptions\fP]"]

@@ -45,7 +45,10 @@ INSERT INTO job_states
 
 def fill(database, count):
     with sqlite3.connect(database) as store:
-        one = lambda query: store.execute(query).fetchone()[0] or 0
+
+        def one(query):
+            return store.execute(query).fetchone()[0] or 0
+
         values = {
             "count": count,
             "first": one("SELECT max(id) FROM instructions"),
@@ -61,8 +64,13 @@ def fill(database, count):
 
 def views(first, count):
     """Each view with a function that makes its address."""
-    any_id = lambda: first + random.randrange(1, count)
-    examples = lambda **choice: "/examples.json?" + urllib.parse.urlencode(choice)
+
+    def any_id():
+        return first + random.randrange(1, count)
+
+    def examples(**choice):
+        return "/examples.json?" + urllib.parse.urlencode(choice)
+
     return {
         "the run": lambda: "/status.json",
         "its history": lambda: "/history.json",

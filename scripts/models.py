@@ -48,7 +48,7 @@ def deviation(found, expected, least=0):
 
 
 def agreement(found, expected):
-    equal = [a == b for a, b in zip(found, expected)] + [False]
+    equal = [a == b for a, b in zip(found, expected, strict=False)] + [False]
     return f"{equal.index(False)}/{len(found)}"
 
 
@@ -66,9 +66,13 @@ def load(folder, image):
         content = [{"type": "image", "path": str(image)}, {"type": "text", "text": QUESTION}]
     more = {"enable_thinking": False} if "enable_thinking" in processor.chat_template else {}
     return model, processor.apply_chat_template(
-        [{"role": "user", "content": content}], add_generation_prompt=True, tokenize=True, return_dict=True,
-        return_tensors="pt", **more,
-    )  # fmt: skip
+        [{"role": "user", "content": content}],
+        add_generation_prompt=True,
+        tokenize=True,
+        return_dict=True,
+        return_tensors="pt",
+        **more,
+    )
 
 
 def gradients(model, work):
@@ -121,9 +125,12 @@ def llama_tokens(server, image):
         url = "data:image/png;base64," + base64.b64encode(image.read_bytes()).decode()
         content.insert(0, {"type": "image_url", "image_url": {"url": url}})
     body = {
-        "messages": [{"role": "user", "content": content}], "max_tokens": TOKENS, "temperature": 0,
-        "logprobs": True, "chat_template_kwargs": {"enable_thinking": False},
-    }  # fmt: skip
+        "messages": [{"role": "user", "content": content}],
+        "max_tokens": TOKENS,
+        "temperature": 0,
+        "logprobs": True,
+        "chat_template_kwargs": {"enable_thinking": False},
+    }
     request = urllib.request.Request(
         f"{server}/v1/chat/completions",
         json.dumps(body).encode(),
@@ -152,7 +159,9 @@ def greedy(model, inputs):
 def llama_cells(found, own, expected):
     """Its agreement with comd, and its distance from transformers up to the first other token."""
     tokens = [token for token, _ in found]
-    same = itertools.takewhile(lambda pair: pair[0][0] == pair[1][0], zip(found, expected))
+    same = itertools.takewhile(
+        lambda pair: pair[0][0] == pair[1][0], zip(found, expected, strict=False)
+    )
     distances = [abs(one[1] - other[1]) for one, other in same]
     return [agreement(own, tokens), f"{max(distances):.0e}" if distances else "–"]
 

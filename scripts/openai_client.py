@@ -35,8 +35,11 @@ def check(what, is_right):
 def try_all(client, picture):
     whole = ask(client, picture)
     answer = whole.choices[0].message.content
-    parts = [part.choices[0].delta.content or "" for part in ask(client, picture, stream=True)
-             if part.choices]  # fmt: skip
+    parts = [
+        part.choices[0].delta.content or ""
+        for part in ask(client, picture, stream=True)
+        if part.choices
+    ]
     chances = ask(client, picture, logprobs=True, top_logprobs=3).choices[0].logprobs.content
     yield check(f"a question about a picture is answered: {answer!r}", bool(answer))
     yield check("its tokens are counted", whole.usage.completion_tokens > 0)
@@ -62,11 +65,14 @@ def main():
         picture = next(pathlib.Path(folder, "images").iterdir()).read_bytes()
     server = subprocess.Popen(
         [comd, "serve", TOP / "Models/shapes/teacher", "--port", "0", "--conversation", "plain"],
-        stderr=subprocess.PIPE, text=True)  # fmt: skip
+        stderr=subprocess.PIPE,
+        text=True,
+    )
     try:
         address = next(found[0] for line in server.stderr if (found := re.search(r"http\S+", line)))
-        client = openai.OpenAI(base_url=address.removesuffix("/v1") + "/v1", api_key="none",
-                               timeout=60, max_retries=0)  # fmt: skip
+        client = openai.OpenAI(
+            base_url=address.removesuffix("/v1") + "/v1", api_key="none", timeout=60, max_retries=0
+        )
         good = all(list(try_all(client, picture)))
     finally:
         server.terminate()

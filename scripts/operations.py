@@ -124,8 +124,18 @@ class Site:
             time.sleep(0.05)
 
     def worker(self, node, name, *options):
-        return self.start(node, name, "worker", "--access", str(self.folder / f"keys/workers/{name}.access"),
-                          "--dir", str(self.folder / name), "--threads", "1", *options)  # fmt: skip
+        return self.start(
+            node,
+            name,
+            "worker",
+            "--access",
+            str(self.folder / f"keys/workers/{name}.access"),
+            "--dir",
+            str(self.folder / name),
+            "--threads",
+            "1",
+            *options,
+        )
 
     def firewall(self, node, ports):
         """Drops everything that others begin, except to these ports."""
@@ -244,8 +254,17 @@ def admitted(site):
 
 def one_file_twice(site):
     coordinator = running(site)
-    second = site.start(2, "second", "worker", "--access", str(site.folder / "keys/workers/w1.access"),
-                        "--dir", str(site.folder / "second"), "--threads", "1")  # fmt: skip
+    second = site.start(
+        2,
+        "second",
+        "worker",
+        "--access",
+        str(site.folder / "keys/workers/w1.access"),
+        "--dir",
+        str(site.folder / "second"),
+        "--threads",
+        "1",
+    )
     site.refused(second)
     site.wait_for("second", f"with the address {site.network.address(1)}")
     return coordinator
@@ -260,8 +279,11 @@ def paused(site):
     site.worker(2, "w2")
     coordinator = site.coordinator()
     time.sleep(5)
-    status = subprocess.run(site.in_node(0, site.comd, "status", "--json", "--dir", str(site.run)),
-                            capture_output=True, text=True)  # fmt: skip
+    status = subprocess.run(
+        site.in_node(0, site.comd, "status", "--json", "--dir", str(site.run)),
+        capture_output=True,
+        text=True,
+    )
     if not json.loads(status.stdout)["paused"] or site.processes[0].poll() is not None:
         raise SystemExit("operations: the pause did not survive")
     site.comd_call("resume", "--dir", str(site.run))
@@ -291,8 +313,8 @@ def moved(site):
     coordinator.send_signal(signal.SIGTERM)
     coordinator.wait(30)
     text = site.config.read_text().replace(
-        "{ dashboard: none }",
-        '{ control: "tcp://*:7800", bulk: "tcp://*:7801", dashboard: none }')  # fmt: skip
+        "{ dashboard: none }", '{ control: "tcp://*:7800", bulk: "tcp://*:7801", dashboard: none }'
+    )
     site.config.write_text(text)
     site.init(host=site.network.address(3))
     coordinator = site.coordinator(node=3)

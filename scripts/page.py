@@ -21,7 +21,6 @@ import time
 import urllib.parse
 import urllib.request
 
-sys.dont_write_bytecode = True
 import page_mock
 import page_run
 
@@ -125,22 +124,31 @@ def figures(site):
         ]:
             low, high = sorted([of(before), of(after)])
             shown = int(re.search(pattern, text)[1].replace(",", ""))
-            check(f"the page agrees with the status about the {name}",
-                  low <= shown <= high, f"{shown}, not {low} to {high}")  # fmt: skip
+            check(
+                f"the page agrees with the status about the {name}",
+                low <= shown <= high,
+                f"{shown}, not {low} to {high}",
+            )
         if before.get("run_eta_seconds") is not None and not before["paused"]:
             hour, minute = map(int, re.search(r"ends .*?(\d\d):(\d\d)", text, re.I).groups())
             end = time.localtime(time.time() + before["run_eta_seconds"])
             apart = abs((hour - end.tm_hour) * 60 + minute - end.tm_min)
-            check("the page says when the run ends", min(apart, 1440 - apart) <= 10,
-                  f"{hour}:{minute}")  # fmt: skip
+            check(
+                "the page says when the run ends",
+                min(apart, 1440 - apart) <= 10,
+                f"{hour}:{minute}",
+            )
 
 
 def workers(site):
     with site.tab("/workers") as page:
         names = {worker["name"] for worker in site.ask("/status.json")["workers"]}
         shown = set(page.locator("#workers tbody th").all_inner_texts())
-        check("the page shows the workers",
-              shown <= names and len(shown) == min(100, len(names)), shown)  # fmt: skip
+        check(
+            "the page shows the workers",
+            shown <= names and len(shown) == min(100, len(names)),
+            shown,
+        )
         if names:
             name = max(names)
             page.fill("#workers-choice input", name)
@@ -185,17 +193,22 @@ def examples(site):
         compare("examples can be chosen by kind", f"order=disagreement&task={task}")
         page.select_option("[name=task]", "")
         page.fill("#choice [name=text]", word)
-        compare("examples can be chosen by words",
-                "order=disagreement&text=" + urllib.parse.quote(word))  # fmt: skip
+        compare(
+            "examples can be chosen by words", "order=disagreement&text=" + urllib.parse.quote(word)
+        )
         page.reload()
-        compare("the address of chosen examples shows the same again",
-                "order=disagreement&text=" + urllib.parse.quote(word))  # fmt: skip
+        compare(
+            "the address of chosen examples shows the same again",
+            "order=disagreement&text=" + urllib.parse.quote(word),
+        )
         page.fill("#choice [name=text]", "")
         compare("all examples come back", "order=disagreement")
         if found["total"] > len(found["examples"]):
             page.click("text=next page")
-            compare("the next page has the next examples",
-                    f"order=disagreement&offset={len(found['examples'])}")  # fmt: skip
+            compare(
+                "the next page has the next examples",
+                f"order=disagreement&offset={len(found['examples'])}",
+            )
             page.click("text=previous page")
             compare("the previous page has the ones before", "order=disagreement")
         page.click("#examples article h2 a >> nth=0")
@@ -203,8 +216,10 @@ def examples(site):
         settle(page)
         pictures = page.locator("article img")
         check("an example opens by itself", page.locator("article").count() == 1)
-        check("its picture is loaded", not pictures.count()
-              or pictures.first.evaluate("image => image.naturalWidth > 0"))  # fmt: skip
+        check(
+            "its picture is loaded",
+            not pictures.count() or pictures.first.evaluate("image => image.naturalWidth > 0"),
+        )
 
 
 def keyboard(site):
@@ -215,7 +230,8 @@ def keyboard(site):
                 """kinds => [...document.querySelectorAll(kinds)]
                   .filter(element => element.tabIndex >= 0 && element.checkVisibility())
                   .map((element, place) => (element.id ||= "focus-" + place))""",
-                FOCUSABLE)  # fmt: skip
+                FOCUSABLE,
+            )
             reached = set()
             for _ in range(len(wanted) + 5):
                 page.keyboard.press("Tab")
@@ -246,8 +262,9 @@ def accessibility(site):
                           each["nodes"][0]["failureSummary"])
                          for each in Axe().run(page).response["violations"]
                          if each["impact"] in ("serious", "critical")]  # fmt: skip
-                check(f"axe finds no serious fault on the {scheme} screen '{name}'",
-                      not found, found)  # fmt: skip
+                check(
+                    f"axe finds no serious fault on the {scheme} screen '{name}'", not found, found
+                )
 
 
 def narrow(site):
@@ -287,8 +304,10 @@ def buttons(browser):
     """What an operator can do, and who is none cannot."""
     with made_up() as (server, url):
         with Site(browser, url).tab("/workers?worker=w7") as page:
-            check("without a key there are no buttons",
-                  not page.locator("#worker button, #pause:visible").count())  # fmt: skip
+            check(
+                "without a key there are no buttons",
+                not page.locator("#worker button, #pause:visible").count(),
+            )
         with Site(browser, url, "abc").tab("/workers?worker=w7") as page:
             check("the key leaves the address", "abc" not in page.url, page.url)
             page.click("text=Pause the run")
@@ -302,9 +321,11 @@ def buttons(browser):
             page.click("text=Revoke")
             page.wait_for_timeout(300)
             told = [(each["command"], each.get("worker")) for each in server.run.told]
-            check("the buttons tell the coordinator what they say",
-                  told == [("pause", None), ("resume", None), ("drain", "w7"), ("revoke", "w7")],
-                  told)  # fmt: skip
+            check(
+                "the buttons tell the coordinator what they say",
+                told == [("pause", None), ("resume", None), ("drain", "w7"), ("revoke", "w7")],
+                told,
+            )
 
 
 def hidden(browser):

@@ -20,8 +20,10 @@ FILES = pathlib.Path(__file__).resolve().parent.parent / "Sources/Coordinator/CP
 SCREENS = ["/", "/examples", "/workers", "/history"]
 TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript",
          ".svg": "image/svg+xml", ".txt": "text/plain"}  # fmt: skip
-POLICY = ("default-src 'none'; connect-src 'self'; img-src 'self' blob:; script-src 'self'; "
-          "style-src 'self'; frame-ancestors 'none'")  # fmt: skip
+POLICY = (
+    "default-src 'none'; connect-src 'self'; img-src 'self' blob:; script-src 'self'; "
+    "style-src 'self'; frame-ancestors 'none'"
+)
 PAGE = 20
 HOUR = 3600
 TASKS = ["conversation", "detail", "reasoning"]
@@ -49,8 +51,9 @@ def picture(digest):
         rows.append(b"\0" + line[: 3 * width])
 
     def chunk(kind, data):
-        return (struct.pack(">I", len(data)) + kind + data
-                + struct.pack(">I", zlib.crc32(kind + data)))  # fmt: skip
+        return (
+            struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+        )
 
     head = struct.pack(">2I5B", width, height, 8, 2, 0, 0, 0)
     return (b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", head)
@@ -167,11 +170,16 @@ class Run:
             at += seconds
         phases.append({"name": "finished" if self.data == "finished" else "assessing 2", "at": at})
         events = [(20 + 9 * place, "worker", f"w{place}", "joined") for place in range(1, 9)]
-        events += [(2300, "worker", "w3", LOST), (2900, "worker", "w3", "joined"),
-                   (5200, "worker", "w3", LOST)]  # fmt: skip
+        events += [
+            (2300, "worker", "w3", LOST),
+            (2900, "worker", "w3", "joined"),
+            (5200, "worker", "w3", LOST),
+        ]
         for name, start in [("tuning 1", 1360), ("tuning 2", 5480)]:
-            events += [(start + 400 * epoch, "training", name, f"epoch {epoch} ended")
-                       for epoch in (1, 2, 3)]  # fmt: skip
+            events += [
+                (start + 400 * epoch, "training", name, f"epoch {epoch} ended")
+                for epoch in (1, 2, 3)
+            ]
         chance = random.Random(1)
         first = self.began // 60 * 60
         moments = range(int(first), int(time.time()), 60)
@@ -196,7 +204,7 @@ class Run:
 
         def result(set, subject, *right):
             names = KINDS if set == "pope" else ["counting", "text", "colours"]
-            shares = {name: part / 100 for name, part in zip(names, right)}
+            shares = {name: part / 100 for name, part in zip(names, right, strict=True)}
             return {"set": set, "subject": subject, "accuracy": sum(right) / 300, "items": 300,
                     "by_category": shares}  # fmt: skip
 
@@ -234,8 +242,10 @@ class Run:
         if query.get("order") == "difficulty":
             found = sorted(found, key=lambda each: -each["difficulty"])
         if query.get("order") == "disagreement":
-            found = sorted(found, key=lambda each: -abs(
-                lead(each["teacher_first"]) - lead(each["student_first"])))  # fmt: skip
+            found = sorted(
+                found,
+                key=lambda each: -abs(lead(each["teacher_first"]) - lead(each["student_first"])),
+            )
         offset = int(query.get("offset", 0))
         return {"examples": found[offset : offset + PAGE], "total": len(found),
                 "iteration": iteration, "newest": 2, "tasks": TASKS}  # fmt: skip
@@ -285,11 +295,12 @@ def serve(data="usual", key=None, port=0):
             if path.startswith("/picture/") and int(path[9:], 16):
                 return self.reply(picture(path[9:]), "image/png")
             answers = {
-                "/status.json": run.status, "/history.json": run.history,
+                "/status.json": run.status,
+                "/history.json": run.history,
                 "/report.json": run.report,
                 "/examples.json": lambda: run.chosen(query),
                 "/explain.json": lambda: {"lines": [f"{query['subject']}: holds 2 jobs"]},
-            }  # fmt: skip
+            }
             if path not in answers:
                 return self.reply({"error": "there is no such page"}, code=404)
             self.reply(answers[path]())

@@ -30,12 +30,12 @@ class Run:
         text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
         config = folder / "cluster.yaml"
         config.write_text(re.sub(r"epochs: \d+", "epochs: 1", text))
-        log = open(folder / "log.txt", "w")
-        self.process = subprocess.Popen(
-            [self.comd, "run", "--config", config, "--dir", self.folder, "--workers", "3"],
-            stderr=log,
-            stdout=log,
-        )
+        with open(folder / "log.txt", "w") as log:
+            self.process = subprocess.Popen(
+                [self.comd, "run", "--config", config, "--dir", self.folder, "--workers", "3"],
+                stderr=log,
+                stdout=log,
+            )
 
     def until(self, what, is_there):
         """Waits for something that the run brings about."""

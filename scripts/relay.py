@@ -10,6 +10,7 @@ JSON object a line: {"node": 1, "way": "up", "lost": 0.05}. What can be set is `
 are gone when the input ends; what was done to how many frames is then written as one JSON object.
 """
 
+import contextlib
 import fcntl
 import heapq
 import json
@@ -95,10 +96,8 @@ class Relay:
 
     def send(self, out, frame):
         self.counts["passed"] += 1
-        try:
+        with contextlib.suppress(OSError):  # the device is down: the frame is lost
             os.write(out, frame)
-        except OSError:
-            pass  # the device is down: the frame is lost
 
     def send_due(self, now):
         while self.waiting and self.waiting[0][0] <= now:

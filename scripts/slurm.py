@@ -92,7 +92,8 @@ def start_slurm(folder):
     (folder / "key").chmod(0o600)
     (folder / "hosts").write_text(f"{ADDRESS} head\n127.0.0.1 localhost\n")
     (folder / "slurm.conf").write_text(
-        CONFIGURATION.format(folder=folder, nodes=NODES, last_port=7000 + NODES))  # fmt: skip
+        CONFIGURATION.format(folder=folder, nodes=NODES, last_port=7000 + NODES)
+    )
     call("mount", "--bind", str(folder / "hosts"), "/etc/hosts")
     call("hostname", "head")
     call("ip", "link", "set", "lo", "up")
@@ -154,12 +155,15 @@ def disturbed(folder, comd, settings, run):
     wait("the coordinator's end", lambda: job(coordinator)["JobState"] == "PENDING")
     tell("the coordinator is in the queue again: its time limit is near")
     for name in ("w2", "w3"):
-        wait(name, lambda: logged(f"(?s){name}#[^\n]* left: .*new: [^\n]*{name}#"))
+        wait(name, lambda name=name: logged(f"(?s){name}#[^\n]* left: .*new: [^\n]*{name}#"))
         tell(f"{name} takes part again")
     jobs = [coordinator, *(f"{array}_{task}" for task in range(1, WORKERS + 1))]
     under_way = ("PENDING", "RUNNING", "COMPLETING")
-    wait("the run's end", lambda: all(job(one)["JobState"] not in under_way for one in jobs),
-         RUN_SECONDS_MAX)  # fmt: skip
+    wait(
+        "the run's end",
+        lambda: all(job(one)["JobState"] not in under_way for one in jobs),
+        RUN_SECONDS_MAX,
+    )
     states = {job(one)["JobState"] for one in jobs}
     tell(f"all jobs have ended: {', '.join(states)}")
     return in_order and states == {"COMPLETED"}
@@ -203,8 +207,9 @@ def main():
     inside = ["bash", "-c", '"$@"; exit $?', "bash", sys.executable, __file__]
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: sys.exit(130))
-    process = subprocess.Popen([*NAMESPACES, *inside, "--comd", comd, "--inside", folder],
-                               start_new_session=True)  # fmt: skip
+    process = subprocess.Popen(
+        [*NAMESPACES, *inside, "--comd", comd, "--inside", folder], start_new_session=True
+    )
     try:
         sys.exit(process.wait(SECONDS_MAX))
     finally:

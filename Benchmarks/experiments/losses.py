@@ -53,6 +53,10 @@ def batches(items, size):
     return [items[start : start + size] for start in range(0, len(items), size)]
 
 
+def concatenated(lists):
+    return [item for items in lists for item in items]
+
+
 def by_picture(answers):
     groups = collections.defaultdict(list)
     for answer in answers:
@@ -78,7 +82,9 @@ class Model:
                 [Image.open(path) for path in new], return_tensors="pt"
             ).pixel_values
             layers = self.llava.model.vision_tower(pixels, output_hidden_states=True).hidden_states
-            self.features.update(zip(new, layers[self.llava.config.vision_feature_layer][:, 1:]))
+            self.features.update(
+                zip(new, layers[self.llava.config.vision_feature_layer][:, 1:], strict=True)
+            )
         return self.llava.model.multi_modal_projector(
             torch.stack([self.features[path] for path in paths])
         )
@@ -103,18 +109,24 @@ class Model:
         tokens, positions, branches = pad_sequence(rows, batch_first=True).unbind(2)
         sees = ((branches[:, :, None] == branches[:, None]) | (branches[:, None] == 0)).tril()
         states = self.llava.model.language_model(
-            inputs_embeds=self.embedded([group[0].picture for group in groups], tokens[:, patches:]),
-            position_ids=positions, attention_mask=sees[:, None], use_cache=False,
-        ).last_hidden_state  # fmt: skip
+            inputs_embeds=self.embedded(
+                [group[0].picture for group in groups], tokens[:, patches:]
+            ),
+            position_ids=positions,
+            attention_mask=sees[:, None],
+            use_cache=False,
+        ).last_hidden_state
         ordered = [answer for group in groups for answer in group]
         logits = self.llava.lm_head(states[torch.tensor(places).unbind(1)])
-        return dict(zip(ordered, logits.split([len(answer.tokens) for answer in ordered])))
+        return dict(
+            zip(ordered, logits.split([len(answer.tokens) for answer in ordered]), strict=True)
+        )
 
     @torch.no_grad()
     def all_logits(self, answers):
         found = {}
         for groups in batches(by_picture(answers), 32):
-            found |= self.logits(sum(groups, []))
+            found |= self.logits(concatenated(groups))
         return found
 
     @torch.no_grad()
@@ -127,11 +139,13 @@ class Model:
             questions = torch.tensor([answer.question for answer in group])
             written = self.llava.generate(
                 inputs_embeds=self.embedded([answer.picture for answer in group], questions),
-                max_new_tokens=max(len(answer.tokens) for answer in group), do_sample=True, top_k=0,
-            )  # fmt: skip
-            for answer, tokens in zip(group, written.tolist()):
+                max_new_tokens=max(len(answer.tokens) for answer in group),
+                do_sample=True,
+                top_k=0,
+            )
+            for answer, tokens in zip(group, written.tolist(), strict=True):
                 end = answer.tokens[-1]
-                tokens = tuple(tokens[: min((tokens + [end]).index(end) + 1, len(answer.tokens))])
+                tokens = tuple(tokens[: min(([*tokens, end]).index(end) + 1, len(answer.tokens))])
                 if tokens != answer.tokens:
                     own[answer] = dataclasses.replace(answer, tokens=tokens)
         return own
@@ -191,7 +205,7 @@ def train(name, student, teacher, answers, tune, epochs):
             fixed = student.all_logits([*own, *own.values()])
         random.shuffle(samples)
         for batch in batches(samples, tune["batch"]):
-            batch_loss(name, student, sum(batch, []), own, fixed).backward()
+            batch_loss(name, student, concatenated(batch), own, fixed).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
             optimizer.step()
             schedule.step()

@@ -58,7 +58,9 @@ if __name__ == "__main__":
     )
     print("|---|---|---|")
     for name, pairs in zip(
-        ["the teacher's answer first", "the student's first", "both orders"], zip(*questions)
+        ["the teacher's answer first", "the student's first", "both orders"],
+        zip(*questions, strict=True),
+        strict=True,
     ):
         print(
             f"| {name} | {share([a > b for a, b in pairs])} | {share(list(map(is_difficult, pairs)))} |"

@@ -67,12 +67,12 @@ def replayed(way, student, earlier):
 def train(way, student, rounds, tune, epochs):
     """The number of steps."""
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
-    so_far = [sum(rounds[:number], []) for number in range(len(rounds) + 1)]
+    so_far = [losses.concatenated(rounds[:number]) for number in range(len(rounds) + 1)]
     steps = [
         epochs * math.ceil(len(losses.by_picture(answers)) / tune["batch"])
         for answers in so_far[1:]
     ]
-    for earlier, new, count in zip(so_far, rounds, steps):
+    for earlier, new, count in zip(so_far, rounds, steps, strict=False):
         if way != "one-course" or not earlier:
             length = sum(steps) if way == "one-course" else count
             optimizer = torch.optim.AdamW(
@@ -85,7 +85,7 @@ def train(way, student, rounds, tune, epochs):
         while len(batches) < count:
             batches += losses.batches(random.sample(samples, len(samples)), tune["batch"])
         for batch in batches[:count]:
-            losses.batch_loss("text", student, sum(batch, []), {}, {}).backward()
+            losses.batch_loss("text", student, losses.concatenated(batch), {}, {}).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
             optimizer.step()
             schedule.step()

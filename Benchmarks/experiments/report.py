@@ -70,7 +70,7 @@ def summary(lines):
         costs = (
             statistics.mean(line[key] for line in own) for key in ("steps", "minutes", "reused")
         )
-        by_round = zip(*(line["accuracy"] for line in own))
+        by_round = zip(*(line["accuracy"] for line in own), strict=False)
         rounds = [interval(shares, own[0]["evaluation_questions"]) for shares in by_round]
         arms.append(Arm(name, own[-1]["tries"], len(own), *costs, rounds))
     return arms
@@ -145,7 +145,7 @@ def plot(arms):
     for count, ending in ends.items():
         beside = x(count - 1, len(arms)) + 12
         for (_, end, colour, name), height in zip(
-            ending, apart([height for height, *_ in ending], bottom)
+            ending, apart([height for height, *_ in ending], bottom), strict=True
         ):
             parts.append(f'<path stroke="{colour}" d="M{end}L{beside:.1f} {height:.1f}"/>')
             parts.append(text(beside + 4, height + 4, name, "name"))

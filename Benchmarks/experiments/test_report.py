@@ -12,9 +12,18 @@ import run
 
 def line(arm, seed, accuracy, **others):
     return {
-        "arm": arm, "tries": f"tries {arm}", "seed": seed, "settings": {}, "base": run.BASES["shapes"], "steps": 70,
-        "minutes": 10, "reused": 0.25, "accuracy": accuracy, "evaluation_questions": 100, "teacher": 0.98,
-    } | others  # fmt: skip
+        "arm": arm,
+        "tries": f"tries {arm}",
+        "seed": seed,
+        "settings": {},
+        "base": run.BASES["shapes"],
+        "steps": 70,
+        "minutes": 10,
+        "reused": 0.25,
+        "accuracy": accuracy,
+        "evaluation_questions": 100,
+        "teacher": 0.98,
+    } | others
 
 
 class Intervals(unittest.TestCase):
@@ -40,11 +49,11 @@ class Intervals(unittest.TestCase):
 
 
 class Pages(unittest.TestCase):
-    lines = [
+    lines = (
         line("b", 1, [0.3, 0.5, 0.6]),
         line("a<b", 1, [0.3, 0.4]),
         line("b", 2, [0.3, 0.5, 0.7], minutes=20),
-    ]
+    )
 
     def test_the_table_has_a_row_for_each_arm_in_the_order_of_trials(self):
         rows = report.table(report.summary(self.lines)).splitlines()
@@ -123,7 +132,7 @@ class Trials(unittest.TestCase):
 
     def test_a_line_has_the_students_scores_and_not_the_others(self):
         def scores(*accuracies):
-            subjects = zip(("student-blind", "student", "teacher"), accuracies)
+            subjects = zip(("student-blind", "student", "teacher"), accuracies, strict=False)
             return [
                 {
                     "subject": subject,

@@ -10,6 +10,7 @@ import pathlib
 import sys
 
 import ctranslate2
+
 import measuring
 
 

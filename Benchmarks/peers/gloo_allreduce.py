@@ -7,10 +7,11 @@ import os
 import statistics
 import time
 
-import measuring
 import torch
 import torch.distributed as distributed
 import torch.multiprocessing as processes
+
+import measuring
 
 WARM_UPS = 3
 
@@ -54,12 +55,15 @@ def main():
     for process in crew:
         process.join()
     # A sum takes as long as its slowest member.
-    seconds = [max(turn) for turn in zip(*taken)]
+    seconds = [max(turn) for turn in zip(*taken, strict=True)]
     measuring.tell(
-        "allreduce", "sums/s", [1 / value for value in seconds], chosen,
+        "allreduce",
+        "sums/s",
+        [1 / value for value in seconds],
+        chosen,
         f"gloo of PyTorch {torch.__version__}, not encrypted",
         milliseconds=1000 * statistics.median(seconds),
-    )  # fmt: skip
+    )
 
 
 if __name__ == "__main__":

@@ -7,8 +7,9 @@ computed, `q` plainly and `q-flash` by llama.cpp's flash attention; weights stay
 import ctypes
 
 import llama_cpp as llama
-import measuring
 import numpy
+
+import measuring
 
 
 class Model:
@@ -66,13 +67,16 @@ class Model:
             self.read(part)
             ends = [sequence for _, _, sequence, wanted in part if wanted]
             if ends:
-                for sequence, token in zip(ends, self.likeliest(len(ends))):
+                for sequence, token in zip(ends, self.likeliest(len(ends)), strict=True):
                     answers[sequence].append(token)
         for step in range(count - 1):
             self.read(
-                [(a[-1], len(p) + step, i, True) for i, (a, p) in enumerate(zip(answers, prompts))]
+                [
+                    (a[-1], len(p) + step, i, True)
+                    for i, (a, p) in enumerate(zip(answers, prompts, strict=True))
+                ]
             )
-            for answer, token in zip(answers, self.likeliest(len(prompts))):
+            for answer, token in zip(answers, self.likeliest(len(prompts)), strict=True):
                 answer.append(token)
         return answers
 

@@ -7,8 +7,9 @@ a cache. The chat template adds about twenty tokens to a prompt with a picture.
 import base64
 import pathlib
 
-import measuring
 import xllamacpp
+
+import measuring
 
 
 def start(chosen, slots):

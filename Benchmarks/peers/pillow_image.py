@@ -3,10 +3,11 @@
 import io
 import pathlib
 
-import measuring
 import numpy
 import PIL
 from PIL import Image
+
+import measuring
 
 MEAN = numpy.array([0.48145466, 0.4578275, 0.40821073])
 DEVIATION = numpy.array([0.26862954, 0.26130258, 0.27577711])

@@ -20,11 +20,12 @@ import sys
 import time
 import urllib.request
 
-import measuring
 import torch
 import transformers
 import xllamacpp
 from PIL import Image
+
+import measuring
 
 THREADS = len(os.sched_getaffinity(0))
 TEMPERATURE, SCORE_TOKENS = 0.5, 3
@@ -132,7 +133,7 @@ class Transformers:
 
     def decode(self, batch):
         """Answers leave the batch when they end."""
-        requests, caches, logits = zip(*batch)
+        requests, caches, logits = zip(*batch, strict=True)
         read = torch.tensor([request["read"] for request in requests])
         left, width, logits = (
             torch.tensor([length(request) for request in requests]),
@@ -146,7 +147,7 @@ class Transformers:
             )
 
         cache = transformers.DynamicCache(
-            [tuple(map(padded, zip(*layer))) for layer in zip(*caches)]
+            [tuple(map(padded, zip(*layer, strict=True))) for layer in zip(*caches, strict=True)]
         )
         while True:
             tokens = torch.multinomial((logits / TEMPERATURE).softmax(-1), 1)
@@ -195,19 +196,19 @@ class Transformers:
         answers = [sample["answer"] + "<|im_end|>" for sample in samples]
         embedded = [
             self.embed(sample["prompt"] + answer, sample["picture"])
-            for sample, answer in zip(samples, answers)
+            for sample, answer in zip(samples, answers, strict=True)
         ]
         given = torch.nn.utils.rnn.pad_sequence([rows for _, rows in embedded], batch_first=True)
         hidden = self.model.model(inputs_embeds=given, use_cache=False).last_hidden_state
         rows = torch.cat(
             [
                 one[sample["read"] - 1 : len(positions) - 1]
-                for one, sample, (positions, _) in zip(hidden, samples, embedded)
+                for one, sample, (positions, _) in zip(hidden, samples, embedded, strict=True)
             ]
         )
         targets = [
             token
-            for sample, (positions, _) in zip(samples, embedded)
+            for sample, (positions, _) in zip(samples, embedded, strict=True)
             for token in positions[sample["read"] :]
         ]
         return torch.nn.functional.cross_entropy(

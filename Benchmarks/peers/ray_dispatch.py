@@ -3,8 +3,9 @@
 Ray keeps its queue and the results in memory; comd has each result on the disk before it counts.
 """
 
-import measuring
 import ray
+
+import measuring
 
 
 def main():

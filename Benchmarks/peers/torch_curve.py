@@ -46,12 +46,13 @@ def main():
             labels = torch.where(torch.tensor([sample["mask"]]) == 1, ids, -100)
             logits = model(input_ids=ids, use_cache=False).logits[:, :-1].flatten(0, 1)
             loss = torch.nn.functional.cross_entropy(
-                logits, labels[:, 1:].flatten(), ignore_index=-100, reduction="sum")  # fmt: skip
+                logits, labels[:, 1:].flatten(), ignore_index=-100, reduction="sum"
+            )
             (loss / tokens).backward()
             with torch.no_grad():
                 total += torch.nn.functional.cross_entropy(
-                    logits.double(), labels[:, 1:].flatten(), ignore_index=-100,
-                    reduction="sum").item()  # fmt: skip
+                    logits.double(), labels[:, 1:].flatten(), ignore_index=-100, reduction="sum"
+                ).item()
         if recipe["clip_norm"] > 0:
             torch.nn.utils.clip_grad_norm_(model.parameters(), recipe["clip_norm"])
         for group in optimizer.param_groups:

@@ -3,9 +3,10 @@
 bf16 is either the weights themselves (`bf16`), or f32 weights multiplied as bf16 (`bf16-autocast`).
 """
 
-import measuring
 import torch
 import transformers
+
+import measuring
 
 
 def main():
@@ -41,9 +42,7 @@ def main():
             loss = model(input_ids=ids, labels=ids, use_cache=False).loss
         loss.backward()
 
-    measuring.measure(
-        "train", "tok/s", ids.numel(), chosen, f"PyTorch {torch.__version__}", step
-    )  # fmt: skip
+    measuring.measure("train", "tok/s", ids.numel(), chosen, f"PyTorch {torch.__version__}", step)
 
 
 main()

@@ -3,9 +3,10 @@
 As LLaVA does, the output of the layer before the last is taken, so the last one is left out.
 """
 
-import measuring
 import torch
 import transformers
+
+import measuring
 
 
 def main():
@@ -27,9 +28,7 @@ def main():
     def see():
         model(pixel_values=pixels)
 
-    measuring.measure(
-        "vision", "img/s", chosen.batch, chosen, f"PyTorch {torch.__version__}", see
-    )  # fmt: skip
+    measuring.measure("vision", "img/s", chosen.batch, chosen, f"PyTorch {torch.__version__}", see)
 
 
 main()

@@ -4,11 +4,12 @@ The picture is decoded and seen anew each time, and logits are computed only whe
 training changes the projector and the language model or its adapters; the tower is frozen.
 """
 
-import measuring
 import peft
 import torch
 import transformers
 from PIL import Image
+
+import measuring
 
 PROJECTIONS = r".*(language|text)_model\..*_proj"
 

@@ -10,11 +10,12 @@ import pathlib
 import subprocess
 import sys
 
-import gguf
 import numpy
 import safetensors.torch
 import torch
 import transformers
+
+import gguf
 
 FIXTURES = pathlib.Path(__file__).resolve().parents[2] / "Tests/Fixtures/Transformer"
 

@@ -16,8 +16,9 @@ from trl import SFTConfig, SFTTrainer
 
 def samples(path, with_pictures):
     """One sample for each answer, with the dialogue before it as prompt. Only answers are learned."""
-    for line in open(path, encoding="utf-8"):
-        dialogue = json.loads(line)
+    with open(path, encoding="utf-8") as lines:
+        dialogues = [json.loads(line) for line in lines]
+    for dialogue in dialogues:
         messages = dialogue["messages"]
         if not with_pictures:
             # Templates of text models expect plain texts.

@@ -23,8 +23,14 @@ import sys
 
 DETECTOR, SURE = "facebook/detr-resnet-50", 0.7
 NUMBERS = ["none", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"]
-PLURALS = {"person": "people", "sheep": "sheep", "skis": "skis", "scissors": "scissors", "knife": "knives",
-           "mouse": "mice"}  # fmt: skip
+PLURALS = {
+    "person": "people",
+    "sheep": "sheep",
+    "skis": "skis",
+    "scissors": "scissors",
+    "knife": "knives",
+    "mouse": "mice",
+}
 # Shares of the photographs: some examine the student, and of the others some have questions at first.
 EXAMINED, ASKED = 0.15, 0.25
 QUESTIONS_EACH = 6
@@ -56,7 +62,9 @@ def find(photos, out):
             boxes = processor.post_process_object_detection(found, SURE, [(1, 1)])[0]
             objects = [
                 [model.config.id2label[label], *(round(edge, 3) for edge in box)]
-                for label, box in zip(boxes["labels"].tolist(), boxes["boxes"].tolist())
+                for label, box in zip(
+                    boxes["labels"].tolist(), boxes["boxes"].tolist(), strict=True
+                )
             ]
             digest = hashlib.sha256(path.read_bytes()).hexdigest()
             print(
@@ -155,13 +163,14 @@ def guessed(instructions, items):
     """The share of the items that the most frequent answer to their question, or to its kind, gets right."""
     counts = collections.defaultdict(collections.Counter)
     for turns in (record["conversations"] for record in instructions):
-        for question, reply in zip(turns[::2], turns[1::2]):
+        for question, reply in zip(turns[::2], turns[1::2], strict=False):
             text = question["value"].removeprefix("<image>\n")
             for key in (text, kind_of(text)):
                 counts[key][reply["value"]] += 1
     seen = [counts[item["question"]] or counts[item["category"]] for item in items]
     return sum(
-        max(count, key=count.get, default="") == item["answer"] for count, item in zip(seen, items)
+        max(count, key=count.get, default="") == item["answer"]
+        for count, item in zip(seen, items, strict=True)
     ) / len(items)
 
 
@@ -197,9 +206,12 @@ def ask(photos, out):
         for record in examined:
             for number, question in enumerate(some(record["objects"], usual, rng, QUESTIONS_EACH)):
                 item = {
-                    "id": f"{record['file']}-{number}", "image": "images/" + record["file"], "question": question,
-                    "answer": answer(question, record["objects"]), "category": kind_of(question),
-                }  # fmt: skip
+                    "id": f"{record['file']}-{number}",
+                    "image": "images/" + record["file"],
+                    "question": question,
+                    "answer": answer(question, record["objects"]),
+                    "category": kind_of(question),
+                }
                 items.append(item)
                 print(json.dumps(item), file=lines)
     print(

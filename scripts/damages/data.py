@@ -95,7 +95,8 @@ def repeated(world):
     file, records, number = world.pick_record()
     count = world.random.choice([1, 5, 50])
     return world.write_records(
-        file, records + [records[number]] * count, number, where=f"{count} times more")  # fmt: skip
+        file, records + [records[number]] * count, number, where=f"{count} times more"
+    )
 
 
 def pick_picture_name(world):
@@ -111,7 +112,8 @@ def foreign_picture(world):
               name + "/", "/dev/zero", "x" * 5000, "a\0b.png", "."]  # fmt: skip
     records[number]["image"] = world.random.choice(others)
     return world.write_records(
-        file, records, number, where=records[number]["image"][:40], expected="told")  # fmt: skip
+        file, records, number, where=records[number]["image"][:40], expected="told"
+    )
 
 
 @kind
@@ -170,7 +172,8 @@ def cut_jpeg(world):
     content = form.read_bytes()
     place = world.random.randrange(2, len(content) * 9 // 10)
     return world.write(
-        world.pick("pictures"), content[:place], f"{place} bytes of {form.name}", "told")  # fmt: skip
+        world.pick("pictures"), content[:place], f"{place} bytes of {form.name}", "told"
+    )
 
 
 @kind
@@ -190,7 +193,8 @@ def odd_size(world):
     rows = (b"\0" + b"\x80" * width) * height
     expected = "any" if width and height else "told"
     return world.write(
-        world.pick("pictures"), png(width, height, rows), f"{width}×{height}", expected)  # fmt: skip
+        world.pick("pictures"), png(width, height, rows), f"{width}×{height}", expected
+    )
 
 
 # Settings and prompts.

@@ -15,7 +15,7 @@ def cut(world):
     content = world.read(file)
     place = world.random.randrange(1, len(content))
     # A picture's last bytes are no part of what is seen, and nobody knows how many lines there were.
-    is_seen = file.endswith(".png") and place < len(content) - 32 or file.endswith(".safetensors")
+    is_seen = (file.endswith(".png") and place < len(content) - 32) or file.endswith(".safetensors")
     expected = "told" if is_seen else "loose" if file.endswith(".jsonl") else None
     return world.write(file, content[:place], f"after {place} of {len(content)} bytes", expected)
 
@@ -47,8 +47,7 @@ def zeroed(world):
     file = world.pick()
     content = world.read(file)
     place = world.random.randrange(len(content) - 1)
-    return world.write(
-        file, content[:place] + bytes(len(content) - place), f"from byte {place} on")  # fmt: skip
+    return world.write(file, content[:place] + bytes(len(content) - place), f"from byte {place} on")
 
 
 @kind
@@ -144,7 +143,7 @@ def linked(world):
             blob = world.folder / f"blobs/{number:040x}"
             path.rename(blob)
             path.symlink_to(os.path.relpath(blob, folder))
-    return world.damage(file, f"and all beside it", "same")
+    return world.damage(file, "and all beside it", "same")
 
 
 @kind

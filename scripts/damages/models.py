@@ -41,14 +41,15 @@ def tensor_shape(world):
         rows += 1
     tensors[name] = [kind, [rows, *shape[1:]], (values * 2 + values)[: rows * row]]
     return world.write_tensors(
-        file, tensors, place=f"{name}: {rows} rows", expected="told", words=(name,))  # fmt: skip
+        file, tensors, place=f"{name}: {rows} rows", expected="told", words=(name,)
+    )
 
 
 @kind
 def not_finite(world):
     """a weight is not a number, or infinite"""
     file, tensors, name = pick_tensor(world)
-    kind, shape, values = tensors[name]
+    kind, _shape, values = tensors[name]
     value = struct.pack("<f", world.random.choice([float("nan"), float("inf"), float("-inf")]))
     value = value[2:] if kind == "BF16" else value
     place = world.random.randrange(len(values) // len(value)) * len(value)
@@ -126,8 +127,11 @@ def wrong_index(world):
     index[name] = world.random.choice(others)
     write_index(world, model, index)
     return world.damage(
-        f"{model}/model.safetensors.index.json", f"{name}: {index[name]}", "told",
-        words=(name, str(index[name])))  # fmt: skip
+        f"{model}/model.safetensors.index.json",
+        f"{name}: {index[name]}",
+        "told",
+        words=(name, str(index[name])),
+    )
 
 
 # The files beside the weights.
@@ -150,8 +154,8 @@ def config_value(world):
     numbers = [0, -1, 1, 10**9, 10**30, 0.5, None, "text", []]
     holder[key] = world.random.choice([value for value in numbers if value != old])
     return world.write(
-        file, json.dumps(config).encode(), f"{path}: {holder[key]} for {old}",
-        words=fields(path))  # fmt: skip
+        file, json.dumps(config).encode(), f"{path}: {holder[key]} for {old}", words=fields(path)
+    )
 
 
 @kind
@@ -206,7 +210,14 @@ def other_files(world):
     """a model's folder has all that others need"""
     model = world.random.choice(MODELS)
     (world.path(model) / "onnx").mkdir()
-    for name in ["pytorch_model.bin", "onnx/model.onnx", ".gitattributes", "vocab.json", "README.md",
-                 "chat_template.jinja", "training_args.bin"]:  # fmt: skip
+    for name in [
+        "pytorch_model.bin",
+        "onnx/model.onnx",
+        ".gitattributes",
+        "vocab.json",
+        "README.md",
+        "chat_template.jinja",
+        "training_args.bin",
+    ]:
         world.write(f"{model}/{name}", world.random.randbytes(world.random.randrange(100_000)))
     return world.damage(model, expected="same")

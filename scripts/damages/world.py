@@ -8,8 +8,10 @@ import typing
 MODELS = ["teacher", "student"]
 # What stage 1 learns from: a file of each form, with the settings' key for it.
 STAGE_1 = {
-    "captions.json": "captions", "captions.csv": "captions", "dialogues.json": "conversations",
-}  # fmt: skip
+    "captions.json": "captions",
+    "captions.csv": "captions",
+    "dialogues.json": "conversations",
+}
 
 
 # Every kind of damage by its name: a function that does it to a World, and gives a Damage.
@@ -108,8 +110,9 @@ class World:
         record = records[number]
         speakers = ["human", "gpt"] if file == self.stage_1 else ["human"]
         texts = [(record, key) for key in ("caption", "question") if key in record]
-        texts += [(turn, "value") for turn in record.get("conversations", [])
-                  if turn["from"] in speakers]  # fmt: skip
+        texts += [
+            (turn, "value") for turn in record.get("conversations", []) if turn["from"] in speakers
+        ]
         return file, records, number, *self.random.choice(texts)
 
     def tensors(self, file):
@@ -127,8 +130,7 @@ class World:
         """Writes a safetensors file; `change` is given its header before that."""
         header, end = {}, 0
         for name, (kind, shape, values) in tensors.items():
-            header[name] = {
-                "dtype": kind, "shape": shape, "data_offsets": [end, end + len(values)]}  # fmt: skip
+            header[name] = {"dtype": kind, "shape": shape, "data_offsets": [end, end + len(values)]}
             end += len(values)
         if change:
             change(header)

@@ -37,7 +37,27 @@ by_hand = [
     ["a\tb\r\nc", "a b c"],
     ["\u0000a\u0000", "a"],
 ]
-words = "the a dog cat man is on red what how many where in of car street two are there".split()
+words = [
+    "the",
+    "a",
+    "dog",
+    "cat",
+    "man",
+    "is",
+    "on",
+    "red",
+    "what",
+    "how",
+    "many",
+    "where",
+    "in",
+    "of",
+    "car",
+    "street",
+    "two",
+    "are",
+    "there",
+]
 draw = random.Random(7)
 drawn = [
     [" ".join(draw.choice(words) for _ in range(draw.randint(0, 24))) for _ in range(2)]

@@ -5,16 +5,15 @@ Made with Pillow 13.0.0, transformers 5.23.0 (its Pillow-backed image processors
 Run: python make_images.py (beside this file).
 """
 
-import io
 import os
 
 import numpy as np
 import torch
 from PIL import Image
 from safetensors.numpy import save_file
+from transformers.image_processing_utils import select_best_resolution
 from transformers.models.bit.image_processing_pil_bit import BitImageProcessorPil
 from transformers.models.clip.image_processing_pil_clip import CLIPImageProcessorPil
-from transformers.image_processing_utils import select_best_resolution
 from transformers.models.llava_next.image_processing_pil_llava_next import (
     LlavaNextImageProcessorPil,
 )

@@ -9,12 +9,13 @@ Run: python make_tensors.py (beside this file).
 import json
 import os
 
-import gguf
 import numpy as np
 import torch
-from gguf import GGMLQuantizationType as Q
 from safetensors.numpy import save_file as save_numpy
 from safetensors.torch import save_file as save_torch
+
+import gguf
+from gguf import GGMLQuantizationType as Q
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 random = np.random.default_rng(20260)

@@ -95,7 +95,7 @@ ENGLISH = (
     "square; the letter A stands inside the circle. How many shapes are there? What is the colour of the largest "
     "one? It is to the left of the yellow star, isn't it? I don't think that they're the same size. "
 ) * 3
-CORPUS = TEXTS + [ENGLISH]
+CORPUS = [*TEXTS, ENGLISH]
 
 
 def write(name, tokenizer):
@@ -186,7 +186,7 @@ def llama(name, vocabulary=700, legacy=True, split_words=False, gemma=""):
     words = Tokenizer(models.BPE())
     words.pre_tokenizer = pre_tokenizers.Metaspace("▁", "always", split=True)
     words.train_from_iterator(
-        CORPUS[:60:2] + [ENGLISH],
+        [*CORPUS[:60:2], ENGLISH],
         trainers.BpeTrainer(vocab_size=vocabulary - 259, show_progress=False, limit_alphabet=220),
     )
     trained = json.loads(words.to_str())["model"]
@@ -219,14 +219,15 @@ def word_level(name, pre):
         ),
     )
     write(name, tokenizer)
-    golden(name, tokenizer, TEXTS + [ENGLISH[:300]])
+    golden(name, tokenizer, [*TEXTS, ENGLISH[:300]])
 
 
 def sentencepiece_gguf():
     """A GGUF with a SentencePiece vocabulary; ids by transformers' conversion of the same model."""
-    import gguf
     import sentencepiece as sp
     from transformers.convert_slow_tokenizer import generate_merges
+
+    import gguf
 
     with tempfile.TemporaryDirectory() as folder:
         prefix = os.path.join(folder, "m")
@@ -267,7 +268,7 @@ def sentencepiece_gguf():
     writer.close()
     vocabulary = {piece: i for i, piece in enumerate(pieces)}
     merges = generate_merges(
-        vocabulary, dict(zip(pieces, scores)), skip_tokens=["<unk>", "<s>", "</s>"]
+        vocabulary, dict(zip(pieces, scores, strict=True)), skip_tokens=["<unk>", "<s>", "</s>"]
     )
     tokenizer = Tokenizer(
         models.BPE(vocabulary, merges, unk_token="<unk>", fuse_unk=True, byte_fallback=True)
@@ -356,10 +357,10 @@ def real(models_dir):
         tokenizer.pre_tokenizer = pre
         tokenizer.decoder = decoders.ByteLevel()
         tokenizer.add_special_tokens(
-            [AddedToken(t, normalized=False) for t, k in zip(tokens, types) if k == 3]
+            [AddedToken(t, normalized=False) for t, k in zip(tokens, types, strict=True) if k == 3]
         )
         tokenizer.add_tokens(
-            [AddedToken(t, normalized=False) for t, k in zip(tokens, types) if k == 4]
+            [AddedToken(t, normalized=False) for t, k in zip(tokens, types, strict=True) if k == 4]
         )
         golden("real-" + name, tokenizer)
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Writes golden.json beside itself: what jinja2, set up as in transformers, makes of some templates."""
 
-import json, pathlib
+import json
+import pathlib
+
 import jinja2.sandbox
 
 TEMPLATES = [

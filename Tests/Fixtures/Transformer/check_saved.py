@@ -13,6 +13,7 @@ the folder is missing or left over.
 
 import os
 import sys
+
 import torch
 from safetensors.torch import load_file
 from transformers import (
@@ -43,7 +44,7 @@ def check(folder, logits_path, tokens, image=None):
         count = config.image_seq_length
         if config.model_type == "llava_next":
             count = len(found) - len(tokens) + 1
-        tokens = sum(([t] * count if t == config.image_token_index else [t] for t in tokens), [])
+        tokens = [t for t in tokens for _ in range(count if t == config.image_token_index else 1)]
     if image and image.endswith(".safetensors"):
         inputs = load_file(image)
         if "image_sizes" in inputs:
@@ -72,4 +73,5 @@ for argument in sys.argv[1:]:
         groups.append([])
     else:
         groups[-1].append(argument)
-sys.exit(0 if all([check(*group) for group in groups]) else 1)
+passed = [check(*group) for group in groups]
+sys.exit(0 if all(passed) else 1)

@@ -13,7 +13,9 @@ FOLDER is a model as make_golden.py writes it. Needs torch, transformers, safete
 The versions that made them are in the file's metadata.
 """
 
-import math, sys
+import math
+import sys
+
 import torch
 import transformers
 from safetensors.torch import save_file

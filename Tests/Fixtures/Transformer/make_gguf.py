@@ -20,11 +20,9 @@ import tempfile
 import urllib.request
 from importlib.metadata import version
 
-import gguf
 import numpy as np
 import torch
 import xllamacpp
-from gguf import GGMLQuantizationType as Q
 from safetensors.torch import save_file
 from transformers import (
     Gemma3ForCausalLM,
@@ -34,6 +32,9 @@ from transformers import (
     Qwen2Config,
     Qwen2ForCausalLM,
 )
+
+import gguf
+from gguf import GGMLQuantizationType as Q
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "gguf")
 VERSIONS = {"generator": "make_gguf.py"} | {

@@ -24,7 +24,11 @@ in plain torch, its own weights frozen but the projector's:
 The versions that made them are in each file's metadata.
 """
 
-import math, os, shutil, sys
+import math
+import os
+import shutil
+import sys
+
 import torch
 import transformers
 from safetensors import safe_open
@@ -97,7 +101,7 @@ def file_names(folder, model):
     """Name in the model -> name in the file, found by equal values (tied ones map to one)."""
     names = {}
     with safe_open(os.path.join(folder, "model.safetensors"), "pt") as f:
-        stored = {k: f.get_tensor(k) for k in f.keys()}
+        stored = {k: f.get_tensor(k) for k in f.keys()}  # noqa: SIM118 (not a dict)
     for name, p in model.named_parameters():
         hits = [k for k, v in stored.items() if v.shape == p.shape and torch.equal(v, p.detach())]
         assert len(hits) == 1, (name, hits)
@@ -190,7 +194,7 @@ class Adapted(torch.nn.Module):
         return self.linear(x) + self.scale * ((x @ self.lora_A.T) @ self.lora_B.T)
 
 
-def lora(case, seed, rank, alpha, targets, more_inputs={}):
+def lora(case, seed, rank, alpha, targets, more_inputs=None):
     if sys.argv[1:] and f"{case}/lora" not in sys.argv[1:]:
         return
     folder = os.path.join(HERE, case)
@@ -198,9 +202,9 @@ def lora(case, seed, rank, alpha, targets, more_inputs={}):
     model = model_class.from_pretrained(folder, dtype=torch.float32).eval()
     names = file_names(folder, model)
     with safe_open(os.path.join(folder, "golden.safetensors"), "pt") as f:
-        inputs = {"input_ids": f.get_tensor("input_ids").long()[None]} | more_inputs
+        inputs = {"input_ids": f.get_tensor("input_ids").long()[None]} | (more_inputs or {})
         mask = f.get_tensor("mask")
-        if "pixel_values" in f.keys():
+        if "pixel_values" in f.keys():  # noqa: SIM118 (not a dict)
             inputs["pixel_values"] = f.get_tensor("pixel_values")
     model.requires_grad_(False)
     trained = {

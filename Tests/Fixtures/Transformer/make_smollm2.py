@@ -9,9 +9,16 @@ an F32 cache: then both sides compute the same function. For the record the file
 llama.cpp answers on the quantised file itself.
 """
 
-import json, os, sys, tempfile
+import json
+import os
+import sys
+import tempfile
 from importlib.metadata import version
-import gguf, numpy as np, xllamacpp
+
+import numpy as np
+import xllamacpp
+
+import gguf
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 NAME = "SmolLM2-135M-Instruct.Q4_1.gguf"
@@ -102,12 +109,12 @@ cases = [
         "margin_min": margin(exact),
         "tokens_of_quantised": tokens(quantised),
     }
-    for prompt, exact, quantised in zip(PROMPTS, exact_answers, quantised_answers)
+    for prompt, exact, quantised in zip(PROMPTS, exact_answers, quantised_answers, strict=True)
 ]
 with open(os.path.join(HERE, "smollm2.json"), "w") as f:
     made_by = f"make_smollm2.py, xllamacpp {version('xllamacpp')}, gguf {version('gguf')}"
-    f.write('{"made_by": "%s", "model": "%s", "cases": [\n' % (made_by, NAME))
+    f.write(f'{{"made_by": "{made_by}", "model": "{NAME}", "cases": [\n')
     f.write(",\n".join(json.dumps(case) for case in cases) + "\n]}\n")
-for exact, quantised in zip(exact_answers, quantised_answers):
-    same = sum(a == b for a, b in zip(tokens(exact), tokens(quantised)))
+for exact, quantised in zip(exact_answers, quantised_answers, strict=True):
+    same = sum(a == b for a, b in zip(tokens(exact), tokens(quantised), strict=False))
     print("RESULT", len(tokens(exact)), exact["usage"], margin(exact), "same places", same)

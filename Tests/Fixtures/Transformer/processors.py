@@ -5,7 +5,9 @@ family's own does, the pictures of the golden sample, and dialogues.json: token 
 `apply_chat_template`, and for pictures of odd sizes the number of their values and the sum of squares.
 """
 
-import json, os
+import json
+import os
+
 import numpy
 import transformers as hf
 from PIL import Image
@@ -107,7 +109,7 @@ CHATML = ["<|im_start|>", "<|im_end|>"]
 
 
 def qwen3():
-    words = tokenizer(CHATML + ["<think>", "</think>"])
+    words = tokenizer([*CHATML, "<think>", "</think>"])
     # Qwen's rule keeps the line ends before an answer together; GPT-2's would split them.
     words.backend_tokenizer.pre_tokenizer = pre_tokenizers.Sequence(
         [
@@ -130,8 +132,8 @@ def smolvlm():
             "<image>",
             "<fake_token_around_image>",
             "<global-img>",
+            *tiles,
         ]
-        + tiles
     )
     template = (
         "{{ bos_token }}{% for m in messages %}{{ m.role | capitalize }}:{{ ' ' if m.content[0].type != 'image' }}"
