@@ -7,12 +7,15 @@ DOORS := --explicit-target-dependency-import-check error
 RELEASE := -c release $(DOORS) -Xswiftc -enable-testing -Xswiftc -gline-tables-only -Xcc -gline-tables-only
 TESTS := $(RELEASE) --disable-testable-imports
 COMD := .build/release/comd
+RUFF_VERSION := 0.17.8
+RUFF_VENV := .build/ruff-$(RUFF_VERSION)
+RUFF := $(RUFF_VENV)/bin/ruff
 
-.PHONY: help packages build dev test demo docs check lint format sanitize fuzz simulate damage hostile chaos \
+.PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
 	operations slurm engines models client page monitoring bench package clean
 
 help: ## what can be made
-	@grep -hE '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
 
 packages: ## install the Debian packages that are missing
 	@scripts/packages.sh
@@ -27,9 +30,14 @@ dev: build ## and .build/release/comd-dev, which measures and checks comd itself
 # Simulations keep all threads for minutes, so they come after the tests that have time limits.
 test: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
 test: export COMPILE_FUZZ_TARGETS = 1
-test: packages ## all quick tests, on a release build (ONLY=CoordinatorCoreTests for some)
+test: packages $(if $(ONLY),,test-python) ## all quick tests, on a release build (ONLY=CoordinatorCoreTests for some)
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
+
+test-python: ## run the unit tests of the Python scripts
+	@command -v python3 >/dev/null || scripts/packages.sh python3
+	python3 -m unittest discover -s scripts
+	python3 -m unittest discover -s Benchmarks/experiments
 
 demo: build ## a whole run of competitive distillation on the embedded world
 	@scripts/demo.sh $(COMD)
@@ -37,11 +45,21 @@ demo: build ## a whole run of competitive distillation on the embedded world
 docs: build ## the tables in docs/ that comd prints
 	@scripts/tables.py --comd $(COMD) docs/training.md
 
-lint: ## formatting and tidiness
-	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift
+# Debian ships Python's venv support as a separate package.
+$(RUFF):
+	python3 -m venv --clear $(RUFF_VENV) >/dev/null 2>&1 || \
+		{ scripts/packages.sh python3-venv && /usr/bin/python3 -m venv --clear $(RUFF_VENV); }
+	$(RUFF_VENV)/bin/python -m pip install --quiet ruff==$(RUFF_VERSION)
 
-format: ## put the sources into the project's format
+lint: $(RUFF) ## check the formatting of Swift and Python, and lint both
+	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift
+	$(RUFF) format --check
+	$(RUFF) check
+
+format: $(RUFF) ## format the Swift and Python sources
 	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift
+	$(RUFF) check --select I --fix
+	$(RUFF) format
 
 sanitize: packages ## address and thread sanitizers on the modules with pointers and threads
 	@scripts/sanitize.sh

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Installs what packages.txt names and this machine lacks. Uses sudo when not root.
+# Installs missing Debian packages. Uses sudo when not root.
+# usage: packages.sh [PACKAGE...]      (default: those in packages.txt)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 missing=()
 while read -r package; do
   dpkg-query -W -f='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' ||
     missing+=("$package")
-done < <(grep -v '^#' packages.txt)
+done < <(if [ $# -gt 0 ]; then printf '%s\n' "$@"; else grep -v '^#' packages.txt; fi)
 [ ${#missing[@]} -eq 0 ] && exit 0
 echo "installing: ${missing[*]}" >&2
 as_root=""
