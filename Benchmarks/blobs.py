@@ -18,11 +18,11 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import time
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "scripts"))
 import chaos  # noqa: E402
+import launcher  # noqa: E402
 
 MEMBERS = 3
 NEWCOMER = MEMBERS + 1
@@ -48,7 +48,7 @@ print(count / (time.monotonic() - begun))
 
 
 def in_node(network, node, *words):
-    return ["ip", "netns", "exec", network.name(node), *words]
+    return [*network.inside(node), *words]
 
 
 def link_rate(network, mib):
@@ -82,83 +82,40 @@ def teacher(folder, mib):
             file.write(os.urandom(1 << 20))
 
 
-def configure(folder, network, comd, mib):
-    teacher(folder / "teacher", mib)
-    data = folder / "data"
-    chaos.call(comd, "shapes", "sample", "--count", "1000", "--questions", "6", "--captions", "20",
-               "--evaluation", "4", "--out", str(data))  # fmt: skip
-    text = (TOP / "Examples/shapes/cluster.yaml").read_text()
-    text = re.sub(r"coordinator: .*", 'coordinator: { control: "tcp://0.0.0.0:7700", '
-                  'bulk: "tcp://0.0.0.0:7701", dashboard: none }', text)  # fmt: skip
-    text = text.replace("../../runs/shapes-data", str(data))
-    text = text.replace("../../Models/shapes/teacher", str(folder / "teacher"))
-    text = text.replace("../..", str(TOP))
-    text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
-    text = re.sub(r"\n *captions: .*", "", re.sub(r"\npretrain: .*", "", text))
-    (folder / "cluster.yaml").write_text(text)
-    chaos.call(
-        comd, "init", "--dir", str(folder), "--workers", str(NEWCOMER), "--host", network.address(0)
-    )
+def configure(run, network, mib):
+    teacher(run.folder / "teacher", mib)
+    data = run.folder / "data"
+    launcher.sample_shapes(run.comd, data, count=1000, questions=6, captions=20, evaluation=4)
+    replacements = {"../../Models/shapes/teacher": str(run.folder / "teacher")}
+    text = launcher.shapes_config(data, chaos.ALL_INTERFACES, replacements)
+    run.config.write_text(re.sub(r"\n( *captions|pretrain): .*", "", text))
+    run.init(NEWCOMER, network.address(0))
 
 
-class Run:
-    """A coordinator and workers, each in its node; all end with it."""
-
-    def __init__(self, folder, network, comd):
-        self.folder, self.network, self.comd, self.processes = folder, network, comd, []
-
-    def start(self, node, *words):
-        with open(self.folder / f"node{node}.log", "wb") as log:
-            self.processes.append(
-                subprocess.Popen(
-                    in_node(self.network, node, "nice", self.comd, *words), stdout=log, stderr=log
-                )
-            )
-
-    def start_worker(self, node):
-        self.start(node, "worker", "--access", str(self.folder / f"keys/workers/w{node}.access"),
-                   "--dir", str(self.folder / f"w{node}"), "--threads", "1")  # fmt: skip
-
-    def fetched(self, node, seconds=300):
-        """MiB, MiB/s and origins of the large blob that a worker has fetched."""
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            found = DONE.search((self.folder / f"node{node}.log").read_text())
-            if found:
-                return int(found[1]), int(found[2]), found[3]
-            time.sleep(0.1)
-        raise SystemExit(f"blobs: worker {node} has not fetched the model in {seconds} s")
-
-    def end(self):
-        for process in self.processes:
-            process.terminate()
-        for process in self.processes:
-            try:
-                process.wait(20)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+def fetched(run, node):
+    """Waits until a worker has the large blob, and returns its MiB, MiB/s and sources."""
+    name = f"w{node}"
+    found = run.wait_until("the model", lambda: DONE.search(run.log(name)), 300, name)
+    return int(found[1]), int(found[2]), found[3]
 
 
 def one_round(folder, network, options):
-    configure(folder, network, options.comd, options.mib)
-    run = Run(folder, network, options.comd)
+    run = launcher.Run(options.comd, folder)
+    configure(run, network, options.mib)
     try:
-        run.start(
-            0, "coordinator", "--config", str(folder / "cluster.yaml"), "--dir", str(folder / "run")
-        )
+        run.start_coordinator(prefix=in_node(network, 0, "nice"))
         before = sent_bytes(network, 0)
         for node in range(1, NEWCOMER):
-            run.start_worker(node)
+            run.start_worker(f"w{node}", prefix=in_node(network, node, "nice"))
         for node in range(1, NEWCOMER):
-            print(f"  w{node}: {run.fetched(node)}", flush=True)
+            print(f"  w{node}: {fetched(run, node)}", flush=True)
         copies = (sent_bytes(network, 0) - before) / (options.mib << 20)
-        chaos.call("tc", "-n", network.hub, "qdisc", "add", "dev", f"port{NEWCOMER}", "root", "tbf",
+        launcher.call("tc", "-n", network.hub, "qdisc", "add", "dev", f"port{NEWCOMER}", "root", "tbf",
                    "rate", f"{options.mbit}mbit", "burst", "256kb", "latency", "100ms")  # fmt: skip
         rate = link_rate(network, max(32, options.mib // 8)) / 1048576
         before = sent_bytes(network, 0)
-        run.start_worker(NEWCOMER)
-        mib, got, origins = run.fetched(NEWCOMER)
+        run.start_worker(f"w{NEWCOMER}", prefix=in_node(network, NEWCOMER, "nice"))
+        mib, got, origins = fetched(run, NEWCOMER)
         own = (sent_bytes(network, 0) - before) / 1048576
         print(
             f"  w{NEWCOMER}: {mib} MiB at {got} MiB/s ({origins}); the link: {rate:.1f} MiB/s; "
@@ -168,8 +125,8 @@ def one_round(folder, network, options):
         )
         return got / rate
     finally:
-        run.end()
-        chaos.call(
+        run.stop()
+        launcher.call(
             "tc", "-n", network.hub, "qdisc", "del", "dev", f"port{NEWCOMER}", "root", check=False
         )
 

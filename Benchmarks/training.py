@@ -27,7 +27,6 @@ import os
 import pathlib
 import random
 import re
-import signal
 import sqlite3
 import statistics
 import subprocess
@@ -37,9 +36,12 @@ import threading
 import time
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(TOP / "scripts"))
+import launcher  # noqa: E402
+from launcher import COORDINATOR  # noqa: E402
+
 RESULTS = pathlib.Path(__file__).resolve().parent / "training.jsonl"
 RUN_SECONDS_MAX = 3600
-COORDINATOR = "coordinator"
 NEVER = 1_000_000  # steps from one checkpoint to the next
 DEFAULT_EVERY = 50
 MADV_POPULATE_WRITE = 23  # since Linux 5.14; not among Python's names
@@ -75,18 +77,15 @@ def dialogues(count, words=None, same=False):
     ]  # fmt: skip
 
 
-class Training:
+class Training(launcher.Run):
     """A run that only trains: one coordinator and workers that come and go."""
 
-    def __init__(self, options, folder, recipe, model=None, records=None, threads=1):
-        self.comd, self.folder, self.threads = options.comd, pathlib.Path(folder), threads
-        self.run = self.folder / "run"
-        self.processes = {}
+    def __init__(self, options, folder, recipe, model=None, records=None):
+        super().__init__(options.comd, folder)
         self.commits = []  # (seconds, steps committed), as seen
         self.ended = threading.Event()
-        self.folder.mkdir(parents=True, exist_ok=True)
         recipe = ", ".join(f"{key}: {value}" for key, value in recipe.items())
-        control, bulk = (free_port() for _ in range(2))
+        control, bulk = launcher.free_ports(2)
         if model:
             data = self.folder / "dialogues.json"
             data.write_text(json.dumps(records))
@@ -100,7 +99,7 @@ class Training:
                 f"  captions_limit: 320"
             )
             models = f"path: {TOP}/Models/shapes/student, conversation: plain"
-        (self.folder / "cluster.yaml").write_text(f"""
+        self.config.write_text(f"""
 run: training
 coordinator: {{ control: "tcp://127.0.0.1:{control}", bulk: "tcp://127.0.0.1:{bulk}",
                dashboard: none, journal: none }}
@@ -112,67 +111,29 @@ data:
 method: {{ iterations: 0 }}
 pretrain: {{ {recipe} }}
 """)
-        self.call("init", "--dir", str(self.folder), "--workers", "64")
+        self.init(workers=64)
         self.watcher = threading.Thread(target=self.watch, daemon=True)
         self.watcher.start()
 
-    def call(self, *words):
-        subprocess.run([self.comd, *words], check=True, capture_output=True, start_new_session=True)
-
-    def start(self, name, cores=None):
-        words = (
-            ["coordinator", "--config", str(self.folder / "cluster.yaml"), "--dir", str(self.run)]
-            if name == COORDINATOR else
-            ["worker", "--access", str(self.folder / f"keys/workers/{name}.access"),
-             "--dir", str(self.folder / name), "--threads", str(self.threads)]
-        )  # fmt: skip
-        prefix = ["taskset", "-c", cores] if cores else []
-        with open(self.folder / f"{name}.log", "a") as log:
-            self.processes[name] = subprocess.Popen(
-                [*prefix, self.comd, *words], stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                start_new_session=True)  # fmt: skip
-        return self
-
-    def begin(self, workers, cores=None):
-        self.start(COORDINATOR)
+    def begin(self, workers):
+        self.start_coordinator()
         for number in range(1, workers + 1):
-            self.start(f"w{number}", cores)
+            self.start_worker(f"w{number}")
         return self
 
     def workers(self):
-        return sorted(
-            name
-            for name, process in self.processes.items()
-            if name != COORDINATOR and process.poll() is None
-        )
-
-    def kill(self, name):
-        process = self.processes.pop(name)
-        process.kill()
-        process.wait()
-
-    def stop(self):
-        for name in list(self.processes):
-            process = self.processes.pop(name)
-            with contextlib.suppress(ProcessLookupError):
-                process.send_signal(signal.SIGTERM)
-            try:
-                process.wait(20)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+        return sorted(filter(self.is_running, self.processes.keys() - {COORDINATOR}))
 
     def drain(self, name):
-        """Waits for a coordinator that has just been started, and until the worker has left."""
-        while self.is_on():
-            with contextlib.suppress(subprocess.CalledProcessError):
-                self.call("drain", name, "--dir", str(self.run))
+        """Drains a worker and waits for its exit. Retries while the coordinator is starting."""
+        while self.is_running():
+            if not launcher.call(
+                self.comd, "drain", name, "--dir", self.dir, check=False
+            ).returncode:
                 break
             time.sleep(0.2)
-        self.processes.pop(name).wait(60)
-
-    def is_on(self):
-        return self.processes[COORDINATOR].poll() is None
+        self.processes[name].wait(60)
+        del self.processes[name]
 
     def watch(self):
         """Notes when the store has one more committed step."""
@@ -180,7 +141,7 @@ pretrain: {{ {recipe} }}
         while not self.ended.wait(0.01):
             try:
                 store = store or sqlite3.connect(
-                    f"file:{self.run}/run.sqlite?mode=ro", uri=True, timeout=1
+                    f"file:{self.dir}/run.sqlite?mode=ro", uri=True, timeout=1
                 )
                 steps = store.execute(STEPS).fetchone()[0]
             except sqlite3.Error:
@@ -191,29 +152,25 @@ pretrain: {{ {recipe} }}
                 known = steps
 
     def steps(self):
-        with contextlib.closing(sqlite3.connect(self.run / "run.sqlite")) as store:
+        with contextlib.closing(sqlite3.connect(self.dir / "run.sqlite")) as store:
             return store.execute(STEPS).fetchone()[0]
 
     def losses(self):
-        with contextlib.closing(sqlite3.connect(self.run / "run.sqlite")) as store:
+        with contextlib.closing(sqlite3.connect(self.dir / "run.sqlite")) as store:
             return [loss for (loss,) in store.execute("SELECT loss FROM steps ORDER BY step")]
 
-    def wait(self, steps, seconds=RUN_SECONDS_MAX):
-        end = time.monotonic() + seconds
-        while not self.commits or self.commits[-1][1] < steps:
-            if time.monotonic() > end:
-                raise SystemExit(f"{self.folder}: not at step {steps} after {seconds} s")
-            process = self.processes.get(COORDINATOR)
-            if process and process.poll() not in (None, 0):
-                raise SystemExit(f"{self.folder}: the coordinator ended with {process.returncode}")
-            time.sleep(0.005)
+    def wait(self, steps):
+        def is_reached():
+            # After a successful exit, the watcher may not have seen the last steps yet.
+            if self.processes[COORDINATOR].poll() == 0:
+                time.sleep(0.1)
+            return self.commits and self.commits[-1][1] >= steps
 
-    def finish(self):
-        """Waits for the end of the run; the weights' digest."""
-        self.processes[COORDINATOR].wait(RUN_SECONDS_MAX)
-        if self.processes[COORDINATOR].returncode:
-            raise SystemExit(f"{self.folder}: the coordinator failed")
-        return json.loads((self.run / "report.json").read_text())["student"]["weights_sha256"]
+        self.wait_until(f"step {steps}", is_reached, RUN_SECONDS_MAX, interval=0.005)
+
+    def weights(self):
+        """Waits for the run to finish, and returns the hash of the weights."""
+        return self.finish(RUN_SECONDS_MAX)["student"]["weights_sha256"]
 
     def step_seconds(self, first, last):
         """How long each of the steps took that were committed in between."""
@@ -225,26 +182,12 @@ pretrain: {{ {recipe} }}
         ]
 
     def logged(self, pattern):
-        return re.findall(pattern, (self.folder / f"{COORDINATOR}.log").read_text())
+        return re.findall(pattern, self.log())
 
-    def close(self):
+    def __exit__(self, *_):
         self.stop()
         self.ended.set()
         self.watcher.join()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.close()
-
-
-def free_port():
-    import socket
-
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
 
 
 WORLD = dict(
@@ -256,7 +199,7 @@ def histories(options, folder):
     """200 steps with a different history for every number of workers."""
     found = {}
     with Training(options, f"{folder}/plain", WORLD).begin(1) as training:
-        found["1, undisturbed"] = training.finish()
+        found["1, undisturbed"] = training.weights()
         steps = training.steps()
     for workers in (1, 2, 3, 5, 8):
         draw = random.Random(f"{options.seed} {workers}")
@@ -264,26 +207,26 @@ def histories(options, folder):
         with Training(options, f"{folder}/{workers}", WORLD).begin(workers) as training:
             for step in range(12, steps - 12, 12):
                 training.wait(step)
-                if not training.is_on():
+                if not training.is_running():
                     break  # it went on while a worker was taking its leave
                 there = training.workers()
                 what = draw.choice(["kill", "drain", "join", "coordinator"])
                 if what == "coordinator":
                     training.kill(COORDINATOR)
-                    training.start(COORDINATOR)
+                    training.start_coordinator()
                 elif what == "join" or (what == "drain" and len(there) == 1):
                     names = [f"w{n}" for n in range(1, 65) if f"w{n}" not in training.processes]
-                    training.start(names[0])
+                    training.start_worker(names[0])
                     what = "join"
                 else:
                     name = draw.choice(there)
                     training.kill(name) if what == "kill" else training.drain(name)
                     # As many as before, most of the time: a run of one is soon over otherwise.
                     if what == "kill" or draw.random() < 0.5:
-                        training.start(name)
+                        training.start_worker(name)
                 done.append(what)
             found[f"{workers}, {', '.join(f'{done.count(w)} {w}' for w in sorted(set(done)))}"] = (
-                training.finish()
+                training.weights()
             )
             backs = len(training.logged("is lost, going on from"))
         say(f"{workers} workers: {done}; {backs} times back")
@@ -294,13 +237,13 @@ def resume(options, folder):
     """Stopped after half of the steps, then gone on with by another number of workers."""
     found = {}
     with Training(options, f"{folder}/plain", WORLD).begin(2) as training:
-        found["2"] = training.finish()
+        found["2"] = training.weights()
         steps = training.steps()
     for before, after in ((1, 3), (3, 2), (4, 1)):
         with Training(options, f"{folder}/{before}-{after}", WORLD).begin(before) as training:
             training.wait(steps // 2)
             training.stop()
-            found[f"{before}, then {after}"] = training.begin(after).finish()
+            found[f"{before}, then {after}"] = training.begin(after).weights()
     return {"steps": steps, "weights": found, "values": len(set(found.values()))}
 
 
@@ -317,12 +260,12 @@ def curves(options, folder):
                 training.kill(name)
                 if workers > 1:
                     training.wait(at + 5)
-                training.start(name)
-            weights = training.finish()
+                training.start_worker(name)
+            weights = training.weights()
             found[workers] = (training.losses(), weights)
             backs[workers] = len(training.logged("is lost, going on from"))
             say(f"{workers} workers: {len(found[workers][0])} steps, {weights}")
-        run = training.run
+        run = training.dir
     steps = pathlib.Path(folder) / "steps.jsonl"
     with open(steps, "w") as file:
         subprocess.run([options.comd + "-dev", "parity", "training", "--dir", str(run), "--model",
@@ -429,7 +372,7 @@ def kill(options, folder):
                 f"step {usual:.2f} s, killed {name}, next commit after {first:.2f} s, "
                 f"steps of two workers {after:.2f} s"
             )
-            training.start(name)
+            training.start_worker(name)
         fences = training.logged("is void")
         backs = training.logged("is lost, going on from")
     return {"step": spread([f[0] for f in found]), "to next commit": spread([f[1] for f in found]),
@@ -460,7 +403,7 @@ def goodput(options, folder):
                         name = f"w{kills % 4 + 1}"
                         training.kill(name)
                         time.sleep(10)
-                        training.start(name)
+                        training.start_worker(name)
                         time.sleep(20)
                         kills += 1
                 else:

@@ -19,6 +19,7 @@ import sys
 TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "scripts"))
 import chaos  # noqa: E402
+import launcher  # noqa: E402
 from blobs import SENDER, TAKER, in_node  # noqa: E402
 
 DESK = 0
@@ -26,7 +27,7 @@ PORT = 7790
 
 
 def hinder(network, node, options):
-    chaos.call("tc", "-n", network.name(node), "qdisc", "add", "dev", "eth0", "root", "tbf", "rate",
+    launcher.call("tc", "-n", network.name(node), "qdisc", "add", "dev", "eth0", "root", "tbf", "rate",
                f"{options.mbit}mbit", "burst", "64kb", "latency", "200ms")  # fmt: skip
     network.disturb(node, "up", late=options.milliseconds / 2000)
 

@@ -14,6 +14,7 @@ and said at the start. Runs are repeated until the minutes are over.
 import argparse
 import collections
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -29,9 +30,12 @@ import tempfile
 import threading
 import time
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
+import launcher
+from launcher import COORDINATOR, TOP, call
+
 RUN_SECONDS_MAX = 1200
 DISK_MIB = 400
+ALL_INTERFACES = '{ control: "tcp://0.0.0.0:7700", bulk: "tcp://0.0.0.0:7701", dashboard: none }'
 # After a cut line, or a start of the coordinator, until every worker is connected again.
 CONNECTING_SECONDS = 6
 # After a disturbance of packets, until what was lost or waited has arrived.
@@ -45,13 +49,6 @@ interrupts = []
 
 def say(text):
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
-
-
-def call(*command, check=True):
-    done = subprocess.run(command, capture_output=True, text=True, start_new_session=True)
-    if check and done.returncode:
-        raise SystemExit(f"chaos: {' '.join(command)}: {done.stderr.strip()}")
-    return done.returncode == 0
 
 
 class Network:
@@ -105,6 +102,10 @@ class Network:
     def name(self, node):
         return f"{self.tag}n{node}"
 
+    def inside(self, node):
+        """The command prefix that runs a program in a node's namespace."""
+        return ["ip", "netns", "exec", self.name(node)]
+
     def address(self, node):
         return f"10.77.0.{node + 1}"
 
@@ -124,7 +125,12 @@ class Network:
         """Makes one direction of a node's link slow, or fast again."""
         space, link = (self.name(node), "eth0") if way == "up" else (self.hub, f"port{node}")
         how, what = ("replace", ["tbf", *SLOW_LINK]) if on else ("del", [])
-        return call("tc", "-n", space, "qdisc", how, "dev", link, "root", *what, check=False)
+        return (
+            call(
+                "tc", "-n", space, "qdisc", how, "dev", link, "root", *what, check=False
+            ).returncode
+            == 0
+        )
 
     def disturb(self, node, way, **words):
         """What relay.py shall do to the packets of a node from now on; zero ends it."""
@@ -161,12 +167,12 @@ class Network:
 class Process:
     """A process that is started again when it ends, until it ends well. It has a clock of its own."""
 
-    def __init__(self, name, command, log, clock_library):
-        self.name, self.command, self.log = name, command, log
+    def __init__(self, name, start, folder, clock_library):
+        self.name, self.start = name, start
         self.handle, self.done, self.starts = None, False, 0
         self.start_at = 0.0
         self.stopped_until = None
-        self.offset = log.with_suffix(".clock")
+        self.offset = folder / f"{name}.clock"
         self.offset.write_bytes(struct.pack("=q", 0))
         self.environment = dict(os.environ)
         if clock_library:
@@ -182,10 +188,7 @@ class Process:
         now = time.monotonic()
         if self.handle is None:
             if not self.done and now >= self.start_at:
-                with open(self.log, "ab") as log:
-                    self.handle = subprocess.Popen(
-                        self.command, stdout=log, stderr=log, env=self.environment,
-                        start_new_session=True)  # fmt: skip
+                self.handle = self.start(env=self.environment)
                 self.starts += 1
             return
         if self.stopped_until and now >= self.stopped_until:
@@ -214,84 +217,51 @@ class Process:
             return True
         return False
 
-    def end(self):
-        self.done = True
-        if self.handle:
-            self.signal(signal.SIGCONT)
-            self.signal(signal.SIGTERM)
-            try:
-                self.handle.wait(15)
-            except subprocess.TimeoutExpired:
-                self.signal(signal.SIGKILL)
-                self.handle.wait()
 
+class Cluster(launcher.Run):
+    """A run with one node per process, whose folder is on a small disk."""
 
-class Cluster:
-    def __init__(self, network, folder, clock_library):
-        self.network, self.folder, self.clock_library = network, folder, clock_library
-        self.run = folder / "run"
+    def __init__(self, comd, folder, network, clock_library):
+        super().__init__(comd, folder)
+        self.network, self.clock_library = network, clock_library
         self.coordinator, self.workers = None, []
 
-    def open(self, comd, data, workers):
-        network, folder = self.network, self.folder
-        self.run.mkdir(parents=True)
-        call("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", str(self.run))
-        text = (TOP / "Examples/shapes/cluster.yaml").read_text()
-        text = re.sub(r"coordinator: .*", "coordinator: { control: \"tcp://0.0.0.0:7700\", "
-                      "bulk: \"tcp://0.0.0.0:7701\", dashboard: none }", text)  # fmt: skip
-        text = text.replace("../../runs/shapes-data", str(data)).replace("../..", str(TOP))
-        text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
-        # Trainings of some twenty steps: with checkpoints in them, and none so near that it never counts.
-        text = text.replace("checkpoint_every: 50", "checkpoint_every: 7")
-        text = text.replace("iterations: 3", "iterations: 2")
-        text = text.replace("epochs: 1", "epochs: 3").replace("epochs: 4", "epochs: 2")
-        # Stage 1 sends f32.
-        text = text.replace("tune: {", "tune: { gradient_dtype: bf16,")
-        config = folder / "cluster.yaml"
-        config.write_text(text)
-        call(comd, "init", "--dir", str(folder), "--workers", str(workers), "--host",
-             network.address(0))  # fmt: skip
+    def open(self, data, workers):
+        self.dir.mkdir()
+        call("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.dir)
+        replacements = {
+            # Each training run has about 20 steps. It must contain checkpoints, but far enough
+            # apart that a fault can lose work.
+            "checkpoint_every: 50": "checkpoint_every: 7",
+            "iterations: 3": "iterations: 2",
+            "epochs: 1": "epochs: 3",
+            "epochs: 4": "epochs: 2",
+            # Projector pretraining keeps f32 gradients, so both types are covered.
+            "tune: {": "tune: { gradient_dtype: bf16,",
+        }
+        self.config.write_text(launcher.shapes_config(data, ALL_INTERFACES, replacements))
+        self.init(workers, self.network.address(0))
 
-        def in_node(node, *words):
-            return ["ip", "netns", "exec", network.name(node), comd, *words]
+        def supervised(node, name, start, *arguments):
+            start = functools.partial(start, *arguments, prefix=self.network.inside(node))
+            return Process(name, start, self.folder, self.clock_library)
 
-        self.coordinator = Process(
-            "coordinator",
-            in_node(0, "coordinator", "--config", str(config), "--dir", str(self.run)),
-            folder / "coordinator.log",
-            self.clock_library,
-        )
+        self.coordinator = supervised(0, COORDINATOR, self.start_coordinator)
         self.workers = [
-            Process(
-                f"w{number}",
-                in_node(
-                    number,
-                    "worker",
-                    "--access",
-                    str(folder / f"keys/workers/w{number}.access"),
-                    "--dir",
-                    str(folder / f"w{number}"),
-                    "--threads",
-                    "1",
-                ),
-                folder / f"w{number}.log",
-                self.clock_library,
-            )
-            for number in range(1, workers + 1)
+            supervised(node, f"w{node}", self.start_worker, f"w{node}")
+            for node in range(1, workers + 1)
         ]
 
-    def processes(self):
+    def nodes(self):
         return [self.coordinator, *self.workers]
 
     def keep(self):
-        for process in self.processes():
+        for process in self.nodes():
             process.keep()
 
     def close(self):
-        for process in [*self.workers, self.coordinator]:
-            if process:
-                process.end()
-        call("umount", "-l", str(self.run), check=False)
+        self.stop()
+        call("umount", "-l", self.dir, check=False)
 
 
 class Faults:
@@ -369,7 +339,7 @@ class Faults:
 
     def hide(self, node, seconds):
         """What happens at a node cannot be noticed: it is no measure of how quickly it is."""
-        name = self.cluster.processes()[node].name
+        name = self.cluster.nodes()[node].name
         until = time.monotonic() + seconds
         self.blind[name] = max(until, self.blind.get(name, 0))
         if node == 0:
@@ -438,12 +408,12 @@ class Faults:
         return self.begin(("slow", node), seconds, lambda: act(True), lambda: act(False))
 
     def step_clock(self):
-        process = self.random.choice(self.cluster.processes())
+        process = self.random.choice(self.cluster.nodes())
         process.set_clock(self.random.choice(CLOCK_OFFSETS))
         return True
 
     def fill(self):
-        filler = self.cluster.run / "filler"
+        filler = self.cluster.dir / "filler"
 
         def act():
             with open(filler, "wb") as file:
@@ -487,9 +457,9 @@ def facts(report):
 def one_run(comd, network, clock_library, data, folder, workers, seed):
     """A whole run; `seed` None: undisturbed. Its report, what went wrong, delays of detection."""
     with contextlib.ExitStack() as ends:
-        cluster = Cluster(network, folder, clock_library)
+        cluster = Cluster(comd, folder, network, clock_library)
         ends.callback(cluster.close)
-        cluster.open(comd, data, workers)
+        cluster.open(data, workers)
         faults = Faults(cluster, random.Random(seed))
         ends.callback(faults.calm)
         delays, ended = [], threading.Event()
@@ -500,15 +470,14 @@ def one_run(comd, network, clock_library, data, folder, workers, seed):
         begun = time.monotonic()
         while not cluster.coordinator.done:
             if time.monotonic() - begun > RUN_SECONDS_MAX:
-                tail = (folder / "coordinator.log").read_text()[-3000:]
-                raise SystemExit(f"chaos: the run did not end (seed {seed}):\n{tail}")
+                raise cluster.error(f"the run with seed {seed} did not finish")
             if interrupts:
                 raise SystemExit(f"chaos: ended by {signal.Signals(interrupts[0]).name}")
             cluster.keep()
             if seed is not None:
                 faults.turn()
             time.sleep(0.05)
-        report = json.loads((cluster.run / "report.json").read_text())
+        report = cluster.report()
     return report, faults.counts, delays, time.monotonic() - begun, cluster.coordinator.starts
 
 
@@ -554,8 +523,9 @@ def runs(options, network, clock_library, place, counts):
         return one_run(options.comd, network, clock_library, data, folder, options.workers, seed)
 
     data, good, delays = place / "data", True, []
-    call(options.comd, "shapes", "sample", "--count", str(options.questions), "--questions", "4",
-         "--captions", "200", "--evaluation", "4", "--out", str(data))  # fmt: skip
+    launcher.sample_shapes(
+        options.comd, data, count=options.questions, questions=4, captions=200, evaluation=4
+    )
     say("the undisturbed run")
     expected, _, _, seconds, _ = run("calm", None)
     say(f"undisturbed: {seconds:.0f} s, {expected['jobs']['accepted']} jobs")

@@ -32,7 +32,6 @@ import random
 import re
 import resource
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -42,9 +41,10 @@ import typing
 import damages.data
 import damages.files
 import damages.models  # noqa: F401 (importing these modules fills KINDS)
+import launcher
 from damages.world import KINDS, MODELS, STAGE_1, World
+from launcher import TOP
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
 # A run that takes so many times as long as the undamaged one, and as many seconds, will not end.
 PATIENCE, PATIENCE_SECONDS = 10, 20
 # What a process of a run may take; undamaged it is a small part of that.
@@ -74,11 +74,7 @@ models: {{ teacher: {{ path: teacher, conversation: plain }}, student: {{ path: 
 def make_inputs(comd, place):
     """The undamaged inputs, with stage 1's in each of its forms."""
     data = place / "data"
-    done = subprocess.run(
-        [comd, "shapes", "sample", "--count", "3", "--questions", "2", "--captions", "8",
-         "--evaluation", "1", "--out", str(data)], capture_output=True, text=True)  # fmt: skip
-    if done.returncode:
-        raise SystemExit(f"damage: the inputs cannot be made: {done.stderr.strip()}")
+    launcher.sample_shapes(comd, data, count=3, questions=2, captions=8, evaluation=1)
     evaluation = (data / "evaluation.jsonl").read_text().splitlines(keepends=True)
     for line in evaluation[3:]:
         (data / json.loads(line)["image"]).unlink()
@@ -109,86 +105,57 @@ def copy_inputs(inputs, folder, stage_1):
     (folder / "cluster.yaml").write_text(settings)
 
 
-class Run:
-    """One start of `comd run` and what became of it."""
+class DamagedRun(launcher.Run):
+    """Runs `comd run` to its end, and records its exit code, duration and output."""
 
-    running: typing.ClassVar = set()  # Of processes: all that are to be ended when this one is.
+    running: typing.ClassVar = set()  # the runs to kill if this script is interrupted
 
     def __init__(self, comd, folder, limit, damage=None, usual=0):
-        self.folder = folder
-        self.begun = time.monotonic()
-        self.command = [comd, "run", "--config", "cluster.yaml", "--dir", "run", "--workers", "1",
-                        "--threads", "1"]  # fmt: skip
-        if os.geteuid() == 0 and shutil.which("setpriv"):
-            # Root, too, is to be refused a file that nobody may read.
-            rights = "-dac_override,-dac_read_search"
-            self.command = [
-                "setpriv",
-                "--bounding-set",
-                rights,
-                "--inh-caps",
-                rights,
-                *self.command,
-            ]
-        self.status = self.watch(limit, damage, usual)
-        self.seconds = time.monotonic() - self.begun
-        self.text = (folder / "run.txt").read_text(errors="replace")
+        super().__init__(comd, folder)
+        begun = time.monotonic()
+        self.running.add(self)
+        try:
+            self.code = self.watch(limit, damage, usual)
+        except subprocess.TimeoutExpired:
+            self.code = None
+        finally:
+            self.stop(timeout=0)
+            self.running.discard(self)
+        self.seconds = time.monotonic() - begun
+        self.text = self.log()
 
     def watch(self, limit, damage, usual):
-        """Runs to the end, with what is done meanwhile. The exit code; None if there is none."""
-        process = self.start()
-        try:
-            if damage and damage.act:
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    process.wait(damage.moment * usual)
-                if damage.starts_again:
-                    process.send_signal(signal.SIGTERM)
-                    process.wait(limit)
-                damage.act()
-                if damage.starts_again:
-                    self.end(process)
-                    process = self.start()
-            return process.wait(limit)
-        except subprocess.TimeoutExpired:
-            return None
-        finally:
-            self.end(process)
+        """Applies any mid-run damage, and returns the exit code."""
+        process = self.start_restricted()
+        if damage and damage.act:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(damage.moment * usual)
+            if damage.starts_again:
+                process.terminate()
+                process.wait(limit)
+            damage.act()
+            if damage.starts_again:
+                (self.folder / "coordinator.log").unlink()  # only the second start is judged
+                process = self.start_restricted()
+        return process.wait(limit)
 
-    def start(self):
-        with open(self.folder / "run.txt", "wb") as output:
-            process = subprocess.Popen(
-                self.command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=output,
-                stderr=output, start_new_session=True)  # fmt: skip
-        self.running.add(process)
+    def start_restricted(self):
+        prefix = []
+        if os.geteuid() == 0 and shutil.which("setpriv"):
+            # File permissions must apply to root, too.
+            rights = "-dac_override,-dac_read_search"
+            prefix = ["setpriv", "--bounding-set", rights, "--inh-caps", rights]
+        # Relative paths, so that the folder's name in a message cannot count as naming the damage.
+        arguments = ["--config", "cluster.yaml", "--dir", "run", "--workers", 1, "--threads", 1]
+        process = self.start(launcher.COORDINATOR, self.comd, "run", *arguments, prefix=prefix)
         resource.prlimit(process.pid, resource.RLIMIT_DATA, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
         return process
 
-    def end(self, process):
-        """Ends what is left of a run: its workers are in its session."""
-        for member in session(process.pid):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(member, signal.SIGKILL)
-        process.wait()
-        self.running.discard(process)
-
     def report(self):
         try:
-            return json.loads((self.folder / "run/report.json").read_text())
+            return super().report()
         except (OSError, ValueError):
             return None
-
-
-def session(leader):
-    """The ids of all processes of a session."""
-    for name in os.listdir("/proc"):
-        if name.isdigit():
-            try:
-                # After the name in brackets: state, parent, group, session.
-                facts = pathlib.Path(f"/proc/{name}/stat").read_text().rpartition(")")[2].split()
-            except OSError:
-                continue
-            if int(facts[3]) == leader:
-                yield int(name)
 
 
 def learned(report):
@@ -228,13 +195,13 @@ def names(damage, lines, report):
 
 def judge(run, damage, usual):
     """The verdict on a run beside the undamaged one: None if it did right."""
-    if run.status is None:
+    if run.code is None:
         return "HANG"
-    if run.status not in (0, 1, 2) or crash(run):
+    if run.code not in (0, 1, 2) or crash(run):
         return "CRASH"
     report, harmless = run.report(), damage.expected in ("same", "full")
     named = names(damage, complaints(run), report)
-    if run.status:
+    if run.code:
         return "REFUSED" if harmless else None if named else "UNNAMED"
     now, then = learned(report), learned(usual.report())
     if not all(now.values()):
@@ -263,10 +230,10 @@ class Trial:
     def undamaged(self, stage_1):
         folder = self.place / f"undamaged-{stage_1}"
         copy_inputs(self.inputs, folder, stage_1)
-        run = Run(self.options.comd, folder, 300)
-        if run.status != 0 or not all(learned(run.report()).values()):
+        run = DamagedRun(self.options.comd, folder, 300)
+        if run.code != 0 or not all(learned(run.report()).values()):
             raise SystemExit(
-                f"damage: the undamaged run with {stage_1} went wrong, exit code {run.status}, "
+                f"damage: the undamaged run with {stage_1} went wrong, exit code {run.code}, "
                 f"{learned(run.report())}:\n{run.text[-3000:]}"
             )
         return run
@@ -279,7 +246,7 @@ class Trial:
         folder = self.place / f"{seed}-{name}"
         copy_inputs(self.inputs, folder, stage_1)
         damage = KINDS[name](World(folder, stage_1, chance))
-        run = Run(self.options.comd, folder, self.limit, damage, self.usual_seconds)
+        run = DamagedRun(self.options.comd, folder, self.limit, damage, self.usual_seconds)
         verdict = judge(run, damage, self.usual[stage_1])
         self.verdicts[name][verdict] += 1
         self.slowest[name] = max(self.slowest[name], run.seconds)
@@ -292,7 +259,7 @@ class Trial:
     def line(self, seed, name, damage, verdict, run):
         said = crash(run) or next(reversed(complaints(run) or run.text.splitlines()), "nothing")
         said = re.sub(r"\s+", " ", said.replace(f"{run.folder}/", ""))[:200]
-        ended = f"exit code {run.status}" if run.status is not None else f"{run.seconds:.0f} s"
+        ended = f"exit code {run.code}" if run.code is not None else f"{run.seconds:.0f} s"
         place = f"{damage.file} {damage.place}".strip()
         return (
             f"{verdict} seed {seed}, {name}: {place}; {ended}, said: {said}\n"
@@ -321,8 +288,9 @@ class Trial:
                         shown = now
             finally:
                 pool.shutdown(wait=False, cancel_futures=True)
-                for process in list(Run.running):
-                    process.kill()
+                for run in list(DamagedRun.running):
+                    for process in list(run.processes.values()):
+                        process.kill()
         return failed == 0
 
     def table(self):

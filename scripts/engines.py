@@ -17,13 +17,14 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
+import launcher
+from launcher import TOP, RunError
+
 MODEL = "SmolLM2-135M-Instruct.Q4_1.gguf"
 RUN_SECONDS_MAX = 1200
 QUESTIONS = [
@@ -50,106 +51,47 @@ tune: {{ batch: 16, learning_rate: 2e-5 }}
 """
 
 
-class Skipped(Exception):
-    """The packages are not there."""
+def begin(run, options, settings, scores="preference"):
+    """Starts a run from an example's config, with this script's models and instructions."""
+    images, instructions = run.folder / "images", run.folder / "instructions.json"
+    images.mkdir()
+    instructions.write_text(json.dumps([{"question": question} for question in QUESTIONS]))
+    places = {
+        "models/teacher.gguf": options.gguf,
+        "models/teacher": options.model,
+        "models/student": options.model,
+        "data/images": images,
+        "data/instructions.json": instructions,
+    }
+    for place, here in places.items():
+        settings = settings.replace(f"../../{place}", str(here))
+    settings = re.sub(r"batch: \d+", "batch: 2, virtual_ranks: 2", settings)
+    run.config.write_text(settings + SHORT.format(scores=scores))
+    run.start_local(1, cwd=TOP)
 
 
-class Failed(Exception):
-    """The run did not end as it must."""
-
-
-class Site:
-    """The folder of one run, and all processes that were started for it."""
-
-    def __init__(self, options, folder):
-        self.options, self.folder, self.run = options, folder, folder / "run"
-        self.processes = []
-        (folder / "images").mkdir(parents=True)
-        questions = [{"question": question} for question in QUESTIONS]
-        (folder / "instructions.json").write_text(json.dumps(questions))
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for sent, seconds in ((signal.SIGTERM, 30), (signal.SIGKILL, 10)):
-            running = [process for process in self.processes if process.poll() is None]
-            for process in running:
-                os.killpg(process.pid, sent)
-            end = time.monotonic() + seconds
-            while any(process.poll() is None for process in running) and time.monotonic() < end:
-                time.sleep(0.1)
-
-    def start(self, name, *command):
-        """Starts a process in a group of its own, which Ctrl-C does not reach."""
-        with open(self.folder / f"{name}.log", "ab") as log:
-            process = subprocess.Popen(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=log,
-                                       stderr=log, start_new_session=True)  # fmt: skip
-        self.processes.append(process)
-        return process
-
-    def begin(self, settings, scores="preference"):
-        """Starts a run by an example's settings, with these models and questions."""
-        places = {
-            "models/teacher.gguf": self.options.gguf,
-            "models/teacher": self.options.model,
-            "models/student": self.options.model,
-            "data/images": self.folder / "images",
-            "data/instructions.json": self.folder / "instructions.json",
-        }
-        for place, here in places.items():
-            settings = settings.replace(f"../../{place}", str(here))
-        settings = re.sub(r"batch: \d+", "batch: 2, virtual_ranks: 2", settings)
-        config = self.folder / "cluster.yaml"
-        config.write_text(settings + SHORT.format(scores=scores))
-        return self.start("run", self.options.comd, "run", "--config", str(config),
-                          "--dir", str(self.run), "--workers", "1")  # fmt: skip
-
-    def answers(self):
-        """How many requests the models' servers have answered so far."""
-        status = subprocess.run([self.options.comd, "status", "--json", "--dir", str(self.run)],
-                                capture_output=True, text=True, timeout=60)  # fmt: skip
-        servers = json.loads(status.stdout).get("servers") if status.returncode == 0 else None
-        return sum(server["requests"] for server in servers or [])
-
-    def finish(self, run):
-        """Waits for the run's end and gives its report."""
-        try:
-            code = run.wait(RUN_SECONDS_MAX)
-        except subprocess.TimeoutExpired:
-            raise Failed(f"no end after {RUN_SECONDS_MAX} s") from None
-        if code:
-            raise Failed(f"ended with exit code {code}")
-        return json.loads((self.run / "report.json").read_text())
-
-
-# Each situation gets a site and gives the run's report.
+# Each situation takes a Run and the options, and starts the run.
 
 
 def example(name, scores="preference"):
-    """A run by the settings in one of the example files."""
+    """A run with one of the example config files."""
     settings = (TOP / f"Examples/engines/{name}.yaml").read_text()
-    return lambda site: site.finish(site.begin(settings, scores))
+    return lambda run, options: begin(run, options, settings, scores)
 
 
-def killed(site):
-    """The teacher's server is killed while it answers, and started again."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
-    command = [sys.executable, "Examples/engines/llama_server.py", str(site.options.gguf),
-               "--port", str(port)]  # fmt: skip
-    server = site.start("server", *command)
-    run = site.begin(ENDPOINT.format(port=port))
-    end = time.monotonic() + RUN_SECONDS_MAX
-    while not site.answers():
-        if run.poll() is not None or time.monotonic() > end:
-            raise Failed("the teacher gave no answer")
-        time.sleep(0.2)
-    server.kill()
-    server.wait(10)
-    site.start("server", *command)
-    return site.finish(run)
+def killed(run, options):
+    """The teacher's server is killed while it serves requests, and restarted."""
+    (port,) = launcher.free_ports(1)
+    server = [sys.executable, TOP / "Examples/engines/llama_server.py", options.gguf]
+    run.start("server", *server, "--port", port)
+    begin(run, options, ENDPOINT.format(port=port))
+
+    def has_answered():
+        return any(each["requests"] for each in run.status().get("servers") or [])
+
+    run.wait_until("the teacher's first answer", has_answered, RUN_SECONDS_MAX, interval=0.2)
+    run.kill("server")
+    run.start("server", *server, "--port", port)
 
 
 # The packages that each needs, as pip knows them. `transformers serve` tells no probabilities, and
@@ -165,14 +107,15 @@ SITUATIONS = {
 }
 
 
-def attempt(situation, packages, site):
+def attempt(situation, packages, run, options):
     """The figures of the run's jobs, and what became of it."""
     missing = [name for name in packages if not importlib.util.find_spec(name.split("[")[0])]
     if missing:
         return {}, f"skipped: pip install {' '.join(missing)}"
     try:
-        report = situation(site)
-    except Failed as failure:
+        situation(run, options)
+        report = run.finish(RUN_SECONDS_MAX)
+    except RunError as failure:
         return {}, f"failed: {failure}"
     jobs = report["jobs"]
     if not report["finished"] or not report["student"]["weights_sha256"]:
@@ -213,8 +156,8 @@ def main():
         if options.only not in name:
             continue
         begun = time.monotonic()
-        with Site(options, place / f"{number}") as site:
-            jobs, result = attempt(situation, packages, site)
+        with launcher.Run(options.comd, place / f"{number}") as run:
+            jobs, result = attempt(situation, packages, run, options)
         good = good and not result.startswith("failed")
         figures = [jobs.get(key, "") for key in ("accepted", "attempts", "lost")]
         print(row.format(name, round(time.monotonic() - begun), *figures, result), flush=True)

@@ -14,7 +14,7 @@ Everything is on the loopback, and takes a minute each.
 """
 
 import argparse
-import json
+import contextlib
 import os
 import pathlib
 import random
@@ -22,7 +22,6 @@ import resource
 import shutil
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
@@ -30,8 +29,11 @@ import time
 import urllib.error
 import urllib.request
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
+import launcher
+from launcher import TOP
+
 ATTACK_SECONDS, RUN_SECONDS_MAX, UNDISTURBED_SECONDS_MIN = 20, 180, 15
+OPEN_FILES_MAX = 1024
 SETTINGS = """\
 run: hostile
 coordinator: {{ control: "tcp://127.0.0.1:{}", bulk: "tcp://127.0.0.1:{}", dashboard: "127.0.0.1:{}" }}
@@ -60,117 +62,54 @@ def fail(what, log=""):
     raise SystemExit(f"hostile: {what}" + (f":\n{log[-3000:]}" if log else ""))
 
 
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
+def limited(files):
+    """The command prefix that limits the number of open files."""
+    return ["prlimit", f"--nofile={files}"] if files else []
+
+
+@contextlib.contextmanager
+def cluster(options, place, name, files=None):
+    """Starts a coordinator and two workers. Yields the Run and the dashboard's port."""
+    with launcher.Run(options.comd, place / name) as run:
+        (run.folder / "data").symlink_to(place / "data")
+        ports = launcher.free_ports(3)
+        paths = {"models": TOP / "Models/shapes", "prompts": TOP / "Examples/shapes/prompts"}
+        run.config.write_text(SETTINGS.format(*ports, **paths, epochs=options.epochs))
+        run.init(workers=4)
+        run.start_coordinator(prefix=limited(files))
+        for worker in ("w1", "w2"):
+            run.start_worker(worker, prefix=limited(files))
+        yield run, ports[2]
+
+
+def student_of(run):
+    """Waits for the run and its workers to finish, and returns the hash of the weights."""
+    report = run.finish(RUN_SECONDS_MAX)
+    for name, process in run.processes.items():
+        if name.startswith("w") and process.wait(20):
+            raise run.error(f"{name} exited with code {process.returncode}", name)
+    return report["student"]["weights_sha256"]
+
+
+def listening_ports(run):
+    """Maps each TCP port that a process of the run, or its child, listens on to its name."""
+    listening = {}
+    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
+        for line in pathlib.Path(table).read_text().splitlines()[1:]:
+            fields = line.split()
+            if fields[3] == "0A":
+                listening[fields[9]] = int(fields[1].rpartition(":")[2], 16)
+    ports = {}
+    for name, process in run.processes.items():
+        for member in [process.pid, *children(process.pid)]:
+            for file in pathlib.Path(f"/proc/{member}/fd").iterdir():
+                try:
+                    inode = os.readlink(file).removeprefix("socket:[").removesuffix("]")
+                except OSError:
+                    continue
+                if inode in listening:
+                    ports[listening[inode]] = name
     return ports
-
-
-class Run:
-    """A coordinator and two workers, each a process that may have `files` files open."""
-
-    def __init__(self, options, place, name, files=None):
-        self.comd, self.files, self.folder = options.comd, files, place / name
-        self.folder.mkdir()
-        (self.folder / "data").symlink_to(place / "data")
-        ports = free_ports(3)
-        self.page = ports[2]
-        settings = SETTINGS.format(
-            *ports,
-            models=TOP / "Models/shapes",
-            prompts=TOP / "Examples/shapes/prompts",
-            epochs=options.epochs,
-        )
-        (self.folder / "cluster.yaml").write_text(settings)
-        self.processes = {}
-
-    def __enter__(self):
-        self.call("init", "--dir", str(self.folder), "--workers", "4", "--host", "127.0.0.1")
-        self.begun = time.monotonic()
-        self.start("coordinator", "coordinator", "--config", "cluster.yaml", "--dir", "run")
-        for name in ("w1", "w2"):
-            self.start_worker(name)
-        return self
-
-    def __exit__(self, *_):
-        for process in self.processes.values():
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes.values():
-            try:
-                process.wait(10)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
-
-    def call(self, *words):
-        done = subprocess.run([self.comd, *words], capture_output=True, text=True)
-        if done.returncode:
-            fail(f"comd {words[0]} fails", done.stderr)
-
-    def start(self, name, *words):
-        def limit():
-            if self.files:
-                resource.setrlimit(resource.RLIMIT_NOFILE, (self.files, self.files))
-
-        with open(self.folder / f"{name}.log", "wb") as log:
-            self.processes[name] = subprocess.Popen(
-                [self.comd, *words], cwd=self.folder, stdout=log, stderr=log, preexec_fn=limit
-            )
-
-    def start_worker(self, name):
-        self.start(name, "worker", "--access", self.access(name), "--dir", name, "--threads", "1")
-
-    def access(self, name):
-        return str(self.folder / f"keys/workers/{name}.access")
-
-    def log(self, name):
-        return (self.folder / f"{name}.log").read_text(errors="replace")
-
-    def wait_for(self, name, text, seconds=30):
-        end = time.monotonic() + seconds
-        while text not in self.log(name):
-            if time.monotonic() > end:
-                fail(f"{name} does not say {text!r} within {seconds} s", self.log(name))
-            time.sleep(0.05)
-
-    def student(self):
-        """The digest of the trained weights, once the run has ended."""
-        try:
-            status = self.processes["coordinator"].wait(RUN_SECONDS_MAX)
-        except subprocess.TimeoutExpired:
-            fail("the run does not end", self.log("coordinator"))
-        if status:
-            fail(f"the coordinator ends with exit code {status}", self.log("coordinator"))
-        for name, process in self.processes.items():
-            if name.startswith("w") and process.wait(20):
-                fail(f"{name} ends with exit code {process.returncode}", self.log(name))
-        return json.loads((self.folder / "run/report.json").read_text())["student"][
-            "weights_sha256"
-        ]
-
-    def ports(self):
-        """The TCP ports on which each process and its children listen."""
-        listening = {}
-        for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-            for line in pathlib.Path(table).read_text().splitlines()[1:]:
-                fields = line.split()
-                if fields[3] == "0A":
-                    listening[fields[9]] = int(fields[1].rpartition(":")[2], 16)
-        ports = {}
-        for name, process in self.processes.items():
-            for member in [process.pid, *children(process.pid)]:
-                for file in pathlib.Path(f"/proc/{member}/fd").iterdir():
-                    try:
-                        inode = os.readlink(file).removeprefix("socket:[").removesuffix("]")
-                    except OSError:
-                        continue
-                    if inode in listening:
-                        ports.setdefault(name, set()).add(listening[inode])
-        return ports
 
 
 def children(parent):
@@ -205,14 +144,11 @@ class Stranger(threading.Thread):
             connection.close()
 
 
-def messages(run, options):
+def messages(run, dashboard_port, options):
     """A worker with a valid key that keeps to no rule."""
-    run.wait_for("coordinator", "w2#")
-    with open(run.folder / "peer.log", "wb") as log:
-        run.processes["peer"] = subprocess.Popen(
-            [options.peer, run.access("w3"), str(RUN_SECONDS_MAX)], stdout=log, stderr=log
-        )
-    student = run.student()
+    run.wait_for_log("coordinator", "w2#")
+    run.start("peer", options.peer, run.access("w3"), RUN_SECONDS_MAX)
+    student = student_of(run)
     if run.processes["peer"].poll():
         fail("the hostile worker fails", run.log("peer"))
     sent = run.log("peer").splitlines()[-1]
@@ -222,24 +158,24 @@ def messages(run, options):
     return student, f"sent: {sent}"
 
 
-def connections(run, options):
+def connections(run, dashboard_port, options):
     """Thousands of connections without a key to every port."""
-    run.start("serve", "serve", str(TOP / "Models/shapes/student"), "--port", "0",
-              "--conversation", "plain")  # fmt: skip
-    run.wait_for("coordinator", "w2#")
-    run.wait_for("serve", "http://")
+    serve = ["serve", TOP / "Models/shapes/student", "--port", 0, "--conversation", "plain"]
+    run.start("serve", run.comd, *serve, prefix=limited(OPEN_FILES_MAX))
+    run.wait_for_log("coordinator", "w2#")
+    run.wait_for_log("serve", "http://")
     # The page is a process of its own, which may listen later than a worker joins.
-    answers(run.page, run, "coordinator")
-    ports = {port: name for name, ports in run.ports().items() for port in ports}
+    answers(dashboard_port, run, "coordinator")
+    ports = listening_ports(run)
     if len(ports) < 8:
         fail(f"only {len(ports)} ports are found: {ports}")
     strangers = [Stranger(port, held=options.connections) for port in ports]
     for stranger in strangers:
         stranger.start()
     time.sleep(ATTACK_SECONDS / 4)
-    run.start_worker("w4")
+    run.start_worker("w4", prefix=limited(OPEN_FILES_MAX))
     begun = time.monotonic()
-    run.wait_for("coordinator", "w4#")
+    run.wait_for_log("coordinator", "w4#", timeout=30)
     joined = time.monotonic() - begun
     time.sleep(max(0, ATTACK_SECONDS * 3 / 4 - joined))
     for stranger in strangers:
@@ -247,12 +183,12 @@ def connections(run, options):
     for stranger in strangers:
         stranger.join()
     for port, owner in ports.items():
-        if owner == "serve" or port == run.page:
+        if owner == "serve" or port == dashboard_port:
             answers(port, run, owner)
-    run.processes.pop("serve").terminate()
+    run.kill("serve")
     opened = sum(stranger.opened for stranger in strangers)
     return (
-        run.student(),
+        student_of(run),
         f"{opened} connections to {len(ports)} ports; a new worker got in after {joined:.1f} s",
     )
 
@@ -277,8 +213,9 @@ def answers(port, run, owner):
 def undisturbed(options, place):
     """The student of a run that is long enough to be attacked, and how long it took."""
     while True:
-        with Run(options, place, f"undisturbed-{options.epochs}") as run:
-            student, seconds = run.student(), time.monotonic() - run.begun
+        with cluster(options, place, f"undisturbed-{options.epochs}") as (run, _):
+            begun = time.monotonic()
+            student, seconds = student_of(run), time.monotonic() - begun
         if seconds > UNDISTURBED_SECONDS_MIN:
             return student, seconds
         options.epochs = int(options.epochs * 1.5 * UNDISTURBED_SECONDS_MIN / seconds) + 1
@@ -307,35 +244,18 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-hostile-"))
     try:
-        done = subprocess.run(
-            [
-                options.comd,
-                "shapes",
-                "sample",
-                "--count",
-                "6",
-                "--questions",
-                "2",
-                "--captions",
-                "16",
-                "--evaluation",
-                "0",
-                "--out",
-                str(place / "data"),
-            ],
-            capture_output=True,
-            text=True,
+        launcher.sample_shapes(
+            options.comd, place / "data", count=6, questions=2, captions=16, evaluation=0
         )
-        if done.returncode:
-            fail("the data cannot be made", done.stderr)
         student, seconds = undisturbed(options, place)
         print(f"undisturbed: {student[:16]}, {seconds:.0f} s", flush=True)
-        for attack, files in ((messages, None), (connections, 1024)):
+        for attack, files in ((messages, None), (connections, OPEN_FILES_MAX)):
             if options.only not in attack.__name__:
                 continue
-            with Run(options, place, attack.__name__, files) as run:
-                found, what = attack(run, options)
-                seconds = time.monotonic() - run.begun
+            with cluster(options, place, attack.__name__, files) as (run, dashboard_port):
+                begun = time.monotonic()
+                found, what = attack(run, dashboard_port, options)
+                seconds = time.monotonic() - begun
             if found != student:
                 fail(f"{attack.__name__}: the student is another one: {found[:16]}")
             print(f"{attack.__name__}: the same student, {seconds:.0f} s; {what}", flush=True)

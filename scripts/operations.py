@@ -14,14 +14,14 @@ import pathlib
 import re
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
 import time
 
 import chaos
-from chaos import TOP, call
+import launcher
+from launcher import call
 
 RUN_SECONDS_MAX = 300
 # The ports of docs/operations.md: the coordinator's, and a worker's first two.
@@ -30,44 +30,36 @@ DOCUMENTED = {"coordinator": "7700, 7701", "worker": "7702, 7703"}
 
 def settings(data, is_long):
     """The settings of a small run on the example data in this folder."""
-    text = (TOP / "Examples/shapes/cluster.yaml").read_text()
-    text = re.sub(r"coordinator: .*", "coordinator: { dashboard: none }", text)
-    text = text.replace("../../runs/shapes-data", str(data)).replace("../..", str(TOP))
-    text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
-    text = text.replace("iterations: 3", "iterations: 1")
-    epochs = 20 if is_long else 1
-    text = text.replace("epochs: 1", f"epochs: {epochs}").replace("epochs: 4", "epochs: 1")
-    return text.replace("checkpoint_every: 50", "checkpoint_every: 5")
+    replacements = {
+        "iterations: 3": "iterations: 1",
+        "epochs: 1": f"epochs: {20 if is_long else 1}",
+        "epochs: 4": "epochs: 1",
+        "checkpoint_every: 50": "checkpoint_every: 5",
+    }
+    return launcher.shapes_config(data, replacements=replacements)
 
 
-class Site:
-    """Nodes, each with a network namespace and its own /etc/hosts; the coordinator runs on node 0."""
+def write_data(comd, folder):
+    launcher.sample_shapes(comd, folder, count=60, questions=3, captions=120, evaluation=4)
 
-    def __init__(self, comd, data, folder, nodes, host, is_long):
-        self.comd, self.folder, self.host = comd, folder, host
-        self.network = chaos.Network(nodes)
-        self.processes = []
-        self.run = folder / "run"
-        folder.mkdir(parents=True)
-        self.config = folder / "cluster.yaml"
+
+class Site(launcher.Run):
+    """A run on four nodes, each with its own network namespace and /etc/hosts."""
+
+    def __init__(self, comd, data, folder, is_long):
+        super().__init__(comd, folder)
+        self.network = chaos.Network(4)
         self.config.write_text(settings(data, is_long))
 
     def __enter__(self):
         self.network.open()
         for node in range(self.network.nodes):
             self.set_hosts(node, {self.network.address(0): "node0"})
-        self.init()
+        self.init(4, "node0")
         return self
 
     def __exit__(self, *_):
-        for process in self.processes:
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes:
-            try:
-                process.wait(15)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+        self.stop()
         self.network.close()
         for node in range(self.network.nodes):
             shutil.rmtree(self.hosts(node).parent, ignore_errors=True)
@@ -83,59 +75,14 @@ class Site:
         with open(self.hosts(node), "w") as file:
             file.write("\n".join(lines) + "\n")
 
-    def in_node(self, node, *words):
-        return ["ip", "netns", "exec", self.network.name(node), *words]
-
-    def start(self, node, name, *words):
-        with open(self.folder / f"{name}.log", "ab") as log:
-            process = subprocess.Popen(
-                self.in_node(node, self.comd, *words),
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
-        self.processes.append(process)
-        return process
-
     def coordinator(self, node=0):
-        return self.start(
-            node, "coordinator", "coordinator", "--config", str(self.config), "--dir", str(self.run)
-        )
+        return self.start_coordinator(prefix=self.network.inside(node))
+
+    def worker(self, node, name, **options):
+        return self.start_worker(name, prefix=self.network.inside(node), **options)
 
     def comd_call(self, *words):
-        call(*self.in_node(0, self.comd, *words))
-
-    def init(self, workers=4, host=None):
-        self.comd_call("init", "--dir", str(self.folder), "--workers", str(workers),
-                       "--host", host or self.host)  # fmt: skip
-
-    def log(self, name):
-        path = self.folder / f"{name}.log"
-        return path.read_text(errors="replace") if path.exists() else ""
-
-    def wait_for(self, name, text, seconds=60):
-        """Waits until a process has logged this."""
-        end = time.monotonic() + seconds
-        while text not in self.log(name):
-            if time.monotonic() > end:
-                raise SystemExit(
-                    f"operations: {name} never said {text!r}:\n{self.log(name)[-2000:]}"
-                )
-            time.sleep(0.05)
-
-    def worker(self, node, name, *options):
-        return self.start(
-            node,
-            name,
-            "worker",
-            "--access",
-            str(self.folder / f"keys/workers/{name}.access"),
-            "--dir",
-            str(self.folder / name),
-            "--threads",
-            "1",
-            *options,
-        )
+        return call(*self.network.inside(0), self.comd, *words)
 
     def firewall(self, node, ports):
         """Drops everything that others begin, except to these ports."""
@@ -149,26 +96,19 @@ class Site:
                     tcp dport {{ {ports} }} accept
                 }}
             }}"""
-        done = subprocess.run(
-            self.in_node(node, "nft", "-f", "-"), input=rules, text=True, capture_output=True
-        )
-        if done.returncode:
-            raise SystemExit(f"operations: nft: {done.stderr.strip()}")
+        call(*self.network.inside(node), "nft", "-f", "-", input=rules)
 
     def refused(self, process):
         """A worker that is refused ends by itself, with an exit code of its own."""
         if process.wait(60) != 3:
             raise SystemExit(f"operations: a refused worker ended with {process.returncode}, not 3")
 
-    def finish(self, coordinator):
-        """Waits for the run's end and gives the student's weights, by their hash."""
+    def outcome(self):
+        """Waits for the run, and returns the hash of the student's weights or the error."""
         try:
-            code = coordinator.wait(RUN_SECONDS_MAX)
-        except subprocess.TimeoutExpired:
-            return "did not end"
-        if code:
-            return f"ended with {code}"
-        return json.loads((self.run / "report.json").read_text())["student"]["weights_sha256"]
+            return self.finish(RUN_SECONDS_MAX)["student"]["weights_sha256"]
+        except launcher.RunError as error:
+            return str(error).partition(";")[0]
 
 
 # Each situation gets a site and starts its processes; it returns the coordinator.
@@ -231,7 +171,7 @@ def revoked(site):
     site.worker(1, "w1")
     coordinator = site.coordinator()
     site.refused(site.worker(2, "w2"))
-    site.wait_for("coordinator", "w2 was refused: its key is revoked")
+    site.wait_for_log("coordinator", "w2 was refused: its key is revoked")
     return coordinator
 
 
@@ -239,66 +179,52 @@ def running(site):
     """A run that has begun, with one worker."""
     site.worker(1, "w1")
     coordinator = site.coordinator()
-    site.wait_for("coordinator", "phase: ")
+    site.wait_for_log("coordinator", "phase: ")
     return coordinator
 
 
 def admitted(site):
     """A worker whose key is made while the run is on."""
     coordinator = running(site)
-    site.init(workers=5)
+    site.init(5, "node0")
     site.worker(2, "w5")
-    site.wait_for("coordinator", "w5#")
+    site.wait_for_log("coordinator", "w5#")
     return coordinator
 
 
 def one_file_twice(site):
     coordinator = running(site)
-    second = site.start(
-        2,
-        "second",
-        "worker",
-        "--access",
-        str(site.folder / "keys/workers/w1.access"),
-        "--dir",
-        str(site.folder / "second"),
-        "--threads",
-        "1",
-    )
+    second = site.worker(2, "second", access="w1")
     site.refused(second)
-    site.wait_for("second", f"with the address {site.network.address(1)}")
+    site.wait_for_log("second", f"with the address {site.network.address(1)}")
     return coordinator
 
 
 def paused(site):
     """A pause survives a restart of the coordinator."""
     coordinator = running(site)
-    site.comd_call("pause", "--dir", str(site.run))
+    site.comd_call("pause", "--dir", site.dir)
     coordinator.send_signal(signal.SIGTERM)
     coordinator.wait(30)
     site.worker(2, "w2")
     coordinator = site.coordinator()
     time.sleep(5)
-    status = subprocess.run(
-        site.in_node(0, site.comd, "status", "--json", "--dir", str(site.run)),
-        capture_output=True,
-        text=True,
-    )
-    if not json.loads(status.stdout)["paused"] or site.processes[0].poll() is not None:
+    status = site.comd_call("status", "--json", "--dir", site.dir)
+    if not json.loads(status.stdout)["paused"] or not site.is_running("w1"):
         raise SystemExit("operations: the pause did not survive")
-    site.comd_call("resume", "--dir", str(site.run))
+    site.comd_call("resume", "--dir", site.dir)
     return coordinator
 
 
 def preempted(site):
     """SIGTERM in the middle of a training: the worker hands over what it has."""
     coordinator = undisturbed(site)
-    worker = site.processes[1]
-    site.wait_for("coordinator", "2 members")
+    worker = site.processes["w2"]
+    site.wait_for_log("coordinator", "2 members")
     worker.send_signal(signal.SIGTERM)
     if worker.wait(30) != 130:
         raise SystemExit(f"operations: the worker ended with {worker.returncode}, not 130")
-    site.wait_for("coordinator", "left: said goodbye")
+    site.wait_for_log("coordinator", "left: said goodbye")
     if "is void" in site.log("coordinator"):
         raise SystemExit("operations: a step was lost")
     return coordinator
@@ -309,20 +235,20 @@ def moved(site):
     site.worker(1, "w1")
     site.worker(2, "w2")
     coordinator = site.coordinator()
-    site.wait_for("coordinator", "2 members")
+    site.wait_for_log("coordinator", "2 members")
     coordinator.send_signal(signal.SIGTERM)
     coordinator.wait(30)
     text = site.config.read_text().replace(
         "{ dashboard: none }", '{ control: "tcp://*:7800", bulk: "tcp://*:7801", dashboard: none }'
     )
     site.config.write_text(text)
-    site.init(host=site.network.address(3))
+    site.init(4, site.network.address(3))
     coordinator = site.coordinator(node=3)
-    site.wait_for("w1", ":7800")
+    site.wait_for_log("w1", ":7800")
     time.sleep(1)
-    if any(worker.poll() is not None for worker in site.processes[:2]):
+    if not (site.is_running("w1") and site.is_running("w2")):
         raise SystemExit("operations: a worker ended in place of following the coordinator")
-    site.wait_for("coordinator", "phase: evaluating")
+    site.wait_for_log("coordinator", "phase: evaluating")
     if "is lost" in site.log("coordinator"):
         raise SystemExit("operations: the workers lost their part of the training")
     return coordinator
@@ -331,8 +257,8 @@ def moved(site):
 def crawling(site):
     """w2 runs for 10 ms of each second."""
     coordinator = undisturbed(site)
-    site.wait_for("coordinator", "2 members")
-    worker = site.processes[1]
+    site.wait_for_log("coordinator", "2 members")
+    worker = site.processes["w2"]
 
     def crawl():
         while worker.poll() is None and coordinator.poll() is None:
@@ -379,17 +305,17 @@ def main():
     comd = str(pathlib.Path(options.comd).resolve())
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-operations-"))
     data = place / "data"
-    call(comd, "shapes", "sample", "--count", "60", "--questions", "3", "--captions", "120",
-         "--evaluation", "4", "--out", str(data))  # fmt: skip
+    write_data(comd, data)
     expected, usual, good = {}, {}, True
     print(f"{'situation':52} {'student':22} seconds", flush=True)
     for number, (name, begin) in enumerate(SITUATIONS.items()):
         is_long = name.startswith("long")
         if expected.get(is_long) and not re.search(options.only, name):
             continue
-        with Site(comd, data, place / f"{number}", 4, "node0", is_long) as site:
+        with Site(comd, data, place / f"{number}", is_long) as site:
             started = time.monotonic()
-            result = site.finish(begin(site))
+            begin(site)
+            result = site.outcome()
             seconds = time.monotonic() - started
         expected.setdefault(is_long, result)
         usual.setdefault(is_long, seconds)
@@ -397,7 +323,7 @@ def main():
         same = result == expected[is_long] and re.fullmatch("[0-9a-f]{64}", result)
         good = good and bool(same) and not late
         print(
-            f"{name:52} {'the same' if same else result[:22]:22} {seconds:.0f}"
+            f"{name:52} {'the same' if same else result:22} {seconds:.0f}"
             + (" too long" if late else ""),
             flush=True,
         )

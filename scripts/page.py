@@ -380,26 +380,26 @@ def lost_worker(site, run):
     gone = r"/w2[^]*?(connection ended|has left)/.test(document.querySelector('main').innerText)"
     with site.tab("/workers") as page:
         wait(page, "document.querySelector('#workers').innerText.includes('w2')")
-        killed = run.kill("w2")
+        killed = page_run.kill(run, "w2")
         wait(page, gone)
         seconds = round(time.monotonic() - killed, 1)
         check(f"a killed worker is seen within two seconds: {seconds}", seconds <= 2)
     with site.tab() as page:
         page.click("text=Pause the run")
-        run.until("it was paused", lambda: run.status()["paused"])
+        page_run.wait_for_status(run, "the pause", lambda status: status["paused"])
 
 
 def hostile(site, run):
     """Requests that never end harm neither the run nor others who look at it."""
     with site.tab() as page:
         page.click("text=Resume the run")
-        run.until("it went on", lambda: not run.status()["paused"])
+        page_run.wait_for_status(run, "the run to resume", lambda status: not status["paused"])
     before = run.status()["jobs"]["done"], run.status()["phase"]
     slow, sent = page_run.disturb(site.url)
     print(f"       {len(slow)} connections wait, one has sent {sent} MB")
     after = run.status()["jobs"]["done"], run.status()["phase"]
     check("the run goes on under requests that never end", after != before, after)
-    address = run.address.split("/#key=")[0]
+    address, _ = page_run.address(run)
     check("the page still answers others", Site(None, address, site.key).ask("/status.json"))
 
 
@@ -415,8 +415,8 @@ def main():
         url, key = given.url, given.key
         if given.comd:
             run = stack.enter_context(page_run.running(given.comd))
-            url, key = run.address.split("/#key=")
-            run.until("answers were judged", lambda: run.status().get("judged", 0) > 100)
+            url, key = page_run.address(run)
+            page_run.wait_for_status(run, "judgments", lambda status: status.get("judged", 0) > 100)
             figures(Site(browser, url, key))
             lost_worker(Site(browser, url, key), run)
         elif not url:

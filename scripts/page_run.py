@@ -3,72 +3,49 @@
 import contextlib
 import json
 import os
-import pathlib
-import re
 import signal
 import socket
-import subprocess
 import tempfile
 import time
 import urllib.parse
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
+import launcher
+
 WAIT_MAX = 600
+COORDINATOR = (
+    '{ control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: "127.0.0.1:0" }'
+)
 
 
-class Run:
-    def __init__(self, comd, folder):
-        self.comd, self.folder = str(pathlib.Path(comd).resolve()), folder / "run"
-        data = folder / "data"
-        sizes = ["--count", "600", "--questions", "6", "--captions", "600", "--evaluation", "6"]
-        subprocess.run(
-            [self.comd, "shapes", "sample", *sizes, "--out", data], check=True, capture_output=True
-        )
-        text = (TOP / "Examples/shapes/cluster.yaml").read_text()
-        text = text.replace("dashboard: none", 'dashboard: "127.0.0.1:0"')
-        text = text.replace("../../runs/shapes-data", str(data)).replace("../..", str(TOP))
-        text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
-        config = folder / "cluster.yaml"
-        config.write_text(re.sub(r"epochs: \d+", "epochs: 1", text))
-        with open(folder / "log.txt", "w") as log:
-            self.process = subprocess.Popen(
-                [self.comd, "run", "--config", config, "--dir", self.folder, "--workers", "3"],
-                stderr=log,
-                stdout=log,
-            )
+@contextlib.contextmanager
+def running(comd):
+    """Starts the run and yields its launcher.Run."""
+    with (
+        tempfile.TemporaryDirectory(prefix="dashboard-") as folder,
+        launcher.Run(comd, folder) as run,
+    ):
+        data = run.folder / "data"
+        launcher.sample_shapes(comd, data, count=600, questions=6, captions=600, evaluation=6)
+        run.config.write_text(launcher.shapes_config(data, COORDINATOR, {"epochs: 4": "epochs: 1"}))
+        run.start_local(3)
+        yield run
 
-    def until(self, what, is_there):
-        """Waits for something that the run brings about."""
-        end = time.monotonic() + WAIT_MAX
-        while not is_there():
-            if self.process.poll() is not None or time.monotonic() > end:
-                raise SystemExit(
-                    f"page.py: the run ended or stood still before {what}; see {self.folder.parent}/log.txt"
-                )
-            time.sleep(0.2)
 
-    @property
-    def address(self):
-        """Of the page, with the operator's key."""
-        path = self.folder / "dashboard.json"
-        self.until("its page was there", path.exists)
-        return json.loads(path.read_text())["address"]
+def wait_for_status(run, what, condition):
+    run.wait_until(what, lambda: condition(run.status()), WAIT_MAX, interval=0.2)
 
-    def status(self):
-        told = subprocess.run(
-            [self.comd, "status", "--dir", self.folder, "--json"],
-            capture_output=True,
-            text=True,
-            timeout=60,
-        )
-        return json.loads(told.stdout or "{}")
 
-    def kill(self, worker):
-        """Kills a worker's process, and returns when."""
-        os.kill(
-            json.loads((self.folder / "pids.json").read_text())["workers"][worker], signal.SIGKILL
-        )
-        return time.monotonic()
+def address(run):
+    """The dashboard's URL and the operator's key."""
+    path = run.dir / "dashboard.json"
+    run.wait_until("the dashboard", path.exists, WAIT_MAX)
+    return json.loads(path.read_text())["address"].split("/#key=")
+
+
+def kill(run, worker):
+    """Kills a worker's process and returns the time."""
+    os.kill(json.loads((run.dir / "pids.json").read_text())["workers"][worker], signal.SIGKILL)
+    return time.monotonic()
 
 
 def disturb(address, seconds=10):
@@ -86,18 +63,3 @@ def disturb(address, seconds=10):
     except OSError:
         pass
     return slow, sent
-
-
-@contextlib.contextmanager
-def running(comd):
-    with tempfile.TemporaryDirectory(prefix="page-") as folder:
-        run = Run(comd, pathlib.Path(folder))
-        try:
-            yield run
-        finally:
-            run.process.send_signal(signal.SIGTERM)
-            try:
-                run.process.wait(60)
-            except subprocess.TimeoutExpired:
-                run.process.kill()
-                run.process.wait()

@@ -23,7 +23,7 @@ import tempfile
 import time
 
 import operations
-from chaos import TOP, call
+from launcher import TOP, call
 
 SECONDS_MAX = 3600
 RUN_SECONDS_MAX = 1200
@@ -74,10 +74,7 @@ def wait(what, condition, seconds=WAIT_SECONDS):
 
 
 def output(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, **options)
-    if done.returncode:
-        raise SystemExit(f"slurm: {' '.join(command)}: {done.stderr.strip()}")
-    return done.stdout.strip()
+    return call(*command, **options).stdout.strip()
 
 
 def start(folder, name, *command):
@@ -107,7 +104,7 @@ def start_slurm(folder):
     start(folder, "slurmctld", "slurmctld", "-D")
     for node in range(1, NODES + 1):
         start(folder, f"slurmd-{node}", "slurmd", "-D", "-N", f"node{node}")
-    wait("slurmctld", lambda: call("scontrol", "ping", check=False))
+    wait("slurmctld", lambda: call("scontrol", "ping", check=False).returncode == 0)
     wait("all nodes", lambda: output("sinfo", "-hro", "%D %t") == f"{NODES} idle")
 
 
@@ -174,8 +171,7 @@ def compare(comd, folder):
     print("seconds  what happened")
     start_slurm(folder)
     tell(f"Slurm has {NODES} nodes")
-    call(comd, "shapes", "sample", "--count", "60", "--questions", "3", "--captions", "120",
-         "--evaluation", "4", "--out", str(folder / "data"))  # fmt: skip
+    operations.write_data(comd, folder / "data")
     settings, runs = folder / "cluster/cluster.yaml", [folder / "undisturbed", folder / "run"]
     settings.parent.mkdir()
     settings.write_text(operations.settings(folder / "data", is_long=True))
