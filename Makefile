@@ -12,7 +12,7 @@ RUFF_VENV := .build/ruff-$(RUFF_VERSION)
 RUFF := $(RUFF_VENV)/bin/ruff
 
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
-	operations slurm engines models client page monitoring bench package clean
+	operations slurm engines models client dashboard monitoring bench package clean
 
 help: ## what can be made
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
@@ -95,8 +95,8 @@ models: dev ## whole models beside transformers and llama.cpp in $COMD_PYTHON (M
 client: build ## `comd serve` asked by OpenAI's own client, if $COMD_PYTHON has it
 	@$${COMD_PYTHON:-python3} scripts/openai_client.py --comd $(COMD)
 
-page: build ## the page of a run in a real browser, beside a run that loses a worker
-	@scripts/page.py --comd $(COMD)
+dashboard: build ## the page of a run in a real browser, beside a run that loses a worker
+	@scripts/dashboard.py --comd $(COMD)
 
 monitoring: ## the example's alerts and dashboard with a real Prometheus (METRICS=FILE_OR_URL)
 	@scripts/monitoring.py $(if $(METRICS),--metrics $(METRICS))

@@ -37,7 +37,7 @@ left, block = int(sys.argv[1]), bytes(1 << 20)
 while left:
     left -= peer.send(block[:left])
 """
-TAKER = """
+RECEIVER = """
 import socket, sys, time
 peer = socket.create_connection((sys.argv[1], 7800))
 begun, count = time.monotonic(), 0
@@ -60,7 +60,7 @@ def link_rate(network, mib):
     )
     sender.stdout.readline()
     rate = subprocess.check_output(
-        in_node(network, NEWCOMER, sys.executable, "-c", TAKER, network.address(1)), text=True
+        in_node(network, NEWCOMER, sys.executable, "-c", RECEIVER, network.address(1)), text=True
     )
     sender.wait()
     return float(rate)

@@ -127,20 +127,20 @@ def run_comd(comd, settings, run):
     return {phase: seconds[f"{phase} 1"] for phase in PHASES}
 
 
-def prompt_of(request, pictures):
+def prompt_of(request, images):
     """The text of a request's canonical bytes, with <image> in place of its picture, and the picture's file."""
     place = len("comd-request-1") + 32
     (count,) = struct.unpack_from(">Q", request, place)
-    text, picture, place = "", None, place + 8
+    text, image, place = "", None, place + 8
     for _ in range(count):
         kind, length = struct.unpack_from(">BQ", request, place)
         part, place = request[place + 9 : place + 9 + length], place + 9 + length
         text += "<image>" if kind == 2 else part.decode()
-        picture = pictures[part] if kind == 2 else picture
-    return {"prompt": text, "picture": picture}
+        image = images[part] if kind == 2 else image
+    return {"prompt": text, "image": image}
 
 
-def requests_of(run, pictures):
+def requests_of(run, images):
     """What the models were asked in the first iteration, and what they answered, by role."""
     with sqlite3.connect(run / "run.sqlite") as store:
         rows = store.execute(
@@ -151,7 +151,7 @@ def requests_of(run, pictures):
         ).fetchall()
     requests = {role: [] for role in PURPOSES}
     for purpose, question, request, read, written, text in rows:
-        asked = prompt_of(request, pictures) | {
+        asked = prompt_of(request, images) | {
             "question": question,
             "read": read,
             "written": written,
@@ -174,7 +174,7 @@ def run_pipeline(models, requests, folder):
     python = os.environ.get("COMD_PYTHON", TOP / ".build/peers/bin/python")
     started = time.time()
     output = subprocess.check_output(
-        [python, HERE / "peers/pipeline.py", file, folder / "tuned"], text=True
+        [python, HERE / "peers/pipeline.py", file, folder / "finetuned"], text=True
     )
     seconds = json.loads(output.splitlines()[-1])
     return {"starting": round(seconds.pop("begun") - started, 3)} | seconds
@@ -185,7 +185,7 @@ def tokens_of(requests):
     tokens = {
         role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES
     }
-    learnt = sum(one["read"] for one in requests["student"]) + sum(
+    trained = sum(one["read"] for one in requests["student"]) + sum(
         one["written"] for one in requests["teacher"]
     )
     return dict(
@@ -194,7 +194,7 @@ def tokens_of(requests):
             [
                 0,
                 tokens["teacher"],
-                learnt,
+                trained,
                 tokens["student"] + tokens["judge"],
                 tokens["augmentor"],
             ],
@@ -209,10 +209,10 @@ def run_turn(chosen):
     turn = {}
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
-        models, pictures = write_settings(chosen, folder)
+        models, images = write_settings(chosen, folder)
         for side, comd in builds.items():
             seconds = run_comd(comd, folder / "cluster.yaml", folder / side)
-            requests = requests_of(folder / side, pictures)
+            requests = requests_of(folder / side, images)
             report = subprocess.check_output([comd, "report", f"--dir={folder / side}"], text=True)
             tables = [
                 part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))

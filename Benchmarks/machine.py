@@ -19,7 +19,7 @@ def processor_fields():
     return {key.strip(): value.strip() for key, value in pairs}
 
 
-def said(*command):
+def first_line(*command):
     """The first line that a program says."""
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=60)
@@ -39,7 +39,7 @@ def description():
         "abilities": [flag for flag in ABILITIES if flag in flags],
         "memory_gib": round(pages / 2**30, 1),
         "system": f"{platform.system()} {platform.release()}",
-        "compiler": said("swift", "--version"),
+        "compiler": first_line("swift", "--version"),
         "commit": commit(),
     }
 
@@ -47,9 +47,9 @@ def description():
 def commit():
     """Of the sources; with a mark where they were changed since."""
     top = str(pathlib.Path(__file__).resolve().parent.parent)
-    changed = said("git", "-C", top, "status", "--porcelain", "Sources", "Development")
+    changed = first_line("git", "-C", top, "status", "--porcelain", "Sources", "Development")
     mark = "" if changed == "" else " with changes"
-    return said("git", "-C", top, "rev-parse", "--short", "HEAD") + mark
+    return first_line("git", "-C", top, "rev-parse", "--short", "HEAD") + mark
 
 
 def busy_seconds():

@@ -23,15 +23,15 @@ import tempfile
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 # About the tokens of a sample.
-ROWS = 16
+SAMPLE_TOKENS = 16
 
 
-def measured(comd, model, tune, workers, folder):
+def measured(comd, model, finetune, workers, folder):
     """The peak resident memory of the run's largest process, in bytes."""
-    questions = [
+    instructions = [
         {"conversations": [{"from": "human", "value": f"What is {n}?"}]} for n in range(16)
     ]
-    (folder / "questions.json").write_text(json.dumps(questions))
+    (folder / "questions.json").write_text(json.dumps(instructions))
     (folder / "system.txt").write_text("")
     (folder / "cluster.yaml").write_text(
         json.dumps(
@@ -49,7 +49,7 @@ def measured(comd, model, tune, workers, folder):
                 "prompts": ".",
                 "method": {"iterations": 1, "scores": "agreement"},
                 "tokens_max": {"answer": 2, "instruction": 2},
-                "tune": {"epochs": 2} | tune,
+                "tune": {"epochs": 2} | finetune,
             }
         )
     )
@@ -72,9 +72,9 @@ def peak(command, folder):
     return 1024 * used.ru_maxrss
 
 
-def show(trained, workers, said, taken):
+def show(trained, workers, estimated, taken):
     print(
-        f"| {trained} | {workers} | {said >> 20} | {taken >> 20} | {said / taken - 1:+.0%} |",
+        f"| {trained} | {workers} | {estimated >> 20} | {taken >> 20} | {estimated / taken - 1:+.0%} |",
         flush=True,
     )
 
@@ -102,20 +102,30 @@ def main(model, comd=TOP / ".build/release/comd"):
             info["generation"]["total_bytes"],
             peak([*decode, "--runs=1"], pathlib.Path(folder)),
         )
-    for trained, tune in {"all": {}, "lora": {"lora": {"rank": 16}}}.items():
-        command = [comd, "model", "info", model, f"--train={trained}", f"--rows={ROWS}", "--json"]
+    for trained, finetune in {"all": {}, "lora": {"lora": {"rank": 16}}}.items():
+        command = [
+            comd,
+            "model",
+            "info",
+            model,
+            f"--train={trained}",
+            f"--rows={SAMPLE_TOKENS}",
+            "--json",
+        ]
         info = json.loads(subprocess.check_output(command))
         for row in info["training"]["workers"][:3]:
-            workers, said = (
+            workers, estimated = (
                 row["workers"],
                 row["bytes_per_worker"] + info["generation"]["weight_bytes"],
             )
             with tempfile.TemporaryDirectory() as folder:
-                taken = measured(comd, os.path.abspath(model), tune, workers, pathlib.Path(folder))
-            show(trained, workers, said, taken)
+                taken = measured(
+                    comd, os.path.abspath(model), finetune, workers, pathlib.Path(folder)
+                )
+            show(trained, workers, estimated, taken)
 
 
-def measured_seeing(comd, model, image, tune, folder):
+def measured_vlm(comd, model, image, finetune, folder):
     """The peak resident memory of a worker, in bytes."""
     (folder / "questions.json").write_text(
         json.dumps([{"image": image.name, "conversations": [{"from": "human", "value": "a"}]}])
@@ -138,7 +148,7 @@ def measured_seeing(comd, model, image, tune, folder):
                 "verify": 0,
                 "method": {"iterations": 1, "scores": "agreement"},
                 "tokens_max": {"answer": 4, "instruction": 2},
-                "tune": {"epochs": 1000} | tune,
+                "tune": {"epochs": 1000} | finetune,
             }
         )
     )
@@ -159,7 +169,7 @@ def measured_seeing(comd, model, image, tune, folder):
     return taken or sys.exit("".join(lines[-20:]))
 
 
-def main_seeing(image, trained, model, comd=TOP / ".build/release/comd"):
+def main_vlm(image, trained, model, comd=TOP / ".build/release/comd"):
     def forecast(*options):
         return json.loads(
             subprocess.check_output(
@@ -167,31 +177,31 @@ def main_seeing(image, trained, model, comd=TOP / ".build/release/comd"):
             )
         )
 
-    rows = forecast()["image_tokens"] + ROWS
-    info = forecast(f"--rows={rows}", f"--context={rows}")
+    tokens = forecast()["image_tokens"] + SAMPLE_TOKENS
+    info = forecast(f"--rows={tokens}", f"--context={tokens}")
     prefill = [
         f"{comd}-dev",
         "bench",
         "prefill",
         f"--model={model}",
         f"--image={image}",
-        f"--length={ROWS}",
+        f"--length={SAMPLE_TOKENS}",
         "--runs=1",
     ]
     with tempfile.TemporaryDirectory() as folder:
-        folder, tune = pathlib.Path(folder), {"lora": {"rank": 16}} if trained == "lora" else {}
+        folder, finetune = pathlib.Path(folder), {"lora": {"rank": 16}} if trained == "lora" else {}
         # One picture does not fill the cache of features.
-        said = info["generation"]["total_bytes"] - info["generation"]["feature_bytes"]
-        show("nothing: 1 request", 1, said, peak(prefill, folder))
-        taken = measured_seeing(
-            comd, os.path.abspath(model), pathlib.Path(image).resolve(), tune, folder
+        estimated = info["generation"]["total_bytes"] - info["generation"]["feature_bytes"]
+        show("nothing: 1 request", 1, estimated, peak(prefill, folder))
+        taken = measured_vlm(
+            comd, os.path.abspath(model), pathlib.Path(image).resolve(), finetune, folder
         )
     show(trained, 1, info["training"]["workers"][0]["bytes_per_worker"], taken)
 
 
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--image"] and len(sys.argv) in (5, 6):
-        main_seeing(*sys.argv[2:])
+        main_vlm(*sys.argv[2:])
     elif len(sys.argv) in (2, 3):
         main(*sys.argv[1:])
     else:

@@ -42,16 +42,20 @@ def all_rows(places, threads):
     for count in sorted({1, threads}):
         rows += [training(count, precision, aim) for precision, aim in (("f32", 2.5), ("bf16", 2))]
     for model in places.language_models:
-        rows.append(reading(model, threads))
+        rows.append(prefill(model, threads))
     for requests, aims in ((32, (4, 2.5)), (1, (1, 1))):
-        rows += [answering(model, threads, requests, aims) for model in places.language_models]
-    rows += [seeing(places.tower, threads), judging(places, threads), opening(places.pictures)]
-    for model in places.seeing_models:
-        rows += seeing_model(model, places.picture, threads)
+        rows += [decode(model, threads, requests, aims) for model in places.language_models]
+    rows += [
+        vision_tower(places.tower, threads),
+        judging(places, threads),
+        preprocessing(places.images),
+    ]
+    for model in places.vlms:
+        rows += vlm_rows(model, places.image, threads)
     rows.append(dispatching(threads))
     for workers in (2, 4):
         for size in (1, 20, 100):
-            rows += [summing(workers, size), summing(workers, size, plain=True)]
+            rows += [all_reduce(workers, size), all_reduce(workers, size, plain=True)]
     return rows
 
 
@@ -85,7 +89,7 @@ def generating_sides(work, model, options, aims):
     ]
 
 
-def reading(model, threads):
+def prefill(model, threads):
     return Row(
         f"prefill-{model.name}-t{threads}",
         f"prefill of {LENGTH} tokens, {model.title}",
@@ -96,7 +100,7 @@ def reading(model, threads):
     )
 
 
-def answering(model, threads, requests, aims):
+def decode(model, threads, requests, aims):
     prompt, generate = (32, 32) if requests > 1 else (32, 64)
     options = ["--requests", requests, "--prompt", prompt, "--generate", generate]
     return Row(
@@ -110,7 +114,7 @@ def answering(model, threads, requests, aims):
     )
 
 
-def seeing(tower, threads):
+def vision_tower(tower, threads):
     options = ["--tower", tower, "--side", "224", "--batch", "8"]
     return Row(
         f"vision-t{threads}",
@@ -125,11 +129,11 @@ def seeing(tower, threads):
     )
 
 
-def seeing_model(model, picture, threads):
+def vlm_rows(model, image, threads):
     """Training, prefill and decode of a whole vision-language model."""
     # Where the processor has no bf16, one trial of it takes minutes.
     bf16 = ["bf16"] if any("bf16" in name for name in machine.description()["abilities"]) else []
-    own, shown = ["--model", model.folder], ["--image", picture]
+    own, shown = ["--model", model.folder], ["--image", image]
 
     def row(work, title, options, aim, **more):
         sides = [
@@ -149,12 +153,12 @@ def seeing_model(model, picture, threads):
             f"{title}, {model.title}",
             threads,
             sides,
-            needs=[model.folder, picture],
+            needs=[model.folder, image],
             **more,
         )
 
-    trained = ["--lora", "16", "--batch", "1"] if model.has_adapters else ["--batch", "2"]
-    samples = "LoRA, one photograph" if model.has_adapters else "two photographs, each"
+    trained = ["--lora", "16", "--batch", "1"] if model.uses_lora else ["--batch", "2"]
+    samples = "LoRA, one photograph" if model.uses_lora else "two photographs, each"
     answers = ["--requests", "32", "--prompt", "4", "--generate", "16"]
     return [
         row(
@@ -169,7 +173,7 @@ def seeing_model(model, picture, threads):
 
 
 def judging(places, threads):
-    options = ["--model", places.judge, "--image", places.picture, "--instructions", str(JUDGED)]
+    options = ["--model", places.judge, "--image", places.image, "--instructions", str(JUDGED)]
     return Row(
         f"judge-t{threads}",
         f"{JUDGED} instructions about one picture judged in both orders, SmolLM2-135M that sees",
@@ -178,12 +182,12 @@ def judging(places, threads):
             Side(OURS, "judge", ["f32"], options),
             Side("comd without caches", "judge", ["f32"], [*options, "--no-caches"], 2, own=True),
         ],
-        needs=[places.judge, places.picture],
+        needs=[places.judge, places.image],
     )
 
 
-def opening(pictures):
-    options = ["--images", pictures, "--count", "200", "--side", "336"]
+def preprocessing(images):
+    options = ["--images", images, "--count", "200", "--side", "336"]
     return Row(
         "image-t1",
         "200 JPEG files to CLIP's pixel values, 336 px",
@@ -192,7 +196,7 @@ def opening(pictures):
             Side(OURS, "image", ["f32"], options),
             Side("Pillow + NumPy", "pillow_image.py", ["f32"], options, 2),
         ],
-        needs=[pictures],
+        needs=[images],
     )
 
 
@@ -210,7 +214,7 @@ def dispatching(threads):
     )
 
 
-def summing(workers, mebibytes, plain=False):
+def all_reduce(workers, mebibytes, plain=False):
     """gloo encrypts nothing."""
     options = ["--bytes", str(mebibytes << 20), "--workers", str(workers)]
     return Row(

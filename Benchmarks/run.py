@@ -42,10 +42,10 @@ class LanguageModel:
 
 
 @dataclasses.dataclass
-class SeeingModel:
+class VisionLanguageModel:
     name: str
     title: str
-    has_adapters: bool
+    uses_lora: bool
     folder: str
 
 
@@ -65,13 +65,15 @@ class Places:
                 ("qwen", "Qwen2.5-0.5B Q4_K_M", "Qwen2.5-Coder-0.5B-Instruct.Q4_K_M.gguf"),
             )
         ]
-        self.seeing_models = [
-            SeeingModel("smolvlm", "SmolVLM-256M's shape, one tile", False, str(own / "smolvlm")),
-            SeeingModel("qwen3-vl", "Qwen3-VL-2B's shape", True, str(own / "qwen3-vl")),
+        self.vlms = [
+            VisionLanguageModel(
+                "smolvlm", "SmolVLM-256M's shape, one tile", False, str(own / "smolvlm")
+            ),
+            VisionLanguageModel("qwen3-vl", "Qwen3-VL-2B's shape", True, str(own / "qwen3-vl")),
         ]
         self.tower = str(models / "dinov2-vit-s14")
-        self.pictures = str(data / "flickr8k_1000/images")
-        self.picture = next(map(str, sorted(pathlib.Path(self.pictures).glob("*.jpg"))), "")
+        self.images = str(data / "flickr8k_1000/images")
+        self.image = next(map(str, sorted(pathlib.Path(self.images).glob("*.jpg"))), "")
         self.judge = str(own / "judge")
 
 
@@ -116,7 +118,7 @@ def measured(places, row, side, variant, runs):
     return line | {"others_seconds": max(0, machine.busy_seconds() - busy - used)}
 
 
-def quickest(places, row, side):
+def fastest(places, row, side):
     """Tries each variant once; the quickest, and all that were tried with what came out."""
     if len(side.variants) == 1:
         return side.variants[0], {}
@@ -135,7 +137,7 @@ def quickest(places, row, side):
 def measure_row(places, row, rounds):
     """All rounds of a row; one line for each side that works."""
     say(f"{row.name}: {row.work}")
-    chosen = [(side, *quickest(places, row, side)) for side in row.sides]
+    chosen = [(side, *fastest(places, row, side)) for side in row.sides]
     lines = {side.name: results.line(row, side, variant, tried) for side, variant, tried in chosen}
     for turn in range(rounds):
         for side, variant, _ in chosen:
@@ -195,7 +197,7 @@ def assemble_judge(places):
     os.rename(unfinished, places.judge)
 
 
-def make_seeing_model(places, model):
+def make_vlm(places, model):
     if pathlib.Path(model.folder).exists():
         return
     say(f"{model.title}: random weights")
@@ -234,9 +236,9 @@ def main():
         convert_models(places)
     if any(row.name.startswith("judge") for row in wanted):
         assemble_judge(places)
-    for model in places.seeing_models:
+    for model in places.vlms:
         if any(model.folder in row.needs for row in wanted):
-            make_seeing_model(places, model)
+            make_vlm(places, model)
     for row in wanted:
         missing = [file for file in row.needs if not pathlib.Path(file).exists()]
         if missing:

@@ -52,7 +52,7 @@ def say(text):
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
-def dialogues(count, words=None, same=False):
+def conversations(count, words=None, same=False):
     """LLaVA's dialogues about pictures, without the pictures; `words`: answers of so many at most."""
     folder = pathlib.Path(os.environ["COMD_DATA_DIR"]) / "llava_text"
 
@@ -89,11 +89,11 @@ class Training(launcher.Run):
         if model:
             data = self.folder / "dialogues.json"
             data.write_text(json.dumps(records))
-            stage1 = f"instructions: {data}\n  images: {self.folder}\n  conversations: {data}"
+            datasets = f"instructions: {data}\n  images: {self.folder}\n  conversations: {data}"
             models = f"path: {model}, conversation: chatml"
         else:
             data = TOP / "runs/shapes-data"
-            stage1 = (
+            datasets = (
                 f"instructions: {data}/instructions.json\n  instructions_limit: 8\n"
                 f"  images: {data}/images\n  captions: {data}/captions.json\n"
                 f"  captions_limit: 320"
@@ -107,7 +107,7 @@ models:
   teacher: {{ {models} }}
   student: {{ {models} }}
 data:
-  {stage1}
+  {datasets}
 method: {{ iterations: 0 }}
 pretrain: {{ {recipe} }}
 """)
@@ -190,7 +190,7 @@ pretrain: {{ {recipe} }}
         self.watcher.join()
 
 
-WORLD = dict(
+SHAPES_RECIPE = dict(
     batch=16, learning_rate="2e-3", epochs=10, virtual_ranks=8, checkpoint_every=20, trainable="all"
 )
 
@@ -198,13 +198,13 @@ WORLD = dict(
 def histories(options, folder):
     """200 steps with a different history for every number of workers."""
     found = {}
-    with Training(options, f"{folder}/plain", WORLD).begin(1) as training:
+    with Training(options, f"{folder}/plain", SHAPES_RECIPE).begin(1) as training:
         found["1, undisturbed"] = training.weights()
         steps = training.steps()
     for workers in (1, 2, 3, 5, 8):
         draw = random.Random(f"{options.seed} {workers}")
         done = []
-        with Training(options, f"{folder}/{workers}", WORLD).begin(workers) as training:
+        with Training(options, f"{folder}/{workers}", SHAPES_RECIPE).begin(workers) as training:
             for step in range(12, steps - 12, 12):
                 training.wait(step)
                 if not training.is_running():
@@ -228,19 +228,21 @@ def histories(options, folder):
             found[f"{workers}, {', '.join(f'{done.count(w)} {w}' for w in sorted(set(done)))}"] = (
                 training.weights()
             )
-            backs = len(training.logged("is lost, going on from"))
-        say(f"{workers} workers: {done}; {backs} times back")
+            rollbacks = len(training.logged("is lost, going on from"))
+        say(f"{workers} workers: {done}; {rollbacks} times back")
     return {"steps": steps, "weights": found, "values": len(set(found.values()))}
 
 
 def resume(options, folder):
     """Stopped after half of the steps, then gone on with by another number of workers."""
     found = {}
-    with Training(options, f"{folder}/plain", WORLD).begin(2) as training:
+    with Training(options, f"{folder}/plain", SHAPES_RECIPE).begin(2) as training:
         found["2"] = training.weights()
         steps = training.steps()
     for before, after in ((1, 3), (3, 2), (4, 1)):
-        with Training(options, f"{folder}/{before}-{after}", WORLD).begin(before) as training:
+        with Training(options, f"{folder}/{before}-{after}", SHAPES_RECIPE).begin(
+            before
+        ) as training:
             training.wait(steps // 2)
             training.stop()
             found[f"{before}, then {after}"] = training.begin(after).weights()
@@ -249,8 +251,8 @@ def resume(options, folder):
 
 def curves(options, folder):
     """Every loss of 200 steps, of 1, 2 and 3 workers, and of PyTorch."""
-    records = dialogues(160)
-    found, backs = {}, {}
+    records = conversations(160)
+    found, rollbacks = {}, {}
     for workers in (1, 2, 3):
         with Training(options, f"{folder}/{workers}", recipe(4, 200, 160, checkpoint_every=20),
                       options.model, records).begin(workers) as training:  # fmt: skip
@@ -263,7 +265,7 @@ def curves(options, folder):
                 training.start_worker(name)
             weights = training.weights()
             found[workers] = (training.losses(), weights)
-            backs[workers] = len(training.logged("is lost, going on from"))
+            rollbacks[workers] = len(training.logged("is lost, going on from"))
             say(f"{workers} workers: {len(found[workers][0])} steps, {weights}")
         run = training.dir
     steps = pathlib.Path(folder) / "steps.jsonl"
@@ -275,7 +277,7 @@ def curves(options, folder):
         [python, str(TOP / "Benchmarks/peers/torch_curve.py"), "--model", options.model,
          "--steps", str(steps), "--out", f"{folder}/torch.jsonl"],
         stdout=subprocess.PIPE, text=True)  # fmt: skip
-    return {"curves": len({str(losses) for losses, _ in found.values()}), "back": backs,
+    return {"curves": len({str(losses) for losses, _ in found.values()}), "back": rollbacks,
             "weights": sorted({weights for _, weights in found.values()}),
             "pytorch": json.loads(peer.stdout), "within": peer.returncode == 0}  # fmt: skip
 
@@ -306,7 +308,7 @@ def pair(options, folder):
 
     With one keeper of each segment, too: with two, both workers make every update.
     """
-    records = dialogues(64, words=options.words, same=True)
+    records = conversations(64, words=options.words, same=True)
     sides = {"one": (1, 2), "two": (2, 2), "two, one keeper": (2, 1)}
     taken = {side: [] for side in sides}
     for turn in range(options.rounds):
@@ -330,7 +332,7 @@ def pair(options, folder):
 
 def checkpoint(options, folder):
     """All of the time of steps with a checkpoint every so many steps, over the same steps without."""
-    records = dialogues(64, words=48, same=True)
+    records = conversations(64, words=48, same=True)
     every, count = 10, 20
     taken = {NEVER: [], every: []}
     for turn in range(options.rounds):
@@ -350,7 +352,7 @@ def checkpoint(options, folder):
 
 def kill(options, folder):
     """A worker is killed in the middle of a step; its loss is noticed; the step is done again."""
-    records = dialogues(64, words=48, same=True)
+    records = conversations(64, words=48, same=True)
     found = []
     with Training(options, folder, recipe(8, 80, 64), options.model, records).begin(3) as training:
         training.wait(6)
@@ -374,10 +376,10 @@ def kill(options, folder):
             )
             training.start_worker(name)
         fences = training.logged("is void")
-        backs = training.logged("is lost, going on from")
+        rollbacks = training.logged("is lost, going on from")
     return {"step": spread([f[0] for f in found]), "to next commit": spread([f[1] for f in found]),
             "step afterwards": spread([f[2] for f in found]), "fences": len(fences),
-            "back": len(backs)}  # fmt: skip
+            "back": len(rollbacks)}  # fmt: skip
 
 
 def goodput(options, folder):
@@ -387,7 +389,7 @@ def goodput(options, folder):
     as it was. Two virtual ranks for each worker: with one, who takes over the lost one's has twice
     as much to do as the others.
     """
-    records = dialogues(160, words=48)
+    records = conversations(160, words=48)
     turns, kills = options.turns, 0
     taken = {"undisturbed": [], "disturbed": []}  # (steps, seconds) of each turn
     with Training(options, folder, recipe(8, 8000, 160), options.model, records).begin(
@@ -414,7 +416,7 @@ def goodput(options, folder):
                     f"{kind}: {steps - first} steps, {(steps - first) / (last - begun):.4f} a second"
                 )
         fences = len(training.logged("is void"))
-        backs = len(training.logged("is lost, going on from"))
+        rollbacks = len(training.logged("is lost, going on from"))
     time.sleep(10)
     rates = {
         kind: sum(s for s, _ in found) / sum(t for _, t in found) for kind, found in taken.items()
@@ -425,7 +427,7 @@ def goodput(options, folder):
     ]
     return {kind: round(rate, 4) for kind, rate in rates.items()} | {
         "goodput": round(rates["disturbed"] / rates["undisturbed"], 4), "turns": spread(each),
-        "kills": kills, "fences": fences, "back": backs,
+        "kills": kills, "fences": fences, "back": rollbacks,
         "seconds for a GiB of new memory": round(new_memory(1 << 30), 2)}  # fmt: skip
 
 
@@ -440,7 +442,7 @@ def new_memory(size):
 
 def memory(options, folder):
     """Resident memory of each of four workers, with two copies of the moments and with four."""
-    records = dialogues(64, words=24, same=True)
+    records = conversations(64, words=24, same=True)
     found = {}
     for replication in (2, 0):
         with Training(options, f"{folder}/{replication}",

@@ -20,13 +20,13 @@ TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "scripts"))
 import chaos  # noqa: E402
 import launcher  # noqa: E402
-from blobs import SENDER, TAKER, in_node  # noqa: E402
+from blobs import RECEIVER, SENDER, in_node  # noqa: E402
 
-DESK = 0
+LEADER = 0
 PORT = 7790
 
 
-def hinder(network, node, options):
+def throttle(network, node, options):
     launcher.call("tc", "-n", network.name(node), "qdisc", "add", "dev", "eth0", "root", "tbf", "rate",
                f"{options.mbit}mbit", "burst", "64kb", "latency", "200ms")  # fmt: skip
     network.disturb(node, "up", late=options.milliseconds / 2000)
@@ -45,14 +45,14 @@ def plain(network, options, count):
     ]
     for sender in senders:
         sender.stdout.readline()
-    takers = [
+    receivers = [
         subprocess.Popen(
             in_node(
                 network,
                 node % options.workers + 1,
                 sys.executable,
                 "-c",
-                TAKER,
+                RECEIVER,
                 network.address(node),
             ),
             stdout=subprocess.PIPE,
@@ -60,7 +60,7 @@ def plain(network, options, count):
         )
         for node in members
     ]
-    rates = [float(taker.communicate(timeout=600)[0]) for taker in takers]
+    rates = [float(receiver.communicate(timeout=600)[0]) for receiver in receivers]
     for sender in senders:
         sender.wait(60)
     return rates
@@ -78,8 +78,8 @@ def all_reduce(network, options):
         options.wire,
     ]
     runs = ["--runs", str(options.runs), "--json", "--listen", f"tcp://0.0.0.0:{PORT}"]
-    desk = subprocess.Popen(
-        in_node(network, DESK, options.comd, *words, *runs), stdout=subprocess.PIPE, text=True
+    leader = subprocess.Popen(
+        in_node(network, LEADER, options.comd, *words, *runs), stdout=subprocess.PIPE, text=True
     )
     members = [
         subprocess.Popen(
@@ -94,15 +94,15 @@ def all_reduce(network, options):
                 "--member",
                 str(node - 1),
                 "--join",
-                f"tcp://{network.address(DESK)}:{PORT}",
+                f"tcp://{network.address(LEADER)}:{PORT}",
             )
         )
         for node in range(1, options.workers + 1)
     ]
     try:
-        return json.loads(desk.communicate(timeout=900)[0].splitlines()[-1])
+        return json.loads(leader.communicate(timeout=900)[0].splitlines()[-1])
     finally:
-        for process in [desk, *members]:
+        for process in [leader, *members]:
             process.kill()
             process.wait()
 
@@ -123,7 +123,7 @@ def main():
         if not network.relay or not network.has_tbf:
             raise SystemExit("wan: this machine has no TAP devices or no tbf")
         for node in range(1, options.workers + 1):
-            hinder(network, node, options)
+            throttle(network, node, options)
         sent = (options.mib << 20) * 2 * (options.workers - 1) / options.workers
         if options.wire == "bf16":
             sent /= 2

@@ -492,7 +492,7 @@ def make_clock_library(place):
     return library
 
 
-def say_what_is_left_out(network, clock_library):
+def report_skipped_faults(network, clock_library):
     for there, tool, faults in (
         (network.relay, "/dev/net/tun for relay.py", "packets lost, late, doubled and swapped"),
         (network.has_tbf, "tc with tbf", "slow links"),
@@ -575,7 +575,7 @@ def main():
     try:
         network.open()
         clock_library = make_clock_library(place)
-        say_what_is_left_out(network, clock_library)
+        report_skipped_faults(network, clock_library)
         good = runs(options, network, clock_library, place, counts)
     finally:
         frames = network.close()

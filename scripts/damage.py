@@ -42,7 +42,7 @@ import damages.data
 import damages.files
 import damages.models  # noqa: F401 (importing these modules fills KINDS)
 import launcher
-from damages.world import KINDS, MODELS, STAGE_1, World
+from damages.world import KINDS, MODELS, PRETRAINING_FILES, World
 from launcher import TOP
 
 # A run that takes so many times as long as the undamaged one, and as many seconds, will not end.
@@ -85,23 +85,23 @@ def make_inputs(comd, place):
     writer.writerow(["image", "caption"])
     writer.writerows([record["image"], record["caption"]] for record in captions)
     (data / "captions.csv").write_text(table.getvalue(), newline="")
-    dialogues = [
+    conversations = [
         {"id": record["image"], "image": record["image"], "conversations": [
             {"from": "human", "value": "<image>\nwhat can be seen here ?"},
             {"from": "gpt", "value": record["caption"]}]}
         for record in captions
     ]  # fmt: skip
-    (data / "dialogues.json").write_text(json.dumps(dialogues, indent=0))
+    (data / "dialogues.json").write_text(json.dumps(conversations, indent=0))
     for model in MODELS:
         shutil.copytree(TOP / "Models/shapes" / model, place / model)
     shutil.copytree(TOP / "Examples/shapes/prompts", place / "prompts")
 
 
-def copy_inputs(inputs, folder, stage_1):
+def copy_inputs(inputs, folder, pretraining_file):
     """A run's own inputs, with one form of stage 1's."""
-    others = {name for name in STAGE_1 if name != stage_1}
+    others = {name for name in PRETRAINING_FILES if name != pretraining_file}
     shutil.copytree(inputs, folder, ignore=lambda _, names: others.intersection(names))
-    settings = SETTINGS.format(key=STAGE_1[stage_1], file=stage_1)
+    settings = SETTINGS.format(key=PRETRAINING_FILES[pretraining_file], file=pretraining_file)
     (folder / "cluster.yaml").write_text(settings)
 
 
@@ -158,16 +158,18 @@ class DamagedRun(launcher.Run):
             return None
 
 
-def learned(report):
+def trained_amounts(report):
     """How much each phase had to learn from; None where it learned nothing."""
     if not report:
         return {}
-    first, (turn, *_) = report["pretraining"] or {}, report["iterations"] or [{}]
-    tuning, assessment = turn.get("tuning", {}), turn.get("assessment", {})
-    score = turn.get("evaluation") or {}
+    first, (iteration, *_) = report["pretraining"] or {}, report["iterations"] or [{}]
+    finetuning, assessment = iteration.get("tuning", {}), iteration.get("assessment", {})
+    score = iteration.get("evaluation") or {}
     return {
         "stage 1": first.get("loss_last") and first["steps"] and first["pairs"],
-        "tuning": tuning.get("loss_last") and tuning["steps"] and tuning["instructions"],
+        "tuning": finetuning.get("loss_last")
+        and finetuning["steps"]
+        and finetuning["instructions"],
         "judging": assessment.get("judged") and assessment["instructions"],
         "evaluation": score.get("items"),
     }
@@ -203,7 +205,7 @@ def judge(run, damage, usual):
     named = names(damage, complaints(run), report)
     if run.code:
         return "REFUSED" if harmless else None if named else "UNNAMED"
-    now, then = learned(report), learned(usual.report())
+    now, then = trained_amounts(report), trained_amounts(usual.report())
     if not all(now.values()):
         return "EMPTY"
     if damage.expected == "same" and report["student"] != usual.report()["student"]:
@@ -221,20 +223,23 @@ class Trial:
         self.options, self.place = options, place
         self.inputs = place / "inputs"
         make_inputs(options.comd, self.inputs)
-        self.usual = {stage_1: self.undamaged(stage_1) for stage_1 in STAGE_1}
+        self.usual = {
+            pretraining_file: self.undamaged(pretraining_file)
+            for pretraining_file in PRETRAINING_FILES
+        }
         self.usual_seconds = max(run.seconds for run in self.usual.values())
         self.limit = max(PATIENCE_SECONDS, PATIENCE * self.usual_seconds)
         self.verdicts = collections.defaultdict(collections.Counter)
         self.slowest = collections.Counter()
 
-    def undamaged(self, stage_1):
-        folder = self.place / f"undamaged-{stage_1}"
-        copy_inputs(self.inputs, folder, stage_1)
+    def undamaged(self, pretraining_file):
+        folder = self.place / f"undamaged-{pretraining_file}"
+        copy_inputs(self.inputs, folder, pretraining_file)
         run = DamagedRun(self.options.comd, folder, 300)
-        if run.code != 0 or not all(learned(run.report()).values()):
+        if run.code != 0 or not all(trained_amounts(run.report()).values()):
             raise SystemExit(
-                f"damage: the undamaged run with {stage_1} went wrong, exit code {run.code}, "
-                f"{learned(run.report())}:\n{run.text[-3000:]}"
+                f"damage: the undamaged run with {pretraining_file} went wrong, exit code {run.code}, "
+                f"{trained_amounts(run.report())}:\n{run.text[-3000:]}"
             )
         return run
 
@@ -242,12 +247,12 @@ class Trial:
         """One damaged run. A line that tells what was wrong with it; None if nothing was."""
         name = self.options.kind or list(KINDS)[seed % len(KINDS)]
         chance = random.Random(f"{name} {seed}")
-        stage_1 = chance.choice(list(STAGE_1))
+        pretraining_file = chance.choice(list(PRETRAINING_FILES))
         folder = self.place / f"{seed}-{name}"
-        copy_inputs(self.inputs, folder, stage_1)
-        damage = KINDS[name](World(folder, stage_1, chance))
+        copy_inputs(self.inputs, folder, pretraining_file)
+        damage = KINDS[name](World(folder, pretraining_file, chance))
         run = DamagedRun(self.options.comd, folder, self.limit, damage, self.usual_seconds)
-        verdict = judge(run, damage, self.usual[stage_1])
+        verdict = judge(run, damage, self.usual[pretraining_file])
         self.verdicts[name][verdict] += 1
         self.slowest[name] = max(self.slowest[name], run.seconds)
         if self.options.keep:

@@ -27,7 +27,7 @@ from launcher import TOP, RunError
 
 MODEL = "SmolLM2-135M-Instruct.Q4_1.gguf"
 RUN_SECONDS_MAX = 1200
-QUESTIONS = [
+INSTRUCTIONS = [
     "How many legs does a horse have?",
     "Which is larger, the sun or the moon?",
     "Name three colours of the rainbow.",
@@ -55,7 +55,7 @@ def begin(run, options, settings, scores="preference"):
     """Starts a run from an example's config, with this script's models and instructions."""
     images, instructions = run.folder / "images", run.folder / "instructions.json"
     images.mkdir()
-    instructions.write_text(json.dumps([{"question": question} for question in QUESTIONS]))
+    instructions.write_text(json.dumps([{"question": question} for question in INSTRUCTIONS]))
     places = {
         "models/teacher.gguf": options.gguf,
         "models/teacher": options.model,

@@ -17,10 +17,10 @@ import os
 import pathlib
 import sys
 
-FORMS = {b"\xff\xd8": "jpg", b"\x89PNG": "png", b"RIFF": "webp", b"GIF8": "gif"}
+SUFFIXES = {b"\xff\xd8": "jpg", b"\x89PNG": "png", b"RIFF": "webp", b"GIF8": "gif"}
 
 
-def pictures(value):
+def images_in(value):
     """The pictures in a cell: a list of their bytes, or nothing."""
     values = value if isinstance(value, list) else [value]
     found = []
@@ -35,8 +35,8 @@ def pictures(value):
 
 
 def save(content, folder, number, place):
-    form = next((name for start, name in FORMS.items() if content.startswith(start)), "img")
-    name = f"{number // 1000:05}/{number:08}-{place}.{form}"
+    suffix = next((name for start, name in SUFFIXES.items() if content.startswith(start)), "img")
+    name = f"{number // 1000:05}/{number:08}-{place}.{suffix}"
     path = folder / name
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(content)
@@ -57,7 +57,7 @@ def record(row, folder, number):
     """A row as comd reads it."""
     written, images = {}, []
     for column, value in row.items():
-        if found := pictures(value):
+        if found := images_in(value):
             images += [
                 save(content, folder, number, len(images) + place)
                 for place, content in enumerate(found)

@@ -48,7 +48,7 @@ pretrain: {{ batch: 4, learning_rate: 2e-3, virtual_ranks: 4, epochs: {epochs}, 
 tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 4, checkpoint_every: 50 }}
 """
 # What a stranger begins and does not finish: ZeroMQ's greeting, a request over HTTP, neither.
-BEGINNINGS = [
+PARTIAL_MESSAGES = [
     b"",
     b"\xff\0\0\0\0\0\0\0\x01\x7f",
     b"\xff\0\0\0\0\0\0\0\x01\x7f\x03\0CURVE" + bytes(45) + b"\x04\xff",
@@ -119,7 +119,7 @@ def children(parent):
             yield from children(int(child))
 
 
-class Stranger(threading.Thread):
+class Attacker(threading.Thread):
     """Holds up to `held` connections to one port, and opens new ones all the time."""
 
     def __init__(self, port, held):
@@ -133,7 +133,7 @@ class Stranger(threading.Thread):
             connection.settimeout(0.5)
             try:
                 connection.connect(("127.0.0.1", self.port))
-                connection.sendall(chance.choice(BEGINNINGS))
+                connection.sendall(chance.choice(PARTIAL_MESSAGES))
                 self.opened += 1
             except OSError:
                 time.sleep(0.001)
@@ -165,35 +165,35 @@ def connections(run, dashboard_port, options):
     run.wait_for_log("coordinator", "w2#")
     run.wait_for_log("serve", "http://")
     # The page is a process of its own, which may listen later than a worker joins.
-    answers(dashboard_port, run, "coordinator")
+    wait_for_response(dashboard_port, run, "coordinator")
     ports = listening_ports(run)
     if len(ports) < 8:
         fail(f"only {len(ports)} ports are found: {ports}")
-    strangers = [Stranger(port, held=options.connections) for port in ports]
-    for stranger in strangers:
-        stranger.start()
+    attackers = [Attacker(port, held=options.connections) for port in ports]
+    for attacker in attackers:
+        attacker.start()
     time.sleep(ATTACK_SECONDS / 4)
     run.start_worker("w4", prefix=limited(OPEN_FILES_MAX))
     begun = time.monotonic()
     run.wait_for_log("coordinator", "w4#", timeout=30)
     joined = time.monotonic() - begun
     time.sleep(max(0, ATTACK_SECONDS * 3 / 4 - joined))
-    for stranger in strangers:
-        stranger.is_over = True
-    for stranger in strangers:
-        stranger.join()
+    for attacker in attackers:
+        attacker.is_over = True
+    for attacker in attackers:
+        attacker.join()
     for port, owner in ports.items():
         if owner == "serve" or port == dashboard_port:
-            answers(port, run, owner)
+            wait_for_response(port, run, owner)
     run.kill("serve")
-    opened = sum(stranger.opened for stranger in strangers)
+    opened = sum(attacker.opened for attacker in attackers)
     return (
         student_of(run),
         f"{opened} connections to {len(ports)} ports; a new worker got in after {joined:.1f} s",
     )
 
 
-def answers(port, run, owner):
+def wait_for_response(port, run, owner):
     """A server answers soon after the strangers have gone, unless its run has ended well."""
     end = time.monotonic() + 20
     while True:

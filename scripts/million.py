@@ -104,11 +104,11 @@ def main():
         first = fill(copy / "run.sqlite", chosen.questions)
         size = (copy / "run.sqlite").stat().st_size
         print(f"{chosen.questions:,} made-up questions, a database of {size >> 20} MiB")
-        page = subprocess.Popen(
+        dashboard = subprocess.Popen(
             [chosen.comd, "dashboard", "--dir", folder], stdout=subprocess.PIPE, text=True
         )
         try:
-            address = page.stdout.readline().split("/#")[0]
+            address = dashboard.stdout.readline().split("/#")[0]
             for name, make in views(first, chosen.questions).items():
                 times = []
                 for _ in range(chosen.times):
@@ -120,8 +120,8 @@ def main():
                     f"{name:28}{statistics.median(times):8.1f} ms at the median {max(times):8.1f} at most"
                 )
         finally:
-            page.terminate()
-            page.wait(10)
+            dashboard.terminate()
+            dashboard.wait(10)
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ from safetensors.torch import load_file
 TOP = pathlib.Path(__file__).resolve().parent.parent
 FIXTURES = TOP / "Tests/Fixtures/Transformer"
 NAMES = ["qwen3", "smolvlm", "gemma3-vision", "internvl", "qwen3-vl"]
-QUESTION, TOKENS = "What is in this picture?", 12
+PROMPT, TOKENS = "What is in this picture?", 12
 
 
 def output(*command):
@@ -58,12 +58,12 @@ def load(folder, image):
     model = getattr(transformers, config.architectures[0]).from_pretrained(
         folder, dtype=torch.float32
     )
-    processor, content = transformers.AutoProcessor.from_pretrained(folder), QUESTION
+    processor, content = transformers.AutoProcessor.from_pretrained(folder), PROMPT
     if hasattr(config, "vision_config"):
         processor.image_processor = transformers.AutoImageProcessor.from_pretrained(
             folder, backend="pil"
         )
-        content = [{"type": "image", "path": str(image)}, {"type": "text", "text": QUESTION}]
+        content = [{"type": "image", "path": str(image)}, {"type": "text", "text": PROMPT}]
     more = {"enable_thinking": False} if "enable_thinking" in processor.chat_template else {}
     return model, processor.apply_chat_template(
         [{"role": "user", "content": content}],
@@ -120,7 +120,7 @@ def wait_for(url, process):
 
 
 def llama_tokens(server, image):
-    content = [{"type": "text", "text": QUESTION}]
+    content = [{"type": "text", "text": PROMPT}]
     if image:
         url = "data:image/png;base64," + base64.b64encode(image.read_bytes()).decode()
         content.insert(0, {"type": "image_url", "image_url": {"url": url}})
@@ -191,7 +191,7 @@ def compare(comd, llama, folder, image, work):
         "--model",
         folder,
         "--prompt",
-        QUESTION,
+        PROMPT,
         "--max-tokens",
         TOKENS,
         "--json",

@@ -17,35 +17,35 @@ import openai
 TOP = pathlib.Path(__file__).resolve().parent.parent
 
 
-def ask(client, picture=None, **options):
+def ask(client, image=None, **options):
     content = [{"type": "text", "text": "how many objects are there ?"}]
-    if picture:
-        url = "data:image/png;base64," + base64.b64encode(picture).decode()
+    if image:
+        url = "data:image/png;base64," + base64.b64encode(image).decode()
         content.insert(0, {"type": "image_url", "image_url": {"url": url}})
     return client.chat.completions.create(
         model=client.models.list().data[0].id, max_tokens=8, temperature=0,
         messages=[{"role": "user", "content": content}], **options)  # fmt: skip
 
 
-def check(what, is_right):
-    print(f"{'right' if is_right else 'WRONG'}  {what}", flush=True)
-    return is_right
+def check(what, passed):
+    print(f"{'right' if passed else 'WRONG'}  {what}", flush=True)
+    return passed
 
 
-def try_all(client, picture):
-    whole = ask(client, picture)
+def try_all(client, image):
+    whole = ask(client, image)
     answer = whole.choices[0].message.content
     parts = [
         part.choices[0].delta.content or ""
-        for part in ask(client, picture, stream=True)
+        for part in ask(client, image, stream=True)
         if part.choices
     ]
-    chances = ask(client, picture, logprobs=True, top_logprobs=3).choices[0].logprobs.content
+    top = ask(client, image, logprobs=True, top_logprobs=3).choices[0].logprobs.content
     yield check(f"a question about a picture is answered: {answer!r}", bool(answer))
     yield check("its tokens are counted", whole.usage.completion_tokens > 0)
     yield check("a question without a picture is answered", bool(ask(client).choices))
     yield check("a stream has the same answer", "".join(parts) == answer)
-    yield check("probabilities come with the tokens", len(chances[0].top_logprobs) == 3)
+    yield check("probabilities come with the tokens", len(top[0].top_logprobs) == 3)
     tool = {"type": "function", "function": {"name": "f", "parameters": {"type": "object"}}}
     for name, options in {"two answers": {"n": 2}, "a tool": {"tools": [tool]}}.items():
         try:
@@ -62,7 +62,7 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         subprocess.run([comd, "shapes", "sample", "--count", "1", "--questions", "1", "--captions",
                         "1", "--evaluation", "1", "--out", folder], check=True)  # fmt: skip
-        picture = next(pathlib.Path(folder, "images").iterdir()).read_bytes()
+        image = next(pathlib.Path(folder, "images").iterdir()).read_bytes()
     server = subprocess.Popen(
         [comd, "serve", TOP / "Models/shapes/teacher", "--port", "0", "--conversation", "plain"],
         stderr=subprocess.PIPE,
@@ -73,7 +73,7 @@ def main():
         client = openai.OpenAI(
             base_url=address.removesuffix("/v1") + "/v1", api_key="none", timeout=60, max_retries=0
         )
-        good = all(list(try_all(client, picture)))
+        good = all(list(try_all(client, image)))
     finally:
         server.terminate()
         server.wait(30)

@@ -157,7 +157,7 @@ def documented_ports(site):
     return undisturbed(site)
 
 
-def two_cut_off(site):
+def partitioned(site):
     """w1 and w2 reach the coordinator and w3, but not each other."""
     site.network.blackhole(1, 2, "add")
     for node in (1, 2, 3):
@@ -277,7 +277,7 @@ SITUATIONS = {
     "name resolvable only after 10 s": late_name,
     "IPv6 only": ipv6_only,
     "only the documented ports open": documented_ports,
-    "two workers cut from each other": two_cut_off,
+    "two workers cut from each other": partitioned,
     "worker revoked without a coordinator": revoked,
     "worker admitted to a live run": admitted,
     "pause and restart": paused,

@@ -37,7 +37,7 @@ def tap(name):
     return file
 
 
-class Way:
+class Direction:
     """One direction of one node's link."""
 
     def __init__(self, out):
@@ -55,8 +55,8 @@ class Relay:
         self.counts = dict.fromkeys(("passed", "lost", "late", "doubled", "swapped"), 0)
         for node in range(nodes):
             near, far = tap(f"near{node}"), tap(f"far{node}")
-            self.inputs[near] = self.ways[node, "up"] = Way(far)
-            self.inputs[far] = self.ways[node, "down"] = Way(near)
+            self.inputs[near] = self.ways[node, "up"] = Direction(far)
+            self.inputs[far] = self.ways[node, "down"] = Direction(near)
 
     def order(self, line):
         """Takes in a line of the standard input."""

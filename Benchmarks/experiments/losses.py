@@ -44,8 +44,8 @@ FIRST_ANSWERS = """
 
 @dataclasses.dataclass(frozen=True)
 class Answer:
-    picture: pathlib.Path
-    question: tuple  # tokens, with the end token
+    image: pathlib.Path
+    prompt: tuple  # tokens, with the end token
     tokens: tuple  # likewise
 
 
@@ -57,10 +57,10 @@ def concatenated(lists):
     return [item for items in lists for item in items]
 
 
-def by_picture(answers):
+def by_image(answers):
     groups = collections.defaultdict(list)
     for answer in answers:
-        groups[answer.picture].append(answer)
+        groups[answer.image].append(answer)
     return list(groups.values())
 
 
@@ -75,7 +75,7 @@ class Model:
         self.processor = transformers.AutoImageProcessor.from_pretrained(folder)
         self.features = {}
 
-    def pictures(self, paths):
+    def images(self, paths):
         """(pictures, patches, width)"""
         if new := [path for path in dict.fromkeys(paths) if path not in self.features]:
             pixels = self.processor(
@@ -90,17 +90,17 @@ class Model:
         )
 
     def embedded(self, paths, tokens):
-        return torch.cat([self.pictures(paths), self.llava.get_input_embeddings()(tokens)], 1)
+        return torch.cat([self.images(paths), self.llava.get_input_embeddings()(tokens)], 1)
 
     def logits(self, answers):
         """For each answer (its tokens, vocabulary). Those about one picture share a row of the batch, where
         each sees the picture and itself."""
-        groups, patches = by_picture(answers), self.llava.config.image_seq_length
+        groups, patches = by_image(answers), self.llava.config.image_seq_length
         rows, places = [], []
         for number, group in enumerate(groups):
             row = [(0, position, 0) for position in range(patches)]
             for branch, answer in enumerate(group, 1):
-                read = answer.question + answer.tokens[:-1]
+                read = answer.prompt + answer.tokens[:-1]
                 row += [(token, position, branch) for position, token in enumerate(read, patches)]
                 places += [
                     (number, place) for place in range(len(row) - len(answer.tokens), len(row))
@@ -109,9 +109,7 @@ class Model:
         tokens, positions, branches = pad_sequence(rows, batch_first=True).unbind(2)
         sees = ((branches[:, :, None] == branches[:, None]) | (branches[:, None] == 0)).tril()
         states = self.llava.model.language_model(
-            inputs_embeds=self.embedded(
-                [group[0].picture for group in groups], tokens[:, patches:]
-            ),
+            inputs_embeds=self.embedded([group[0].image for group in groups], tokens[:, patches:]),
             position_ids=positions,
             attention_mask=sees[:, None],
             use_cache=False,
@@ -125,7 +123,7 @@ class Model:
     @torch.no_grad()
     def all_logits(self, answers):
         found = {}
-        for groups in batches(by_picture(answers), 32):
+        for groups in batches(by_image(answers), 32):
             found |= self.logits(concatenated(groups))
         return found
 
@@ -134,11 +132,11 @@ class Model:
         """For each of the teacher's answers a sampled one of at most its length, where that differs."""
         alike, own = collections.defaultdict(list), {}
         for answer in answers:
-            alike[len(answer.question), math.ceil(math.log2(len(answer.tokens)))].append(answer)
+            alike[len(answer.prompt), math.ceil(math.log2(len(answer.tokens)))].append(answer)
         for group in alike.values():
-            questions = torch.tensor([answer.question for answer in group])
+            prompts = torch.tensor([answer.prompt for answer in group])
             written = self.llava.generate(
-                inputs_embeds=self.embedded([answer.picture for answer in group], questions),
+                inputs_embeds=self.embedded([answer.image for answer in group], prompts),
                 max_new_tokens=max(len(answer.tokens) for answer in group),
                 do_sample=True,
                 top_k=0,
@@ -187,11 +185,11 @@ def batch_loss(name, student, answers, own, fixed):
     return loss / sum(len(answer.tokens) for answer in answers)
 
 
-def train(name, student, teacher, answers, tune, epochs):
-    samples = by_picture(answers)
-    steps = epochs * math.ceil(len(samples) / tune["batch"])
+def train(name, student, teacher, answers, finetune, epochs):
+    samples = by_image(answers)
+    steps = epochs * math.ceil(len(samples) / finetune["batch"])
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
-    optimizer = torch.optim.AdamW(weights, tune["learning_rate"], weight_decay=0, fused=True)
+    optimizer = torch.optim.AdamW(weights, finetune["learning_rate"], weight_decay=0, fused=True)
     schedule = transformers.get_cosine_schedule_with_warmup(
         optimizer, math.ceil(0.03 * steps), steps
     )
@@ -204,7 +202,7 @@ def train(name, student, teacher, answers, tune, epochs):
             own = student.differing(answers)
             fixed = student.all_logits([*own, *own.values()])
         random.shuffle(samples)
-        for batch in batches(samples, tune["batch"]):
+        for batch in batches(samples, finetune["batch"]):
             batch_loss(name, student, concatenated(batch), own, fixed).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
             optimizer.step()
@@ -212,30 +210,30 @@ def train(name, student, teacher, answers, tune, epochs):
             optimizer.zero_grad()
 
 
-def accuracy(model, right):
+def accuracy(model, expected):
     """The share of the right answers that greedy decoding writes."""
-    logits = model.all_logits(right)
-    return sum(tuple(logits[answer].argmax(1).tolist()) == answer.tokens for answer in right) / len(
-        right
-    )
+    logits = model.all_logits(expected)
+    return sum(
+        tuple(logits[answer].argmax(1).tolist()) == answer.tokens for answer in expected
+    ) / len(expected)
 
 
 def read(trial, settings):
     """The teacher's answers to the first questions, and the right ones of the evaluation."""
     tokenizer = transformers.AutoTokenizer.from_pretrained(settings["models"]["teacher"]["path"])
 
-    def answer(picture, *texts):
+    def answer(image, *texts):
         tokens = (tokenizer.encode(text, add_special_tokens=False) for text in texts)
-        return Answer(picture, *((*some, tokenizer.eos_token_id) for some in tokens))
+        return Answer(image, *((*some, tokenizer.eos_token_id) for some in tokens))
 
     records = json.loads(pathlib.Path(settings["data"]["instructions"]).read_text())
-    pictures = {
+    images = {
         record["id"]: pathlib.Path(settings["data"]["images"], record["image"])
         for record in records
     }
     rows = sqlite3.connect(f"file:{trial}/run/run.sqlite?mode=ro", uri=True).execute(FIRST_ANSWERS)
     evaluation = pathlib.Path(settings["evaluate"][0]["path"])
-    return [answer(pictures[record], *texts) for record, *texts in rows], [
+    return [answer(images[record], *texts) for record, *texts in rows], [
         answer(evaluation.parent / item["image"], item["question"], item["answer"])
         for item in report.read(evaluation)
     ]
@@ -249,7 +247,7 @@ def main():
     chosen = parser.parse_args()
     torch.set_flush_denormal(True)
     settings = json.loads((chosen.trial / "settings.json").read_text())
-    answers, right = read(chosen.trial, settings)
+    answers, expected = read(chosen.trial, settings)
     teacher, seed = Model(settings["models"]["teacher"]["path"]), settings["method"]["seed"]
     for name in chosen.losses:
         line = {"loss": name, "epochs": chosen.epochs, "seed": seed}
@@ -260,7 +258,7 @@ def main():
         train(name, student, teacher, answers, settings["tune"], chosen.epochs)
         line |= {
             "minutes": round((time.process_time() - began) / 60, 1),
-            "accuracy": accuracy(student, right),
+            "accuracy": accuracy(student, expected),
         }
         with LINES.open("a") as file:
             print(json.dumps(line), file=file)

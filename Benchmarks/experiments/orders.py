@@ -31,10 +31,10 @@ def judged(trial):
     answers = {record["id"]: record["conversations"][1::2] for record in records}
     database = sqlite3.connect(f"file:{trial}/run/run.sqlite?mode=ro", uri=True)
     for record, turn, teacher, student, *scores in database.execute(JUDGED):
-        right = answers[record][turn]["value"]
-        if (teacher == right) != (student == right):
+        correct = answers[record][turn]["value"]
+        if (teacher == correct) != (student == correct):
             pairs = [scores[:2], scores[2:], [sum(scores[::2]) / 2, sum(scores[1::2]) / 2]]
-            yield [pair if teacher == right else pair[::-1] for pair in pairs]
+            yield [pair if teacher == correct else pair[::-1] for pair in pairs]
 
 
 def is_difficult(pair):
@@ -52,14 +52,14 @@ if __name__ == "__main__":
     trials = list(map(pathlib.Path, sys.argv[1:]))
     if not trials or not all((trial / "run/run.sqlite").exists() for trial in trials):
         sys.exit(__doc__)
-    questions = [scores for trial in trials for scores in judged(trial)]
+    instructions = [scores for trial in trials for scores in judged(trial)]
     print(
-        f"| % of {len(questions)} questions | the right answer scores higher | the question counts as difficult |"
+        f"| % of {len(instructions)} questions | the right answer scores higher | the question counts as difficult |"
     )
     print("|---|---|---|")
     for name, pairs in zip(
         ["the teacher's answer first", "the student's first", "both orders"],
-        zip(*questions, strict=True),
+        zip(*instructions, strict=True),
         strict=True,
     ):
         print(

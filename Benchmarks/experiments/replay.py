@@ -36,12 +36,12 @@ ANSWERS = """
     ORDER BY instructions.id"""
 
 
-def read_rounds(trial, settings):
+def read_iterations(trial, settings):
     """The teacher's answers to each round's new questions."""
     tokenizer = transformers.AutoTokenizer.from_pretrained(settings["models"]["teacher"]["path"])
     files = pathlib.Path(settings["data"]["images"]).rglob("*.png")
-    pictures = {hashlib.sha256(file.read_bytes()).digest(): file for file in files}
-    rounds = collections.defaultdict(list)
+    images = {hashlib.sha256(file.read_bytes()).digest(): file for file in files}
+    iterations = collections.defaultdict(list)
     for number, image, *texts in sqlite3.connect(
         f"file:{trial}/run/run.sqlite?mode=ro", uri=True
     ).execute(ANSWERS):
@@ -49,8 +49,8 @@ def read_rounds(trial, settings):
             (*tokenizer.encode(text, add_special_tokens=False), tokenizer.eos_token_id)
             for text in texts
         )
-        rounds[number].append(losses.Answer(pictures[image], *tokens))
-    return [rounds[number] for number in sorted(rounds)]
+        iterations[number].append(losses.Answer(images[image], *tokens))
+    return [iterations[number] for number in sorted(iterations)]
 
 
 def replayed(way, student, earlier):
@@ -64,26 +64,26 @@ def replayed(way, student, earlier):
     return earlier
 
 
-def train(way, student, rounds, tune, epochs):
+def train(way, student, iterations, finetune, epochs):
     """The number of steps."""
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
-    so_far = [losses.concatenated(rounds[:number]) for number in range(len(rounds) + 1)]
+    so_far = [losses.concatenated(iterations[:number]) for number in range(len(iterations) + 1)]
     steps = [
-        epochs * math.ceil(len(losses.by_picture(answers)) / tune["batch"])
+        epochs * math.ceil(len(losses.by_image(answers)) / finetune["batch"])
         for answers in so_far[1:]
     ]
-    for earlier, new, count in zip(so_far, rounds, steps, strict=False):
+    for earlier, new, count in zip(so_far, iterations, steps, strict=False):
         if way != "one-course" or not earlier:
             length = sum(steps) if way == "one-course" else count
             optimizer = torch.optim.AdamW(
-                weights, tune["learning_rate"], weight_decay=0, fused=True
+                weights, finetune["learning_rate"], weight_decay=0, fused=True
             )
             schedule = transformers.get_cosine_schedule_with_warmup(
                 optimizer, math.ceil(0.03 * length), length
             )
-        samples, batches = losses.by_picture(replayed(way, student, earlier) + new), []
+        samples, batches = losses.by_image(replayed(way, student, earlier) + new), []
         while len(batches) < count:
-            batches += losses.batches(random.sample(samples, len(samples)), tune["batch"])
+            batches += losses.batches(random.sample(samples, len(samples)), finetune["batch"])
         for batch in batches[:count]:
             losses.batch_loss("text", student, losses.concatenated(batch), {}, {}).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
@@ -106,12 +106,12 @@ def main():
     chosen = parser.parse_args()
     torch.set_flush_denormal(True)
     settings = json.loads((chosen.trial / "settings.json").read_text())
-    rounds, (_, right), features = (
-        read_rounds(chosen.trial, settings),
+    iterations, (_, expected), features = (
+        read_iterations(chosen.trial, settings),
         losses.read(chosen.trial, settings),
         {},
     )
-    print("new questions by round:", *map(len, rounds))
+    print("new questions by round:", *map(len, iterations))
     for seed, way in ((seed, way) for seed in chosen.seeds for way in chosen.ways):
         line = {"way": way, "epochs": chosen.epochs, "seed": seed}
         if any(line.items() <= done.items() for done in report.read(LINES)):
@@ -119,10 +119,10 @@ def main():
         transformers.set_seed(seed)
         student, began = losses.Model(chosen.trial / "run/students/0"), time.process_time()
         student.features = features
-        line["steps"] = train(way, student, rounds, settings["tune"], chosen.epochs)
+        line["steps"] = train(way, student, iterations, settings["tune"], chosen.epochs)
         line |= {
             "minutes": round((time.process_time() - began) / 60, 1),
-            "accuracy": losses.accuracy(student, right),
+            "accuracy": losses.accuracy(student, expected),
         }
         with LINES.open("a") as file:
             print(json.dumps(line), file=file)

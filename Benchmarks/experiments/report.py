@@ -26,7 +26,7 @@ MARKS = re.compile(r"(<!-- trials ([\w-]+): ([^\n]+) -->\n)(?:(?!<!--).)*(<!-- e
 STUDENT_T = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228]
 NORMAL = 1.96
 # Those of Okabe and Ito's, made for the colour-blind, that have a contrast of 3 on white and on black.
-COLOURS = ["#0072b2", "#d55e00", "#009e73", "#cc79a7"]
+COLORS = ["#0072b2", "#d55e00", "#009e73", "#cc79a7"]
 # Of the first four arms, the next four, and so on.
 DASHES = ["none", "8 4", "2 4"]
 WIDTH, LEFT, UPPER, LABEL_GAP = 800, 48, 52, 18
@@ -40,21 +40,21 @@ class Arm:
     steps: float
     minutes: float
     reused: float
-    rounds: list  # mean, lower and upper end of the interval; the first is before any round
+    iterations: list  # mean, lower and upper end of the interval; the first is before any round
 
 
 def read(path):
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-def interval(shares, questions):
+def interval(accuracies, questions):
     """Mean and 95 % interval of the shares of right answers that the seeds reached.
 
     One seed has no spread: its interval is Wilson's for a share of so many questions."""
-    mean = statistics.mean(shares)
-    if len(shares) > 1:
-        t = STUDENT_T[min(len(shares) - 1, len(STUDENT_T)) - 1]
-        middle, half = mean, t * statistics.stdev(shares) / math.sqrt(len(shares))
+    mean = statistics.mean(accuracies)
+    if len(accuracies) > 1:
+        t = STUDENT_T[min(len(accuracies) - 1, len(STUDENT_T)) - 1]
+        middle, half = mean, t * statistics.stdev(accuracies) / math.sqrt(len(accuracies))
     else:
         weight = NORMAL**2 / questions
         middle = (mean + weight / 2) / (1 + weight)
@@ -70,21 +70,30 @@ def summary(lines):
         costs = (
             statistics.mean(line[key] for line in own) for key in ("steps", "minutes", "reused")
         )
-        by_round = zip(*(line["accuracy"] for line in own), strict=False)
-        rounds = [interval(shares, own[0]["evaluation_questions"]) for shares in by_round]
-        arms.append(Arm(name, own[-1]["tries"], len(own), *costs, rounds))
+        by_iteration = zip(*(line["accuracy"] for line in own), strict=False)
+        iterations = [
+            interval(accuracies, own[0]["evaluation_questions"]) for accuracies in by_iteration
+        ]
+        arms.append(Arm(name, own[-1]["tries"], len(own), *costs, iterations))
     return arms
 
 
 def table(arms):
-    rounds = max(len(arm.rounds) for arm in arms)
-    head = ["arm", "what is tried", "seeds", "before", *(f"round {n}" for n in range(1, rounds))]
+    iterations = max(len(arm.iterations) for arm in arms)
+    head = [
+        "arm",
+        "what is tried",
+        "seeds",
+        "before",
+        *(f"round {n}" for n in range(1, iterations)),
+    ]
     rows = [[*head, "steps", "minutes", "reused"], ["---"] * (len(head) + 3)]
     for arm in arms:
         cells = [
-            f"{100 * mean:.1f} ({100 * low:.0f}–{100 * high:.0f})" for mean, low, high in arm.rounds
+            f"{100 * mean:.1f} ({100 * low:.0f}–{100 * high:.0f})"
+            for mean, low, high in arm.iterations
         ]
-        cells += ["–"] * (rounds - len(cells))
+        cells += ["–"] * (iterations - len(cells))
         cells += [f"{arm.steps:.0f}", f"{arm.minutes:.0f}", f"{100 * arm.reused:.0f} %"]
         rows.append([arm.name, arm.tries.replace("|", "/"), str(arm.seeds), *cells])
     return "\n".join("| " + " | ".join(cells) + " |" for cells in rows)
@@ -109,15 +118,19 @@ def text(x, y, words, kind):
 def plot(arms):
     """Each arm's accuracy by round as an SVG picture. At a round the arms stand beside each other, so that
     their intervals can be told apart."""
-    rounds, middle = max(len(arm.rounds) for arm in arms), (len(arms) - 1) / 2
+    iterations, middle = max(len(arm.iterations) for arm in arms), (len(arms) - 1) / 2
     right = WIDTH - 40 - 8 * max(len(arm.name) for arm in arms)
     bottom = UPPER + max(340, LABEL_GAP * len(arms))
     # In tenths, and never the same.
-    least = min(9, math.floor(10 * min(low for arm in arms for _, low, _ in arm.rounds)))
-    most = max(least + 1, math.ceil(10 * max(high for arm in arms for _, _, high in arm.rounds)))
+    least = min(9, math.floor(10 * min(low for arm in arms for _, low, _ in arm.iterations)))
+    most = max(
+        least + 1, math.ceil(10 * max(high for arm in arms for _, _, high in arm.iterations))
+    )
 
     def x(number, place=middle):
-        return LEFT + 30 + (right - LEFT - 60) * number / max(1, rounds - 1) + 5 * (place - middle)
+        return (
+            LEFT + 30 + (right - LEFT - 60) * number / max(1, iterations - 1) + 5 * (place - middle)
+        )
 
     def y(share):
         return bottom - (bottom - UPPER) * (10 * share - least) / (most - least)
@@ -126,28 +139,30 @@ def plot(arms):
     for tenth in range(least, most + 1):
         parts.append(f'<path class="grid" d="M{LEFT} {y(tenth / 10):.1f}H{right}"/>')
         parts.append(text(LEFT - 8, y(tenth / 10) + 4, 10 * tenth, "tick"))
-    parts += [text(x(number), bottom + 24, number or "before", "round") for number in range(rounds)]
+    parts += [
+        text(x(number), bottom + 24, number or "before", "round") for number in range(iterations)
+    ]
     ends = {}
     for place, arm in enumerate(arms):
-        colour, dashes = COLOURS[place % len(COLOURS)], DASHES[place // len(COLOURS) % len(DASHES)]
-        marks = [(x(number, place), *map(y, one)) for number, one in enumerate(arm.rounds)]
+        color, dashes = COLORS[place % len(COLORS)], DASHES[place // len(COLORS) % len(DASHES)]
+        marks = [(x(number, place), *map(y, one)) for number, one in enumerate(arm.iterations)]
         points = [f"{across:.1f} {mean:.1f}" for across, mean, _, _ in marks]
         bars = "".join(f"M{across:.1f} {low:.1f}V{high:.1f}" for across, _, low, high in marks)
         # Lines without length have round ends: dots.
         dots = "".join(f"M{point}h0" for point in points)
-        parts.append(f'<g fill="none" stroke="{colour}"><path d="{bars}" stroke-width="1.5"/>')
+        parts.append(f'<g fill="none" stroke="{color}"><path d="{bars}" stroke-width="1.5"/>')
         parts.append(
             f'<path d="M{"L".join(points)}" stroke-width="2.5" stroke-dasharray="{dashes}"/>'
         )
         parts.append(f'<path d="{dots}" stroke-width="8" stroke-linecap="round"/></g>')
-        ends.setdefault(len(marks), []).append((marks[-1][1], points[-1], colour, arm.name))
+        ends.setdefault(len(marks), []).append((marks[-1][1], points[-1], color, arm.name))
     # Names stand above all lines, and make room for those that end in the same round.
     for count, ending in ends.items():
         beside = x(count - 1, len(arms)) + 12
-        for (_, end, colour, name), height in zip(
+        for (_, end, color, name), height in zip(
             ending, apart([height for height, *_ in ending], bottom), strict=True
         ):
-            parts.append(f'<path stroke="{colour}" d="M{end}L{beside:.1f} {height:.1f}"/>')
+            parts.append(f'<path stroke="{color}" d="M{end}L{beside:.1f} {height:.1f}"/>')
             parts.append(text(beside + 4, height + 4, name, "name"))
     return SVG.format(width=WIDTH, height=bottom + 40, parts="\n".join(parts))
 

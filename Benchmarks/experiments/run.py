@@ -177,7 +177,7 @@ def write(path, text):
     os.replace(unfinished, path)
 
 
-def processor_minutes():
+def cpu_minutes():
     """The processor time of all processes that this one has started and that have ended."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return (used.ru_utime + used.ru_stime) / 60
@@ -188,7 +188,7 @@ def execute(command, folder, minutes_max):
 
     They say what a trial costs even where other programs run beside it."""
     clock, log = folder / "processor-minutes", folder / "log"
-    before = (float(clock.read_text()) if clock.exists() else 0.0) - processor_minutes()
+    before = (float(clock.read_text()) if clock.exists() else 0.0) - cpu_minutes()
     with log.open("a") as output:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     try:
@@ -204,7 +204,7 @@ def execute(command, folder, minutes_max):
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
-        minutes = before + processor_minutes()
+        minutes = before + cpu_minutes()
         write(clock, f"{minutes:.3f}")
     if process.returncode != 0:
         said = log.read_text(errors="replace").strip().splitlines()
@@ -218,8 +218,11 @@ def results(run):
     def score(evaluations, subject):
         return next(one for one in evaluations if one["subject"] == subject)
 
-    first, rounds, jobs = run["first_evaluations"], run["iterations"], run["jobs"]
-    scores = [score(first, "student"), *(score(one["evaluations"], "student") for one in rounds)]
+    first, iterations, jobs = run["first_evaluations"], run["iterations"], run["jobs"]
+    scores = [
+        score(first, "student"),
+        *(score(one["evaluations"], "student") for one in iterations),
+    ]
     return {
         "accuracy": [one["accuracy"] for one in scores],
         "by_kind": {
@@ -227,9 +230,9 @@ def results(run):
         },
         "evaluation_questions": scores[0]["items"],
         "teacher": score(first, "teacher")["accuracy"],
-        "questions": [one["tuning"]["instructions"] for one in rounds],
+        "questions": [one["tuning"]["instructions"] for one in iterations],
         "steps": (run.get("pretraining") or {}).get("steps", 0)
-        + sum(one["tuning"]["steps"] for one in rounds),
+        + sum(one["tuning"]["steps"] for one in iterations),
         "reused": jobs["reused"] / (jobs["reused"] + jobs["accepted"]),
         "student_sha256": run["student"]["weights_sha256"],
         "version": run["version"],
@@ -238,17 +241,17 @@ def results(run):
 
 def graded_by_letter(run, questions):
     """Accuracies by the letter with which a reply begins: `exact-match` takes "B. yes" for wrong."""
-    expected, right = [item["answer"] for item in report.read(pathlib.Path(questions))], {}
+    expected, correct = [item["answer"] for item in report.read(pathlib.Path(questions))], {}
     replies = sqlite3.connect(f"file:{run}/run.sqlite?mode=ro", uri=True).execute("""
         SELECT subject, iteration, item, text FROM jobs JOIN results USING (address)
         WHERE subject IN ('student', 'teacher') ORDER BY iteration, item""")
     for subject, iteration, item, text in replies:
-        right.setdefault((subject, iteration), []).append(
+        correct.setdefault((subject, iteration), []).append(
             re.findall(r"\w+", text)[:1] == [expected[item]]
         )
     return {
-        "teacher": statistics.fmean(right.pop(("teacher", 0))),
-        "accuracy": [statistics.fmean(grades) for grades in right.values()],
+        "teacher": statistics.fmean(correct.pop(("teacher", 0))),
+        "accuracy": [statistics.fmean(grades) for grades in correct.values()],
     }
 
 

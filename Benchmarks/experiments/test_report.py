@@ -31,15 +31,15 @@ class Intervals(unittest.TestCase):
         for one, other in zip(found, expected, strict=True):
             self.assertAlmostEqual(one, other, places=4)
 
-    def test_several_seeds_have_students_interval(self):
+    def test_several_seeds_use_the_t_interval(self):
         # 0.02 / sqrt(3) * 4.303
         self.check(report.interval([0.48, 0.5, 0.52], 100), (0.5, 0.4503, 0.5497))
 
-    def test_one_seed_has_the_interval_of_its_questions(self):
+    def test_one_seed_uses_the_wilson_interval(self):
         # Newcombe 1998, table I: 81 of 263.
         self.check(report.interval([81 / 263], 263), (0.3080, 0.2553, 0.3662))
 
-    def test_no_interval_leaves_what_a_share_can_be(self):
+    def test_intervals_are_clamped_to_0_and_1(self):
         self.assertEqual(report.interval([0.9, 1.0], 100)[2], 1)
         self.assertEqual(report.interval([0.0, 0.1], 100)[1], 0)
 
@@ -79,7 +79,7 @@ class Pages(unittest.TestCase):
         self.assertEqual(report.apart([50, 10, 51], 200), [50, 10, 50 + gap])
         self.assertEqual(report.apart([199, 200], 200), [200 - gap, 200])
 
-    def test_the_same_trials_give_the_same_bytes_and_leave_the_rest_of_the_page(self):
+    def test_output_is_deterministic_and_preserves_the_rest_of_the_page(self):
         with tempfile.TemporaryDirectory() as folder:
             docs = pathlib.Path(folder)
             page = docs / "results.md"
@@ -130,7 +130,7 @@ class Trials(unittest.TestCase):
             run.patched({"data": {"a": 1, "b": 2}}, {"data.a": None}), {"data": {"b": 2}}
         )
 
-    def test_a_line_has_the_students_scores_and_not_the_others(self):
+    def test_a_record_has_only_the_students_scores(self):
         def scores(*accuracies):
             subjects = zip(("student-blind", "student", "teacher"), accuracies, strict=False)
             return [
@@ -170,7 +170,7 @@ class Trials(unittest.TestCase):
         )
         self.assertIn("SETTINGS", run.incomparable(arms, [gone | {"base": "other"}]))
 
-    def test_the_time_left_is_that_of_the_same_arm_or_of_all(self):
+    def test_the_eta_uses_the_same_arm_or_else_all_arms(self):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
         self.assertEqual(
             run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of processor time"

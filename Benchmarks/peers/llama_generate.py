@@ -34,7 +34,7 @@ class Model:
         self.vocabulary = llama.llama_vocab_n_tokens(vocabulary)
         self.batch = llama.llama_batch_init(512, 0, 1)
 
-    def forget(self):
+    def clear_cache(self):
         llama.llama_memory_clear(llama.llama_get_memory(self.context), True)
 
     def read(self, rows):
@@ -47,7 +47,7 @@ class Model:
         if llama.llama_decode(self.context, batch) != 0:
             raise SystemExit("llama_decode failed")
 
-    def likeliest(self, rows):
+    def argmax(self, rows):
         """The likeliest next token after each of the last batch's rows that wanted logits."""
         logits = llama.llama_get_logits(self.context)
         pointer = ctypes.cast(logits, ctypes.POINTER(ctypes.c_float))
@@ -55,7 +55,7 @@ class Model:
 
     def answer(self, prompts, count):
         """`count` greedy tokens for each prompt, all prompts side by side."""
-        self.forget()
+        self.clear_cache()
         rows = [
             (token, position, sequence, position == len(prompt) - 1)
             for sequence, prompt in enumerate(prompts)
@@ -67,7 +67,7 @@ class Model:
             self.read(part)
             ends = [sequence for _, _, sequence, wanted in part if wanted]
             if ends:
-                for sequence, token in zip(ends, self.likeliest(len(ends)), strict=True):
+                for sequence, token in zip(ends, self.argmax(len(ends)), strict=True):
                     answers[sequence].append(token)
         for step in range(count - 1):
             self.read(
@@ -76,7 +76,7 @@ class Model:
                     for i, (a, p) in enumerate(zip(answers, prompts, strict=True))
                 ]
             )
-            for answer, token in zip(answers, self.likeliest(len(prompts)), strict=True):
+            for answer, token in zip(answers, self.argmax(len(prompts)), strict=True):
                 answer.append(token)
         return answers
 

@@ -18,14 +18,14 @@ TERM = (-MEAN / DEVIATION).astype(numpy.float32)
 
 def pixel_values(file, side):
     """Resized so that the shorter edge fits, cut from the middle, normalised: (3, side, side)."""
-    picture = Image.open(io.BytesIO(file)).convert("RGB")
-    width, height = picture.size
+    image = Image.open(io.BytesIO(file)).convert("RGB")
+    width, height = image.size
     short = min(width, height)
     size = (int(side * width / short), int(side * height / short))
-    picture = picture.resize(size, Image.Resampling.BICUBIC)
+    image = image.resize(size, Image.Resampling.BICUBIC)
     left, top = (size[0] - side) // 2, (size[1] - side) // 2
-    picture = picture.crop((left, top, left + side, top + side))
-    values = numpy.asarray(picture).astype(numpy.float32)
+    image = image.crop((left, top, left + side, top + side))
+    values = numpy.asarray(image).astype(numpy.float32)
     values *= FACTOR
     values += TERM
     return numpy.ascontiguousarray(values.transpose(2, 0, 1))

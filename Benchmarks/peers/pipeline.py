@@ -90,27 +90,27 @@ class Transformers:
             self.processor = transformers.AutoImageProcessor.from_pretrained(folder)
             self.model.model.vision_tower.requires_grad_(False)
 
-    def features_of(self, picture):
+    def features_of(self, image):
         """The frozen tower sees each picture once."""
-        if picture not in self.features:
-            given = self.processor(Image.open(picture).convert("RGB"), return_tensors="pt")
+        if image not in self.features:
+            given = self.processor(Image.open(image).convert("RGB"), return_tensors="pt")
             layers = self.model.model.vision_tower(
                 given["pixel_values"], output_hidden_states=True
             ).hidden_states
-            self.features[picture] = layers[self.model.config.vision_feature_layer][0, 1:]
-        return self.features[picture]
+            self.features[image] = layers[self.model.config.vision_feature_layer][0, 1:]
+        return self.features[image]
 
-    def embed(self, text, picture):
+    def embed(self, text, image):
         """What stands at each position (a token, or the picture's file), and its embedding: [positions, width]."""
         before, *after = (
             self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>")
         )
         table = self.model.get_input_embeddings()
-        if not picture:
+        if not image:
             return before, table(torch.tensor(before))
-        seen = self.model.model.multi_modal_projector(self.features_of(picture))
+        seen = self.model.model.multi_modal_projector(self.features_of(image))
         words = table(torch.tensor(before + after[0]))
-        return before + [picture] * len(seen) + after[0], torch.cat(
+        return before + [image] * len(seen) + after[0], torch.cat(
             [words[: len(before)], seen, words[len(before) :]]
         )
 
@@ -119,7 +119,7 @@ class Transformers:
         with the one before it stays in the cache."""
         cache, cached = transformers.DynamicCache(), []
         for request in requests:
-            positions, rows = self.embed(request["prompt"], request["picture"])
+            positions, rows = self.embed(request["prompt"], request["image"])
             assert len(positions) == request["read"]
             common = sum(
                 1 for _ in itertools.takewhile(bool, map(operator.eq, cached, positions[:-1]))
@@ -170,13 +170,13 @@ class Transformers:
         """Prompts are read one by one, without padding; those about one picture follow each other."""
         self.model.eval()
         prefilled = self.prefill(
-            sorted(requests, key=lambda request: (request["picture"] or "", request["prompt"]))
+            sorted(requests, key=lambda request: (request["image"] or "", request["prompt"]))
         )
         size = DECODE_BATCH if any(request["written"] for request in requests) else JUDGE_BATCH
         while batch := list(itertools.islice(prefilled, size)):
             self.decode(batch)
 
-    def tune(self, samples, folder):
+    def finetune(self, samples, folder):
         self.model.train()
         weights = [weight for weight in self.model.parameters() if weight.requires_grad]
         optimizer = torch.optim.AdamW(weights, lr=2e-5, weight_decay=0, fused=True)
@@ -195,7 +195,7 @@ class Transformers:
         """Padding is at the end, so that attention needs no mask. Logits are computed for the answers only."""
         answers = [sample["answer"] + "<|im_end|>" for sample in samples]
         embedded = [
-            self.embed(sample["prompt"] + answer, sample["picture"])
+            self.embed(sample["prompt"] + answer, sample["image"])
             for sample, answer in zip(samples, answers, strict=True)
         ]
         given = torch.nn.utils.rnn.pad_sequence([rows for _, rows in embedded], batch_first=True)
@@ -216,7 +216,7 @@ class Transformers:
         )
 
 
-def main(file, tuned):
+def main(file, finetuned):
     begun = time.time()
     torch.set_num_threads(THREADS)
     transformers.logging.disable_progress_bar()
@@ -238,7 +238,7 @@ def main(file, tuned):
 
     phases = {
         "answering": lambda: ask_teacher("teacher"),
-        "tuning": lambda: model("student").tune(samples, tuned),
+        "tuning": lambda: model("student").finetune(samples, finetuned),
         "assessing": lambda: (model("student").answer(requests["student"]), ask_teacher("judge")),
         "augmenting": lambda: ask_teacher("augmentor"),
     }

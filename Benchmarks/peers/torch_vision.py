@@ -25,10 +25,12 @@ def main():
     pixels = torch.rand(chosen.batch, 3, chosen.side, chosen.side).to(precision)
 
     @torch.inference_mode()
-    def see():
+    def encode():
         model(pixel_values=pixels)
 
-    measuring.measure("vision", "img/s", chosen.batch, chosen, f"PyTorch {torch.__version__}", see)
+    measuring.measure(
+        "vision", "img/s", chosen.batch, chosen, f"PyTorch {torch.__version__}", encode
+    )
 
 
 main()

@@ -21,9 +21,9 @@ def inputs(processor, chosen, vocabulary, count):
         + processor.image_token
         + getattr(processor, "vision_end_token", "")
     )
-    pictures = [[Image.open(chosen.image)] for _ in range(count)]
+    images = [[Image.open(chosen.image)] for _ in range(count)]
     given = processor(
-        text=[marked + "a" * chosen.length] * count, images=pictures, return_tensors="pt"
+        text=[marked + "a" * chosen.length] * count, images=images, return_tensors="pt"
     )
     for row in range(count):
         # The first ids are those of control tokens.

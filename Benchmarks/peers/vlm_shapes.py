@@ -59,7 +59,7 @@ def save_weights(config, file):
     safetensors.torch.save_file(tensors, file, {"format": "pt"})
 
 
-def quantise(file):
+def quantize_file(file):
     """Replaces matrices of f16 by Q8_0."""
     reader, kind = gguf.GGUFReader(file), gguf.GGMLQuantizationType
     writer = gguf.GGUFWriter(f"{file}.new", reader.fields["general.architecture"].contents())
@@ -92,7 +92,7 @@ def main(name, folder, comd):
         check=True,
     )
     for file in list(pathlib.Path(folder, "gguf").iterdir()):
-        quantise(file)
+        quantize_file(file)
 
 
 main(*sys.argv[1:])

@@ -14,20 +14,20 @@ from transformers import AutoProcessor, AutoTokenizer
 from trl import SFTConfig, SFTTrainer
 
 
-def samples(path, with_pictures):
+def samples(path, with_images):
     """One sample for each answer, with the dialogue before it as prompt. Only answers are learned."""
     with open(path, encoding="utf-8") as lines:
-        dialogues = [json.loads(line) for line in lines]
-    for dialogue in dialogues:
-        messages = dialogue["messages"]
-        if not with_pictures:
+        conversations = [json.loads(line) for line in lines]
+    for conversation in conversations:
+        messages = conversation["messages"]
+        if not with_images:
             # Templates of text models expect plain texts.
             for message in messages:
                 message["content"] = "\n".join(part["text"] for part in message["content"])
         for place, message in enumerate(messages):
             if message["role"] == "assistant":
                 sample = {"prompt": messages[:place], "completion": [message]}
-                yield sample | ({"images": dialogue["images"]} if with_pictures else {})
+                yield sample | ({"images": conversation["images"]} if with_images else {})
 
 
 def main():
@@ -46,23 +46,23 @@ def main():
     chosen = parser.parse_args()
 
     with open(chosen.data, encoding="utf-8") as lines:
-        with_pictures = any(json.loads(line)["images"] for line in lines)
-    dataset = Dataset.from_list(list(samples(chosen.data, with_pictures)))
-    if with_pictures:
+        with_images = any(json.loads(line)["images"] for line in lines)
+    dataset = Dataset.from_list(list(samples(chosen.data, with_images)))
+    if with_images:
         dataset = dataset.cast_column("images", Sequence(Image()))
-    adapters = None
+    lora_config = None
     if chosen.lora:
         from peft import LoraConfig
 
-        adapters = LoraConfig(
+        lora_config = LoraConfig(
             r=chosen.lora, lora_alpha=2 * chosen.lora, target_modules="all-linear"
         )
-    kind = AutoProcessor if with_pictures else AutoTokenizer
+    kind = AutoProcessor if with_images else AutoTokenizer
     trainer = SFTTrainer(
         model=chosen.model,
         processing_class=kind.from_pretrained(chosen.model),
         train_dataset=dataset,
-        peft_config=adapters,
+        peft_config=lora_config,
         args=SFTConfig(
             output_dir=chosen.checkpoints,
             num_train_epochs=chosen.epochs,

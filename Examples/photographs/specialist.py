@@ -21,7 +21,7 @@ import random
 import re
 import sys
 
-DETECTOR, SURE = "facebook/detr-resnet-50", 0.7
+DETECTOR, MIN_CONFIDENCE = "facebook/detr-resnet-50", 0.7
 NUMBERS = ["none", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"]
 PLURALS = {
     "person": "people",
@@ -32,8 +32,8 @@ PLURALS = {
     "mouse": "mice",
 }
 # Shares of the photographs: some examine the student, and of the others some have questions at first.
-EXAMINED, ASKED = 0.15, 0.25
-QUESTIONS_EACH = 6
+EVALUATION_FRACTION, INSTRUCTION_FRACTION = 0.15, 0.25
+QUESTIONS_PER_IMAGE = 6
 THERE, COUNT, PLACE, LARGEST = "is there", "how many", "where is", "what is"
 
 
@@ -59,7 +59,7 @@ def find(photos, out):
                 continue
             with torch.no_grad():
                 found = model(**processor(images=[photo], return_tensors="pt"))
-            boxes = processor.post_process_object_detection(found, SURE, [(1, 1)])[0]
+            boxes = processor.post_process_object_detection(found, MIN_CONFIDENCE, [(1, 1)])[0]
             objects = [
                 [model.config.id2label[label], *(round(edge, 3) for edge in box)]
                 for label, box in zip(
@@ -178,17 +178,17 @@ def ask(photos, out):
     records, rng = read(out), random.Random(1)
     rng.shuffle(records)
     usual = [item[0] for record in records for item in record["objects"]]
-    count = int(EXAMINED * len(records))
-    examined, learnt = records[:count], records[count:]
+    count = int(EVALUATION_FRACTION * len(records))
+    evaluation, training = records[:count], records[count:]
     link = out / "images"
     link.unlink(missing_ok=True)
     os.symlink(photos.resolve(), link)
     instructions = []
-    for record in learnt[: int(ASKED * len(learnt))]:
+    for record in training[: int(INSTRUCTION_FRACTION * len(training))]:
         # The run drops these answers: it asks the teacher.
         turns = [
             {"from": source, "value": text}
-            for question in some(record["objects"], usual, rng, QUESTIONS_EACH)
+            for question in some(record["objects"], usual, rng, QUESTIONS_PER_IMAGE)
             for source, text in (("human", question), ("gpt", answer(question, record["objects"])))
         ]
         if turns:
@@ -197,14 +197,16 @@ def ask(photos, out):
                 {"id": record["file"], "image": record["file"], "conversations": turns}
             )
     captions = [
-        {"image": record["file"], "caption": caption(record["objects"])} for record in learnt
+        {"image": record["file"], "caption": caption(record["objects"])} for record in training
     ]
     (out / "instructions.json").write_text(json.dumps(instructions))
     (out / "captions.json").write_text(json.dumps(captions))
     items = []
     with open(out / "evaluation.jsonl", "w", encoding="utf-8") as lines:
-        for record in examined:
-            for number, question in enumerate(some(record["objects"], usual, rng, QUESTIONS_EACH)):
+        for record in evaluation:
+            for number, question in enumerate(
+                some(record["objects"], usual, rng, QUESTIONS_PER_IMAGE)
+            ):
                 item = {
                     "id": f"{record['file']}-{number}",
                     "image": "images/" + record["file"],
@@ -215,7 +217,7 @@ def ask(photos, out):
                 items.append(item)
                 print(json.dumps(item), file=lines)
     print(
-        f"{len(instructions)} photographs with questions, {len(captions)} with captions, {len(examined)} examined"
+        f"{len(instructions)} photographs with questions, {len(captions)} with captions, {len(evaluation)} examined"
     )
     for kind in ["all", THERE, LARGEST, COUNT, PLACE]:
         if own := [item for item in items if kind in ("all", item["category"])]:

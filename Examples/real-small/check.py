@@ -40,8 +40,8 @@ def comd(*arguments):
 def main():
     if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
-    student, picture = sys.argv[1], sys.argv[2]
-    question = sys.argv[3] if len(sys.argv) == 4 else "What is shown in this picture?"
+    student, image = sys.argv[1], sys.argv[2]
+    prompt = sys.argv[3] if len(sys.argv) == 4 else "What is shown in this picture?"
     logging.disable_progress_bar()
     model, report = LlavaForConditionalGeneration.from_pretrained(
         student, dtype=torch.float32, output_loading_info=True
@@ -53,7 +53,7 @@ def main():
     tokenizer = AutoTokenizer.from_pretrained(student)
     image_token = model.config.image_token_id
     place = tokenizer.convert_ids_to_tokens(image_token)
-    text = f"<|im_start|>user\n{place}\n{question}<|im_end|>\n<|im_start|>assistant\n"
+    text = f"<|im_start|>user\n{place}\n{prompt}<|im_end|>\n<|im_start|>assistant\n"
     tokens = tokenizer(text, add_special_tokens=False)["input_ids"]
     same_tokens = (
         tokens
@@ -66,17 +66,17 @@ def main():
     repeated = [t for token in tokens for t in [token] * (patches if token == image_token else 1)]
 
     processor = AutoImageProcessor.from_pretrained(student)
-    pixels = processor(images=Image.open(picture).convert("RGB"), return_tensors="pt")
+    pixels = processor(images=Image.open(image).convert("RGB"), return_tensors="pt")
     with tempfile.TemporaryDirectory() as scratch:
         seen, found = f"{scratch}/pixels.safetensors", f"{scratch}/logits.safetensors"
-        comd("parity", "image", "--model", student, "--image", picture, "--out", seen)
+        comd("parity", "image", "--model", student, "--image", image, "--out", seen)
         comd(
             "parity",
             "logits",
             "--model",
             student,
             "--image",
-            picture,
+            image,
             "--out",
             found,
             "--tokens",
@@ -88,7 +88,7 @@ def main():
 
     with torch.no_grad():
         expected = model(input_ids=torch.tensor([repeated]), **pixels).logits[0]
-        said = model.generate(
+        generated = model.generate(
             input_ids=torch.tensor([repeated]),
             **pixels,
             max_new_tokens=ANSWER_TOKENS,
@@ -96,7 +96,7 @@ def main():
         )[0, len(repeated) :]
     difference = ((found - expected).abs().max() / expected.abs().max()).item()
     print(f"{tuple(found.shape)} logits: largest relative difference {difference:.2e}")
-    print("transformers answers:", repr(tokenizer.decode(said, skip_special_tokens=True)))
+    print("transformers answers:", repr(tokenizer.decode(generated, skip_special_tokens=True)))
     agree = same_tokens and difference < LOGITS_MAX and pixel_difference < PIXELS_MAX
     sys.exit(0 if agree and not problems else 1)
 

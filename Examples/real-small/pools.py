@@ -13,7 +13,7 @@ import os
 import pathlib
 import sys
 
-POOL, EXAMINATION = 512, 64
+POOL, EVALUATION = 512, 64
 
 
 def questions(data):
@@ -63,7 +63,7 @@ def main():
     (out / "instructions.json").write_text(json.dumps([instruction(r) for r in records[:POOL]]))
     (out / "captions.json").write_text(json.dumps(list(captions(data))))
     with open(out / "evaluation.jsonl", "w", encoding="utf-8") as lines:
-        for record in records[POOL : POOL + EXAMINATION]:
+        for record in records[POOL : POOL + EVALUATION]:
             lines.write(json.dumps(item(record)) + "\n")
 
 

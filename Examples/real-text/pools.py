@@ -43,16 +43,16 @@ def main():
     for (text, _), group in same.items():
         kinds[kind(text)].append(group)
     draw = random.Random(1)
-    pool, examination = [], []
+    pool, evaluation = [], []
     for _, groups in sorted(kinds.items()):
         draw.shuffle(groups)
         for group in groups:
             # Kinds of one or two questions are drawn as well, so that a third is a third.
-            (examination if draw.random() < 1 / 3 else pool).extend(group)
+            (evaluation if draw.random() < 1 / 3 else pool).extend(group)
     if sys.argv[3:]:
-        pool, examination = (
+        pool, evaluation = (
             [record for record in side if len(record["question"]) <= int(sys.argv[3])]
-            for side in (pool, examination)
+            for side in (pool, evaluation)
         )
     out.mkdir(parents=True, exist_ok=True)
     (out / "images").mkdir(exist_ok=True)
@@ -69,18 +69,18 @@ def main():
         )
     )
     with open(out / "test.jsonl", "w", encoding="utf-8") as lines:
-        for record in sorted(examination, key=lambda record: int(record["id"])):
+        for record in sorted(evaluation, key=lambda record: int(record["id"])):
             lines.write(
                 json.dumps({key: record[key] for key in ("id", "question", "answer")}) + "\n"
             )
     # The same for `exact-match`, which asks each once; `scienceqa` also asks for the likeliest letter.
     with open(out / "letters.jsonl", "w", encoding="utf-8") as lines:
-        for record in sorted(examination, key=lambda record: int(record["id"])):
+        for record in sorted(evaluation, key=lambda record: int(record["id"])):
             lines.write(
                 json.dumps({"question": record["question"] + ENDING, "answer": record["answer"]})
                 + "\n"
             )
-    print(f"{len(pool)} instructions, {len(examination)} questions in the examination")
+    print(f"{len(pool)} instructions, {len(evaluation)} questions in the examination")
 
 
 main()

@@ -7,7 +7,7 @@ import zlib
 
 from damages.world import kind, leaves
 
-PICTURES = pathlib.Path(__file__).resolve().parents[2] / "Tests/Fixtures/Formats/images"
+IMAGES = pathlib.Path(__file__).resolve().parents[2] / "Tests/Fixtures/Formats/images"
 
 # Records.
 
@@ -99,15 +99,15 @@ def repeated(world):
     )
 
 
-def pick_picture_name(world):
+def pick_image_name(world):
     file, records, number = world.pick_record()
     return file, records, number, records[number]["image"]
 
 
 @kind
-def foreign_picture(world):
+def foreign_image(world):
     """a record names a picture that is not in the folder of pictures"""
-    file, records, number, name = pick_picture_name(world)
+    file, records, number, name = pick_image_name(world)
     others = ["../" * 9 + "etc/passwd", "/etc/passwd", f"https://example.org/{name}", name.upper(),
               name + "/", "/dev/zero", "x" * 5000, "a\0b.png", "."]  # fmt: skip
     records[number]["image"] = world.random.choice(others)
@@ -142,17 +142,17 @@ def png(width, height, rows, bits=8):
 
 
 @kind
-def other_picture(world):
+def other_image(world):
     """a picture is of another form than its name says, or of a rare one"""
-    forms = sorted(path for path in PICTURES.iterdir() if path.suffix in (".png", ".jpg"))
-    form = world.random.choice(forms)
-    return world.write(world.pick("pictures"), form.read_bytes(), f"now {form.name}", "full")
+    formats = sorted(path for path in IMAGES.iterdir() if path.suffix in (".png", ".jpg"))
+    chosen = world.random.choice(formats)
+    return world.write(world.pick("images"), chosen.read_bytes(), f"now {chosen.name}", "full")
 
 
 @kind
-def unknown_picture(world):
+def unknown_image(world):
     """a picture is of a form that is not read"""
-    forms = {
+    formats = {
         "GIF": b"GIF89a\x01\0\x01\0\x80\0\0\0\0\0\xff\xff\xff,\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;",
         "TIFF": b"II*\0\x08\0\0\0" + bytes(100),
         "HEIC": b"\0\0\0\x18ftypheic\0\0\0\0mif1heic" + bytes(100),
@@ -161,25 +161,25 @@ def unknown_picture(world):
         "JPEG's first bytes": b"\xff\xd8\xff\xe0" + bytes(100),
         "PNG's first bytes": b"\x89PNG\r\n\x1a\n" + bytes(100),
     }
-    form = world.random.choice(sorted(forms))
-    return world.write(world.pick("pictures"), forms[form], f"now {form}", "told")
+    chosen = world.random.choice(sorted(formats))
+    return world.write(world.pick("images"), formats[chosen], f"now {chosen}", "told")
 
 
 @kind
 def cut_jpeg(world):
     """a JPEG ends too early"""
-    form = world.random.choice(sorted(PICTURES.glob("*.jpg")))
-    content = form.read_bytes()
+    chosen = world.random.choice(sorted(IMAGES.glob("*.jpg")))
+    content = chosen.read_bytes()
     place = world.random.randrange(2, len(content) * 9 // 10)
     return world.write(
-        world.pick("pictures"), content[:place], f"{place} bytes of {form.name}", "told"
+        world.pick("images"), content[:place], f"{place} bytes of {chosen.name}", "told"
     )
 
 
 @kind
-def huge_picture(world):
+def huge_image(world):
     """a picture says that it is huge, or is"""
-    file = world.pick("pictures")
+    file = world.pick("images")
     side = world.random.choice([20_000, 100_000, 2**31 - 1])
     if side == 20_000:
         return world.write(file, png(side, side, bytes(side * (side // 8 + 1)), 1), f"{side}²")
@@ -193,7 +193,7 @@ def odd_size(world):
     rows = (b"\0" + b"\x80" * width) * height
     expected = "any" if width and height else "told"
     return world.write(
-        world.pick("pictures"), png(width, height, rows), f"{width}×{height}", expected
+        world.pick("images"), png(width, height, rows), f"{width}×{height}", expected
     )
 
 

@@ -85,13 +85,13 @@ def other_file(world):
 def web_page(world):
     """a file is a page that asks to log in"""
     page = b"<!DOCTYPE html>\n<html><head><title>Log in</title></head><body></body></html>\n"
-    return world.write(world.pick("data", "pictures", "models", "weights"), page, expected="told")
+    return world.write(world.pick("data", "images", "models", "weights"), page, expected="told")
 
 
 @kind
 def lfs_pointer(world):
     """a file is what Git has in its place without Git LFS"""
-    file = world.pick("data", "pictures", "models", "weights")
+    file = world.pick("data", "images", "models", "weights")
     text = "version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize {}\n"
     pointer = text.format("5e" * 32, len(world.read(file)))
     return world.write(file, pointer.encode(), expected="told")

@@ -7,7 +7,7 @@ import typing
 
 MODELS = ["teacher", "student"]
 # What stage 1 learns from: a file of each form, with the settings' key for it.
-STAGE_1 = {
+PRETRAINING_FILES = {
     "captions.json": "captions",
     "captions.csv": "captions",
     "dialogues.json": "conversations",
@@ -46,25 +46,25 @@ class Damage(typing.NamedTuple):
 class World:
     """The inputs of one run. All that is random about their damage comes from `random`."""
 
-    def __init__(self, folder, stage_1, random):
-        self.folder, self.stage_1, self.random = folder, f"data/{stage_1}", random
+    def __init__(self, folder, pretraining_file, random):
+        self.folder, self.pretraining_file, self.random = folder, f"data/{pretraining_file}", random
 
     def files(self, group):
         """The files of a group, by their names below the folder."""
         if group == "data":
-            return ["data/instructions.json", self.stage_1, "data/evaluation.jsonl"]
+            return ["data/instructions.json", self.pretraining_file, "data/evaluation.jsonl"]
         if group == "settings":
             return ["cluster.yaml"]
         if group == "weights":
             return [f"{model}/model.safetensors" for model in MODELS]
-        folders = {"pictures": ["data/images"], "models": MODELS, "prompts": ["prompts"]}[group]
+        folders = {"images": ["data/images"], "models": MODELS, "prompts": ["prompts"]}[group]
         return [
             f"{name}/{file}" for name in folders for file in sorted(os.listdir(self.path(name)))
         ]
 
     def pick(self, *groups):
         """A file of one of the groups; of any without one."""
-        groups = groups or ("data", "pictures", "models", "weights", "settings", "prompts")
+        groups = groups or ("data", "images", "models", "weights", "settings", "prompts")
         return self.random.choice(self.files(self.random.choice(groups)))
 
     def path(self, file):
@@ -108,7 +108,7 @@ class World:
         """The same, and a text of that record which the run reads: what holds it, and its key."""
         file, records, number = self.pick_record(file)
         record = records[number]
-        speakers = ["human", "gpt"] if file == self.stage_1 else ["human"]
+        speakers = ["human", "gpt"] if file == self.pretraining_file else ["human"]
         texts = [(record, key) for key in ("caption", "question") if key in record]
         texts += [
             (turn, "value") for turn in record.get("conversations", []) if turn["from"] in speakers

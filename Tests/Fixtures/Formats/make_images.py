@@ -27,12 +27,12 @@ random = np.random.default_rng(7)
 
 def scene(width, height):
     y, x = np.mgrid[0:height, 0:width]
-    picture = np.stack(
+    sample = np.stack(
         [x * 255 / width, y * 255 / height, 127 + 120 * np.sin(x / 2.0) * np.cos(y / 3.0)], -1
     )
-    picture[height // 4 : height // 2, width // 4 : width // 2] = [250, 20, 30]
-    picture += random.normal(0, 12, picture.shape)
-    return Image.fromarray(np.clip(picture, 0, 255).astype(np.uint8))
+    sample[height // 4 : height // 2, width // 4 : width // 2] = [250, 20, 30]
+    sample += random.normal(0, 12, sample.shape)
+    return Image.fromarray(np.clip(sample, 0, 255).astype(np.uint8))
 
 
 def write(name, image, **options):
@@ -113,8 +113,8 @@ for filter_name, number in [("bilinear", Image.BILINEAR), ("bicubic", Image.BICU
         (7, 90),
         (111, 2),
     ]:
-        picture = rgb.resize((width, height), number)
-        resized[f"{filter_name} {width} {height}"] = np.array(picture).astype(np.float16)
+        sample = rgb.resize((width, height), number)
+        resized[f"{filter_name} {width} {height}"] = np.array(sample).astype(np.float16)
 save_file(resized, os.path.join(HERE, "resized.safetensors"))
 
 wide, tall, tiny = scene(71, 40), scene(31, 90), scene(9, 13)
@@ -147,10 +147,10 @@ for name, processor in processors.items():
     folder = os.path.join(HERE, "processor-" + name)
     os.makedirs(folder, exist_ok=True)
     processor.save_pretrained(folder)
-    for picture in ["wide.png", "tall.png", "tiny.png"]:
-        image = Image.open(os.path.join(HERE, picture))
+    for sample in ["wide.png", "tall.png", "tiny.png"]:
+        image = Image.open(os.path.join(HERE, sample))
         values = processor(image, return_tensors="np")["pixel_values"][0]
-        processed[f"{name} {picture}"] = values.astype(np.float32)
+        processed[f"{name} {sample}"] = values.astype(np.float32)
 save_file(processed, os.path.join(HERE, "processed.safetensors"))
 
 # For pictures of many sizes: the resolution that LLaVA-NeXT chooses, and which lines and columns of

@@ -42,10 +42,10 @@ VERSIONS = {"generator": "make_gguf.py"} | {
 }
 TEXT = "the cat<|sep|> that the hat"
 MERGES = ["t h", "a t", "th e", "\u0120 the", "c at", "h at", "\u0120 th", "\u0120th at"]
-CONTROLS = ["<|end|>", "<|sep|>"]
+SPECIAL_TOKENS = ["<|end|>", "<|sep|>"]
 # The alphabet of byte-level BPE, as far as it is needed, then what the merges make.
 TOKENS = (
-    CONTROLS
+    SPECIAL_TOKENS
     + [chr(c) for c in range(ord("a"), ord("z") + 1)]
     + ["\u0120", "\u010a"]
     + [m.replace(" ", "") for m in MERGES]
@@ -131,7 +131,7 @@ def write(path, model, quantised):
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre("gpt-2")
     writer.add_token_list(TOKENS)
-    writer.add_token_types([3 if t in CONTROLS else 1 for t in TOKENS])
+    writer.add_token_types([3 if t in SPECIAL_TOKENS else 1 for t in TOKENS])
     writer.add_token_merges(MERGES)
     writer.add_eos_token_id(0)
     writer.add_add_bos_token(False)

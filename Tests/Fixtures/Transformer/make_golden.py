@@ -142,7 +142,7 @@ def golden(case, model, inputs, mask, curve_parts):
     trained = [p for n, p in model.named_parameters() if any(part in n for part in curve_parts)]
     for p in model.parameters():
         p.requires_grad_(any(p is t for t in trained))
-    tensors["curve"], tensors["rates"] = course(model, inputs, mask, trained)
+    tensors["curve"], tensors["rates"] = train_steps(model, inputs, mask, trained)
     for name, p in model.named_parameters():
         if any(name.endswith(a) for a in AFTER) and p.requires_grad and ".head." not in name:
             tensors["after/" + names[name]] = p.detach().clone()
@@ -160,7 +160,7 @@ def golden(case, model, inputs, mask, curve_parts):
     )
 
 
-def course(model, inputs, mask, trained):
+def train_steps(model, inputs, mask, trained):
     """The losses of 20 steps, and their learning rates."""
     optimizer = torch.optim.AdamW(trained, lr=RATE, weight_decay=DECAY)
     schedule = get_cosine_schedule_with_warmup(optimizer, math.ceil(WARMUP_RATIO * STEPS), STEPS)
@@ -177,7 +177,7 @@ def course(model, inputs, mask, trained):
     return torch.tensor(curve), torch.tensor(rates)
 
 
-class Adapted(torch.nn.Module):
+class LoRALinear(torch.nn.Module):
     """A frozen linear layer W with adapters: x·Wᵀ + b + (alpha / rank)·(x·Aᵀ)·Bᵀ."""
 
     def __init__(self, linear, rank, alpha, generator):
@@ -217,7 +217,7 @@ def lora(case, seed, rank, alpha, targets, more_inputs=None):
         parent, _, last = name.rpartition(".")
         if last not in targets or "vision" in name:
             continue
-        adapted = Adapted(module, rank, alpha, generator)
+        adapted = LoRALinear(module, rank, alpha, generator)
         setattr(model.get_submodule(parent), last, adapted)
         stem = names[name + ".weight"].removesuffix(".weight")
         for part in ("lora_A", "lora_B"):
@@ -230,7 +230,7 @@ def lora(case, seed, rank, alpha, targets, more_inputs=None):
     tensors["logits"], tensors["loss"] = logits.detach().clone(), loss.detach().clone()
     for name, p in trained.items():
         tensors["gradient/" + name] = p.grad.clone()
-    tensors["curve"], tensors["rates"] = course(model, inputs, mask, list(trained.values()))
+    tensors["curve"], tensors["rates"] = train_steps(model, inputs, mask, list(trained.values()))
     for name, p in trained.items():
         tensors["after/" + name] = p.detach().clone()
     save_file(

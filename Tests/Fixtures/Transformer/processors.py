@@ -16,17 +16,17 @@ from tokenizers import Regex, Tokenizer, decoders, models, pre_tokenizers, proce
 SIZES = [(1, 1), (7, 5), (40, 40), (23, 61), (200, 90), (3, 500), (333, 2), (18, 30)]
 
 
-def picture(height, width):
+def pattern_image(height, width):
     """A pattern that the tests can make, too."""
     index = numpy.arange(3 * height * width, dtype=numpy.int64)
     return Image.fromarray((index * index // 7 % 251).astype("uint8").reshape(height, width, 3))
 
 
-def tokenizer(controls, adds_begin=False, **roles):
+def tokenizer(specials, adds_begin=False, **roles):
     """Letters; several line ends are one token, as in real vocabularies."""
     merges = [("Ċ", "Ċ"), ("ĊĊ", "Ċ"), ("Ġ", "A"), ("e", "r")]
     words = (
-        controls
+        specials
         + [chr(code) for code in range(33, 127)]
         + ["Ġ", "Ċ"]
         + ["".join(pair) for pair in merges]
@@ -36,16 +36,16 @@ def tokenizer(controls, adds_begin=False, **roles):
         pre_tokenizers.ByteLevel(add_prefix_space=False),
         decoders.ByteLevel(),
     )
-    inner.add_special_tokens(controls)
+    inner.add_special_tokens(specials)
     if adds_begin:
         inner.post_processor = processors.TemplateProcessing(
-            controls[0] + " $A", special_tokens=[(controls[0], 0)]
+            specials[0] + " $A", special_tokens=[(specials[0], 0)]
         )
     return hf.PreTrainedTokenizerFast(
         tokenizer_object=inner,
-        bos_token=controls[0],
-        eos_token=controls[1],
-        pad_token=controls[1],
+        bos_token=specials[0],
+        eos_token=specials[1],
+        pad_token=specials[1],
         extra_special_tokens=roles,
     )
 
@@ -267,7 +267,7 @@ def encode(processor, system, texts, pictures, last):
         for index, text in enumerate(texts)
     ]
     messages[0]["content"][last:last] = [
-        {"type": "image", "image": picture(*size)} for size in pictures
+        {"type": "image", "image": pattern_image(*size)} for size in pictures
     ]
     if system:
         messages.insert(0, {"role": "system", "content": [{"type": "text", "text": system}]})
@@ -285,30 +285,30 @@ def encode(processor, system, texts, pictures, last):
 
 def save(processor, folder):
     processor.save_pretrained(folder)
-    sees = hasattr(processor, "image_processor")
-    for index, size in enumerate(SAMPLE["pictures"] if sees else []):
-        picture(*size).save(os.path.join(folder, f"picture-{index}.png"))
+    is_vlm = hasattr(processor, "image_processor")
+    for index, size in enumerate(SAMPLE["pictures"] if is_vlm else []):
+        pattern_image(*size).save(os.path.join(folder, f"picture-{index}.png"))
     shown = [
         ([], False),
         ([(23, 41)], False),
         ([(9, 9), (50, 14)], False),
         ([(5, 30), (30, 5)], True),
     ]
-    dialogues = [
+    conversations = [
         dict(system=system, texts=texts, pictures=pictures, last=last)
         for system, texts in [
             ("", [" Who? "]),
             ("Be brief.", ["Who?", "A dog."]),
             ("", SAMPLE["texts"] * 2 + ["Why?"]),
         ]
-        for pictures, last in shown[: 4 if sees else 1]
+        for pictures, last in shown[: 4 if is_vlm else 1]
     ]
-    for dialogue in dialogues:
-        dialogue["ids"] = encode(processor, **dialogue)["input_ids"][0].tolist()
+    for conversation in conversations:
+        conversation["ids"] = encode(processor, **conversation)["input_ids"][0].tolist()
     pixels = []
-    for size in SIZES if sees else []:
+    for size in SIZES if is_vlm else []:
         values = processor.image_processor(
-            [picture(*size)], return_tensors="pt"
+            [pattern_image(*size)], return_tensors="pt"
         ).pixel_values.double()
         frames = getattr(processor.image_processor, "temporal_patch_size", 1)
         pixels.append(
@@ -320,7 +320,7 @@ def save(processor, folder):
         )
     with open(os.path.join(folder, "dialogues.json"), "w") as file:
         json.dump(
-            dict(generator="make_golden.py", dialogues=dialogues, pixels=pixels),
+            dict(generator="make_golden.py", dialogues=conversations, pixels=pixels),
             file,
             separators=",:",
         )

@@ -3,7 +3,7 @@
 
 Writes small files into images/, and images/decoded.safetensors for these and for those that make_images.py wrote
 before: what Pillow shows, turned by exif_transpose, on white. Files that Pillow refuses go into images/refused/.
-Made with Pillow 13.0.0, numpy 2.4.6, safetensors 0.8.0. Run: python make_pictures.py
+Made with Pillow 13.0.0, numpy 2.4.6, safetensors 0.8.0. Run: python make_decoded_images.py
 """
 
 import io

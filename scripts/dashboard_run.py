@@ -1,4 +1,4 @@
-"""A real run for page.py: three workers on the built-in example data, with the page on a free port."""
+"""A real run for dashboard.py: three workers on the built-in example data, with the page on a free port."""
 
 import contextlib
 import json

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Looks at the coordinator's page with a browser, and says what is wrong with it.
 
-usage: page.py [--comd FILE | --url http://localhost:7780 [--key KEY]] [--screenshots FOLDER]
+usage: dashboard.py [--comd FILE | --url http://localhost:7780 [--key KEY]] [--screenshots FOLDER]
 
 With --comd it looks at a run that it starts, with three workers, one of which it kills. Without
---comd and --url it looks at made-up runs (page_mock.py), and then also tries what would disturb a
+--comd and --url it looks at made-up runs (dashboard_mock.py), and then also tries what would disturb a
 real one: buttons, a wrong key, a coordinator that ends. With --url it only reads. Needs Debian's
 chromium and `pip install playwright axe-playwright-python`; no browser is downloaded.
 """
@@ -21,17 +21,17 @@ import time
 import urllib.parse
 import urllib.request
 
-import page_mock
-import page_run
+import dashboard_mock
+import dashboard_run
 
 CHROMIUM = "/usr/bin/chromium"
 try:
     from axe_playwright_python.sync_playwright import Axe
     from playwright.sync_api import sync_playwright
 except ImportError:
-    sys.exit("page.py: install its packages: pip install playwright axe-playwright-python")
+    sys.exit("dashboard.py: install its packages: pip install playwright axe-playwright-python")
 if not os.access(CHROMIUM, os.X_OK):
-    sys.exit("page.py: install the browser: apt-get install chromium")
+    sys.exit("dashboard.py: install the browser: apt-get install chromium")
 
 SCREENS = {"run": "/", "examples": "/examples", "workers": "/workers", "history": "/history"}
 # Long enough for a machine that is busy with the run.
@@ -214,11 +214,11 @@ def examples(site):
         page.click("#examples article h2 a >> nth=0")
         page.wait_for_selector("article.single")
         settle(page)
-        pictures = page.locator("article img")
+        images = page.locator("article img")
         check("an example opens by itself", page.locator("article").count() == 1)
         check(
             "its picture is loaded",
-            not pictures.count() or pictures.first.evaluate("image => image.naturalWidth > 0"),
+            not images.count() or images.first.evaluate("image => image.naturalWidth > 0"),
         )
 
 
@@ -290,8 +290,8 @@ def screenshots(site, folder):
 
 
 @contextlib.contextmanager
-def made_up(data="usual", key=None):
-    server = page_mock.serve(data, key)
+def mock(data="usual", key=None):
+    server = dashboard_mock.serve(data, key)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     try:
         yield server, f"http://localhost:{server.server_port}"
@@ -302,7 +302,7 @@ def made_up(data="usual", key=None):
 
 def buttons(browser):
     """What an operator can do, and who is none cannot."""
-    with made_up() as (server, url):
+    with mock() as (server, url):
         with Site(browser, url).tab("/workers?worker=w7") as page:
             check(
                 "without a key there are no buttons",
@@ -315,12 +315,12 @@ def buttons(browser):
             page.click("text=Let it finish")
             page.once("dialog", lambda dialog: dialog.dismiss())
             page.click("text=Revoke")
-            asked = [each["command"] for each in server.run.told]
+            asked = [each["command"] for each in server.run.commands]
             check("a worker's key is revoked only after a question", "revoke" not in asked, asked)
             page.once("dialog", lambda dialog: dialog.accept())
             page.click("text=Revoke")
             page.wait_for_timeout(300)
-            told = [(each["command"], each.get("worker")) for each in server.run.told]
+            told = [(each["command"], each.get("worker")) for each in server.run.commands]
             check(
                 "the buttons tell the coordinator what they say",
                 told == [("pause", None), ("resume", None), ("drain", "w7"), ("revoke", "w7")],
@@ -329,7 +329,7 @@ def buttons(browser):
 
 
 def hidden(browser):
-    with made_up() as (_, url), Site(browser, url).tab() as page:
+    with mock() as (_, url), Site(browser, url).tab() as page:
         asked = []
         page.on("request", lambda request: asked.append(request.url))
         page.evaluate("""Object.defineProperty(document, 'hidden', { value: true, writable: true });
@@ -346,7 +346,7 @@ def hidden(browser):
 
 def troubles(browser):
     """A key that is missing, and a coordinator that cannot be reached."""
-    with made_up(key="abc") as (_, url), browser.new_context() as context:
+    with mock(key="abc") as (_, url), browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
         for key in ["wrong", "abc"]:
@@ -354,7 +354,7 @@ def troubles(browser):
             page.press("#key", "Enter")
             page.wait_for_selector("text=does not accept" if key == "wrong" else "#glance a")
         check("the page asks for the key until it is right", page.locator("#key-form").is_hidden())
-    with made_up() as (_, url), browser.new_context() as context:
+    with mock() as (_, url), browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
         page.wait_for_selector("#glance a")
@@ -366,7 +366,7 @@ def troubles(browser):
 def other_data(browser):
     """Runs that have just begun or are over, a thousand workers, and texts that nobody expects."""
     for data in ["begun", "many", "odd", "finished"]:
-        with made_up(data) as (_, url):
+        with mock(data) as (_, url):
             print(f"a run with the data '{data}'")
             site = Site(browser, url)
             narrow(site)
@@ -380,26 +380,26 @@ def lost_worker(site, run):
     gone = r"/w2[^]*?(connection ended|has left)/.test(document.querySelector('main').innerText)"
     with site.tab("/workers") as page:
         wait(page, "document.querySelector('#workers').innerText.includes('w2')")
-        killed = page_run.kill(run, "w2")
+        killed = dashboard_run.kill(run, "w2")
         wait(page, gone)
         seconds = round(time.monotonic() - killed, 1)
         check(f"a killed worker is seen within two seconds: {seconds}", seconds <= 2)
     with site.tab() as page:
         page.click("text=Pause the run")
-        page_run.wait_for_status(run, "the pause", lambda status: status["paused"])
+        dashboard_run.wait_for_status(run, "the pause", lambda status: status["paused"])
 
 
 def hostile(site, run):
     """Requests that never end harm neither the run nor others who look at it."""
     with site.tab() as page:
         page.click("text=Resume the run")
-        page_run.wait_for_status(run, "the run to resume", lambda status: not status["paused"])
+        dashboard_run.wait_for_status(run, "the run to resume", lambda status: not status["paused"])
     before = run.status()["jobs"]["done"], run.status()["phase"]
-    slow, sent = page_run.disturb(site.url)
+    slow, sent = dashboard_run.disturb(site.url)
     print(f"       {len(slow)} connections wait, one has sent {sent} MB")
     after = run.status()["jobs"]["done"], run.status()["phase"]
     check("the run goes on under requests that never end", after != before, after)
-    address, _ = page_run.address(run)
+    address, _ = dashboard_run.address(run)
     check("the page still answers others", Site(None, address, site.key).ask("/status.json"))
 
 
@@ -414,13 +414,15 @@ def main():
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
         url, key = given.url, given.key
         if given.comd:
-            run = stack.enter_context(page_run.running(given.comd))
-            url, key = page_run.address(run)
-            page_run.wait_for_status(run, "judgments", lambda status: status.get("judged", 0) > 100)
+            run = stack.enter_context(dashboard_run.running(given.comd))
+            url, key = dashboard_run.address(run)
+            dashboard_run.wait_for_status(
+                run, "judgments", lambda status: status.get("judged", 0) > 100
+            )
             figures(Site(browser, url, key))
             lost_worker(Site(browser, url, key), run)
         elif not url:
-            url = stack.enter_context(made_up())[1]
+            url = stack.enter_context(mock())[1]
         site = Site(browser, url, key)
         for look in [figures, workers, examples, timeline, keyboard, narrow, accessibility, quiet]:
             look(site)

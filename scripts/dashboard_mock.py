@@ -1,6 +1,6 @@
-"""A coordinator with made-up data, for page.py and for work on the page.
+"""A coordinator with made-up data, for dashboard.py and for work on the page.
 
-usage: page_mock.py [--port 7790] [--data usual|begun|many|odd|finished] [--key KEY]
+usage: dashboard_mock.py [--port 7790] [--data usual|begun|many|odd|finished] [--key KEY]
 """
 
 import argparse
@@ -29,7 +29,7 @@ HOUR = 3600
 TASKS = ["conversation", "detail", "reasoning"]
 KINDS = ["adversarial", "popular", "random"]
 SUBJECTS = ["the dog", "the red car", "the woman with the umbrella", "the sign", "the bicycle"]
-FORMS = ["What is {} doing?", "How many others are beside {}?", "Is {} left of the tree?",
+QUESTION_TEMPLATES = ["What is {} doing?", "How many others are beside {}?", "Is {} left of the tree?",
          "Describe {} and what is around it.", "Why might {} be here?"]  # fmt: skip
 LOST = "left: silent for 6.1 s"
 ODD = "x" * 300
@@ -37,7 +37,7 @@ ARABIC = "ما لون السيارة التي تقف أمام المبنى؟"
 
 
 @functools.cache
-def picture(digest):
+def image(digest):
     """A PNG with a disc on a coloured ground, other for each digest."""
     red, green, blue, x, y, radius = bytes.fromhex(digest)[:6]
     width, height = 240, 180
@@ -67,7 +67,7 @@ class Run:
         self.data = data
         self.began = time.time() - 2.2 * HOUR
         self.paused = False
-        self.told = []
+        self.commands = []
         self.examples = {iteration: self.judged(iteration) for iteration in (1, 2)}
 
     def judged(self, iteration):
@@ -75,7 +75,7 @@ class Run:
         found = []
         for place in range(87):
             id = 100 * iteration + place
-            question = chance.choice(FORMS).format(chance.choice(SUBJECTS))
+            question = chance.choice(QUESTION_TEMPLATES).format(chance.choice(SUBJECTS))
             example = {
                 "id": id, "question": question, "task": TASKS[place % 3],
                 "pictures": [hashlib.sha256(question.encode()).hexdigest()],
@@ -202,10 +202,10 @@ class Run:
         if self.data == "begun":
             return {}
 
-        def result(set, subject, *right):
+        def result(set, subject, *accuracies):
             names = KINDS if set == "pope" else ["counting", "text", "colours"]
-            shares = {name: part / 100 for name, part in zip(names, right, strict=True)}
-            return {"set": set, "subject": subject, "accuracy": sum(right) / 300, "items": 300,
+            shares = {name: part / 100 for name, part in zip(names, accuracies, strict=True)}
+            return {"set": set, "subject": subject, "accuracy": sum(accuracies) / 300, "items": 300,
                     "by_category": shares}  # fmt: skip
 
         def iteration(index, tuning, cache, difficult, written, loss, *evaluations):
@@ -251,7 +251,7 @@ class Run:
                 "iteration": iteration, "newest": 2, "tasks": TASKS}  # fmt: skip
 
     def command(self, asked):
-        self.told.append(asked)
+        self.commands.append(asked)
         if asked["command"] in ("pause", "resume"):
             self.paused = asked["command"] == "pause"
         return {"done": True}
@@ -293,7 +293,7 @@ def serve(data="usual", key=None, port=0):
             if key and self.headers["Authorization"] != f"Bearer {key}":
                 return self.reply({"error": "a key is needed"}, code=401)
             if path.startswith("/picture/") and int(path[9:], 16):
-                return self.reply(picture(path[9:]), "image/png")
+                return self.reply(image(path[9:]), "image/png")
             answers = {
                 "/status.json": run.status,
                 "/history.json": run.history,
