@@ -1,10 +1,10 @@
-# Everything a contributor runs. `make help` lists it.
+# Development tasks. `make help` lists them.
 SHELL := /bin/bash
-DOORS := --explicit-target-dependency-import-check error
-# One set of flags for the product and its tests, so that both come out of one build. `swift test` would
-# add -enable-testing once more, and compile everything again.
-# Backtraces and profilers need line tables only; variables would make the build longer.
-RELEASE := -c release $(DOORS) -Xswiftc -enable-testing -Xswiftc -gline-tables-only -Xcc -gline-tables-only
+IMPORT_CHECK := --explicit-target-dependency-import-check error
+# The binary and its tests use the same flags, so that they share one build. By default, `swift
+# test` would add -enable-testing again and recompile everything.
+# Backtraces and profilers need only line tables; full debug info would slow down the build.
+RELEASE := -c release $(IMPORT_CHECK) -Xswiftc -enable-testing -Xswiftc -gline-tables-only -Xcc -gline-tables-only
 TESTS := $(RELEASE) --disable-testable-imports
 COMD := .build/release/comd
 RUFF_VERSION := 0.17.8
@@ -14,23 +14,23 @@ RUFF := $(RUFF_VENV)/bin/ruff
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
 	operations slurm engines models client dashboard monitoring bench package clean
 
-help: ## what can be made
+help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
 
-packages: ## install the Debian packages that are missing
+packages: ## install missing Debian packages
 	@scripts/packages.sh
 
-build: packages ## the release build: .build/release/comd
+build: packages ## build the release binary, .build/release/comd
 	swift build $(RELEASE) --product comd
 
-dev: build ## and .build/release/comd-dev, which measures and checks comd itself
+dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks and simulation
 	swift build $(RELEASE) --product comd-dev
 
-# Without a bound, all tests begin at once, and the time limit of one runs while others work.
-# Simulations keep all threads for minutes, so they come after the tests that have time limits.
+# Limit parallelism: otherwise all tests start at once, and time out while waiting for a CPU.
+# Simulations use all threads for minutes, so they run after the tests that have timeouts.
 test: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
 test: export COMPILE_FUZZ_TARGETS = 1
-test: packages $(if $(ONLY),,test-python) ## all quick tests, on a release build (ONLY=CoordinatorCoreTests for some)
+test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
 
@@ -39,10 +39,10 @@ test-python: ## run the unit tests of the Python scripts
 	python3 -m unittest discover -s scripts
 	python3 -m unittest discover -s Benchmarks/experiments
 
-demo: build ## a whole run of competitive distillation on the embedded world
+demo: build ## run competitive distillation on the built-in Shapes dataset
 	@scripts/demo.sh $(COMD)
 
-docs: build ## the tables in docs/ that comd prints
+docs: build ## regenerate the tables in docs/ from comd's output
 	@scripts/tables.py --comd $(COMD) docs/training.md
 
 # Debian ships Python's venv support as a separate package.
@@ -61,53 +61,53 @@ format: $(RUFF) ## format the Swift and Python sources
 	$(RUFF) check --select I --fix
 	$(RUFF) format
 
-sanitize: packages ## address and thread sanitizers on the modules with pointers and threads
+sanitize: packages ## test the modules that use pointers or threads under ASan and TSan
 	@scripts/sanitize.sh
 
-fuzz: packages ## SECONDS (60) of fuzzing for each fuzz target
+fuzz: packages ## run each fuzz target (SECONDS_EACH=60)
 	@Fuzz/run.sh $${SECONDS_EACH:-60}
 
-simulate: dev ## SEEDS (1..2000) of the cluster in simulation
+simulate: dev ## run the deterministic cluster simulation (SEEDS=1..2000)
 	$(COMD)-dev simulate --seeds $${SEEDS:-1..2000}
 
-damage: build ## SEEDS (1..100) of small runs whose inputs are damaged at random
+damage: build ## test small runs with randomly corrupted inputs (SEEDS=1..100)
 	@scripts/damage.py --comd $(COMD) --seeds $${SEEDS:-1..100}
 
-hostile: build ## small runs that a worker with a key, and strangers without one, attack over the network
+hostile: build ## attack small runs with a malicious worker and unauthenticated clients
 	swift build $(RELEASE) --product hostile-peer
 	@scripts/hostile.py --comd $(COMD) --peer .build/release/hostile-peer
 
-chaos: build ## a real run under faults for MINUTES (10), as root, in network namespaces
+chaos: build ## inject faults into real runs, in network namespaces (needs root; MINUTES=10)
 	@scripts/chaos.py --comd $(COMD) --minutes $${MINUTES:-10}
 
-operations: build ## small runs in the situations that operators meet, as root, in network namespaces
+operations: build ## test operational scenarios, in network namespaces (needs root)
 	@scripts/operations.py --comd $(COMD)
 
-slurm: build ## the files of deploy/slurm with a real Slurm, as root, in namespaces
+slurm: build ## test deploy/slurm with a real Slurm, in namespaces (needs root)
 	@scripts/slurm.py --comd $(COMD)
 
-engines: build ## small runs with transformers, TRL and llama.cpp, as far as $COMD_PYTHON has them
+engines: build ## test runs with transformers, TRL and llama.cpp, if $COMD_PYTHON has them
 	@$${COMD_PYTHON:-python3} scripts/engines.py --comd $(COMD)
 
-models: dev ## whole models beside transformers and llama.cpp in $COMD_PYTHON (MODELS="FOLDER...")
+models: dev ## compare models with transformers and llama.cpp from $COMD_PYTHON (MODELS="FOLDER...")
 	@$${COMD_PYTHON:-python3} scripts/models.py --comd $(COMD) $(MODELS)
 
-client: build ## `comd serve` asked by OpenAI's own client, if $COMD_PYTHON has it
+client: build ## test `comd serve` with the `openai` client from $COMD_PYTHON
 	@$${COMD_PYTHON:-python3} scripts/openai_client.py --comd $(COMD)
 
-dashboard: build ## the page of a run in a real browser, beside a run that loses a worker
+dashboard: build ## test the dashboard in a browser, on a run that loses a worker
 	@scripts/dashboard.py --comd $(COMD)
 
-monitoring: ## the example's alerts and dashboard with a real Prometheus (METRICS=FILE_OR_URL)
+monitoring: ## test the example alerts and Grafana dashboard with Prometheus (METRICS=FILE_OR_URL)
 	@scripts/monitoring.py $(if $(METRICS),--metrics $(METRICS))
 
-bench: dev ## comd beside its peers, into Benchmarks/RESULTS.md (ROWS="prefill decode", QUICK=1)
+bench: dev ## benchmark comd against its peers and write Benchmarks/RESULTS.md (ROWS="prefill decode", QUICK=1)
 	@Benchmarks/peers/setup.sh
 	@python3 Benchmarks/run.py --comd $(COMD) $(if $(QUICK),--quick) $(ROWS)
 
-check: lint build test sanitize fuzz simulate damage hostile ## everything that must hold before a release
+check: lint build test sanitize fuzz simulate damage hostile ## run all pre-release checks
 
-package: build ## a Debian package for machines without Swift: .build/comd_*.deb
+package: build ## build a Debian package for machines without Swift: .build/comd_*.deb
 	@scripts/package-deb.sh $(COMD) .build
 
 clean:

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""How quickly a new worker has a model that three members have, over a link of a known rate.
+"""Measures how fast a new worker downloads a model from three peers over a throttled link.
 
 usage: blobs.py --comd FILE [--mib 512] [--mbit 400] [--rounds 3]
 
-Needs root and iproute2 with tc's tbf. A real run on the embedded world, whose teacher's folder has one
-more file of so many MiB; every node has a network namespace of its own. Workers 1 to 3 fetch the teacher
-at once; then worker 4 joins behind a link of so many Mbit/s. What the link carries is measured beside
-it: bytes of a plain TCP connection over the same link, in the same round.
+Requires root and iproute2 with tc's tbf. Starts a run on Shapes whose teacher folder has an extra
+file of --mib MiB, with one network namespace per node. Workers 1 to 3 fetch the teacher
+concurrently. Then worker 4 joins over a link of --mbit Mbit/s. The baseline is the throughput of a
+plain TCP connection over the same link in the same round.
 """
 
 import argparse
@@ -52,7 +52,7 @@ def in_node(network, node, *words):
 
 
 def link_rate(network, mib):
-    """Bytes a second of a plain connection from node 1 to the newcomer."""
+    """Throughput of a plain TCP connection from node 1 to the new worker, in bytes/s."""
     sender = subprocess.Popen(
         in_node(network, 1, sys.executable, "-c", SENDER, str(mib << 20)),
         stdout=subprocess.PIPE,
@@ -110,8 +110,10 @@ def one_round(folder, network, options):
         for node in range(1, NEWCOMER):
             print(f"  w{node}: {fetched(run, node)}", flush=True)
         copies = (sent_bytes(network, 0) - before) / (options.mib << 20)
-        launcher.call("tc", "-n", network.hub, "qdisc", "add", "dev", f"port{NEWCOMER}", "root", "tbf",
-                   "rate", f"{options.mbit}mbit", "burst", "256kb", "latency", "100ms")  # fmt: skip
+        tbf = ["tbf", "rate", f"{options.mbit}mbit", "burst", "256kb", "latency", "100ms"]
+        launcher.call(
+            "tc", "-n", network.hub, "qdisc", "add", "dev", f"port{NEWCOMER}", "root", *tbf
+        )
         rate = link_rate(network, max(32, options.mib // 8)) / 1048576
         before = sent_bytes(network, 0)
         run.start_worker(f"w{NEWCOMER}", prefix=in_node(network, NEWCOMER, "nice"))
@@ -154,7 +156,7 @@ def main():
         network.close()
         shutil.rmtree(place, ignore_errors=True)
     print(
-        f"share of what the link carries: {statistics.median(shares):.2f} "
+        f"fraction of plain TCP throughput: {statistics.median(shares):.2f} "
         f"({min(shares):.2f}-{max(shares):.2f}), {len(shares)} rounds"
     )
 

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""Runs `make build` and says what each module cost, in seconds of processor time.
+"""Runs `make build` and prints the CPU seconds spent on each module.
 
 usage: first_build.py [FOLDER]      (a checkout without .build; default: the current folder)
 
-The total is exact. The modules' shares are sampled twice a second, so what short processes
-took stands under "the rest".
+The total is exact. Modules are sampled twice a second, so short processes count as "the rest".
 """
 
 import collections
@@ -18,7 +17,7 @@ import time
 
 
 def processes():
-    """The parent and the seconds of processor time of every process, by its id."""
+    """Maps each process id to its parent and its CPU seconds."""
     found = {}
     for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
         try:
@@ -31,7 +30,7 @@ def processes():
 
 
 def module(process):
-    """What a process compiles, or else the name of its program; empty if it has ended."""
+    """The module that a process compiles, or else its program name; empty if it has exited."""
     try:
         words = pathlib.Path(f"/proc/{process}/cmdline").read_text().split("\0")
     except OSError:
@@ -60,7 +59,7 @@ def main():
     print("| module | seconds |\n|---|---|")
     for name, seconds in [*shown, ("the rest", total - sum(s for _, s in shown)), ("all", total)]:
         print(f"| {name} | {seconds:.0f} |")
-    print(f"\n{time.monotonic() - began:.0f} s by the clock")
+    print(f"\n{time.monotonic() - began:.0f} s wall-clock time")
     sys.exit(build.returncode)
 
 

@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
-"""Measures one whole iteration, phase by phase, in turns with a pipeline of other people's parts.
+"""Times each phase of one iteration, alternating with a pipeline of third-party tools.
 
-usage: iteration.py text|pictures [--questions N] [--turns N] [--comd FILE] [--before FILE] [--record FILE]
+usage: iteration.py text|images [--questions N] [--turns N] [--comd FILE] [--before FILE]
+                    [--record FILE]
 
-  text      Qwen2.5-Coder-1.5B (Q4_K_M, from $COMD_MODELS_DIR) teaches SmolLM2-135M
-  pictures  SmolLM2-135M behind the tower of facebook/dinov2-small teaches another one like it
+  text    distills Qwen2.5-Coder-1.5B (Q4_K_M, from $COMD_MODELS_DIR) into SmolLM2-135M
+  images  teacher and student are SmolLM2-135M with the vision tower facebook/dinov2-small
 
-The questions are ScienceQA's, from $COMD_DATA_DIR. `--before` names another build of comd, which takes
-its turns, too. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run, and
-writes as many tokens for each; with pictures, it is transformers alone. Times run from the start of the
-process to the last new question; `starting` is comd's check of its inputs, and Python's imports.
-A turn takes about half an hour on two cores: `--record` keeps each, so that the same command goes on later.
+The questions come from ScienceQA in $COMD_DATA_DIR. `--before` adds another comd build to the
+comparison. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run and
+generates the same number of tokens for each; with images, it uses only transformers. Timing runs
+from process start to the last generated instruction. `starting` covers comd's input validation and
+Python's imports.
+
+A turn takes about half an hour on two cores. `--record` saves each turn, so that rerunning the
+command resumes.
 """
 
 import argparse
@@ -33,7 +37,7 @@ TOP = HERE.parent
 STUDENT, TOWER = "HuggingFaceTB/SmolLM2-135M-Instruct", "facebook/dinov2-small"
 TEACHER = "Qwen2.5-Coder-1.5B-Instruct.Q4_K_M.gguf"
 PHASES = ["starting", "answering", "tuning", "assessing", "augmenting"]
-# By their codes in a run's database.
+# Indexed by the purpose code in a run's database.
 PURPOSES = ["teacher", "student", "judge", "augmentor"]
 
 
@@ -55,14 +59,14 @@ def make_models(comd, work):
             "teacher": {"path": str(teacher), "precision": "int8"},
             "student": made("smollm2", "convert", STUDENT),
         }
-    # The projectors are untrained, which takes the same time.
+    # The projectors are untrained, which does not affect the timing.
     parts = [
         "assemble",
         f"--language={STUDENT}",
         f"--vision={TOWER}",
         "--image-token=<|endoftext|>",
     ]
-    # With the same tower, the student would find the teacher's features in comd's cache.
+    # Use different layers, or the student would get cache hits on the teacher's image features.
     return {
         role: made(f"seeing-{role}", *parts, f"--feature-layer={layer}")
         for role, layer in [("teacher", -1), ("student", -2)]
@@ -70,10 +74,10 @@ def make_models(comd, work):
 
 
 def write_settings(chosen, folder):
-    """Writes questions and cluster.yaml; returns the models and the pictures by their digests."""
+    """Writes the questions and cluster.yaml. Returns the models, and the image paths by digest."""
     data = pathlib.Path(os.environ.get("COMD_DATA_DIR", TOP / "data"), "scienceqa").resolve()
     items = map(json.loads, (data / "test_4241.jsonl").read_text().splitlines())
-    items = [item for item in items if bool(item.get("image")) == (chosen.work == "pictures")][
+    items = [item for item in items if bool(item.get("image")) == (chosen.work == "images")][
         : chosen.questions
     ]
     questions = [
@@ -104,7 +108,7 @@ def write_settings(chosen, folder):
 
 
 def run_comd(comd, settings, run):
-    """Runs until the new questions are written; the seconds of each phase."""
+    """Runs comd through the first augmentation, and returns the seconds of each phase."""
     command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1"]
     started = time.time()
     process = subprocess.Popen(
@@ -128,7 +132,7 @@ def run_comd(comd, settings, run):
 
 
 def prompt_of(request, images):
-    """The text of a request's canonical bytes, with <image> in place of its picture, and the picture's file."""
+    """Decodes a request's canonical bytes into its prompt, with <image>, and its image path."""
     place = len("comd-request-1") + 32
     (count,) = struct.unpack_from(">Q", request, place)
     text, image, place = "", None, place + 8
@@ -141,12 +145,14 @@ def prompt_of(request, images):
 
 
 def requests_of(run, images):
-    """What the models were asked in the first iteration, and what they answered, by role."""
+    """The first iteration's requests and answers, by role."""
     with sqlite3.connect(run / "run.sqlite") as store:
         rows = store.execute(
-            """SELECT j.purpose, j.instruction, j.request, r.prompt_tokens, length(r.tokens) / 4, r.text
+            """SELECT j.purpose, j.instruction, j.request, r.prompt_tokens,
+                length(r.tokens) / 4, r.text
             FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
-            JOIN instructions i ON i.id = j.instruction WHERE i.parent IS NULL AND coalesce(j.iteration, 1) = 1
+            JOIN instructions i ON i.id = j.instruction
+            WHERE i.parent IS NULL AND coalesce(j.iteration, 1) = 1
             ORDER BY j.id"""
         ).fetchall()
     requests = {role: [] for role in PURPOSES}
@@ -181,7 +187,7 @@ def run_pipeline(models, requests, folder):
 
 
 def tokens_of(requests):
-    """Read or written in each phase, cached or not."""
+    """Prompt and generated tokens of each phase, including cached ones."""
     tokens = {
         role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES
     }
@@ -229,7 +235,7 @@ def run_turn(chosen):
 
 
 def print_table(turns):
-    """Medians with their spread; then where comd's time went in the last turn."""
+    """Prints medians and ranges, then comd's time breakdown for the last turn."""
     print("| phase |", " | ".join(turns[0]), "|\n|---|" + "---:|" * len(turns[0]))
     for name, phases in [(phase, [phase]) for phase in PHASES] + [("all", PHASES)]:
         cells = []
@@ -251,7 +257,7 @@ def print_table(turns):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("work", choices=["text", "pictures"])
+    parser.add_argument("work", choices=["text", "images"])
     parser.add_argument("--questions", type=int, default=32)
     parser.add_argument("--turns", type=int, default=3)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
@@ -259,7 +265,7 @@ def main():
     parser.add_argument(
         "--record",
         type=pathlib.Path,
-        help="JSON lines; turns of the same programs that are in it are not run again",
+        help="JSON Lines file; turns recorded for the same programs are skipped",
     )
     chosen = parser.parse_args()
     lines = (

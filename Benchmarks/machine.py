@@ -1,11 +1,11 @@
-"""What the machine is, and how busy it is."""
+"""Describes the machine and its CPU load."""
 
 import os
 import pathlib
 import platform
 import subprocess
 
-# Of the processor's abilities those that decide how matrices are multiplied.
+# The CPU features that determine the matmul kernels.
 ABILITIES = {
     "x86_64": ["avx2", "fma", "avx512f", "avx512_vnni", "avx512_bf16", "amx_bf16", "amx_int8"],
     "aarch64": ["asimd", "asimddp", "i8mm", "bf16"],
@@ -13,14 +13,14 @@ ABILITIES = {
 
 
 def processor_fields():
-    """The first processor of /proc/cpuinfo."""
+    """The fields of the first CPU in /proc/cpuinfo."""
     text = pathlib.Path("/proc/cpuinfo").read_text().split("\n\n")[0]
     pairs = [line.split(":", 1) for line in text.splitlines() if ":" in line]
     return {key.strip(): value.strip() for key, value in pairs}
 
 
 def first_line(*command):
-    """The first line that a program says."""
+    """The first line of a command's output."""
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     except OSError:
@@ -45,7 +45,7 @@ def description():
 
 
 def commit():
-    """Of the sources; with a mark where they were changed since."""
+    """The current commit, marked if the sources have uncommitted changes."""
     top = str(pathlib.Path(__file__).resolve().parent.parent)
     changed = first_line("git", "-C", top, "status", "--porcelain", "Sources", "Development")
     mark = "" if changed == "" else " with changes"
@@ -53,7 +53,7 @@ def commit():
 
 
 def busy_seconds():
-    """Seconds that all cores have worked since the start, for anybody, stolen time included."""
+    """Busy seconds of all cores since boot, for all processes, including steal time."""
     words = pathlib.Path("/proc/stat").read_text().splitlines()[0].split()[1:]
     user, nice, system, _, _, interrupts, soft, stolen = (int(word) for word in words[:8])
     ticks = user + nice + system + interrupts + soft + stolen

@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
-"""Prints what `comd model info` forecasts for a generation and a training, beside the most that one took.
+"""Compares the memory estimates of `comd model info` with the measured peak memory.
 
-usage: memory.py MODEL [COMD]      (a language model with the dialogue form chatml, such as SmolLM2-135M)
-       memory.py --image FILE projector-and-language|lora MODEL [COMD]      (a vision-language model)
+usage: memory.py MODEL [COMD]
+       memory.py --image FILE projector-and-language|lora MODEL [COMD]
 
-The model is its own teacher, for two steps on 16 short questions. The forecast includes the teacher's
-weights, which a worker keeps while it trains. Generation is measured with comd-dev, in one process:
-other workers do not change it.
+Without --image, MODEL is a language model with the chat template chatml, such as SmolLM2-135M. It
+is its own teacher, for two steps on 16 short instructions. The estimate includes the teacher's
+weights, which a worker keeps loaded during training. Inference is measured in one comd-dev process,
+because it does not depend on the number of workers.
 
-With a picture, which should be as large as the model takes them, one worker learns it for two steps from a tiny
-teacher, and is stopped before it saves the student.
+With --image, MODEL is a VLM, and the image should have the model's maximum resolution. One worker
+trains for two steps with a tiny teacher, and is stopped before it saves the student.
 """
 
 import json
@@ -22,7 +23,7 @@ import sys
 import tempfile
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
-# About the tokens of a sample.
+# Approximate length of a sample.
 SAMPLE_TOKENS = 16
 
 
@@ -73,14 +74,14 @@ def peak(command, folder):
 
 
 def show(trained, workers, estimated, taken):
+    error = estimated / taken - 1
     print(
-        f"| {trained} | {workers} | {estimated >> 20} | {taken >> 20} | {estimated / taken - 1:+.0%} |",
-        flush=True,
+        f"| {trained} | {workers} | {estimated >> 20} | {taken >> 20} | {error:+.0%} |", flush=True
     )
 
 
 def main(model, comd=TOP / ".build/release/comd"):
-    print("| trained | workers | forecast, MiB | measured | |\n|---|---:|---:|---:|---:|")
+    print("| trained | workers | estimate, MiB | measured | |\n|---|---:|---:|---:|---:|")
     info = json.loads(
         subprocess.check_output(
             [comd, "model", "info", model, "--batch=8", "--context=256", "--json"]
@@ -190,7 +191,7 @@ def main_vlm(image, trained, model, comd=TOP / ".build/release/comd"):
     ]
     with tempfile.TemporaryDirectory() as folder:
         folder, finetune = pathlib.Path(folder), {"lora": {"rank": 16}} if trained == "lora" else {}
-        # One picture does not fill the cache of features.
+        # One image does not fill the feature cache.
         estimated = info["generation"]["total_bytes"] - info["generation"]["feature_bytes"]
         show("nothing: 1 request", 1, estimated, peak(prefill, folder))
         taken = measured_vlm(

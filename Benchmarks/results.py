@@ -1,4 +1,4 @@
-"""What was measured, as JSON lines, and the page that is written from them."""
+"""Stores benchmark results as JSON Lines, and renders RESULTS.md from them."""
 
 import json
 import pathlib
@@ -8,14 +8,14 @@ import time
 import machine
 import rows
 
-# What share of the peak a training step aims at, by precision.
+# Target fraction of peak FLOP/s for a training step, by precision.
 SHARE_AIMS = {"f32": 0.65, "bf16": 0.55}
-# What makes two machines the same one, as far as a measurement can see.
+# The fields that identify a machine.
 MACHINE = ("processor", "family", "cores", "memory_gib", "abilities")
 
 
 def line(row, side, variant, tried):
-    """A side of a row, before it is measured; `variant` is nil where none works."""
+    """An empty record for one side of a row. `variant` is None if no variant works."""
     return {
         "row": row.name,
         "work": row.work,
@@ -38,7 +38,7 @@ def line(row, side, variant, tried):
 
 
 def add(line, one, key):
-    """One process more."""
+    """Adds the measurement of one process to a record."""
     line["values"].append(one[key])
     line["unit"] = one["unit"]
     line["version"] = one.get("version", "")
@@ -50,7 +50,7 @@ def add(line, one, key):
 
 
 def absent(row, file):
-    """Our side of a row that cannot be measured."""
+    """comd's record for a row that cannot be measured."""
     return line(row, row.sides[0], None, {"everything": f"there is no {pathlib.Path(file).name}"})
 
 
@@ -63,8 +63,7 @@ def same_machine(one, other):
 
 
 def keep(path, lines, order):
-    """Puts a row's lines in the place of its older ones of the same machine; rows stand in this
-    order, others last."""
+    """Replaces a row's records for this machine. Sorts the rows by `order`, unknown ones last."""
 
     def is_older(line):
         return any(line["row"] == new["row"] and same_machine(line, new) for new in lines)
@@ -90,7 +89,7 @@ def verdict(met):
 
 
 def ratio_rows(ours, peers):
-    """Rows of the table: the rate beside each peer's."""
+    """Table rows that compare comd's throughput with each peer's."""
     for peer in peers:
         cells = [ours["work"], str(ours["threads"])]
         cells += [f"{spread(ours['values'])} {ours['unit']}, {ours['variant']}"]
@@ -111,7 +110,7 @@ def table(head, body):
 
 
 def grouped(lines):
-    """For each row its line of comd and its peers' lines, in the order of the rows' names."""
+    """Yields comd's record and the peers' records for each row."""
     for name in dict.fromkeys(line["row"] for line in lines):
         here = [line for line in lines if line["row"] == name]
         ours = next(line for line in here if line["side"] == rows.OURS)
@@ -151,18 +150,19 @@ def tried_rows(lines):
             yield [one["work"], str(one["threads"]), one["side"], variant, words]
 
 
-def write(source, target):
-    """The page: a part for each machine, the one that measured last first."""
-    lines = sorted(read(source), key=lambda line: line["measured"], reverse=True)
+def write(source, target, titles):
+    """Renders one section per machine, newest first. `titles` maps row names to descriptions."""
+    records = [line | {"work": titles.get(line["row"], line["work"])} for line in read(source)]
+    lines = sorted(records, key=lambda line: line["measured"], reverse=True)
     firsts = []
     for line in lines:
         if not any(same_machine(line, first) for first in firsts):
             firsts.append(line)
-    target.write_text(PAGE.format(parts="\n".join(part(first, read(source)) for first in firsts)))
+    target.write_text(PAGE.format(parts="\n".join(part(first, records) for first in firsts)))
 
 
 def part(first, lines):
-    """What the machine of this line measured."""
+    """The section for the machine of the record `first`."""
     newest = first["machine"]
     here = [line for line in lines if same_machine(line, first)]
     groups = list(grouped(here))
@@ -173,51 +173,56 @@ def part(first, lines):
     facts = [
         f"{newest['processor']} ({newest['family']}), {newest['cores']} cores, "
         f"{newest['memory_gib']} GiB, {newest['system']}",
-        f"it has {', '.join(newest['abilities'])}, and not {', '.join(lacking)}",
+        f"CPU features: {', '.join(newest['abilities'])}; missing: {', '.join(lacking)}",
         f"{newest['compiler']}; comd at {', '.join(commits)}",
         "; ".join(versions),
         f"measured {min(line['measured'] for line in here)} to "
-        f"{max(line['measured'] for line in here)} UTC; others kept cores busy for {seconds:.0f} s "
-        "meanwhile",
+        f"{max(line['measured'] for line in here)} UTC; other processes used {seconds:.0f} s "
+        "of CPU time meanwhile",
     ]
     matrix = any(name.startswith("amx") for name in newest["abilities"])
     return PART.format(
         name=f"{newest['processor']} {'with' if matrix else 'without'} AMX",
         facts="\n".join(f"- {fact}" for fact in facts),
         ratios=table(
-            ["work", "threads", "comd", "peer", "ratio", "aim", ""],
+            ["workload", "threads", "comd", "peer", "ratio", "target", ""],
             [cells for ours, peers in groups for cells in ratio_rows(ours, peers)],
         ),
-        shares=table(["work", "threads", "share", "peak", "aim", ""], list(share_rows(groups))),
+        shares=table(
+            ["workload", "threads", "utilization", "peak", "target", ""], list(share_rows(groups))
+        ),
         memory=table(
-            ["work", "threads", "comd, MiB", "peer, MiB", "ratio", ""],
+            ["workload", "threads", "comd, MiB", "peer, MiB", "ratio", ""],
             list(memory_rows(groups)),
         ),
-        tried=table(["work", "threads", "program", "variant", "one run"], tried_rows(here)),
+        tried=table(["workload", "threads", "program", "variant", "one run"], tried_rows(here)),
     )
 
 
-PAGE = """# Measured: comd beside its peers
+PAGE = """# Benchmarks: comd and its peers
 
-Written by `make bench` (Benchmarks/run.py) from results.jsonl. Programs take turns on the same
-cores, one process at a time; each warms up before its clock runs. Rates are medians of the rounds
-with the least and the most; a ratio's spread is that of the rounds. Of each program's variants the
-quickest one is measured.
+Generated by `make bench` (Benchmarks/run.py) from results.jsonl. The programs alternate on the same
+cores, one process at a time, and each warms up before it is timed. Throughput is the median of the
+rounds, with the minimum and maximum in parentheses; ratios show their range over the rounds. Each
+program's fastest variant is measured.
 
-Work is the same on both sides. Training is forward and backward without an update; PyTorch's bf16
-is either bf16 weights or autocast, where the processor has no bf16 both are emulated. In prefill
-nobody computes logits but for the last token. Decoding is counted without the time of the prompts,
-which both sides measure as an answer of one token. The tower is cut after the layer that LLaVA
-reads. llama.cpp reads the same GGUF file; CTranslate2 the same weights, decoded and converted.
-Whole vision-language models have random weights, which llama.cpp reads as Q8_0; their rates count
-the tokens of the text, and their times include the picture. PyPI's build of llama.cpp's server uses
-AVX2 at most.
+Both sides do the same work:
 
-The share of the processor's peak is six operations for each parameter and token, of what the
-quickest instruction for these numbers does on all threads, which the same process measures: for
-bf16 tiles of the processor (AMX) where it has them, else multiply-adds of f32. Peak memory is that
-of the whole process, with its program and libraries; the aim is at most the peer's. Work of several
-processes has none here. Of every variant one process is run, to choose; that is not part of the rates.
+- Training is a forward and backward pass without an optimizer step. PyTorch's bf16 is either bf16
+  weights or autocast; both are emulated on CPUs without bf16.
+- Prefill computes logits only for the last token.
+- Decode excludes the prefill time, which both sides measure by generating a single token.
+- The vision tower stops at the layer that LLaVA uses.
+- llama.cpp loads the same GGUF file, and CTranslate2 the same weights, dequantized and converted.
+- Complete VLMs have random weights, which llama.cpp loads as Q8_0. Their throughput counts text
+  tokens only, but the time includes the image. PyPI's build of llama.cpp's server uses at most
+  AVX2.
+
+CPU utilization is six FLOPs per parameter and token, divided by the peak FLOP/s of the fastest
+instruction for the data type on all threads, which the same process measures. That is AMX for bf16
+if the CPU has it, and otherwise f32 multiply-add. Peak memory covers the whole process, including
+code and libraries, and the target is at most the peer's. It is not reported for multi-process
+workloads. Each variant is run once to select the fastest; that run is not part of the results.
 
 {parts}"""
 
@@ -225,11 +230,11 @@ PART = """## {name}
 
 {facts}
 
-### Rates
+### Throughput
 
 {ratios}
 
-### Share of the processor's peak
+### CPU utilization
 
 {shares}
 
@@ -237,7 +242,7 @@ PART = """## {name}
 
 {memory}
 
-### Every variant
+### All variants
 
 {tried}
 """

@@ -1,6 +1,6 @@
-"""What is measured: each row is a work, ours and the peers that do it, and what is aimed at.
+"""The benchmark definitions. Each row is a workload, with comd, its peers and target ratios.
 
-A side has variants (precisions, ways of a peer). Each is tried once; the quickest one is measured.
+A side has variants, such as precisions. Each is run once, and the fastest is measured.
 """
 
 import dataclasses
@@ -14,14 +14,14 @@ LENGTH, BATCH = 512, 2
 
 @dataclasses.dataclass
 class Side:
-    """One program that does the work; `command` is for `variant`, the options follow it."""
+    """One program that runs a row's workload."""
 
     name: str
-    program: str  # of comd: the words after `bench`; of a peer: the script
+    program: str  # for comd, the subcommand of `bench`; for a peer, the script
     variants: list[str]
     options: list[str]
-    aim: float = 0  # ours ÷ this peer
-    own: bool = False  # comd itself, in another way
+    aim: float = 0  # target for comd's throughput ÷ this peer's
+    own: bool = False  # the peer is comd with other options
 
 
 @dataclasses.dataclass
@@ -29,15 +29,15 @@ class Row:
     name: str
     work: str
     threads: int
-    sides: list[Side]  # ours first
+    sides: list[Side]  # comd first
     key: str = "value"
     runs: int = 1  # timed runs of each process
-    processes: int = 1  # of several, the memory of the one that measures says nothing
-    needs: list[str] = dataclasses.field(default_factory=list)  # files without which it cannot be
+    processes: int = 1  # peak memory is reported only for one process
+    needs: list[str] = dataclasses.field(default_factory=list)  # required files
 
 
 def all_rows(places, threads):
-    """The rows in the order of the table; `places` are where models and pictures are."""
+    """The rows in table order. `places` has the paths of models and images."""
     rows = []
     for count in sorted({1, threads}):
         rows += [training(count, precision, aim) for precision, aim in (("f32", 2.5), ("bf16", 2))]
@@ -105,7 +105,7 @@ def decode(model, threads, requests, aims):
     options = ["--requests", requests, "--prompt", prompt, "--generate", generate]
     return Row(
         f"decode-{requests}-{model.name}-t{threads}",
-        f"decode, {requests} at once, {generate} tokens each, {model.title}",
+        f"decode, {requests} concurrent requests, {generate} tokens each, {model.title}",
         threads,
         generating_sides("decode", model, [str(option) for option in options], aims),
         key="generating",
@@ -118,7 +118,7 @@ def vision_tower(tower, threads):
     options = ["--tower", tower, "--side", "224", "--batch", "8"]
     return Row(
         f"vision-t{threads}",
-        "8 pictures of 224 px through the DINOv2-derived tower",
+        "8 images of 224 px through the DINOv2-derived tower",
         threads,
         [
             Side(OURS, "vision", ["f32", "bf16"], options),
@@ -131,7 +131,7 @@ def vision_tower(tower, threads):
 
 def vlm_rows(model, image, threads):
     """Training, prefill and decode of a whole vision-language model."""
-    # Where the processor has no bf16, one trial of it takes minutes.
+    # On a CPU without bf16, a single bf16 run takes minutes.
     bf16 = ["bf16"] if any("bf16" in name for name in machine.description()["abilities"]) else []
     own, shown = ["--model", model.folder], ["--image", image]
 
@@ -168,7 +168,9 @@ def vlm_rows(model, image, threads):
             1.7,
         ),
         row("prefill", "prefill of a photograph and 128 tokens", [*shown, "--length", "128"], 3),
-        row("decode", "decode, 32 at once, 16 tokens each", answers, 4, key="generating"),
+        row(
+            "decode", "decode, 32 concurrent requests, 16 tokens each", answers, 4, key="generating"
+        ),
     ]
 
 
@@ -176,7 +178,7 @@ def judging(places, threads):
     options = ["--model", places.judge, "--image", places.image, "--instructions", str(JUDGED)]
     return Row(
         f"judge-t{threads}",
-        f"{JUDGED} instructions about one picture judged in both orders, SmolLM2-135M that sees",
+        f"{JUDGED} instructions about one image judged in both orders, SmolLM2-135M VLM",
         threads,
         [
             Side(OURS, "judge", ["f32"], options),
@@ -204,7 +206,7 @@ def dispatching(threads):
     options = ["--jobs", "20000", "--workers", "8"]
     return Row(
         "dispatch",
-        "20,000 jobs that cost nothing, 8 worker processes; ours durable and encrypted",
+        "20,000 no-op jobs, 8 worker processes; comd is durable and encrypted",
         threads,
         [
             Side(OURS, "dispatch", ["f32"], options),
@@ -215,12 +217,12 @@ def dispatching(threads):
 
 
 def all_reduce(workers, mebibytes, plain=False):
-    """gloo encrypts nothing."""
+    """gloo is always unencrypted."""
     options = ["--bytes", str(mebibytes << 20), "--workers", str(workers)]
     return Row(
         f"allreduce-{workers}x{mebibytes}" + ("-plain" if plain else ""),
         f"all-reduce of {mebibytes} MiB over {workers} processes of one machine, "
-        + ("not encrypted" if plain else "ours sealed"),
+        + ("not encrypted" if plain else "comd encrypted"),
         workers,
         [
             Side(OURS, "allreduce", ["f32"], options + ["--plain"] * plain),

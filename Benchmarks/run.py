@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
-"""Measures comd and its peers in turns, and writes RESULTS.md.
+"""Benchmarks comd against its peers, and writes RESULTS.md.
 
-usage: run.py [--comd FILE] [--rounds N] [--quick] [ROW...]
+usage: run.py [--comd FILE] [--rounds N] [--quick] [--report-only] [ROW...]
 
-A ROW is the beginning of rows' names, `decode` or `train-f32`; none: all. Every round starts a
-process of each program, one at a time and on the same cores, so that the machine's moods hit all of
-them; a process warms up before its clock runs. All that was measured goes to results.jsonl, where a
-row replaces its older self, and from there to RESULTS.md.
+ROW is a prefix of row names, such as `decode` or `train-f32`; the default is all rows. Each round
+runs one process of each program, sequentially and on the same cores, so that noise affects all of
+them alike. Each process warms up before it is timed. Results replace the row's earlier ones in
+results.jsonl, from which RESULTS.md is generated.
 
-$COMD_PYTHON (default .build/peers/bin/python, which peers/setup.sh makes) runs the peers,
-$COMD_MODELS_DIR has the models, $COMD_DATA_DIR the pictures. What is missing is said.
+$COMD_PYTHON runs the peers (default: .build/peers/bin/python, created by peers/setup.sh).
+$COMD_MODELS_DIR holds the models and $COMD_DATA_DIR the images. Missing files are reported.
 """
 
 import argparse
@@ -29,7 +29,7 @@ import rows
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent
 PROCESS_SECONDS_MAX = 900
-# Whose greedy continuation must be the same, or the converted model is another one.
+# A converted model must reproduce comd's greedy continuation of this text.
 TEXT = "The three most important inventions of the twentieth century are"
 
 
@@ -50,7 +50,7 @@ class VisionLanguageModel:
 
 
 class Places:
-    """Where programs, models and pictures are; a place may be empty."""
+    """The paths of programs, models and images. They may not exist."""
 
     def __init__(self, comd):
         models = pathlib.Path(os.environ.get("COMD_MODELS_DIR", TOP / "models"))
@@ -82,11 +82,11 @@ def say(line):
 
 
 class Failure(Exception):
-    """A process that did not give a result: what it said last."""
+    """A process produced no result. The message is its error line."""
 
 
 def start(command, threads):
-    """Runs a process on the first `threads` cores; its standard output."""
+    """Runs a process on the first `threads` cores, and returns its standard output."""
     cores = sorted(os.sched_getaffinity(0))[:threads]
     done = subprocess.run(
         command,
@@ -103,7 +103,7 @@ def start(command, threads):
 
 
 def measured(places, row, side, variant, runs):
-    """One process of a side: its row, and what else kept the cores busy meanwhile."""
+    """Runs one process of a side. Returns its result, and other processes' CPU time meanwhile."""
     if side.own or side.name == rows.OURS:
         command = [places.comd + "-dev", "bench", side.program, "--json"]
     else:
@@ -119,7 +119,7 @@ def measured(places, row, side, variant, runs):
 
 
 def fastest(places, row, side):
-    """Tries each variant once; the quickest, and all that were tried with what came out."""
+    """Runs each variant once. Returns the fastest, and each variant's throughput or error."""
     if len(side.variants) == 1:
         return side.variants[0], {}
     tried = {}
@@ -135,7 +135,7 @@ def fastest(places, row, side):
 
 
 def measure_row(places, row, rounds):
-    """All rounds of a row; one line for each side that works."""
+    """Runs all rounds of a row, and returns one record per side."""
     say(f"{row.name}: {row.work}")
     chosen = [(side, *fastest(places, row, side)) for side in row.sides]
     lines = {side.name: results.line(row, side, variant, tried) for side, variant, tried in chosen}
@@ -153,12 +153,12 @@ def measure_row(places, row, rounds):
 
 
 def convert_models(places):
-    """CTranslate2 reads folders of its own; a model that answers otherwise there is left out."""
+    """Converts the models for CTranslate2, and skips any whose greedy output then differs."""
     peer = [places.python, str(HERE / "peers/ct2_generate.py")]
     for model in places.language_models:
         if pathlib.Path(model.converted).exists() or not pathlib.Path(model.gguf).exists():
             continue
-        say(f"{model.title}: for CTranslate2")
+        say(f"{model.title}: converting for CTranslate2")
         folder, unchecked = model.converted + ".hf", model.converted + ".unchecked"
         pathlib.Path(folder).parent.mkdir(parents=True, exist_ok=True)
         try:
@@ -177,17 +177,17 @@ def convert_models(places):
             say(f"{model.title}: not converted: {problem}")
             continue
         if ours != theirs:
-            say(f"{model.title}: CTranslate2 answers {theirs}, comd {ours}: left out")
+            say(f"{model.title}: skipped: CTranslate2 generates {theirs}, comd {ours}")
         else:
             os.rename(unchecked, model.converted)
 
 
 def assemble_judge(places):
-    """A language model that sees; its projector is untrained, which takes the same time."""
+    """Assembles a VLM. Its projector is untrained, which does not affect the timing."""
     language = places.language_models[0].gguf
     if pathlib.Path(places.judge).exists() or not pathlib.Path(language).exists():
         return
-    say("a model that sees, to judge")
+    say("assembling a VLM as the judge")
     unfinished = places.judge + ".unfinished"
     command = [places.comd, "model", "assemble", "--language", language, "--vision", places.tower]
     try:
@@ -209,20 +209,24 @@ def make_vlm(places, model):
             2,
         )
     except (Failure, subprocess.TimeoutExpired, OSError) as problem:
-        return say(f"not made: {problem}")
+        return say(f"not created: {problem}")
     os.rename(unfinished, model.folder)
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Measures comd and its peers in turns.")
-    parser.add_argument("rows", nargs="*", metavar="ROW", help="beginnings of rows' names")
+    parser = argparse.ArgumentParser(description="Benchmarks comd against its peers.")
+    parser.add_argument("rows", nargs="*", metavar="ROW", help="prefixes of row names")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--threads", type=int, default=2, help="of rows that use several")
+    parser.add_argument("--threads", type=int, default=2, help="for multi-threaded rows")
     parser.add_argument("--quick", action="store_true", help="one round")
+    parser.add_argument("--report-only", action="store_true", help="only regenerate RESULTS.md")
     chosen = parser.parse_args()
     places = Places(chosen.comd)
     every = rows.all_rows(places, min(chosen.threads, len(os.sched_getaffinity(0))))
+    titles = {row.name: row.work for row in every}
+    if chosen.report_only:
+        return results.write(HERE / "results.jsonl", HERE / "RESULTS.md", titles)
     wanted = [
         row
         for row in every
@@ -231,7 +235,7 @@ def main():
     if not wanted:
         sys.exit(f"no row begins with any of: {' '.join(chosen.rows)}")
     if not pathlib.Path(places.python).exists():
-        say(f"no peers: there is no {places.python}; Benchmarks/peers/setup.sh makes it")
+        say(f"no peers: {places.python} is missing; run Benchmarks/peers/setup.sh")
     if any(row.name.startswith(("prefill", "decode")) for row in wanted):
         convert_models(places)
     if any(row.name.startswith("judge") for row in wanted):
@@ -242,13 +246,13 @@ def main():
     for row in wanted:
         missing = [file for file in row.needs if not pathlib.Path(file).exists()]
         if missing:
-            say(f"{row.name}: left out, there is no {missing[0]}")
+            say(f"{row.name}: skipped, {missing[0]} is missing")
             lines = [results.absent(row, missing[0])]
         else:
             lines = measure_row(places, row, 1 if chosen.quick else chosen.rounds)
         results.keep(HERE / "results.jsonl", lines, [row.name for row in every])
-    results.write(HERE / "results.jsonl", HERE / "RESULTS.md")
-    say(f"{HERE / 'RESULTS.md'} is written")
+    results.write(HERE / "results.jsonl", HERE / "RESULTS.md", titles)
+    say(f"wrote {HERE / 'RESULTS.md'}")
 
 
 main()

@@ -1,22 +1,23 @@
 #!/usr/bin/env python3
-"""What elastic training costs and keeps: real processes on this machine, killed, joined and drained.
+"""Measures the cost and determinism of elastic training as local workers fail, join and drain.
 
 usage: training.py --comd FILE [--model FOLDER] [--only NAME,...] [--seed N] [--minutes M]
 
-  histories   one value of the weights for 1, 2, 3, 5 and 8 workers that come and go, the coordinator too
-  resume      stopped in the middle, gone on with by another number of workers: the same weights
-  curves      200 steps of SmolLM2-135M on LLaVA's dialogues: the same for 1, 2 and 3 workers of which
-              some are killed, and PyTorch's within 1e-4 ($COMD_PYTHON has torch and transformers)
-  pair        a step of two workers beside one worker's step of half the batch, one thread each
-  checkpoint  steps with and without checkpoints
-  kill        from a kill in the middle of a step to the next commit
-  goodput     steps while a worker is killed every 30 s and back 10 s later, beside undisturbed ones
-  memory      resident memory of four workers that keep two copies of the moments, or all
+  histories   the weights are identical with 1, 2, 3, 5 and 8 workers under random kills, drains,
+              joins and coordinator restarts
+  resume      the weights are identical after stopping and resuming with another number of workers
+  curves      200 steps of SmolLM2-135M on LLaVA conversations: the losses are identical for 1, 2
+              and 3 workers with kills, and within 1e-4 of PyTorch's (from $COMD_PYTHON)
+  pair        step time of two workers, versus one worker with half the batch; one thread each
+  checkpoint  step time with and without checkpoints
+  kill        time from a mid-step kill to the next commit
+  goodput     relative throughput when a worker is killed every 30 s and restarted 10 s later
+  memory      resident memory of four workers with two or four replicas of the optimizer state
 
-`histories` and `resume` train the embedded world's student on captions (runs/shapes-data, which
-`make demo` writes); the others need --model, a Hugging Face folder of SmolLM2-135M
-(`comd model convert`), and $COMD_DATA_DIR for LLaVA's dialogues. What was measured goes to
-training.jsonl beside this file, where a name replaces its older self.
+`histories` and `resume` train the Shapes student on the captions in runs/shapes-data, which `make
+demo` creates. The others need --model, a Hugging Face folder of SmolLM2-135M (see `comd model
+convert`), and the LLaVA conversations in $COMD_DATA_DIR. Each result replaces the earlier one of
+the same name in training.jsonl, next to this file.
 """
 
 import argparse
@@ -42,9 +43,9 @@ from launcher import COORDINATOR  # noqa: E402
 
 RESULTS = pathlib.Path(__file__).resolve().parent / "training.jsonl"
 RUN_SECONDS_MAX = 3600
-NEVER = 1_000_000  # steps from one checkpoint to the next
+NEVER = 1_000_000  # a checkpoint interval that is never reached
 DEFAULT_EVERY = 50
-MADV_POPULATE_WRITE = 23  # since Linux 5.14; not among Python's names
+MADV_POPULATE_WRITE = 23  # since Linux 5.14; missing from Python's mmap module
 STEPS = "SELECT coalesce(max(step) + 1, 0) FROM steps"
 
 
@@ -53,7 +54,7 @@ def say(text):
 
 
 def conversations(count, words=None, same=False):
-    """LLaVA's dialogues about pictures, without the pictures; `words`: answers of so many at most."""
+    """LLaVA conversations without their images. Answers are truncated to `words` words."""
     folder = pathlib.Path(os.environ["COMD_DATA_DIR"]) / "llava_text"
 
     def lines(name):
@@ -78,16 +79,16 @@ def conversations(count, words=None, same=False):
 
 
 class Training(launcher.Run):
-    """A run that only trains: one coordinator and workers that come and go."""
+    """A run that only trains, with workers that can leave and join."""
 
     def __init__(self, options, folder, recipe, model=None, records=None):
         super().__init__(options.comd, folder)
-        self.commits = []  # (seconds, steps committed), as seen
+        self.commits = []  # (time observed, number of committed steps)
         self.ended = threading.Event()
         recipe = ", ".join(f"{key}: {value}" for key, value in recipe.items())
         control, bulk = launcher.free_ports(2)
         if model:
-            data = self.folder / "dialogues.json"
+            data = self.folder / "conversations.json"
             data.write_text(json.dumps(records))
             datasets = f"instructions: {data}\n  images: {self.folder}\n  conversations: {data}"
             models = f"path: {model}, conversation: chatml"
@@ -136,7 +137,7 @@ pretrain: {{ {recipe} }}
         del self.processes[name]
 
     def watch(self):
-        """Notes when the store has one more committed step."""
+        """Records the time at which each step is committed to the database."""
         known, store = 0, None
         while not self.ended.wait(0.01):
             try:
@@ -173,7 +174,7 @@ pretrain: {{ {recipe} }}
         return self.finish(RUN_SECONDS_MAX)["student"]["weights_sha256"]
 
     def step_seconds(self, first, last):
-        """How long each of the steps took that were committed in between."""
+        """The duration of each step from `first` to `last`."""
         times = {steps: at for at, steps in self.commits}
         return [
             times[step + 1] - times[step]
@@ -196,7 +197,7 @@ SHAPES_RECIPE = dict(
 
 
 def histories(options, folder):
-    """200 steps with a different history for every number of workers."""
+    """Trains for 200 steps, with a different fault history for each number of workers."""
     found = {}
     with Training(options, f"{folder}/plain", SHAPES_RECIPE).begin(1) as training:
         found["1, undisturbed"] = training.weights()
@@ -208,7 +209,7 @@ def histories(options, folder):
             for step in range(12, steps - 12, 12):
                 training.wait(step)
                 if not training.is_running():
-                    break  # it went on while a worker was taking its leave
+                    break  # the run finished while a worker was draining
                 there = training.workers()
                 what = draw.choice(["kill", "drain", "join", "coordinator"])
                 if what == "coordinator":
@@ -221,7 +222,7 @@ def histories(options, folder):
                 else:
                     name = draw.choice(there)
                     training.kill(name) if what == "kill" else training.drain(name)
-                    # As many as before, most of the time: a run of one is soon over otherwise.
+                    # Usually replace the worker, or a small run would soon have none.
                     if what == "kill" or draw.random() < 0.5:
                         training.start_worker(name)
                 done.append(what)
@@ -229,12 +230,12 @@ def histories(options, folder):
                 training.weights()
             )
             rollbacks = len(training.logged("is lost, going on from"))
-        say(f"{workers} workers: {done}; {rollbacks} times back")
+        say(f"{workers} workers: {done}; {rollbacks} rollbacks")
     return {"steps": steps, "weights": found, "values": len(set(found.values()))}
 
 
 def resume(options, folder):
-    """Stopped after half of the steps, then gone on with by another number of workers."""
+    """Stops after half of the steps, and resumes with another number of workers."""
     found = {}
     with Training(options, f"{folder}/plain", SHAPES_RECIPE).begin(2) as training:
         found["2"] = training.weights()
@@ -250,7 +251,7 @@ def resume(options, folder):
 
 
 def curves(options, folder):
-    """Every loss of 200 steps, of 1, 2 and 3 workers, and of PyTorch."""
+    """Compares the losses of 200 steps between 1, 2 and 3 workers and PyTorch."""
     records = conversations(160)
     found, rollbacks = {}, {}
     for workers in (1, 2, 3):
@@ -283,7 +284,7 @@ def curves(options, folder):
 
 
 def recipe(batch, steps, samples, **more):
-    """Of a training of so many steps or a few more."""
+    """The settings for a training run of at least `steps` steps."""
     epochs = -(-steps * batch // samples)
     return (
         dict(
@@ -304,9 +305,9 @@ def spread(values):
 
 
 def pair(options, folder):
-    """Two workers with a thread each and all of the batch, one with half of it: in turns.
+    """Alternates two single-threaded workers on a full batch with one worker on half of it.
 
-    With one keeper of each segment, too: with two, both workers make every update.
+    Also measures a single optimizer replica: with two, both workers compute every update.
     """
     records = conversations(64, words=options.words, same=True)
     sides = {"one": (1, 2), "two": (2, 2), "two, one keeper": (2, 1)}
@@ -331,7 +332,7 @@ def pair(options, folder):
 
 
 def checkpoint(options, folder):
-    """All of the time of steps with a checkpoint every so many steps, over the same steps without."""
+    """Measures the step time with periodic checkpoints, relative to none."""
     records = conversations(64, words=48, same=True)
     every, count = 10, 20
     taken = {NEVER: [], every: []}
@@ -341,24 +342,29 @@ def checkpoint(options, folder):
                           recipe(8, count + 8, 64, checkpoint_every=interval), options.model,
                           records).begin(2) as training:  # fmt: skip
                 training.wait(count + 4)
-                # From one checkpoint to the one after the next: each with all that follows from it.
+                # Span two checkpoint intervals, to include all of a checkpoint's delayed work.
                 seconds = training.step_seconds(3, count + 3)
                 taken[interval].append(sum(seconds) / len(seconds))
                 say(f"{interval}: {taken[interval][-1]:.3f} s a step")
     cost = statistics.median(taken[every]) / statistics.median(taken[NEVER]) - 1
-    return {"every": every, "without": spread(taken[NEVER]), "with": spread(taken[every]),
-            "cost": round(cost, 4), "at_the_default": round(cost * every / DEFAULT_EVERY, 4)}  # fmt: skip
+    return {
+        "every": every,
+        "without": spread(taken[NEVER]),
+        "with": spread(taken[every]),
+        "cost": round(cost, 4),
+        "at_the_default": round(cost * every / DEFAULT_EVERY, 4),
+    }
 
 
 def kill(options, folder):
-    """A worker is killed in the middle of a step; its loss is noticed; the step is done again."""
+    """Kills a worker mid-step, and measures the time to detect it and redo the step."""
     records = conversations(64, words=48, same=True)
     found = []
     with Training(options, folder, recipe(8, 80, 64), options.model, records).begin(3) as training:
         training.wait(6)
         for number in range(options.rounds):
             name = f"w{number % 3 + 1}"
-            # All are there, and their steps are as quick as they were.
+            # Wait until all workers are back and the step time has recovered.
             at = training.commits[-1][1] + 6
             training.wait(at)
             usual = statistics.median(training.step_seconds(at - 3, at))
@@ -383,11 +389,11 @@ def kill(options, folder):
 
 
 def goodput(options, folder):
-    """Four workers, one thread each: one of them is killed every 30 s and is back 10 s later.
+    """Of four single-threaded workers, one is killed every 30 s and restarted 10 s later.
 
-    In turns, undisturbed stretches before each disturbed one: a machine is not always as quick
-    as it was. Two virtual ranks for each worker: with one, who takes over the lost one's has twice
-    as much to do as the others.
+    Undisturbed and disturbed periods alternate, because the machine's speed drifts. Each worker has
+    two virtual ranks: with only one, the worker that takes over a lost rank would have twice the
+    load of the others.
     """
     records = conversations(160, words=48)
     turns, kills = options.turns, 0
@@ -412,9 +418,7 @@ def goodput(options, folder):
                     time.sleep(seconds * 0.6)
                 last, steps = training.commits[-1]
                 found.append((steps - first, last - begun))
-                say(
-                    f"{kind}: {steps - first} steps, {(steps - first) / (last - begun):.4f} a second"
-                )
+                say(f"{kind}: {steps - first} steps, {(steps - first) / (last - begun):.4f}/s")
         fences = len(training.logged("is void"))
         rollbacks = len(training.logged("is lost, going on from"))
     time.sleep(10)
@@ -432,7 +436,7 @@ def goodput(options, folder):
 
 
 def new_memory(size):
-    """Seconds until the system has given and cleared so much: of a guest also until its host has."""
+    """Seconds to allocate and zero `size` bytes, including the host's page faults in a VM."""
     begun = time.monotonic()
     with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS) as memory:
         memory.madvise(mmap.MADV_HUGEPAGE)
@@ -441,7 +445,7 @@ def new_memory(size):
 
 
 def memory(options, folder):
-    """Resident memory of each of four workers, with two copies of the moments and with four."""
+    """Resident memory per worker, for four workers with two or four optimizer replicas."""
     records = conversations(64, words=24, same=True)
     found = {}
     for replication in (2, 0):
@@ -461,7 +465,7 @@ def memory(options, folder):
 
 
 def resident(process):
-    """Bytes of memory that a process has; 0 when it has ended."""
+    """A process's resident memory in bytes; 0 if it has exited."""
     try:
         pages = pathlib.Path(f"/proc/{process}/statm").read_text().split()[1]
     except OSError:
@@ -496,10 +500,10 @@ def main():
     parser.add_argument("--only", default=",".join(measures))
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--words", type=int, default=48, help="of pair: in each answer")
+    parser.add_argument("--words", type=int, default=48, help="words per answer, for `pair`")
     parser.add_argument("--minutes", type=float, default=10)
-    parser.add_argument("--turns", type=int, default=4, help="of goodput")
-    parser.add_argument("--keep", help="a folder for the runs, which is kept")
+    parser.add_argument("--turns", type=int, default=4, help="alternations, for `goodput`")
+    parser.add_argument("--keep", help="a folder in which to keep the runs")
     options = parser.parse_args()
     options.comd = str(pathlib.Path(options.comd).resolve())
     options.model = options.model and str(pathlib.Path(options.model).resolve())
@@ -507,7 +511,7 @@ def main():
         if name not in measures:
             parser.error(f"--only takes some of {', '.join(measures)}; {name} given")
         if name not in ("histories", "resume") and not options.model:
-            say(f"{name}: left out, as it needs --model")
+            say(f"{name}: skipped, because it needs --model")
             continue
         with tempfile.TemporaryDirectory(prefix="comd-training-") as place:
             facts = measures[name](options, f"{options.keep or place}/{name}")

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""How much of slow, far links an all-reduce uses.
+"""Measures the bandwidth utilization of an all-reduce over slow, high-latency links.
 
-usage: wan.py --comd FILE [--mib 50] [--mbit 100] [--milliseconds 80] [--workers 2] [--runs 3] [--wire f32]
+usage: wan.py --comd FILE [--mib 50] [--mbit 100] [--milliseconds 80] [--workers 2] [--runs 3]
+              [--wire f32]
 
-Needs root, iproute2 with tc's tbf, and /dev/net/tun: every member has a network namespace of its own, whose
-link carries so many Mbit/s and whose packets take so many milliseconds there and back, by a relay in user
-space. A member has to send 2 (W - 1) / W of the vector; what that is of the link's time is told, and beside
-it what plain TCP connections make of the same links, one from each member to the next, at the same time.
+Requires root, iproute2 with tc's tbf, and /dev/net/tun. Each member has its own network namespace,
+with a link of --mbit Mbit/s and a round-trip time of --milliseconds, added by a user-space relay.
+Each of W members must send 2 (W - 1) / W of the vector. Prints the resulting link utilization and,
+as a baseline, that of concurrent plain TCP connections from each member to the next.
 """
 
 import argparse
@@ -27,13 +28,13 @@ PORT = 7790
 
 
 def throttle(network, node, options):
-    launcher.call("tc", "-n", network.name(node), "qdisc", "add", "dev", "eth0", "root", "tbf", "rate",
-               f"{options.mbit}mbit", "burst", "64kb", "latency", "200ms")  # fmt: skip
+    tbf = ["tbf", "rate", f"{options.mbit}mbit", "burst", "64kb", "latency", "200ms"]
+    launcher.call("tc", "-n", network.name(node), "qdisc", "add", "dev", "eth0", "root", *tbf)
     network.disturb(node, "up", late=options.milliseconds / 2000)
 
 
 def plain(network, options, count):
-    """Bytes a second of each of the connections, all at once."""
+    """The throughput of concurrent plain TCP connections, each in bytes/s."""
     members = range(1, options.workers + 1)
     senders = [
         subprocess.Popen(

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Runs every fuzz target for so many seconds, from the golden files as seeds.
+# Runs each fuzz target for SECONDS, with the golden files as the seed corpus.
 # usage: Fuzz/run.sh [SECONDS] [TARGET...]      (60 seconds, all targets)
-# A failing input is left in Fuzz/.build/crashes; feed it to the binary again to see it fail.
+# Failing inputs are saved in Fuzz/.build/crashes. Pass one to the target's binary to reproduce it.
 set -eu
 cd "$(dirname "$0")"
 seconds=${1:-60}
@@ -12,7 +12,7 @@ fixtures=../Tests/Fixtures/Formats
 
 # Swift's own crash reports hang under libFuzzer.
 export SWIFT_BACKTRACE=enable=no
-# Of two -sanitize options swiftc forgets that the first one asks for coverage.
+# With two -sanitize options, swiftc drops the coverage instrumentation that the first implies.
 swift build -c release --sanitize=fuzzer --sanitize=address \
   -Xswiftc -sanitize-coverage=edge,inline-8bit-counters,trace-cmp -Xswiftc -enable-testing
 mkdir -p .build/crashes
@@ -38,7 +38,7 @@ for target in "$@"; do
     exit 1
   fi
   if grep -q 'instrumented for coverage' "$log"; then
-    echo "$target does not see what an input reaches: it is built without coverage" >&2
+    echo "$target was built without coverage instrumentation" >&2
     exit 1
   fi
   grep -E '^stat::' "$log"

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes Sources/Protocol/CProtocol from proto/*.proto with protoc-c (Debian: protobuf-c-compiler).
-# With an argument: into that folder instead (a test compares the two).
+# Generates Sources/Protocol/CProtocol from proto/*.proto with protoc-c (Debian:
+# protobuf-c-compiler). An argument selects another output folder; a test compares the two.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 target=${1:-$here/../Sources/Protocol/CProtocol}

@@ -1,14 +1,19 @@
 #!/usr/bin/env python3
-"""A real run under faults, beside the same run undisturbed: both must end with the same report.
+"""Runs comd under injected faults and checks that the report matches an undisturbed run's.
 
 usage: chaos.py --comd FILE [--minutes 10] [--workers 4] [--seed N] [--keep]
 
-Needs root and iproute2: every node has a network namespace of its own, on a bridge in one more. What
-goes wrong, one thing every second or so, several at a time: a worker or the coordinator is killed
-(SIGKILL) or stopped (SIGSTOP), a node's link goes down or is slow, one node no longer reaches the
-coordinator or the other way round, a node's packets are lost, late, doubled and swapped, the
-coordinator's disk is full, a process's clock steps. What this machine lacks the tool for is left out,
-and said at the start. Runs are repeated until the minutes are over.
+Requires root and iproute2: each node has its own network namespace, connected by a bridge. About
+once a second, one of these faults starts, and they may overlap:
+
+  - a worker or the coordinator is killed (SIGKILL) or suspended (SIGSTOP)
+  - a node's link goes down or is throttled
+  - traffic between a node and the coordinator is dropped in one direction
+  - a node's packets are dropped, delayed, duplicated or reordered
+  - the coordinator's disk fills up
+  - a process's wall clock jumps
+
+Faults that need a missing tool are skipped and listed at startup. Runs repeat for --minutes.
 """
 
 import argparse
@@ -36,14 +41,14 @@ from launcher import COORDINATOR, TOP, call
 RUN_SECONDS_MAX = 1200
 DISK_MIB = 400
 ALL_INTERFACES = '{ control: "tcp://0.0.0.0:7700", bulk: "tcp://0.0.0.0:7701", dashboard: none }'
-# After a cut line, or a start of the coordinator, until every worker is connected again.
+# Time for all workers to reconnect after a partition or a coordinator restart.
 CONNECTING_SECONDS = 6
-# After a disturbance of packets, until what was lost or waited has arrived.
+# Time for dropped or delayed packets to arrive after a packet fault ends.
 SETTLING_SECONDS = 3
 CLOCK_OFFSETS = [-5 * 3600, -90, 0, 20, 3600, 300 * 86400]
 SLOW_LINK = ["rate", "2mbit", "burst", "16kb", "latency", "400ms"]
-# The signals that shall end everything. They are only noted, so that nothing is left half done; and as
-# all other processes have sessions of their own, Ctrl-C reaches none but this one.
+# Termination signals are only recorded here, so that cleanup is never interrupted. All other
+# processes have their own sessions, so Ctrl-C reaches only this one.
 interrupts = []
 
 
@@ -52,11 +57,11 @@ def say(text):
 
 
 class Network:
-    """A bridge in a namespace of its own, and a namespace with one link for each node.
+    """One network namespace per node, connected by a bridge in another namespace.
 
-    A link is a veth pair from eth0 to portN, which is at the bridge. While packets of a node are to be
-    disturbed its port is at another bridge, sideN, and between the two bridges is relay.py, which is a
-    process. So it costs nothing while it disturbs nothing.
+    A link is a veth pair from the node's eth0 to portN on the bridge. During a packet fault, portN
+    moves to a second bridge, sideN, and relay.py forwards frames between the two bridges. Healthy
+    links bypass the relay and have no overhead.
     """
 
     def __init__(self, nodes):
@@ -64,7 +69,7 @@ class Network:
         self.hub = f"{self.tag}hub"
         self.nodes = nodes
         self.relay = None
-        self.disturbed = {}  # node: what goes wrong there, as a set of (way, word)
+        self.disturbed = {}  # node: its active faults, as a set of (direction, fault)
 
     def open(self):
         call("ip", "netns", "add", self.hub)
@@ -122,7 +127,7 @@ class Network:
         )
 
     def slow(self, node, way, on):
-        """Makes one direction of a node's link slow, or fast again."""
+        """Turns throttling on or off for one direction of a node's link."""
         space, link = (self.name(node), "eth0") if way == "up" else (self.hub, f"port{node}")
         how, what = ("replace", ["tbf", *SLOW_LINK]) if on else ("del", [])
         return (
@@ -133,7 +138,7 @@ class Network:
         )
 
     def disturb(self, node, way, **words):
-        """What relay.py shall do to the packets of a node from now on; zero ends it."""
+        """Sets the packet faults that relay.py applies to a node. A value of 0 ends a fault."""
         on = self.disturbed.setdefault(node, set())
         was = bool(on)
         for word, value in words.items():
@@ -142,7 +147,7 @@ class Network:
         try:
             print(order, file=self.relay.stdin, flush=True)
         except BrokenPipeError:
-            raise SystemExit("chaos: relay.py has ended") from None
+            raise SystemExit("chaos: relay.py exited unexpectedly") from None
         if on and not was:
             self.hub_link(f"port{node}", "master", f"side{node}")
             self.hub_link(f"far{node}", "master", "bridge")
@@ -151,7 +156,7 @@ class Network:
             self.hub_link(f"port{node}", "master", "bridge")
 
     def close(self):
-        """Takes everything away. What relay.py did to how many packets."""
+        """Removes the namespaces, and returns relay.py's frame counts per fault."""
         frames = {}
         if self.relay:
             try:
@@ -165,7 +170,7 @@ class Network:
 
 
 class Process:
-    """A process that is started again when it ends, until it ends well. It has a clock of its own."""
+    """A process with its own wall clock that is restarted until it exits successfully."""
 
     def __init__(self, name, start, folder, clock_library):
         self.name, self.start = name, start
@@ -180,7 +185,7 @@ class Process:
             self.environment["CLOCK_OFFSET_FILE"] = str(self.offset)
 
     def set_clock(self, seconds):
-        """From now on the process sees another time of day, so many seconds from ours."""
+        """Offsets the process's wall clock from the system's."""
         with open(self.offset, "r+b") as file:
             file.write(struct.pack("=q", seconds))
 
@@ -265,26 +270,33 @@ class Cluster(launcher.Run):
 
 
 class Faults:
-    """What goes wrong, drawn from a seed; what was done is undone when its time is over."""
+    """Injects seeded random faults, and reverts each when its duration has elapsed."""
 
     def __init__(self, cluster, random):
         self.cluster, self.network, self.random = cluster, cluster.network, random
-        self.on = {}  # what is wrong: when it is undone, and how
+        self.on = {}  # active fault: (end time, function that reverts it)
         self.next = time.monotonic() + 5
         self.counts = {}
-        self.killed = {}  # worker: when, until its coordinator has noticed
-        self.blind = {}  # worker, or "coordinator": until when no kill of it can be noticed
+        self.killed = {}  # worker: time of the kill, until the coordinator detects it
+        self.blind = {}  # worker or "coordinator": time until which kills are undetectable
         self.faults = [
-            ("worker killed", self.kill), ("worker killed", self.kill),
-            ("worker stopped", self.stop), ("link down", self.link), ("one way cut", self.one_way),
+            ("worker killed", self.kill),
+            ("worker killed", self.kill),
+            ("worker stopped", self.stop),
+            ("link down", self.link),
+            ("one-way partition", self.one_way),
             ("coordinator killed", self.kill_coordinator),
-            ("coordinator stopped", self.stop_coordinator), ("disk full", self.fill),
-        ]  # fmt: skip
+            ("coordinator stopped", self.stop_coordinator),
+            ("disk full", self.fill),
+        ]
         if self.network.relay:
             self.faults += [
                 ("packets lost", lambda: self.packets(lost=0.05)),
-                ("packets late", lambda: self.packets(late=0.08)),
-                ("packets doubled and swapped", lambda: self.packets(doubled=0.02, swapped=0.02)),
+                ("packets delayed", lambda: self.packets(late=0.08)),
+                (
+                    "packets duplicated and reordered",
+                    lambda: self.packets(doubled=0.02, swapped=0.02),
+                ),
             ]
         if self.network.has_tbf:
             self.faults += [("link slow", self.slow)]
@@ -299,7 +311,7 @@ class Faults:
             return
         self.next = now + self.random.uniform(0.4, 1.6)
         name, act = self.random.choice(self.faults)
-        # The coordinator's own faults are rarer, or nothing would ever be done.
+        # Coordinator faults are rarer, or the run would make no progress.
         if (
             act in (self.kill_coordinator, self.stop_coordinator, self.fill)
             and self.random.random() < 0.6
@@ -309,7 +321,7 @@ class Faults:
             self.counts[name] = self.counts.get(name, 0) + 1
 
     def begin(self, key, seconds, act, undo):
-        """Does something for so many seconds, if it is not going on already. Whether it was done."""
+        """Starts a fault unless it is already active. Returns whether it was started."""
         if key in self.on:
             return False
         self.on[key] = time.monotonic() + seconds, undo
@@ -324,7 +336,7 @@ class Faults:
         return self.random.randrange(1, len(self.cluster.workers) + 1)
 
     def node_and_ways(self):
-        """A node, the coordinator's more rarely, and which directions of its link."""
+        """Picks a node (rarely the coordinator's) and the directions of its link."""
         node = 0 if self.random.random() < 0.1 else self.worker_node()
         return node, self.random.choice([["up"], ["down"], ["up", "down"]])
 
@@ -338,7 +350,7 @@ class Faults:
         return True
 
     def hide(self, node, seconds):
-        """What happens at a node cannot be noticed: it is no measure of how quickly it is."""
+        """Excludes a node's kills from the detection latency while they cannot be detected."""
         name = self.cluster.nodes()[node].name
         until = time.monotonic() + seconds
         self.blind[name] = max(until, self.blind.get(name, 0))
@@ -381,7 +393,7 @@ class Faults:
         )
 
     def packets(self, **words):
-        """Disturbs a node's packets. A connection that ends is noticed later by what is resent."""
+        """Disturbs a node's packets. Retransmissions delay the detection of a closed connection."""
         (node, ways), seconds = self.node_and_ways(), self.random.uniform(3, 10)
         self.hide(node, seconds + SETTLING_SECONDS)
 
@@ -397,7 +409,7 @@ class Faults:
         )
 
     def slow(self):
-        """Makes a node's link slow. The end of a connection waits behind what is on its way."""
+        """Throttles a node's link. A connection reset then queues behind the data in flight."""
         (node, ways), seconds = self.node_and_ways(), self.random.uniform(2, 6)
         self.hide(node, seconds + SETTLING_SECONDS)
 
@@ -429,7 +441,7 @@ class Faults:
 
 
 def watch_departures(cluster, faults, delays, ended):
-    """Reads the coordinator's log as it grows: how long after its death a worker had left."""
+    """Tails the coordinator's log, and records how long it takes to detect each killed worker."""
     place = 0
     while not ended.is_set():
         time.sleep(0.02)
@@ -447,7 +459,7 @@ def watch_departures(cluster, faults, delays, ended):
 
 
 def facts(report):
-    """What of a report says what came out, not who did it and how often."""
+    """The fields of a report that must not depend on scheduling or faults."""
     kept = {key: report[key] for key in ("pretraining", "iterations", "kernel_set")}
     kept["student"] = report["student"]["weights_sha256"]
     kept["jobs"] = {key: report["jobs"][key] for key in ("accepted", "quarantined", "lost")}
@@ -455,7 +467,10 @@ def facts(report):
 
 
 def one_run(comd, network, clock_library, data, folder, workers, seed):
-    """A whole run; `seed` None: undisturbed. Its report, what went wrong, delays of detection."""
+    """Returns a run's report, fault counts, detection latencies, duration and coordinator starts.
+
+    With `seed` None, no faults are injected.
+    """
     with contextlib.ExitStack() as ends:
         cluster = Cluster(comd, folder, network, clock_library)
         ends.callback(cluster.close)
@@ -472,7 +487,7 @@ def one_run(comd, network, clock_library, data, folder, workers, seed):
             if time.monotonic() - begun > RUN_SECONDS_MAX:
                 raise cluster.error(f"the run with seed {seed} did not finish")
             if interrupts:
-                raise SystemExit(f"chaos: ended by {signal.Signals(interrupts[0]).name}")
+                raise SystemExit(f"chaos: interrupted by {signal.Signals(interrupts[0]).name}")
             cluster.keep()
             if seed is not None:
                 faults.turn()
@@ -482,7 +497,7 @@ def one_run(comd, network, clock_library, data, folder, workers, seed):
 
 
 def make_clock_library(place):
-    """The library with which a process has a clock of its own; None without a C compiler."""
+    """Compiles clock.c for LD_PRELOAD. Returns None if there is no C compiler."""
     library = place / "clock.so"
     source = str(TOP / "scripts/clock.c")
     compiler = shutil.which("cc") or shutil.which("clang")
@@ -494,29 +509,33 @@ def make_clock_library(place):
 
 def report_skipped_faults(network, clock_library):
     for there, tool, faults in (
-        (network.relay, "/dev/net/tun for relay.py", "packets lost, late, doubled and swapped"),
+        (
+            network.relay,
+            "/dev/net/tun for relay.py",
+            "packet loss, delay, duplication and reordering",
+        ),
         (network.has_tbf, "tc with tbf", "slow links"),
-        (clock_library, "C compiler", "steps of the clock"),
+        (clock_library, "C compiler", "clock jumps"),
     ):
         if not there:
-            say(f"left out, as this machine has no {tool}: {faults}")
+            say(f"skipping {faults}: this machine has no {tool}")
 
 
 def relay_worked(counts, frames):
-    """Whether relay.py disturbed packets in each way in which it was told to, some times at least."""
+    """Whether relay.py affected frames with every packet fault injected at least five times."""
     if frames:
         say("relay.py: frames " + ", ".join(f"{key} {value}" for key, value in frames.items()))
     told = {
         "packets lost": ["lost"],
-        "packets late": ["late"],
-        "packets doubled and swapped": ["doubled", "swapped"],
+        "packets delayed": ["late"],
+        "packets duplicated and reordered": ["doubled", "swapped"],
     }
     expected = [word for name, words in told.items() if counts[name] >= 5 for word in words]
     return all(frames.get(word) for word in expected)
 
 
 def runs(options, network, clock_library, place, counts):
-    """The undisturbed run, and disturbed ones until the time is over. Whether all reports are equal."""
+    """Does the undisturbed run, then runs with faults. Returns whether all reports match."""
 
     def run(name, seed):
         folder = place / name
@@ -524,9 +543,9 @@ def runs(options, network, clock_library, place, counts):
 
     data, good, delays = place / "data", True, []
     launcher.sample_shapes(
-        options.comd, data, count=options.questions, questions=4, captions=200, evaluation=4
+        options.comd, data, count=options.images, questions=4, captions=200, evaluation=4
     )
-    say("the undisturbed run")
+    say("starting the undisturbed run")
     expected, _, _, seconds, _ = run("calm", None)
     say(f"undisturbed: {seconds:.0f} s, {expected['jobs']['accepted']} jobs")
     end, seed = time.monotonic() + options.minutes * 60, options.seed
@@ -538,19 +557,19 @@ def runs(options, network, clock_library, place, counts):
         good = good and same
         jobs = report["jobs"]
         say(
-            f"seed {seed}: {'the same report' if same else 'ANOTHER REPORT'} after {seconds:.0f} s; "
+            f"seed {seed}: {'same report' if same else 'DIFFERENT REPORT'} after {seconds:.0f} s; "
             f"{', '.join(f'{k} {v}' for k, v in sorted(new_counts.items()))}; "
             f"coordinator started {starts} times; {jobs['attempts']} attempts, "
-            f"{jobs['reassigned']} reassigned, {jobs['duplicates_compared']} twins compared, "
+            f"{jobs['reassigned']} reassigned, {jobs['duplicates_compared']} duplicates compared, "
             f"{jobs['duplicates_differing']} differing, {jobs['lost']} lost"
         )
         seed += 1
-    say("in all: " + ", ".join(f"{key} {value}" for key, value in sorted(counts.items())))
+    say("total: " + ", ".join(f"{key} {value}" for key, value in sorted(counts.items())))
     if delays:
         say(
-            f"a killed worker had left after {statistics.median(delays):.2f} s in the median, "
-            f"{max(delays):.2f} s at most ({len(delays)} times, none behind a disturbed link or "
-            "while the coordinator stood still or was away)"
+            f"time to detect a killed worker: median {statistics.median(delays):.2f} s, "
+            f"maximum {max(delays):.2f} s ({len(delays)} kills, excluding those during a link "
+            "fault or while the coordinator was suspended or down)"
         )
     return good
 
@@ -561,11 +580,11 @@ def main():
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--workers", type=int, default=4)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--questions", type=int, default=150, help="pictures of the pool")
-    parser.add_argument("--keep", action="store_true", help="leave logs and runs")
+    parser.add_argument("--images", type=int, default=150, help="images in the pool")
+    parser.add_argument("--keep", action="store_true", help="keep logs and runs")
     options = parser.parse_args()
     if os.geteuid() != 0 or not shutil.which("ip"):
-        raise SystemExit("chaos: needs root, and `ip` of iproute2")
+        raise SystemExit("chaos: requires root and `ip` (iproute2)")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: interrupts.append(number))
     options.comd = str(pathlib.Path(options.comd).resolve())

@@ -1,10 +1,10 @@
-// A time of day of its own for one process, preloaded by chaos.py: the machine's, and the seconds more
-// that are in the file CLOCK_OFFSET_FILE. They may change at any time: a step of the clock. As in the
-// kernel, whoever waits until a time of day waits longer after a step back, and the monotonic clocks
-// go on as they were. Files keep the machine's time.
+// Gives one process its own wall clock; chaos.py preloads it. The clock is the system's plus the
+// offset in seconds in the file CLOCK_OFFSET_FILE, which may change at any time to simulate a clock
+// jump. As with a real jump, waits for an absolute time take longer after a jump backward, and the
+// monotonic clocks are unaffected. File timestamps keep the system's time.
 //
-// libfaketime 0.9.10 will not do: it moves timers of the monotonic clocks (timerfd_settime) as well, and
-// with them everything that libdispatch does later.
+// libfaketime 0.9.10 is unsuitable: it also shifts monotonic timers (timerfd_settime), and with
+// them all of libdispatch's delayed work.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -55,8 +55,8 @@ time_t time(time_t *place) {
   return now.tv_sec;
 }
 
-// Until when, by the monotonic clock, to wait before the time of day is looked at again; false when
-// `until` has come.
+// Sets `look` to the monotonic time at which to check the wall clock again. Returns false once
+// `until` has passed.
 static int next_look(const struct timespec *until, struct timespec *look) {
   struct timespec now;
   clock_gettime(CLOCK_REALTIME, &now);
@@ -79,12 +79,12 @@ int sem_timedwait(sem_t *restrict semaphore, const struct timespec *restrict unt
   }
 }
 
-// Between two looks the waiting thread wakes without need, as any wait for a condition may.
+// Each check of the clock is a spurious wakeup, which POSIX allows for condition variables.
 int pthread_cond_timedwait(
     pthread_cond_t *restrict condition, pthread_mutex_t *restrict mutex,
     const struct timespec *restrict until) {
   struct timespec look;
-  // A small time is one of the monotonic clock, which the condition was made with.
+  // A small deadline means that the condition variable uses the monotonic clock.
   if (until->tv_sec < SECOND) return pthread_cond_clockwait(condition, mutex, CLOCK_MONOTONIC, until);
   int last = !next_look(until, &look);
   int error = pthread_cond_clockwait(condition, mutex, CLOCK_MONOTONIC, &look);

@@ -1,22 +1,22 @@
 #!/usr/bin/env python3
-"""Damages the inputs of a small run, each time in another way, and runs it: it must end, and say why.
+"""Corrupts the inputs of small runs, and checks that each run ends and reports the damage.
 
 usage: damage.py --comd FILE [--seeds 1..100] [--jobs N] [--kind NAME] [--keep]
 
-A seed is one kind of damage at one random place, and a run on what is left. Right is: the run fails
-with an error that names the damage; or it goes on without what cannot be used, and names that; or the
-damage does no harm, and nothing is missing. Everything else has one of these verdicts:
+Each seed applies one kind of damage at a random location and starts a run. A run passes if it fails
+with an error that names the damage, if it skips the invalid data and reports it, or if the damage
+is harmless and no data is lost. Otherwise the verdict is one of:
 
-  HANG     the run did not end, and was stopped
-  CRASH    a process ended by a signal or a failed check of its own
-  UNNAMED  the run failed, and what it says does not name the damage
-  SILENT   the run ended well with less than usual, or with what it should not have trusted, and
-           nothing it says names the damage
-  EMPTY    the run ended well, and one of its phases learned nothing
-  REFUSED  the run failed because of what does no harm
-  CHANGED  the student is another one because of what does no harm
+  HANG     the run timed out
+  CRASH    a process was killed by a signal or failed an assertion
+  UNNAMED  the run failed without naming the damage
+  SILENT   the run succeeded with less data than usual, or with corrupt data, and did not name
+           the damage
+  EMPTY    the run succeeded, but one of its phases had no data
+  REFUSED  harmless damage made the run fail or skip data
+  CHANGED  harmless damage changed the student's weights
 
-What a seed does is the same each time, except for damage done while a run is under way.
+Seeds are reproducible, except for damage that is applied during a run.
 """
 
 import argparse
@@ -45,9 +45,9 @@ import launcher
 from damages.world import KINDS, MODELS, PRETRAINING_FILES, World
 from launcher import TOP
 
-# A run that takes so many times as long as the undamaged one, and as many seconds, will not end.
+# The timeout: this multiple of the undamaged run's duration, but at least this many seconds.
 PATIENCE, PATIENCE_SECONDS = 10, 20
-# What a process of a run may take; undamaged it is a small part of that.
+# Memory limit per process. An undamaged run needs a small fraction of it.
 MEMORY_BYTES_MAX = 4 << 30
 VERDICTS = ["HANG", "CRASH", "UNNAMED", "SILENT", "EMPTY", "REFUSED", "CHANGED"]
 CRASH = re.compile(
@@ -55,9 +55,9 @@ CRASH = re.compile(
     r"|ended by signal|terminate called|stack trace|out of range",
     re.I,
 )
-# The models come last: a file that lacks its end lacks them.
+# The models come last, so that a truncated config file is always invalid.
 SETTINGS = """\
-# A run that is as short as can be and has all phases.
+# The shortest run that still has all of the phases.
 run: damage
 coordinator: {{ control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }}
 prompts: prompts
@@ -67,12 +67,13 @@ pretrain: {{ batch: 4, learning_rate: 2e-3, virtual_ranks: 2 }}
 tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 2 }}
 evaluate: [ {{ name: exact-match, path: data/evaluation.jsonl }} ]
 data: {{ instructions: data/instructions.json, images: data/images, {key}: data/{file} }}
-models: {{ teacher: {{ path: teacher, conversation: plain }}, student: {{ path: student, conversation: plain }} }}
+models: {{ teacher: {{ path: teacher, conversation: plain }},
+          student: {{ path: student, conversation: plain }} }}
 """
 
 
 def make_inputs(comd, place):
-    """The undamaged inputs, with stage 1's in each of its forms."""
+    """Writes the undamaged inputs, with the pretraining data in each supported format."""
     data = place / "data"
     launcher.sample_shapes(comd, data, count=3, questions=2, captions=8, evaluation=1)
     evaluation = (data / "evaluation.jsonl").read_text().splitlines(keepends=True)
@@ -91,14 +92,14 @@ def make_inputs(comd, place):
             {"from": "gpt", "value": record["caption"]}]}
         for record in captions
     ]  # fmt: skip
-    (data / "dialogues.json").write_text(json.dumps(conversations, indent=0))
+    (data / "conversations.json").write_text(json.dumps(conversations, indent=0))
     for model in MODELS:
         shutil.copytree(TOP / "Models/shapes" / model, place / model)
     shutil.copytree(TOP / "Examples/shapes/prompts", place / "prompts")
 
 
 def copy_inputs(inputs, folder, pretraining_file):
-    """A run's own inputs, with one form of stage 1's."""
+    """Copies the inputs for one run, with one of the pretraining files."""
     others = {name for name in PRETRAINING_FILES if name != pretraining_file}
     shutil.copytree(inputs, folder, ignore=lambda _, names: others.intersection(names))
     settings = SETTINGS.format(key=PRETRAINING_FILES[pretraining_file], file=pretraining_file)
@@ -159,15 +160,15 @@ class DamagedRun(launcher.Run):
 
 
 def trained_amounts(report):
-    """How much each phase had to learn from; None where it learned nothing."""
+    """The amount of data that each phase processed; falsy if it processed none."""
     if not report:
         return {}
     first, (iteration, *_) = report["pretraining"] or {}, report["iterations"] or [{}]
     finetuning, assessment = iteration.get("tuning", {}), iteration.get("assessment", {})
     score = iteration.get("evaluation") or {}
     return {
-        "stage 1": first.get("loss_last") and first["steps"] and first["pairs"],
-        "tuning": finetuning.get("loss_last")
+        "pretraining": first.get("loss_last") and first["steps"] and first["pairs"],
+        "fine-tuning": finetuning.get("loss_last")
         and finetuning["steps"]
         and finetuning["instructions"],
         "judging": assessment.get("judged") and assessment["instructions"],
@@ -176,27 +177,27 @@ def trained_amounts(report):
 
 
 def complaints(run):
-    """What a run said, but for how it went; which captions the method takes is told as that."""
+    """The run's warnings and errors, plus the info line that reports the caption selection."""
     quiet = re.compile(r"\S+ (trace|debug|info|notice) (?!.* captions taken)")
     return [line for line in run.text.splitlines() if line.strip() and not quiet.match(line)]
 
 
 def crash(run):
-    """The line in which the run or its worker tells of a crash; None if there is none."""
+    """The log line that shows a crash of the run or its worker, or None."""
     logs = [path.read_text(errors="replace") for path in run.folder.glob("run/workers/*/log.txt")]
     lines = "\n".join([run.text, *logs]).splitlines()
     return next((line for line in lines if CRASH.search(line)), None)
 
 
 def names(damage, lines, report):
-    """Whether lines or report name the damage."""
+    """Whether the log lines or the report name the damage."""
     words = [damage.file.rpartition("/")[2], *damage.words]
     text = "\n".join([*lines, json.dumps(report, ensure_ascii=False)])
     return any(re.search(rf"(?<!\w){re.escape(word)}(?!\w)", text) for word in words)
 
 
 def judge(run, damage, usual):
-    """The verdict on a run beside the undamaged one: None if it did right."""
+    """Compares a run with the undamaged one. Returns the verdict, or None if it passed."""
     if run.code is None:
         return "HANG"
     if run.code not in (0, 1, 2) or crash(run):
@@ -217,7 +218,7 @@ def judge(run, damage, usual):
 
 
 class Trial:
-    """All seeds, several at a time."""
+    """Runs the seeds in parallel."""
 
     def __init__(self, options, place):
         self.options, self.place = options, place
@@ -238,13 +239,13 @@ class Trial:
         run = DamagedRun(self.options.comd, folder, 300)
         if run.code != 0 or not all(trained_amounts(run.report()).values()):
             raise SystemExit(
-                f"damage: the undamaged run with {pretraining_file} went wrong, exit code {run.code}, "
+                f"damage: the undamaged run with {pretraining_file} failed: exit code {run.code}, "
                 f"{trained_amounts(run.report())}:\n{run.text[-3000:]}"
             )
         return run
 
     def seed(self, seed):
-        """One damaged run. A line that tells what was wrong with it; None if nothing was."""
+        """Runs one seed. Returns a description of the failure, or None if it passed."""
         name = self.options.kind or list(KINDS)[seed % len(KINDS)]
         chance = random.Random(f"{name} {seed}")
         pretraining_file = chance.choice(list(PRETRAINING_FILES))
@@ -256,7 +257,7 @@ class Trial:
         self.verdicts[name][verdict] += 1
         self.slowest[name] = max(self.slowest[name], run.seconds)
         if self.options.keep:
-            (folder / "damage.txt").write_text(f"{damage}\n{verdict or 'right'}\n")
+            (folder / "damage.txt").write_text(f"{damage}\n{verdict or 'passed'}\n")
         else:
             shutil.rmtree(folder, ignore_errors=True)
         return verdict and self.line(seed, name, damage, verdict, run)
@@ -267,12 +268,13 @@ class Trial:
         ended = f"exit code {run.code}" if run.code is not None else f"{run.seconds:.0f} s"
         place = f"{damage.file} {damage.place}".strip()
         return (
-            f"{verdict} seed {seed}, {name}: {place}; {ended}, said: {said}\n"
-            f"    {sys.argv[0]} --comd {self.options.comd} --kind {name} --seeds {seed}..{seed} --keep"
+            f"{verdict} seed {seed}, {name}: {place}; {ended}, output: {said}\n"
+            f"    {sys.argv[0]} --comd {self.options.comd} "
+            f"--kind {name} --seeds {seed}..{seed} --keep"
         )
 
     def all(self, seeds):
-        """Runs all seeds. Whether each was right."""
+        """Runs all seeds, and returns whether all passed."""
         begun = shown = time.monotonic()
         failed = 0
         with concurrent.futures.ThreadPoolExecutor(self.options.jobs) as pool:
@@ -286,7 +288,7 @@ class Trial:
                     if now - shown > 10:
                         left = (now - begun) / count * (len(seeds) - count)
                         print(
-                            f"damage: {count} of {len(seeds)} runs, {failed} wrong, "
+                            f"damage: {count} of {len(seeds)} runs, {failed} failed, "
                             f"{left // 60:.0f} min {left % 60:.0f} s left",
                             file=sys.stderr,
                         )
@@ -299,10 +301,10 @@ class Trial:
         return failed == 0
 
     def table(self):
-        """What became of each kind."""
+        """Prints the verdicts for each kind of damage."""
         used = [verdict for verdict in VERDICTS if any(c[verdict] for c in self.verdicts.values())]
         width = max(map(len, self.verdicts))
-        print(f"{'kind':{width}}  runs  right" + "".join(f"{v:>9}" for v in used) + "  slowest")
+        print(f"{'kind':{width}}  runs   pass" + "".join(f"{v:>9}" for v in used) + "  slowest")
         for name in KINDS:
             if counts := self.verdicts.get(name):
                 print(
@@ -321,11 +323,13 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--comd", help="the program")
+    parser.add_argument("--comd", help="path to the comd binary")
     parser.add_argument("--seeds", type=seed_range, default=range(1, 101), help="1..100")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="runs at a time")
-    parser.add_argument("--kind", choices=KINDS, metavar="NAME", help="this kind of damage alone")
-    parser.add_argument("--keep", action="store_true", help="leave inputs, runs and what they said")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="number of parallel runs")
+    parser.add_argument(
+        "--kind", choices=KINDS, metavar="NAME", help="apply only this kind of damage"
+    )
+    parser.add_argument("--keep", action="store_true", help="keep inputs, runs and logs")
     parser.add_argument("--list", action="store_true", help="print the kinds of damage")
     options = parser.parse_args()
     if options.list:
@@ -333,7 +337,7 @@ def main():
             print(f"{name:22} {function.__doc__}")
         return
     if not options.comd:
-        parser.error("--comd is needed")
+        parser.error("--comd is required")
     options.comd = str(pathlib.Path(options.comd).resolve())
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-damage-"))
     try:

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Looks at the coordinator's page with a browser, and says what is wrong with it.
+"""Tests the dashboard in a real browser.
 
 usage: dashboard.py [--comd FILE | --url http://localhost:7780 [--key KEY]] [--screenshots FOLDER]
 
-With --comd it looks at a run that it starts, with three workers, one of which it kills. Without
---comd and --url it looks at made-up runs (dashboard_mock.py), and then also tries what would disturb a
-real one: buttons, a wrong key, a coordinator that ends. With --url it only reads. Needs Debian's
-chromium and `pip install playwright axe-playwright-python`; no browser is downloaded.
+With --comd, it starts a run with three workers and kills one of them. With --url, it only reads an
+existing dashboard. With neither, it uses mock runs (dashboard_mock.py), and also tests what would
+disturb a real run: the buttons, a wrong key and an unreachable coordinator.
+
+Requires Debian's chromium and `pip install playwright axe-playwright-python`. No browser is
+downloaded.
 """
 
 import argparse
@@ -41,14 +43,14 @@ failures = []
 
 
 def check(sentence, holds, detail=""):
-    """Prints a sentence that shall be true; one that is not makes the script fail."""
-    print(f"ok     {sentence}" if holds else f"WRONG  {sentence}: {detail}", flush=True)
+    """Prints the result of a check, and records a failure."""
+    print(f"ok     {sentence}" if holds else f"FAILED {sentence}: {detail}", flush=True)
     if not holds:
         failures.append(f"{sentence}: {detail}")
 
 
 class Site:
-    """A coordinator's address, and what the browser did while it looked at it."""
+    """A dashboard's URL, and the console messages and hosts that the browser recorded there."""
 
     def __init__(self, browser, url, key=None):
         self.browser, self.url, self.key = browser, url.rstrip("/"), key
@@ -87,16 +89,16 @@ def host(address):
 
 
 def wait(page, condition, seconds=WAIT / 1000):
-    """Waits until JavaScript finds this true; playwright's own way is against the page's policy."""
+    """Polls a JavaScript condition. The dashboard's CSP blocks Playwright's own wait."""
     end = time.monotonic() + seconds
     while not page.evaluate(condition):
         if time.monotonic() > end:
-            raise TimeoutError(f"{page.url}: this did not become true: {condition}")
+            raise TimeoutError(f"{page.url}: timed out waiting for: {condition}")
         page.wait_for_timeout(50)
 
 
 def settle(page):
-    """Waits until the examples are there and all their pictures are loaded."""
+    """Waits until the examples and all their images are loaded."""
     wait(
         page,
         """document.querySelector('#examples-count').textContent !== '…'
@@ -105,27 +107,27 @@ def settle(page):
 
 
 def figures(site):
-    """What the first screen says, beside the status before and after it."""
+    """Compares the first screen with the status before and after it was read."""
     with site.tab() as page:
         before = site.ask("/status.json")
         time.sleep(1.5)
         text = page.inner_text("body")
         time.sleep(1.5)
         after = site.ask("/status.json")
-        check("the page names the run", before["run"] in text, before["run"])
+        check("the dashboard shows the run", before["run"] in text, before["run"])
         phases = {before["phase"], after["phase"]}
-        check("the page names the phase", any(phase in text for phase in phases), phases)
+        check("the dashboard shows the phase", any(phase in text for phase in phases), phases)
         if before["phase"] != after["phase"]:
-            return print("       the phase changed meanwhile: its figures are not compared")
+            return print("       skipping the counts: the phase changed")
         for name, pattern, of in [
             ("finished jobs", r"done\s+([\d,]+)", lambda status: status["jobs"]["done"]),
-            ("questions", r"([\d,]+) in all", lambda status: status["cache_pool"]),
-            ("judged questions", r"Judged: ([\d,]+)", lambda status: status["judged"]),
+            ("instructions", r"([\d,]+) in all", lambda status: status["cache_pool"]),
+            ("judged instructions", r"Judged: ([\d,]+)", lambda status: status["judged"]),
         ]:
             low, high = sorted([of(before), of(after)])
             shown = int(re.search(pattern, text)[1].replace(",", ""))
             check(
-                f"the page agrees with the status about the {name}",
+                f"the dashboard matches the status: {name}",
                 low <= shown <= high,
                 f"{shown}, not {low} to {high}",
             )
@@ -134,7 +136,7 @@ def figures(site):
             end = time.localtime(time.time() + before["run_eta_seconds"])
             apart = abs((hour - end.tm_hour) * 60 + minute - end.tm_min)
             check(
-                "the page says when the run ends",
+                "the dashboard shows the ETA",
                 min(apart, 1440 - apart) <= 10,
                 f"{hour}:{minute}",
             )
@@ -145,7 +147,7 @@ def workers(site):
         names = {worker["name"] for worker in site.ask("/status.json")["workers"]}
         shown = set(page.locator("#workers tbody th").all_inner_texts())
         check(
-            "the page shows the workers",
+            "the dashboard shows the workers",
             shown <= names and len(shown) == min(100, len(names)),
             shown,
         )
@@ -156,14 +158,14 @@ def workers(site):
             check("workers are found by name", rows and all(name in row for row in rows), rows)
             page.click("#workers tbody a >> nth=0")
             page.wait_for_selector("#worker p")
-            check("a worker's name leads to its details", name in page.inner_text("#worker h2"))
+            check("a worker's name links to its details", name in page.inner_text("#worker h2"))
 
 
 def examples(site):
-    """Each filter shows what the coordinator answers to the same choice."""
+    """Each filter shows the examples that the API returns for the same query."""
     found = site.ask("/examples.json")
     if not found.get("examples"):
-        return print("       nothing has been judged yet: examples are not looked at")
+        return print("       skipping the examples: nothing has been judged yet")
     with site.tab("/examples") as page:
 
         def compare(sentence, query):
@@ -175,34 +177,32 @@ def examples(site):
                 if shown == expected:
                     break
                 page.wait_for_timeout(100)
-            check(sentence, shown == expected, f"{shown} in place of {expected}")
+            check(sentence, shown == expected, f"{shown} instead of {expected}")
 
         compare("the newest examples are shown", "")
         newest, word = found["newest"], found["examples"][-1]["question"].split()[0]
         page.select_option("[name=iteration]", "1")
-        compare("examples can be chosen by iteration", "iteration=1")
+        compare("examples can be filtered by iteration", "iteration=1")
         page.select_option("[name=iteration]", str(newest))
         for order in ["difficulty", "disagreement"]:
             page.select_option("#choice [name=order]", order)
             compare(f"examples can be ordered by {order}", f"order={order}")
         page.check("[name=difficult]")
-        compare("difficult examples can be chosen", "order=disagreement&difficult=1")
+        compare("examples can be filtered by difficulty", "order=disagreement&difficult=1")
         page.uncheck("[name=difficult]")
         task = found["tasks"][-1]
         page.select_option("[name=task]", task)
-        compare("examples can be chosen by kind", f"order=disagreement&task={task}")
+        compare("examples can be filtered by task", f"order=disagreement&task={task}")
         page.select_option("[name=task]", "")
         page.fill("#choice [name=text]", word)
-        compare(
-            "examples can be chosen by words", "order=disagreement&text=" + urllib.parse.quote(word)
-        )
+        compare("examples can be searched", "order=disagreement&text=" + urllib.parse.quote(word))
         page.reload()
         compare(
-            "the address of chosen examples shows the same again",
+            "a reload keeps the filters",
             "order=disagreement&text=" + urllib.parse.quote(word),
         )
         page.fill("#choice [name=text]", "")
-        compare("all examples come back", "order=disagreement")
+        compare("clearing the search shows all examples", "order=disagreement")
         if found["total"] > len(found["examples"]):
             page.click("text=next page")
             compare(
@@ -215,15 +215,15 @@ def examples(site):
         page.wait_for_selector("article.single")
         settle(page)
         images = page.locator("article img")
-        check("an example opens by itself", page.locator("article").count() == 1)
+        check("a single example can be opened", page.locator("article").count() == 1)
         check(
-            "its picture is loaded",
+            "its image is loaded",
             not images.count() or images.first.evaluate("image => image.naturalWidth > 0"),
         )
 
 
 def keyboard(site):
-    """Pressing Tab reaches all that can be used."""
+    """The Tab key reaches every control."""
     for name, path in SCREENS.items():
         with site.tab(path) as page:
             wanted = page.evaluate(
@@ -241,17 +241,19 @@ def keyboard(site):
 
 
 def timeline(site):
-    """The time line can be read and enlarged."""
+    """The timeline has tooltips and can be zoomed."""
     with site.tab("/history") as page:
         if not page.locator("#timeline canvas").count():
-            return print("       the run has no time line")
+            return print("       the run has no timeline")
         page.hover("#timeline", position={"x": 400, "y": 150})
         text = page.inner_text("#timeline-at")
-        check("pointing at the time line reads it", re.match(r"\d\d:\d\d.*jobs?", text), text)
+        check(
+            "hovering over the timeline shows its values", re.match(r"\d\d:\d\d.*jobs?", text), text
+        )
         window = "document.querySelector('#timeline').chart.xAxisRange().join()"
         whole = page.evaluate(window)
         page.click("#phases button >> nth=-1")
-        check("a phase can be enlarged", page.evaluate(window) != whole, whole)
+        check("a phase can be zoomed", page.evaluate(window) != whole, whole)
 
 
 def accessibility(site):
@@ -263,7 +265,9 @@ def accessibility(site):
                          for each in Axe().run(page).response["violations"]
                          if each["impact"] in ("serious", "critical")]  # fmt: skip
                 check(
-                    f"axe finds no serious fault on the {scheme} screen '{name}'", not found, found
+                    f"axe finds no serious violation on the {scheme} screen '{name}'",
+                    not found,
+                    found,
                 )
 
 
@@ -275,7 +279,7 @@ def narrow(site):
 
 
 def quiet(site):
-    check("nothing is on the browser's console", not site.complaints, site.complaints[:3])
+    check("the browser's console is empty", not site.complaints, site.complaints[:3])
     check("no request goes to another host", site.hosts - {""} == {host(site.url)}, site.hosts)
 
 
@@ -301,7 +305,7 @@ def mock(data="usual", key=None):
 
 
 def buttons(browser):
-    """What an operator can do, and who is none cannot."""
+    """The buttons work with the operator's key, and are hidden without it."""
     with mock() as (server, url):
         with Site(browser, url).tab("/workers?worker=w7") as page:
             check(
@@ -309,20 +313,20 @@ def buttons(browser):
                 not page.locator("#worker button, #pause:visible").count(),
             )
         with Site(browser, url, "abc").tab("/workers?worker=w7") as page:
-            check("the key leaves the address", "abc" not in page.url, page.url)
+            check("the key is removed from the URL", "abc" not in page.url, page.url)
             page.click("text=Pause the run")
             page.click("text=Resume the run")
             page.click("text=Let it finish")
             page.once("dialog", lambda dialog: dialog.dismiss())
             page.click("text=Revoke")
             asked = [each["command"] for each in server.run.commands]
-            check("a worker's key is revoked only after a question", "revoke" not in asked, asked)
+            check("a worker's key is revoked only after confirmation", "revoke" not in asked, asked)
             page.once("dialog", lambda dialog: dialog.accept())
             page.click("text=Revoke")
             page.wait_for_timeout(300)
             told = [(each["command"], each.get("worker")) for each in server.run.commands]
             check(
-                "the buttons tell the coordinator what they say",
+                "the buttons send their commands",
                 told == [("pause", None), ("resume", None), ("drain", "w7"), ("revoke", "w7")],
                 told,
             )
@@ -338,14 +342,14 @@ def hidden(browser):
         page.wait_for_timeout(500)
         asked.clear()
         page.wait_for_timeout(2500)
-        check("a hidden page asks nothing", not asked, asked)
+        check("a hidden tab sends no requests", not asked, asked)
         page.evaluate("document.hidden = false; dispatch(new Event('visibilitychange'))")
         page.wait_for_timeout(500)
-        check("a page that is seen again asks at once", asked)
+        check("a tab refreshes as soon as it is visible", asked)
 
 
 def troubles(browser):
-    """A key that is missing, and a coordinator that cannot be reached."""
+    """A missing key and an unreachable coordinator."""
     with mock(key="abc") as (_, url), browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
@@ -353,54 +357,57 @@ def troubles(browser):
             page.fill("#key", key)
             page.press("#key", "Enter")
             page.wait_for_selector("text=does not accept" if key == "wrong" else "#glance a")
-        check("the page asks for the key until it is right", page.locator("#key-form").is_hidden())
+        check("the dashboard prompts until the key is valid", page.locator("#key-form").is_hidden())
     with mock() as (_, url), browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
         page.wait_for_selector("#glance a")
         context.set_offline(True)
         page.wait_for_selector("text=does not answer")
-        check("the page says that the coordinator does not answer", True)
+        check("the dashboard reports an unreachable coordinator", True)
 
 
 def other_data(browser):
-    """Runs that have just begun or are over, a thousand workers, and texts that nobody expects."""
+    """New and finished runs, a thousand workers, and unusual strings."""
     for data in ["begun", "many", "odd", "finished"]:
         with mock(data) as (_, url):
             print(f"a run with the data '{data}'")
             site = Site(browser, url)
             narrow(site)
-            # A picture that is missing is on the console whatever the page does.
+            # The browser always logs a missing image.
             site.complaints = [each for each in site.complaints if "404" not in each]
             quiet(site)
 
 
 def lost_worker(site, run):
-    """A killed worker. The operator then pauses the run, so that what is looked at does not change."""
+    """Kills a worker, then pauses the run so that later checks see stable data."""
     gone = r"/w2[^]*?(connection ended|has left)/.test(document.querySelector('main').innerText)"
     with site.tab("/workers") as page:
         wait(page, "document.querySelector('#workers').innerText.includes('w2')")
         killed = dashboard_run.kill(run, "w2")
         wait(page, gone)
         seconds = round(time.monotonic() - killed, 1)
-        check(f"a killed worker is seen within two seconds: {seconds}", seconds <= 2)
+        check(f"a killed worker is shown within two seconds: {seconds}", seconds <= 2)
     with site.tab() as page:
         page.click("text=Pause the run")
         dashboard_run.wait_for_status(run, "the pause", lambda status: status["paused"])
 
 
 def hostile(site, run):
-    """Requests that never end harm neither the run nor others who look at it."""
+    """Requests that never complete affect neither the run nor other clients."""
     with site.tab() as page:
         page.click("text=Resume the run")
         dashboard_run.wait_for_status(run, "the run to resume", lambda status: not status["paused"])
     before = run.status()["jobs"]["done"], run.status()["phase"]
     slow, sent = dashboard_run.disturb(site.url)
-    print(f"       {len(slow)} connections wait, one has sent {sent} MB")
+    print(f"       {len(slow)} connections are stalled, one has sent {sent} MB")
     after = run.status()["jobs"]["done"], run.status()["phase"]
-    check("the run goes on under requests that never end", after != before, after)
+    check("the run progresses despite stalled requests", after != before, after)
     address, _ = dashboard_run.address(run)
-    check("the page still answers others", Site(None, address, site.key).ask("/status.json"))
+    check(
+        "the dashboard still serves other clients",
+        Site(None, address, site.key).ask("/status.json"),
+    )
 
 
 def main():
@@ -435,7 +442,7 @@ def main():
                 look(browser)
         browser.close()
     if failures:
-        sys.exit("\npage.py: " + "\n".join([f"{len(failures)} wrong", *failures]))
+        sys.exit("\npage.py: " + "\n".join([f"{len(failures)} failed", *failures]))
 
 
 if __name__ == "__main__":

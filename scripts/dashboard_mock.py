@@ -1,4 +1,4 @@
-"""A coordinator with made-up data, for dashboard.py and for work on the page.
+"""A mock coordinator with synthetic data, for dashboard.py and for dashboard development.
 
 usage: dashboard_mock.py [--port 7790] [--data usual|begun|many|odd|finished] [--key KEY]
 """
@@ -29,8 +29,13 @@ HOUR = 3600
 TASKS = ["conversation", "detail", "reasoning"]
 KINDS = ["adversarial", "popular", "random"]
 SUBJECTS = ["the dog", "the red car", "the woman with the umbrella", "the sign", "the bicycle"]
-QUESTION_TEMPLATES = ["What is {} doing?", "How many others are beside {}?", "Is {} left of the tree?",
-         "Describe {} and what is around it.", "Why might {} be here?"]  # fmt: skip
+QUESTION_TEMPLATES = [
+    "What is {} doing?",
+    "How many others are beside {}?",
+    "Is {} left of the tree?",
+    "Describe {} and what is around it.",
+    "Why might {} be here?",
+]
 LOST = "left: silent for 6.1 s"
 ODD = "x" * 300
 ARABIC = "ما لون السيارة التي تقف أمام المبنى؟"
@@ -38,7 +43,7 @@ ARABIC = "ما لون السيارة التي تقف أمام المبنى؟"
 
 @functools.cache
 def image(digest):
-    """A PNG with a disc on a coloured ground, other for each digest."""
+    """A PNG of a disc on a colored background, different for each digest."""
     red, green, blue, x, y, radius = bytes.fromhex(digest)[:6]
     width, height = 240, 180
     x, y, radius = 40 + x % 160, 40 + y % 100, 20 + radius % 40
@@ -61,7 +66,7 @@ def image(digest):
 
 
 class Run:
-    """The answers of the coordinator of a made-up run."""
+    """The API responses for a mock run."""
 
     def __init__(self, data):
         self.data = data
@@ -109,8 +114,8 @@ class Run:
             "run_progress": 0.41, "tuning_pool": 400, "cache_pool": 900, "judged": 310,
             "difficult": 95, "workers": self.workers(),
             "away": [{"name": "w3", "doing": "has left: silent for 6.1 s"}],
-            "waiting_for": f"{984 - done} jobs wait, 16 are with workers",
-            "troubles": ["w5 cannot read a picture of job 4711: no space left on device"],
+            "waiting_for": f"{984 - done} jobs queued, 16 leased",
+            "troubles": ["w5 cannot read an image of job 4711: no space left on device"],
             "recent": [{"at": self.began + 1000 * place, "what": what} for place, what in enumerate(
                 ["w3 joined", "tuning 1 ended", f"w3 {LOST}", "assessing 2 began"])],
             "servers": [{"role": "teacher", "requests": 3210, "prompt_tokens": 1_234_000,
@@ -135,7 +140,7 @@ class Run:
             "jobs": dict.fromkeys(
                 ["waiting", "leased", "done", "quarantined", "speculated", "reassigned"], 0),
             "tuning_pool": 0, "cache_pool": 0, "judged": 0, "difficult": 0, "workers": [],
-            "waiting_for": "models and data are being read", "recent": []}  # fmt: skip
+            "waiting_for": "loading models and data", "recent": []}  # fmt: skip
 
     def workers(self):
         last = 1000 if self.data == "many" else 8
@@ -150,7 +155,11 @@ class Run:
                 "busy_seconds": 6100 + place, "dropped": 0, "doing": "holds 2 jobs",
                 "speed": round(0.9 + chance.random() / 5, 2)})  # fmt: skip
         workers[5] |= {"threads": 2, "speed": 0.24, "accepted": 102}
-        workers[3] |= {"health": "suspect", "silent_seconds": 4.2, "doing": "not heard for 4.2 s"}
+        workers[3] |= {
+            "health": "suspect",
+            "silent_seconds": 4.2,
+            "doing": "no heartbeat for 4.2 s",
+        }
         if self.data == "odd":
             workers[0] |= {"name": ODD, "doing": ODD, "speed": None, "memory_bytes": None}
         return workers
@@ -262,9 +271,9 @@ def lead(scores):
 
 
 def serve(data="usual", key=None, port=0):
-    """A server on this machine for a made-up run; `server.run` is the run.
+    """Returns a local server for a mock run, which is available as `server.run`.
 
-    With a key it answers only those who have it, as a coordinator does to other machines.
+    With `key`, requests must be authenticated, as remote requests to a coordinator must.
     """
     run = Run(data)
 
@@ -280,7 +289,7 @@ def serve(data="usual", key=None, port=0):
             self.send_header("Content-Type", f"{kind}; charset=utf-8")
             self.send_header("Content-Length", str(len(body)))
             self.send_header("Content-Security-Policy", POLICY)
-            with contextlib.suppress(ConnectionError):  # The browser has left the page.
+            with contextlib.suppress(ConnectionError):  # The browser disconnected.
                 self.end_headers()
                 self.wfile.write(body)
 
@@ -291,7 +300,7 @@ def serve(data="usual", key=None, port=0):
             if "/" not in path[1:] and file.is_file():
                 return self.reply(file.read_bytes(), TYPES[file.suffix])
             if key and self.headers["Authorization"] != f"Bearer {key}":
-                return self.reply({"error": "a key is needed"}, code=401)
+                return self.reply({"error": "a key is required"}, code=401)
             if path.startswith("/picture/") and int(path[9:], 16):
                 return self.reply(image(path[9:]), "image/png")
             answers = {
@@ -302,13 +311,13 @@ def serve(data="usual", key=None, port=0):
                 "/explain.json": lambda: {"lines": [f"{query['subject']}: holds 2 jobs"]},
             }
             if path not in answers:
-                return self.reply({"error": "there is no such page"}, code=404)
+                return self.reply({"error": "not found"}, code=404)
             self.reply(answers[path]())
 
         def do_POST(self):
             asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             if not self.headers["Authorization"]:
-                return self.reply({"error": "a key is needed"}, code=401)
+                return self.reply({"error": "a key is required"}, code=401)
             self.reply(run.command(asked))
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler)

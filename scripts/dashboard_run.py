@@ -1,4 +1,4 @@
-"""A real run for dashboard.py: three workers on the built-in example data, with the page on a free port."""
+"""A real run for dashboard.py: three workers on Shapes, with the dashboard on a free port."""
 
 import contextlib
 import json
@@ -49,7 +49,7 @@ def kill(run, worker):
 
 
 def disturb(address, seconds=10):
-    """Requests that never end: two hundred that say nothing more, and one whose first line is endless."""
+    """Opens 200 requests that stall, and one whose first line never ends."""
     place = urllib.parse.urlsplit(address)
     slow = [socket.create_connection((place.hostname, place.port)) for _ in range(200)]
     for each in slow:

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
-# A whole run of competitive distillation on the embedded world: three workers, of which one is killed
-# in the middle and a fourth joins. Usage: demo.sh COMD [RUN]
+# Runs competitive distillation on the built-in Shapes dataset with three workers. One is killed
+# mid-run, and a fourth joins. Usage: demo.sh COMD [RUN]
 set -euo pipefail
 comd="$1"
 run="${2:-runs/demo}"
 cd "$(dirname "$0")/.."
 if [ ! -f Models/shapes/teacher/model.safetensors ]; then
-  echo "demo: Models/shapes is not there; \`comd-dev shapes build\` makes it" >&2
+  echo "demo: Models/shapes is missing; create it with \`comd-dev shapes build\`" >&2
   exit 1
 fi
 rm -rf "$run"
 mkdir -p "$run"
 
-# Its last file is missing if an earlier demo was interrupted.
+# evaluation.jsonl is written last, so it is missing if an earlier demo was interrupted.
 [ -f runs/shapes-data/evaluation.jsonl ] || {
   rm -rf runs/shapes-data
   "$comd" shapes sample --count 1050 --questions 6 --captions 4200 --evaluation 12 --out runs/shapes-data
@@ -23,7 +23,7 @@ trap 'kill -TERM "$run_pid" 2>/dev/null || true' INT TERM
 
 phase() { "$comd" status --dir "$run" --json 2>/dev/null | sed -nE 's/.*"phase":"([^"]*)".*/\1/p'; }
 
-# Kill one worker with SIGKILL in the middle of the first tuning, and let another join.
+# During the first fine-tuning phase ("tuning 1" in JSON), kill one worker and add another.
 killed=""
 joined=""
 while kill -0 "$run_pid" 2>/dev/null; do

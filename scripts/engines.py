@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Small whole runs with servers and trainers of others, by the settings in Examples/engines.
+"""Tests small runs with external servers and trainers, using the configs in Examples/engines.
 
 usage: engines.py --comd FILE [--model FOLDER] [--gguf FILE] [--work FOLDER] [--only WORD]
 
-A run has one iteration, six questions and short answers. FOLDER is a language model in safetensors
-with a chat template, FILE a GGUF of a model that comd can train. By default FILE is SmolLM2-135M in
-$COMD_MODELS_DIR, where Examples/real-small/fetch.py can put it, and FOLDER is made from FILE.
-Prints a table; situations for which this Python lacks packages are skipped.
+Each run has one iteration, six instructions and short answers. --model is a safetensors language
+model with a chat template, and --gguf a GGUF model that comd can train. By default, --gguf is
+SmolLM2-135M in $COMD_MODELS_DIR (Examples/real-small/fetch.py downloads it), and --model is
+converted from it. Prints a table. Situations whose Python packages are missing are skipped.
 """
 
 import argparse
@@ -35,7 +35,7 @@ INSTRUCTIONS = [
     "Why does ice float on water?",
     "Which month comes after March?",
 ]
-# Added to the settings of an example, to make the run short.
+# Appended to an example's config to shorten the run.
 SHORT = """
 coordinator: {{ dashboard: none }}
 method: {{ iterations: 1, seed: 1, scores: {scores} }}
@@ -94,21 +94,21 @@ def killed(run, options):
     run.start("server", *server, "--port", port)
 
 
-# The packages that each needs, as pip knows them. `transformers serve` tells no probabilities, and
-# without them so small a model cannot be the judge.
+# Each situation with the pip packages that it requires. `transformers serve` returns no logprobs,
+# and without them a model this small cannot be the judge.
 SITUATIONS = {
     "transformers serve, TRL": (
         ["transformers[serving]", "trl"],
         example("transformers", scores="agreement"),
     ),
     "vLLM, TRL": (["vllm", "trl"], example("vllm-trl")),
-    "llama.cpp, comd's own training": (["xllamacpp"], example("llama-server")),
-    "teacher at llama.cpp's server, killed": (["xllamacpp"], killed),
+    "llama.cpp, built-in training": (["xllamacpp"], example("llama-server")),
+    "llama.cpp teacher endpoint, killed": (["xllamacpp"], killed),
 }
 
 
 def attempt(situation, packages, run, options):
-    """The figures of the run's jobs, and what became of it."""
+    """Runs a situation, and returns its job counts and result."""
     missing = [name for name in packages if not importlib.util.find_spec(name.split("[")[0])]
     if missing:
         return {}, f"skipped: pip install {' '.join(missing)}"
@@ -119,9 +119,9 @@ def attempt(situation, packages, run, options):
         return {}, f"failed: {failure}"
     jobs = report["jobs"]
     if not report["finished"] or not report["student"]["weights_sha256"]:
-        return jobs, "failed: there is no student"
+        return jobs, "failed: the run produced no student"
     if jobs["lost"] or jobs["attempts"] != jobs["accepted"]:
-        return jobs, "failed: jobs were lost or done twice"
+        return jobs, "failed: jobs were lost or repeated"
     return jobs, "passed"
 
 
@@ -131,15 +131,17 @@ def main():
     parser.add_argument("--comd", required=True)
     parser.add_argument("--model", type=pathlib.Path)
     parser.add_argument("--gguf", type=pathlib.Path, default=models / MODEL)
-    parser.add_argument("--work", type=pathlib.Path, help="a new folder, which is kept")
+    parser.add_argument(
+        "--work", type=pathlib.Path, help="a new folder in which to keep logs and runs"
+    )
     parser.add_argument("--only", default="", help="situations whose name contains this")
     options = parser.parse_args()
     if not options.gguf.exists():
-        parser.error(f"{options.gguf} is not there; see --help")
+        parser.error(f"{options.gguf} does not exist; see --help")
     place = (options.work or pathlib.Path(tempfile.mkdtemp(prefix="comd-engines-"))).resolve()
     options.comd = str(pathlib.Path(options.comd).resolve())
     options.gguf = options.gguf.resolve()
-    # Where the examples' commands find python, transformers and comd.
+    # The examples' commands find python, transformers and comd on PATH.
     folders = [os.path.dirname(sys.executable), os.path.dirname(options.comd), os.environ["PATH"]]
     os.environ["PATH"] = os.pathsep.join(folders)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -150,7 +152,7 @@ def main():
         convert = [options.comd, "model", "convert", options.gguf, "--out", options.model]
         subprocess.run(convert, check=True, stdout=subprocess.DEVNULL, timeout=RUN_SECONDS_MAX)
     row = "{:38} {:>7} {:>8} {:>8} {:>4}  {}"
-    print(row.format("what ran", "seconds", "accepted", "attempts", "lost", "result"), flush=True)
+    print(row.format("situation", "seconds", "accepted", "attempts", "lost", "result"), flush=True)
     good = True
     for number, (name, (packages, situation)) in enumerate(SITUATIONS.items()):
         if options.only not in name:

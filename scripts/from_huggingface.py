@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Writes a data set of the Hugging Face hub, or Parquet files, as JSON Lines and pictures that comd reads.
+"""Converts a Hugging Face Hub dataset or Parquet files to JSON Lines and image files for comd.
 
 usage: from_huggingface.py NAME --out FOLDER [--subset NAME] [--split train] [--limit N]
 
-NAME is a data set's name on the hub, or a folder or file on this machine. Needs `pip install datasets`.
-Writes FOLDER/records.jsonl and FOLDER/images/; name them in cluster.yaml as `instructions`, `captions` or
-`conversations`, and as `images`. Pictures are copied as they are, byte by byte. Columns keep their names, but
-pictures become the names of their files, and FineVision's `texts` become `messages`.
+NAME is a dataset on the Hub, or a local folder or file. Requires `pip install datasets`.
+
+Writes FOLDER/records.jsonl and FOLDER/images/. In cluster.yaml, set `instructions`, `captions` or
+`conversations` to the former and `images` to the latter. Images are copied without re-encoding.
+Columns keep their names, except that images are replaced by their file names and FineVision's
+`texts` becomes `messages`.
 
 example: from_huggingface.py trl-lib/llava-instruct-mix --out data/mix --limit 100000
 """
@@ -21,7 +23,7 @@ SUFFIXES = {b"\xff\xd8": "jpg", b"\x89PNG": "png", b"RIFF": "webp", b"GIF8": "gi
 
 
 def images_in(value):
-    """The pictures in a cell: a list of their bytes, or nothing."""
+    """Returns the bytes of each image in a cell."""
     values = value if isinstance(value, list) else [value]
     found = []
     for item in values:
@@ -44,7 +46,7 @@ def save(content, folder, number, place):
 
 
 def messages(texts):
-    """FineVision's turns as messages."""
+    """Converts FineVision's turns to messages."""
     return [
         {"role": role, "content": turn[role]}
         for turn in texts
@@ -54,7 +56,7 @@ def messages(texts):
 
 
 def record(row, folder, number):
-    """A row as comd reads it."""
+    """Converts a row to a comd record, and saves its images."""
     written, images = {}, []
     for column, value in row.items():
         if found := images_in(value):
@@ -75,7 +77,7 @@ def record(row, folder, number):
 
 
 def undecoded(feature, datasets):
-    """The same columns, pictures as the bytes that they are in the file."""
+    """Returns the same features with image decoding turned off."""
     if isinstance(feature, datasets.Image):
         return datasets.Image(decode=False)
     if isinstance(feature, dict):
@@ -92,7 +94,7 @@ def load(options, datasets):
         path = pathlib.Path(options.name)
         files = [str(path)] if path.is_file() else sorted(map(str, path.rglob("*.parquet")))
         if not files:
-            raise SystemExit(f"{path}: no Parquet files in it")
+            raise SystemExit(f"{path}: contains no Parquet files")
         return datasets.load_dataset("parquet", data_files=files, split="train", streaming=True)
     return datasets.load_dataset(options.name, options.subset, split=options.split, streaming=True)
 
@@ -103,14 +105,14 @@ def main():
     )
     parser.add_argument("name")
     parser.add_argument("--out", required=True, type=pathlib.Path)
-    parser.add_argument("--subset", help="the data set's configuration")
+    parser.add_argument("--subset", help="the dataset's configuration name")
     parser.add_argument("--split", default="train")
-    parser.add_argument("--limit", type=int, help="the first so many records")
+    parser.add_argument("--limit", type=int, help="maximum number of records")
     options = parser.parse_args()
     try:
         import datasets
     except ImportError:
-        raise SystemExit("from_huggingface: `pip install datasets` first") from None
+        raise SystemExit("from_huggingface: run `pip install datasets` first") from None
     rows = load(options, datasets)
     if rows.features:
         rows = rows.cast(datasets.Features(undecoded(dict(rows.features), datasets)))
@@ -126,7 +128,7 @@ def main():
             if count % 1000 == 0:
                 print(f"\r{count} records", end="", file=sys.stderr, flush=True)
     print(
-        f"\r{count} records: {options.out}/records.jsonl, pictures in {options.out}/images",
+        f"\r{count} records: {options.out}/records.jsonl, images in {options.out}/images",
         file=sys.stderr,
     )
 

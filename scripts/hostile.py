@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
-"""Attacks small runs over the network. Each must end with the student of the undisturbed run.
+"""Attacks small runs over the network. Each must produce the same weights as an undisturbed run.
 
 usage: hostile.py --comd FILE --peer FILE [--only WORD] [--keep]
 
-  messages     a worker with a valid access file sends the coordinator and the other workers every
-               message that there is, with numbers at the ends of their ranges and beyond, and with
-               answers that contradict each other
-  connections  a stranger without any key opens thousands of connections to all ports, says nothing
-               or half of a request, and closes some; every process may have 1,024 files open. A
-               worker that starts meanwhile must get in.
+  messages     a worker with a valid access file sends every type of message to the coordinator
+               and the other workers, with boundary and out-of-range values and contradictory
+               replies
+  connections  an unauthenticated client opens thousands of connections to all ports, sends
+               nothing or a partial request, and closes some. Each process is limited to 1,024
+               open files. A worker that starts during the attack must be able to join.
 
-Everything is on the loopback, and takes a minute each.
+All traffic is on the loopback interface. Each attack takes about a minute.
 """
 
 import argparse
@@ -36,7 +36,10 @@ ATTACK_SECONDS, RUN_SECONDS_MAX, UNDISTURBED_SECONDS_MIN = 20, 180, 15
 OPEN_FILES_MAX = 1024
 SETTINGS = """\
 run: hostile
-coordinator: {{ control: "tcp://127.0.0.1:{}", bulk: "tcp://127.0.0.1:{}", dashboard: "127.0.0.1:{}" }}
+coordinator:
+  control: "tcp://127.0.0.1:{}"
+  bulk: "tcp://127.0.0.1:{}"
+  dashboard: "127.0.0.1:{}"
 models:
   teacher: {{ path: {models}/teacher, conversation: plain }}
   student: {{ path: {models}/student, conversation: plain }}
@@ -44,10 +47,15 @@ data: {{ instructions: data/instructions.json, images: data/images, captions: da
 prompts: {prompts}
 method: {{ iterations: 1, seed: 1, judge_attempts: 1 }}
 tokens_max: {{ answer: 24, judge: 8, instruction: 24 }}
-pretrain: {{ batch: 4, learning_rate: 2e-3, virtual_ranks: 4, epochs: {epochs}, checkpoint_every: 50 }}
+pretrain:
+  batch: 4
+  learning_rate: 2e-3
+  virtual_ranks: 4
+  epochs: {epochs}
+  checkpoint_every: 50
 tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 4, checkpoint_every: 50 }}
 """
-# What a stranger begins and does not finish: ZeroMQ's greeting, a request over HTTP, neither.
+# What an attacker sends before it stalls: part of a ZeroMQ greeting or HTTP request, or garbage.
 PARTIAL_MESSAGES = [
     b"",
     b"\xff\0\0\0\0\0\0\0\x01\x7f",
@@ -120,7 +128,7 @@ def children(parent):
 
 
 class Attacker(threading.Thread):
-    """Holds up to `held` connections to one port, and opens new ones all the time."""
+    """Keeps opening connections to one port, and holds up to `held` of them."""
 
     def __init__(self, port, held):
         super().__init__(daemon=True)
@@ -145,12 +153,12 @@ class Attacker(threading.Thread):
 
 
 def messages(run, dashboard_port, options):
-    """A worker with a valid key that keeps to no rule."""
+    """A worker with a valid key violates the protocol."""
     run.wait_for_log("coordinator", "w2#")
     run.start("peer", options.peer, run.access("w3"), RUN_SECONDS_MAX)
     student = student_of(run)
     if run.processes["peer"].poll():
-        fail("the hostile worker fails", run.log("peer"))
+        fail("the hostile worker failed", run.log("peer"))
     sent = run.log("peer").splitlines()[-1]
     for port in ("control", "bulk", "workers' files", "workers' gradients"):
         if port not in sent:
@@ -159,16 +167,16 @@ def messages(run, dashboard_port, options):
 
 
 def connections(run, dashboard_port, options):
-    """Thousands of connections without a key to every port."""
+    """Opens thousands of unauthenticated connections to every port."""
     serve = ["serve", TOP / "Models/shapes/student", "--port", 0, "--conversation", "plain"]
     run.start("serve", run.comd, *serve, prefix=limited(OPEN_FILES_MAX))
     run.wait_for_log("coordinator", "w2#")
     run.wait_for_log("serve", "http://")
-    # The page is a process of its own, which may listen later than a worker joins.
+    # The dashboard is a separate process, and may start listening after a worker has joined.
     wait_for_response(dashboard_port, run, "coordinator")
     ports = listening_ports(run)
     if len(ports) < 8:
-        fail(f"only {len(ports)} ports are found: {ports}")
+        fail(f"found only {len(ports)} ports: {ports}")
     attackers = [Attacker(port, held=options.connections) for port in ports]
     for attacker in attackers:
         attacker.start()
@@ -189,12 +197,12 @@ def connections(run, dashboard_port, options):
     opened = sum(attacker.opened for attacker in attackers)
     return (
         student_of(run),
-        f"{opened} connections to {len(ports)} ports; a new worker got in after {joined:.1f} s",
+        f"{opened} connections to {len(ports)} ports; a new worker joined in {joined:.1f} s",
     )
 
 
 def wait_for_response(port, run, owner):
-    """A server answers soon after the strangers have gone, unless its run has ended well."""
+    """Waits until an HTTP port responds, unless its process has exited successfully."""
     end = time.monotonic() + 20
     while True:
         try:
@@ -206,12 +214,12 @@ def wait_for_response(port, run, owner):
             if run.processes[owner].poll() == 0:
                 return
             if time.monotonic() > end:
-                fail(f"port {port} of {owner} does not answer any more ({error})", run.log(owner))
+                fail(f"port {port} of {owner} does not respond ({error})", run.log(owner))
             time.sleep(0.2)
 
 
 def undisturbed(options, place):
-    """The student of a run that is long enough to be attacked, and how long it took."""
+    """Returns the weights' hash and the duration of a run that is long enough to attack."""
     while True:
         with cluster(options, place, f"undisturbed-{options.epochs}") as (run, _):
             begun = time.monotonic()
@@ -231,16 +239,16 @@ def main():
     parser.add_argument(
         "--peer", required=True, type=lambda path: str(pathlib.Path(path).resolve())
     )
-    parser.add_argument("--only", default="", help="the attacks whose name has this word")
+    parser.add_argument("--only", default="", help="run only attacks whose name contains this")
     parser.add_argument(
-        "--epochs", type=int, default=20, help="of stage 1, at least: how long a run is"
+        "--epochs", type=int, default=20, help="minimum pretraining epochs; sets a run's length"
     )
-    parser.add_argument("--connections", type=int, default=1200, help="held to each port")
-    parser.add_argument("--keep", action="store_true", help="keep the folder of the runs")
+    parser.add_argument("--connections", type=int, default=1200, help="connections held per port")
+    parser.add_argument("--keep", action="store_true", help="keep logs and runs")
     options = parser.parse_args()
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    # So that nothing is left behind.
+    # Clean up on SIGTERM, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-hostile-"))
     try:
@@ -257,8 +265,8 @@ def main():
                 found, what = attack(run, dashboard_port, options)
                 seconds = time.monotonic() - begun
             if found != student:
-                fail(f"{attack.__name__}: the student is another one: {found[:16]}")
-            print(f"{attack.__name__}: the same student, {seconds:.0f} s; {what}", flush=True)
+                fail(f"{attack.__name__}: the student's weights differ: {found[:16]}")
+            print(f"{attack.__name__}: same weights, {seconds:.0f} s; {what}", flush=True)
     finally:
         if options.keep:
             print(f"kept: {place}", file=sys.stderr)

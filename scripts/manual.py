@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the manual page comd(1), made from the program's own help texts.
+"""Prints the man page comd(1), generated from comd's help texts.
 
 usage: manual.py --comd FILE > comd.1
 """
@@ -12,18 +12,18 @@ import re
 import subprocess
 
 ENVIRONMENT = {
-    "COMD_LOG": "The lowest level of the messages to log: trace, debug, info (the default), "
+    "COMD_LOG": "The minimum log level: trace, debug, info (the default), "
     "notice, warning, error or critical.",
-    "COMD_LOG_FORMAT": "json writes each line of standard error as a JSON object.",
-    "COMD_MATMUL": "The implementation of matrix multiplication: native (the default), openblas or "
-    "reference. On processors without vector kernels in comd, openblas is the default if it is "
+    "COMD_LOG_FORMAT": "Set to json to write each line of standard error as a JSON object.",
+    "COMD_MATMUL": "The matmul backend: native (the default), openblas or "
+    "reference. On CPUs for which comd has no SIMD kernels, openblas is the default if it is "
     "installed.",
-    "NO_COLOR": "If set and not empty, the output has no colours.",
+    "NO_COLOR": "If set and not empty, disables colored output.",
 }
 FILES = {
     "/etc/comd/NAME.access": "The access file of the service comd-worker@NAME.",
-    "/etc/comd/RUN/cluster.yaml": "The settings of the service comd-coordinator@RUN, with the "
-    "cluster's keys beside them.",
+    "/etc/comd/RUN/cluster.yaml": "The config file of the service comd-coordinator@RUN. The "
+    "cluster's keys are in the same folder.",
     "/var/lib/comd": "The folders of these services.",
 }
 
@@ -36,7 +36,7 @@ def roff(text):
 
 
 def discussion(command):
-    """The paragraphs below the first sentence of a command's help. Exit codes have a section."""
+    """A command's help text after its summary, without the exit codes, which have a section."""
     for paragraph in command.get("discussion", "").split("\n\n"):
         if paragraph.startswith("Example:\n"):
             lines = [roff(line.removeprefix("  ")) for line in paragraph.split("\n")[1:]]
@@ -61,7 +61,7 @@ def meaning(argument):
         parts.append(f"One of {', '.join(values)}.")
     default = argument.get("defaultValue")
     if default and argument["valueName"] == "threads":
-        default = "the number of cores"  # the help shows the number of the machine it runs on
+        default = "the number of cores"  # --help shows the build machine's count
     if default:
         parts.append(f"(default: {default})")
     return roff(" ".join(filter(None, parts)))
@@ -96,7 +96,7 @@ def section(command, name, root):
 
 
 def exit_codes(root):
-    """From sentences such as "Exit codes, if no coordinator runs: 4 the run is finished; 5 …"."""
+    """Parses help lines of the form `Exit codes[, CONDITION]: CODE REASON; CODE REASON.`"""
     for command in [root, *root["subcommands"]]:
         found = re.search(r"^Exit codes(.*?): (.*)\.$", command.get("discussion", ""), re.M)
         if found:

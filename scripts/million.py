@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""How fast the page of a run is when the run has a million questions.
+"""Measures the dashboard's latency for a run with a million instructions.
 
-Copies the database of a finished run, fills the copy up with made-up questions, answers and scores, and
-asks `comd dashboard` for each view of the page many times.
+Copies the database of a finished run, fills the copy with synthetic instructions, answers and
+scores, and repeatedly requests each view from `comd dashboard`.
 
-Example: scripts/million.py --comd .build/release/comd --run runs/demo
+example: scripts/million.py --comd .build/release/comd --run runs/demo
 """
 
 import argparse
@@ -24,7 +24,8 @@ FILL = """
 CREATE TEMP TABLE number AS
   WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < :count) SELECT i FROM n;
 CREATE TEMP TABLE known AS
-  SELECT row_number() OVER () - 1 AS place, * FROM (SELECT id, image, text, task FROM instructions LIMIT 1000);
+  SELECT row_number() OVER () - 1 AS place, *
+  FROM (SELECT id, image, text, task FROM instructions LIMIT 1000);
 INSERT INTO instructions
   SELECT :first + i, k.image, k.text || ' Number ' || i || '?', k.task, 'made-up', i, NULL, NULL, 1
   FROM number JOIN known k ON k.place = i % (SELECT count(*) FROM known);
@@ -32,11 +33,12 @@ INSERT INTO assessments
   SELECT :first + i, :iteration, 1 + i * 7 % 10, 1 + i * 3 % 10, 1 + i * 5 % 10, 1 + i % 10,
     abs(i * 7919 % 1000) / 1000.0, i * 7919 % 1000 > 700, NULL FROM number;
 INSERT INTO jobs
-  SELECT :job + 2 * i + who, who, CASE who WHEN 0 THEN NULL ELSE :iteration END, :first + i, NULL, NULL, NULL,
-    NULL, NULL, x'00', x'00' FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
+  SELECT :job + 2 * i + who, who, CASE who WHEN 0 THEN NULL ELSE :iteration END, :first + i,
+    NULL, NULL, NULL, NULL, NULL, x'00', x'00' FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
 INSERT INTO results
   SELECT :result + 2 * i + who, randomblob(32), :job + 2 * i + who, 1, 1, 0, 0, 10,
-    'A made-up answer with some words, number ' || i, x'' FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
+    'A made-up answer with some words, number ' || i, x''
+  FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
 INSERT INTO job_states
   SELECT :job + 2 * i + who, 2, 1, NULL, 1, :result + 2 * i + who
   FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
@@ -63,7 +65,7 @@ def fill(database, count):
 
 
 def views(first, count):
-    """Each view with a function that makes its address."""
+    """Maps each view to a function that returns its URL path."""
 
     def any_id():
         return first + random.randrange(1, count)
@@ -72,20 +74,18 @@ def views(first, count):
         return "/examples.json?" + urllib.parse.urlencode(choice)
 
     return {
-        "the run": lambda: "/status.json",
-        "its history": lambda: "/history.json",
-        "questions in their order": lambda: examples(offset=random.randrange(50) * 20),
-        "the most difficult ones": lambda: examples(
-            order="difficulty", offset=random.randrange(50) * 20
-        ),
-        "where the orders disagree": lambda: examples(
+        "status": lambda: "/status.json",
+        "history": lambda: "/history.json",
+        "instructions in order": lambda: examples(offset=random.randrange(50) * 20),
+        "by difficulty": lambda: examples(order="difficulty", offset=random.randrange(50) * 20),
+        "by judge disagreement": lambda: examples(
             order="disagreement", offset=random.randrange(50) * 20
         ),
-        "difficult ones only": lambda: examples(difficult=1, order="difficulty"),
-        "of one kind": lambda: examples(task="conversation"),
+        "difficult only": lambda: examples(difficult=1, order="difficulty"),
+        "one task": lambda: examples(task="conversation"),
         "with a frequent word": lambda: examples(text="number"),
         "with a rare word": lambda: examples(text=f"Number {random.randrange(1, count)}?"),
-        "one question": lambda: examples(id=any_id()),
+        "one instruction": lambda: examples(id=any_id()),
     }
 
 
@@ -93,7 +93,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--comd", required=True)
     parser.add_argument("--run", required=True, help="the folder of a finished run")
-    parser.add_argument("--questions", type=int, default=1_000_000)
+    parser.add_argument("--instructions", type=int, default=1_000_000)
     parser.add_argument("--times", type=int, default=21, help="requests for each view")
     chosen = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
@@ -101,15 +101,15 @@ def main():
         for name in ["run.sqlite", "report.json", "inventory.tsv"]:
             if (pathlib.Path(chosen.run) / name).exists():
                 shutil.copy(pathlib.Path(chosen.run) / name, copy / name)
-        first = fill(copy / "run.sqlite", chosen.questions)
+        first = fill(copy / "run.sqlite", chosen.instructions)
         size = (copy / "run.sqlite").stat().st_size
-        print(f"{chosen.questions:,} made-up questions, a database of {size >> 20} MiB")
+        print(f"{chosen.instructions:,} synthetic instructions; database: {size >> 20} MiB")
         dashboard = subprocess.Popen(
             [chosen.comd, "dashboard", "--dir", folder], stdout=subprocess.PIPE, text=True
         )
         try:
             address = dashboard.stdout.readline().split("/#")[0]
-            for name, make in views(first, chosen.questions).items():
+            for name, make in views(first, chosen.instructions).items():
                 times = []
                 for _ in range(chosen.times):
                     start = time.perf_counter()
@@ -117,7 +117,7 @@ def main():
                         json.load(reply)
                     times.append((time.perf_counter() - start) * 1000)
                 print(
-                    f"{name:28}{statistics.median(times):8.1f} ms at the median {max(times):8.1f} at most"
+                    f"{name:28}median {statistics.median(times):8.1f} ms, max {max(times):8.1f} ms"
                 )
         finally:
             dashboard.terminate()

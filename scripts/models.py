@@ -1,16 +1,17 @@
 #!/usr/bin/env python3
-"""Compares comd with transformers and llama.cpp on whole models, and prints the largest deviations.
+"""Compares comd with transformers and llama.cpp on complete models and prints the largest errors.
 
 usage: models.py [--comd FILE] [--image FILE] [--llama-server FILE] [MODEL...]
 needs: pip install torch torchvision transformers pillow num2words xllamacpp
 
-Without a model, it takes the small random ones of the tests. Each is asked about one picture.
+By default, it uses the tiny random models of the tests. Each model gets one prompt with one image.
 
-  logits, gradients  the largest difference, as a share of the tensor's largest value
-  generation         of 12 greedy tokens, how many are those of transformers, from the first on
-  folder             transformers opens what comd has saved: ids and pixels by its processor, and logits
-  llama.cpp          its server opens the GGUF files: greedy tokens again, without the picture and with it
-  log p              the largest difference from transformers in the log-probability of these tokens
+  logits, gradients  maximum difference, relative to the tensor's largest value
+  generation         how many leading tokens of 12 greedy ones match transformers
+  folder             logits of transformers and its processor on the folder that comd saved
+  llama.cpp          matching greedy tokens from its server on comd's GGUF files, without and with
+                     the image
+  log p              maximum difference between llama.cpp's and transformers' logprobs
 """
 
 import argparse
@@ -53,7 +54,7 @@ def agreement(found, expected):
 
 
 def load(folder, image):
-    """The model, and its inputs for the question."""
+    """Returns the model and its inputs for the prompt."""
     config = transformers.AutoConfig.from_pretrained(folder)
     model = getattr(transformers, config.architectures[0]).from_pretrained(
         folder, dtype=torch.float32
@@ -76,7 +77,7 @@ def load(folder, image):
 
 
 def gradients(model, work):
-    """By their names in files, which only `save_pretrained` knows. The model is used up."""
+    """The gradients by checkpoint name, via `save_pretrained`. Overwrites the model's weights."""
     for weight in model.parameters():
         weight.data = torch.zeros_like(weight) if weight.grad is None else weight.grad
     model.save_pretrained(work / "gradients")
@@ -85,7 +86,7 @@ def gradients(model, work):
 
 @contextlib.contextmanager
 def llama_server(folder, program):
-    """The address of a server of the files in the folder: xllamacpp's, unless a program is named."""
+    """Serves a folder's GGUF files with `program` (default: xllamacpp), and yields the URL."""
     model, tower = folder / "model.gguf", folder / "mmproj.gguf"
     if program is None:
         settings = xllamacpp.CommonParams()
@@ -116,7 +117,7 @@ def wait_for(url, process):
         with contextlib.suppress(OSError), urllib.request.urlopen(url, timeout=5):
             return
         time.sleep(0.2)
-    sys.exit(f"{process.args[0]} does not answer at {url}")
+    sys.exit(f"{process.args[0]} does not respond at {url}")
 
 
 def llama_tokens(server, image):
@@ -157,7 +158,7 @@ def greedy(model, inputs):
 
 
 def llama_cells(found, own, expected):
-    """Its agreement with comd, and its distance from transformers up to the first other token."""
+    """llama.cpp's agreement with comd, and its logprob error up to the first differing token."""
     tokens = [token for token, _ in found]
     same = itertools.takewhile(
         lambda pair: pair[0][0] == pair[1][0], zip(found, expected, strict=False)
@@ -167,7 +168,7 @@ def llama_cells(found, own, expected):
 
 
 def compare(comd, llama, folder, image, work):
-    """The cells of the model's row, and whether it agrees with transformers."""
+    """Returns the model's table cells, and whether it matches transformers."""
     model, inputs = load(folder, image)
     shown = ["--image", image] if "pixel_values" in inputs else []
     ids = inputs["input_ids"][0]
@@ -206,7 +207,7 @@ def compare(comd, llama, folder, image, work):
     again, inputs_again = load(work / "saved", image)
     deviations = [
         deviation(load_file(work / "logits")["logits"], logits),
-        # Some gradients are 0 but for rounding.
+        # Some gradients are zero up to rounding error.
         max(
             deviation(found[name], tensor, least=1e-3)
             for name, tensor in gradients(model, work).items()
@@ -227,8 +228,11 @@ def compare(comd, llama, folder, image, work):
 
 
 def comparable(folder, work):
-    """llama.cpp does not rotate the pairs of a head that M-RoPE's sections leave over. In real models these
-    hardly turn; in the small one they do, so it gets sections that leave none."""
+    """Gives the tiny Qwen3-VL model M-RoPE sections that cover all frequencies.
+
+    llama.cpp does not rotate the frequencies outside the sections. That is negligible in real
+    models, but not in the tiny one.
+    """
     if folder != FIXTURES / "qwen3-vl":
         return folder
     file = shutil.copytree(folder, work / "model") / "config.json"
@@ -243,30 +247,26 @@ def main():
     parser.add_argument("models", nargs="*", default=[FIXTURES / name for name in NAMES])
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument(
-        "--image", type=pathlib.Path, help="default: one that the small models need not scale"
+        "--image", type=pathlib.Path, help="default: an image that the tiny models do not resize"
     )
-    parser.add_argument(
-        "--llama-server", help="a build of llama.cpp's server, in place of the one in xllamacpp"
-    )
+    parser.add_argument("--llama-server", help="a llama-server binary to use instead of xllamacpp")
     chosen = parser.parse_args()
     transformers.logging.disable_progress_bar()
-    print("| model | logits | gradients | folder | generation | llama.cpp | with picture | log p |")
+    print("| model | logits | gradients | folder | generation | llama.cpp | with image | log p |")
     print("|---" * 8 + "|")
     failed = []
     for folder in chosen.models:
         with tempfile.TemporaryDirectory() as work:
             work = pathlib.Path(work)
-            Image.open(FIXTURES / "smolvlm/picture-0.png").resize((48, 32)).save(
-                work / "picture.png"
-            )
-            image = chosen.image or work / "picture.png"
+            Image.open(FIXTURES / "smolvlm/picture-0.png").resize((48, 32)).save(work / "image.png")
+            image = chosen.image or work / "image.png"
             cells, agrees = compare(
                 chosen.comd, chosen.llama_server, comparable(folder, work), image, work
             )
         print("|", " | ".join([pathlib.Path(folder).name, *cells]), "|", flush=True)
         failed += [] if agrees else [str(folder)]
     if failed:
-        sys.exit("not as in transformers: " + ", ".join(failed))
+        sys.exit("mismatch with transformers: " + ", ".join(failed))
 
 
 if __name__ == "__main__":

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Tries the files of Examples/monitoring with a real Prometheus, in about a minute.
+"""Tests the files in Examples/monitoring with a real Prometheus. Takes about a minute.
 
 usage: monitoring.py [--metrics FILE_OR_URL]
 
-The metrics are those of a running coordinator (http://localhost:7780/metrics) or of a file, whose
-counters then grow as in a run. The default is Examples/monitoring/metrics.txt.
+The metrics come from a running coordinator (http://localhost:7780/metrics) or from a file, whose
+counters are then incremented as in a run. The default is Examples/monitoring/metrics.txt.
 
-Checks the metrics, the configuration and the alerts, asks for everything that the dashboard shows,
-and pretends that the coordinator is gone, until an alert fires.
+Validates the metrics, the config and the alert rules, runs every query of the Grafana dashboard,
+and simulates a coordinator outage until an alert fires.
 """
 
 import argparse
@@ -28,7 +28,7 @@ import urllib.request
 FOLDER = pathlib.Path(__file__).resolve().parent.parent / "Examples/monitoring"
 ALERTS_OF_THE_END = ("ComdCoordinatorDown", "ComdRunEnded")
 WAIT_SECONDS = 30
-# How often Prometheus asks here, and how long a condition lasts before its alert fires.
+# The scrape interval, and how long a condition must hold before its alert fires.
 STEP = "1s"
 
 
@@ -40,12 +40,12 @@ def read(source):
 
 
 def names(text):
-    """The metrics that a text names."""
+    """The metric names that occur in a text."""
     return set(re.findall(r"\bcomd_\w+", text))
 
 
 def later(text, seconds):
-    """The metrics with each counter one higher for every second."""
+    """The metrics with each counter incremented by one per second."""
     counters = set(re.findall(r"^# TYPE (\w+) counter$", text, re.M))
 
     def grown(line):
@@ -56,7 +56,7 @@ def later(text, seconds):
 
 
 class Relay(http.server.ThreadingHTTPServer):
-    """Passes the metrics on to Prometheus, until `gone` is set."""
+    """Forwards the metrics to Prometheus until `gone` is set."""
 
     def __init__(self, source):
         super().__init__(("127.0.0.1", 0), Answer)
@@ -88,7 +88,7 @@ class Answer(http.server.BaseHTTPRequestHandler):
 
 
 class Prometheus:
-    """A Prometheus with the example's configuration, which asks the relay every second."""
+    """A Prometheus with the example's config that scrapes the relay every second."""
 
     def __init__(self, folder, target):
         with socket.socket() as free:
@@ -122,7 +122,7 @@ class Prometheus:
         return self.ask("query", query=expression)["result"]
 
     def end_noticed(self):
-        """The alerts that fire because the coordinator is gone."""
+        """The alerts that fire because the coordinator is down."""
         return [
             alert
             for alert in self.ask("alerts")["alerts"]
@@ -130,14 +130,14 @@ class Prometheus:
         ]
 
     def wait_for(self, what, condition):
-        """The first value of `condition` that is not empty."""
+        """Polls `condition`, and returns its first truthy value."""
         end = time.monotonic() + WAIT_SECONDS
         while time.monotonic() < end and self.process.poll() is None:
             with contextlib.suppress(OSError):
                 if found := condition():
                     return found
             time.sleep(0.5)
-        raise SystemExit(f"monitoring: no {what}; Prometheus says:\n{self.log.read_text()[-2000:]}")
+        raise SystemExit(f"monitoring: no {what}; Prometheus log:\n{self.log.read_text()[-2000:]}")
 
 
 def promtool(*words, text=None):
@@ -148,7 +148,7 @@ def promtool(*words, text=None):
 
 
 def check_dashboard(prometheus, target, metrics):
-    """Asks for what each panel shows. A run may lack some metrics, such as those of servers."""
+    """Runs each panel's queries. A run may lack some metrics, such as those of endpoints."""
     dashboard = json.loads((FOLDER / "grafana.json").read_text())
     empty = []
     for panel in dashboard["panels"]:
@@ -181,7 +181,7 @@ def main():
     promtool("test", "rules", str(FOLDER / "alerts.test.yml"))
     used = names((FOLDER / "alerts.yml").read_text() + (FOLDER / "grafana.json").read_text())
     if unknown := used - names((FOLDER / "metrics.txt").read_text()):
-        raise SystemExit(f"monitoring: comd has no {', '.join(sorted(unknown))}")
+        raise SystemExit(f"monitoring: unknown metrics: {', '.join(sorted(unknown))}")
 
     relay = Relay(source)
     with contextlib.ExitStack() as stack:

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""Asks `comd serve` through OpenAI's own client, the package `openai`: text, a picture, a stream,
-probabilities, and what is refused.
+"""Tests `comd serve` with the `openai` client: text, images, streaming, logprobs and errors.
 
 usage: openai_client.py --comd FILE
 """
@@ -28,7 +27,7 @@ def ask(client, image=None, **options):
 
 
 def check(what, passed):
-    print(f"{'right' if passed else 'WRONG'}  {what}", flush=True)
+    print(f"{'ok    ' if passed else 'FAILED'}  {what}", flush=True)
     return passed
 
 
@@ -41,18 +40,18 @@ def try_all(client, image):
         if part.choices
     ]
     top = ask(client, image, logprobs=True, top_logprobs=3).choices[0].logprobs.content
-    yield check(f"a question about a picture is answered: {answer!r}", bool(answer))
-    yield check("its tokens are counted", whole.usage.completion_tokens > 0)
-    yield check("a question without a picture is answered", bool(ask(client).choices))
-    yield check("a stream has the same answer", "".join(parts) == answer)
-    yield check("probabilities come with the tokens", len(top[0].top_logprobs) == 3)
+    yield check(f"a request with an image is answered: {answer!r}", bool(answer))
+    yield check("usage counts the tokens", whole.usage.completion_tokens > 0)
+    yield check("a request without an image is answered", bool(ask(client).choices))
+    yield check("streaming returns the same answer", "".join(parts) == answer)
+    yield check("top logprobs are returned", len(top[0].top_logprobs) == 3)
     tool = {"type": "function", "function": {"name": "f", "parameters": {"type": "object"}}}
-    for name, options in {"two answers": {"n": 2}, "a tool": {"tools": [tool]}}.items():
+    for name, options in {"n=2": {"n": 2}, "a tool": {"tools": [tool]}}.items():
         try:
             ask(client, **options)
-            yield check(f"{name} is refused", False)
+            yield check(f"{name} is rejected", False)
         except openai.BadRequestError as error:
-            yield check(f"{name} is refused: {error.body['message']}", True)
+            yield check(f"{name} is rejected: {error.body['message']}", True)
 
 
 def main():

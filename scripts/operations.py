@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""What operators meet: a small run in each situation, which must end like the undisturbed one.
+"""Tests operational scenarios. Each small run must produce the weights of an undisturbed run.
 
 usage: operations.py --comd FILE [--only WORD] [--keep]
 
-Needs root, iproute2 and nftables: every node has a network namespace of its own. Prints a table:
-the situation, whether the student has the weights of the undisturbed run, and how long it took.
+Requires root, iproute2 and nftables: each node has its own network namespace. Prints a table with
+each situation, whether the student's weights match, and the duration.
 """
 
 import argparse
@@ -29,7 +29,7 @@ DOCUMENTED = {"coordinator": "7700, 7701", "worker": "7702, 7703"}
 
 
 def settings(data, is_long):
-    """The settings of a small run on the example data in this folder."""
+    """The config of a small run on the Shapes dataset in `data`."""
     replacements = {
         "iterations: 3": "iterations: 1",
         "epochs: 1": f"epochs: {20 if is_long else 1}",
@@ -65,13 +65,13 @@ class Site(launcher.Run):
             shutil.rmtree(self.hosts(node).parent, ignore_errors=True)
 
     def hosts(self, node):
-        """`ip netns exec` shows this file to its processes as /etc/hosts."""
+        """The file that `ip netns exec` mounts as the node's /etc/hosts."""
         return pathlib.Path("/etc/netns") / self.network.name(node) / "hosts"
 
     def set_hosts(self, node, names):
         self.hosts(node).parent.mkdir(parents=True, exist_ok=True)
         lines = ["127.0.0.1 localhost", *(f"{address} {name}" for address, name in names.items())]
-        # Written in place: processes that run see the same file.
+        # Write in place, so that running processes see the change.
         with open(self.hosts(node), "w") as file:
             file.write("\n".join(lines) + "\n")
 
@@ -85,7 +85,7 @@ class Site(launcher.Run):
         return call(*self.network.inside(0), self.comd, *words)
 
     def firewall(self, node, ports):
-        """Drops everything that others begin, except to these ports."""
+        """Drops all incoming connections, except to these ports."""
         rules = f"""
             table inet filter {{
                 chain input {{
@@ -99,9 +99,11 @@ class Site(launcher.Run):
         call(*self.network.inside(node), "nft", "-f", "-", input=rules)
 
     def refused(self, process):
-        """A worker that is refused ends by itself, with an exit code of its own."""
+        """Checks that a rejected worker exits with code 3."""
         if process.wait(60) != 3:
-            raise SystemExit(f"operations: a refused worker ended with {process.returncode}, not 3")
+            raise SystemExit(
+                f"operations: a rejected worker exited with {process.returncode}, not 3"
+            )
 
     def outcome(self):
         """Waits for the run, and returns the hash of the student's weights or the error."""
@@ -111,7 +113,7 @@ class Site(launcher.Run):
             return str(error).partition(";")[0]
 
 
-# Each situation gets a site and starts its processes; it returns the coordinator.
+# Each situation takes a Site, starts its processes and returns the coordinator.
 
 
 def undisturbed(site):
@@ -121,7 +123,7 @@ def undisturbed(site):
 
 
 def beside_coordinator(site):
-    """Debian's /etc/hosts has the machine's own name at 127.0.1.1."""
+    """Debian's /etc/hosts maps the machine's own name to 127.0.1.1."""
     site.set_hosts(0, {"127.0.1.1": "node0"})
     site.worker(0, "w1")
     site.worker(1, "w2")
@@ -129,7 +131,7 @@ def beside_coordinator(site):
 
 
 def late_name(site):
-    """systemd may start a worker before the network knows names."""
+    """systemd may start a worker before name resolution works."""
     site.set_hosts(1, {})
     site.worker(1, "w1")
     site.worker(2, "w2")
@@ -166,7 +168,7 @@ def partitioned(site):
 
 
 def revoked(site):
-    """A key that was revoked while no coordinator ran."""
+    """A key is revoked while the coordinator is down."""
     site.comd_call("revoke", "w2", "--keys", str(site.folder / "keys"))
     site.worker(1, "w1")
     coordinator = site.coordinator()
@@ -176,7 +178,7 @@ def revoked(site):
 
 
 def running(site):
-    """A run that has begun, with one worker."""
+    """Starts a run with one worker, and waits for its first phase."""
     site.worker(1, "w1")
     coordinator = site.coordinator()
     site.wait_for_log("coordinator", "phase: ")
@@ -184,7 +186,7 @@ def running(site):
 
 
 def admitted(site):
-    """A worker whose key is made while the run is on."""
+    """A worker's key is created during the run."""
     coordinator = running(site)
     site.init(5, "node0")
     site.worker(2, "w5")
@@ -211,19 +213,19 @@ def paused(site):
     time.sleep(5)
     status = site.comd_call("status", "--json", "--dir", site.dir)
     if not json.loads(status.stdout)["paused"] or not site.is_running("w1"):
-        raise SystemExit("operations: the pause did not survive")
+        raise SystemExit("operations: the pause did not survive the restart")
     site.comd_call("resume", "--dir", site.dir)
     return coordinator
 
 
 def preempted(site):
-    """SIGTERM in the middle of a training: the worker hands over what it has."""
+    """A worker gets SIGTERM during training, and hands over its state."""
     coordinator = undisturbed(site)
     worker = site.processes["w2"]
     site.wait_for_log("coordinator", "2 members")
     worker.send_signal(signal.SIGTERM)
     if worker.wait(30) != 130:
-        raise SystemExit(f"operations: the worker ended with {worker.returncode}, not 130")
+        raise SystemExit(f"operations: the worker exited with {worker.returncode}, not 130")
     site.wait_for_log("coordinator", "left: said goodbye")
     if "is void" in site.log("coordinator"):
         raise SystemExit("operations: a step was lost")
@@ -231,7 +233,7 @@ def preempted(site):
 
 
 def moved(site):
-    """The coordinator goes on at another address and port; workers get its new access files."""
+    """The coordinator resumes at another address and port; workers get new access files."""
     site.worker(1, "w1")
     site.worker(2, "w2")
     coordinator = site.coordinator()
@@ -247,10 +249,10 @@ def moved(site):
     site.wait_for_log("w1", ":7800")
     time.sleep(1)
     if not (site.is_running("w1") and site.is_running("w2")):
-        raise SystemExit("operations: a worker ended in place of following the coordinator")
+        raise SystemExit("operations: a worker exited instead of following the coordinator")
     site.wait_for_log("coordinator", "phase: evaluating")
     if "is lost" in site.log("coordinator"):
-        raise SystemExit("operations: the workers lost their part of the training")
+        raise SystemExit("operations: the workers lost their training state")
     return coordinator
 
 
@@ -277,20 +279,20 @@ SITUATIONS = {
     "name resolvable only after 10 s": late_name,
     "IPv6 only": ipv6_only,
     "only the documented ports open": documented_ports,
-    "two workers cut from each other": partitioned,
+    "two workers partitioned from each other": partitioned,
     "worker revoked without a coordinator": revoked,
     "worker admitted to a live run": admitted,
     "pause and restart": paused,
     "worker preempted by SIGTERM": preempted,
     "coordinator moved to another address and port": moved,
-    "long trainings, undisturbed": undisturbed,
-    # Longer than the second process tries.
-    "long trainings, one access file on two machines": one_file_twice,
-    "long trainings, one worker at 1 % of a core": crawling,
+    "long training, undisturbed": undisturbed,
+    # The run must outlast the second process's retries.
+    "long training, one access file on two machines": one_file_twice,
+    "long training, one worker at 1 % of a core": crawling,
 }
 
 
-# Where no machine is missing and nothing has to be waited for, the run takes its usual time.
+# These situations lose no machine and wait for nothing, so they must take the usual time.
 USUAL = ["beside the coordinator", "IPv6 only", "documented ports", "admitted to a live run"]
 
 
@@ -298,10 +300,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--comd", required=True)
     parser.add_argument("--only", default="", help="situations whose name contains this")
-    parser.add_argument("--keep", action="store_true", help="leave logs and runs")
+    parser.add_argument("--keep", action="store_true", help="keep logs and runs")
     options = parser.parse_args()
     if os.geteuid() != 0 or not shutil.which("ip") or not shutil.which("nft"):
-        raise SystemExit("operations: needs root, `ip` of iproute2 and `nft` of nftables")
+        raise SystemExit("operations: requires root, `ip` (iproute2) and `nft` (nftables)")
     comd = str(pathlib.Path(options.comd).resolve())
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-operations-"))
     data = place / "data"
@@ -323,7 +325,7 @@ def main():
         same = result == expected[is_long] and re.fullmatch("[0-9a-f]{64}", result)
         good = good and bool(same) and not late
         print(
-            f"{name:52} {'the same' if same else result:22} {seconds:.0f}"
+            f"{name:52} {'same weights' if same else result:22} {seconds:.0f}"
             + (" too long" if late else ""),
             flush=True,
         )

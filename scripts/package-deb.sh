@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes a Debian package of a release build, for machines without Swift. It can be installed on the
-# Debian release that it was made on, and on later ones. Usage: package-deb.sh COMD [FOLDER]
+# Builds a Debian package from a release build, for machines without Swift. It can be installed on
+# the Debian release that built it, and on later ones. Usage: package-deb.sh COMD [FOLDER]
 set -euo pipefail
 umask 022
 build=$(realpath "$1")
@@ -21,8 +21,8 @@ share=$root/usr/share
 licenses=$share/doc/comd/licenses
 mkdir -p "$root"/{DEBIAN,usr/bin} "$library" "$licenses" "$folder"
 
-# The binary shall load the Swift libraries of this package, and not those of a toolchain that may
-# have another version.
+# The binary must load this package's Swift libraries, not those of an installed toolchain, whose
+# version may differ.
 cp "$build" "$comd"
 swift=$(dirname "$(ldd "$comd" | awk '/libswiftCore/ { print $3 }')")
 ldd "$comd" | awk -v folder="$swift/" 'index($3, folder) == 1 { print $3 }' |
@@ -30,7 +30,7 @@ ldd "$comd" | awk -v folder="$swift/" 'index($3, folder) == 1 { print $3 }' |
 chrpath -r '$ORIGIN/../lib/comd' "$comd" >/dev/null
 strip --strip-unneeded "$comd" "$library"/*
 
-# All dates are the build's, so that the same build makes the same package.
+# Use the binary's timestamp for all files, so that the package is reproducible.
 touch -r "$build" "$comd"
 SOURCE_DATE_EPOCH=$(stat -c %Y "$build")
 export SOURCE_DATE_EPOCH
@@ -45,7 +45,7 @@ put "$root/usr/lib/sysusers.d/comd.conf" <deploy/debian/comd.sysusers
 install -m 755 -t "$root/DEBIAN" deploy/debian/{postinst,prerm}
 
 install -m 644 -t "$share/doc/comd" {README,CHANGELOG,ARCHITECTURE,CONTRIBUTING}.md
-# The documents, and what they point to but for the sources.
+# The documentation and the files that it links to, except the sources.
 cp -r --parents docs deploy Examples Benchmarks/RESULTS.md "$share/doc/comd"
 chmod -R u=rwX,go=rX "$share/doc/comd"
 put "$share/doc/comd/copyright" <deploy/debian/copyright
@@ -64,7 +64,7 @@ depends=$(dpkg-shlibdeps -O --ignore-missing-info -l"$library" "$comd" "$library
   exit 1
 }
 version=$("$comd" --version)
-# libcurl only recommends the certificates, which the hub and teachers behind HTTPS need.
+# libcurl only recommends ca-certificates, but the Hugging Face Hub and HTTPS endpoints need it.
 cat >"$root/DEBIAN/control" <<END
 Package: comd
 Version: ${version#comd }
@@ -75,9 +75,9 @@ Depends: ${depends#shlibs:Depends=}, ca-certificates
 Suggests: libopenblas0
 Section: science
 Priority: optional
-Description: train a small vision-language model to answer like a large one
- In each round, the small model is tuned on the large model's answers. Then the
- large model judges the answers of both, and writes new questions. A run uses
- one machine or many, and goes on when one fails.
+Description: distill a large vision-language model into a small one
+ In each iteration, the student model is fine-tuned on the teacher's answers.
+ The teacher then judges the answers of both and generates new instructions.
+ A run uses one machine or many, and continues when one of them fails.
 END
 dpkg-deb --build --root-owner-group "$root" "$folder"

@@ -13,7 +13,7 @@ echo "installing: ${missing[*]}" >&2
 as_root=""
 if [ "$(id -u)" -ne 0 ]; then
   command -v sudo >/dev/null || {
-    echo "not root and no sudo: install these yourself: ${missing[*]}" >&2
+    echo "not root, and sudo is missing; install these packages manually: ${missing[*]}" >&2
     exit 1
   }
   as_root=sudo

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
-"""A link that loses, delays, doubles and swaps packets, in user space. Started by chaos.py.
+"""A user-space link that drops, delays, duplicates and reorders packets. Started by chaos.py.
 
 usage: relay.py NODES
 
-For node N it makes two TAP devices, nearN and farN, and carries Ethernet frames between them: what
-comes in at nearN goes "up" to farN, what comes in at farN goes "down" to nearN. Standard input has one
-JSON object a line: {"node": 1, "way": "up", "lost": 0.05}. What can be set is `lost`, `doubled` and
-`swapped` (shares of the frames) and `late` (seconds); what is not named stays as it was. The devices
-are gone when the input ends; what was done to how many frames is then written as one JSON object.
+For node N, it creates the TAP devices nearN and farN and forwards Ethernet frames between them:
+"up" from nearN to farN, and "down" from farN to nearN.
+
+Standard input takes one JSON object per line: {"node": 1, "way": "up", "lost": 0.05}. The faults
+are `lost`, `doubled` and `swapped` (fractions of the frames) and `late` (seconds). Omitted faults
+keep their values. At end of input, the devices are removed and the frame counts are printed as one
+JSON object.
 """
 
 import contextlib
@@ -23,7 +25,7 @@ import time
 
 TUNSETIFF, IFF_TAP, IFF_NO_PI = 0x400454CA, 0x0002, 0x1000
 FRAME_MAX = 2048
-# So many frames of one device are taken before the others are looked at.
+# Maximum number of frames to read from one device before polling the others.
 FRAMES_AT_ONCE = 64
 JITTER_SECONDS = 0.01
 SWAP_SECONDS = 0.01
@@ -31,7 +33,7 @@ TWIN_SECONDS = 0.002
 
 
 def tap(name):
-    """A TAP device without offloads: the kernel hands over whole frames of at most the MTU."""
+    """A TAP device without offloads, so that the kernel delivers whole frames up to the MTU."""
     file = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(file, TUNSETIFF, struct.pack("16sH22x", name.encode(), IFF_TAP | IFF_NO_PI))
     return file
@@ -43,14 +45,14 @@ class Direction:
     def __init__(self, out):
         self.out = out
         self.faults = {"lost": 0.0, "late": 0.0, "doubled": 0.0, "swapped": 0.0}
-        self.last_due = 0.0  # no frame but a swapped one is due before the one that came before it
+        self.last_due = 0.0  # keeps frames in order, except for swapped ones
 
 
 class Relay:
     def __init__(self, nodes):
         self.ways = {}  # (node, "up" or "down"): Way
-        self.inputs = {}  # file: the way of what is read from it
-        self.waiting = []  # a heap of (when it is due, number, where it goes, frame)
+        self.inputs = {}  # file descriptor: the Direction of the frames read from it
+        self.waiting = []  # a heap of (due time, sequence number, destination, frame)
         self.number = 0
         self.counts = dict.fromkeys(("passed", "lost", "late", "doubled", "swapped"), 0)
         for node in range(nodes):
@@ -59,15 +61,15 @@ class Relay:
             self.inputs[far] = self.ways[node, "down"] = Direction(near)
 
     def order(self, line):
-        """Takes in a line of the standard input."""
+        """Applies one line of standard input."""
         words = json.loads(line)
         faults = self.ways[words.pop("node"), words.pop("way")].faults
         if not words.keys() <= faults.keys():
-            raise ValueError(f"unknown words in {line}")
+            raise ValueError(f"unknown faults in {line}")
         faults.update(words)
 
     def happens(self, way, what):
-        """Draws whether this befalls a frame; counts it."""
+        """Decides at random whether a fault affects a frame, and counts it."""
         if way.faults[what] and random.random() < way.faults[what]:
             self.counts[what] += 1
             return True
@@ -110,11 +112,11 @@ class Relay:
             try:
                 frame = os.read(file, FRAME_MAX)
             except OSError:
-                return  # there is no more, or the device is down
+                return  # no more frames, or the device is down
             self.carry(way, frame, time.monotonic())
 
     def run(self):
-        """Carries frames until the standard input ends."""
+        """Forwards frames until standard input ends."""
         poll, typed = select.epoll(), b""
         orders = sys.stdin.fileno()
         for file in [orders, *self.inputs]:

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# The tests of the modules that hold pointers under AddressSanitizer, and of those that hold threads
-# under ThreadSanitizer. Build folders of their own, so that the release build stays.
+# Tests the modules that use pointers under AddressSanitizer, and those that use threads under
+# ThreadSanitizer. Separate build folders keep the release build intact.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export ASAN_OPTIONS=detect_leaks=0
 common=(-c release -Xswiftc -enable-testing --disable-xctest)
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address \
   --filter '^(Kernels|Formats|Transformer|Protocol|Transport|HTTP|Journal)Tests'
-# THREAD_SANITIZER: a lock that it understands, see Locks/Mutex.swift. What it takes for a race on
-# the one empty array that all of Swift shares is the same value written again.
+# THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift. The race
+# reported on Swift's shared empty array is benign: the same value is written again.
 mkdir -p .build-thread
 echo 'race:_swiftEmptyArrayStorage' >.build-thread/suppressions
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Tries the files of deploy/slurm with a real Slurm: a run whose jobs are preempted, or reach their
-time limits, must end like an undisturbed one.
+"""Tests the files in deploy/slurm with a real Slurm.
 
 usage: slurm.py --comd FILE [--work FOLDER]
 
-Needs root and Debian's slurm-wlm. Starts munged, slurmctld and a slurmd for each of five nodes, all
-in namespaces of their own: they do not meet a Slurm that this machine may have, and end with this
-script. Prints a table of what happened, and when. With --work, logs and runs stay in that folder.
+A run whose jobs are preempted or reach their time limits must produce the same weights as an
+undisturbed run.
+
+Requires root and Debian's slurm-wlm. Starts munged, slurmctld and a slurmd for each of five nodes
+in private namespaces, so they do not interfere with an installed Slurm and exit with this script.
+Prints a table of timed events. With --work, logs and runs are kept in that folder.
 """
 
 import argparse
@@ -31,13 +33,13 @@ WAIT_SECONDS = 300
 WORKERS = 4
 NODES = WORKERS + 1
 PROGRAMS = ("munged", "slurmctld", "slurmd", "sbatch")
-# Slurm's programs look up names only on machines with an address that is not 127.0.0.1.
+# Slurm resolves host names only on machines that have a non-loopback address.
 ADDRESS = "10.77.0.1"
-# `setpriv` and --kill-child end everything, even if this script is killed.
+# `setpriv` and --kill-child stop all processes, even if this script is killed.
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--uts", "--mount", "--pid",
               "--fork", "--kill-child", "--mount-proc"]  # fmt: skip
-# A requeued job waits until its credentials have expired: two minutes, if not for cred_expire.
-# linuxproc sends a job's signals to all its processes, where cgroup sends them to its shell alone.
+# A requeued job waits for its credentials to expire: two minutes without cred_expire. linuxproc
+# signals all of a job's processes, whereas cgroup signals only its shell.
 CONFIGURATION = """
 ClusterName=comd
 SlurmctldHost=head
@@ -61,7 +63,7 @@ started = time.monotonic()
 
 
 def tell(text):
-    """A row of the table."""
+    """Prints a row of the table."""
     print(f"{time.monotonic() - started:7.0f}  {text}", flush=True)
 
 
@@ -69,7 +71,7 @@ def wait(what, condition, seconds=WAIT_SECONDS):
     end = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > end:
-            raise SystemExit(f"slurm: waited {seconds} s in vain for {what}")
+            raise SystemExit(f"slurm: timed out after {seconds} s waiting for {what}")
         time.sleep(0.2)
 
 
@@ -109,17 +111,17 @@ def start_slurm(folder):
 
 
 def job(number):
-    """What Slurm knows about a job."""
+    """A job's fields from `scontrol show job`."""
     return dict(re.findall(r"(\w+)=(\S*)", output("scontrol", "--oneliner", "show", "job", number)))
 
 
 def near_time_limit(number):
-    """Sends a job what Slurm sends it a minute before the time limit."""
+    """Sends a job the signal that Slurm sends a minute before the time limit."""
     call("scancel", "--batch", "--signal=USR1", number)
 
 
 def disturbed(folder, comd, settings, run):
-    """The run as Slurm's jobs, to its end. Whether all went well, except for the weights."""
+    """Runs comd as Slurm jobs. Returns whether all handovers and jobs succeeded."""
     os.environ["COMD_CACHE"] = str(folder)
     os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
     (folder / "comd").symlink_to(comd)
@@ -127,7 +129,7 @@ def disturbed(folder, comd, settings, run):
     def submit(*words):
         return output("sbatch", "--parsable", *map(str, words), cwd=folder)
 
-    # As docs/operations.md says, but with fewer processors: the nodes share this machine's.
+    # As in docs/operations.md, but with fewer CPUs, because all nodes share this machine.
     scripts, cluster = TOP / "deploy/slurm", settings.parent
     coordinator = submit(scripts / "coordinator.sbatch", cluster, run, WORKERS)
     array = submit(f"--array=1-{WORKERS}", "--cpus-per-task=1", "--exclusive",
@@ -137,8 +139,8 @@ def disturbed(folder, comd, settings, run):
     def logged(pattern):
         return log.exists() and re.search(pattern, log.read_text(errors="replace"))
 
-    wait("a training", lambda: logged(f"step .* has {WORKERS} members"))
-    tell(f"a training has {WORKERS} members")
+    wait("training to start", lambda: logged(f"step .* has {WORKERS} members"))
+    tell(f"the training group has {WORKERS} members")
     near_time_limit(f"{array}_2")
     wait("w2's end", lambda: logged("w2#.* left: "))
     tell("w2 has left: its time limit is near")
@@ -147,13 +149,13 @@ def disturbed(folder, comd, settings, run):
     wait("w3's end", lambda: logged("w3#.* left: "))
     tell("w3 has left: an urgent job takes its node")
     in_order = not logged("w[23]#.* left: (?!said goodbye)")
-    tell(f"both have handed over their part of the training: {'yes' if in_order else 'NO'}")
+    tell(f"both handed over their training state: {'yes' if in_order else 'NO'}")
     near_time_limit(coordinator)
     wait("the coordinator's end", lambda: job(coordinator)["JobState"] == "PENDING")
-    tell("the coordinator is in the queue again: its time limit is near")
+    tell("the coordinator was requeued: its time limit is near")
     for name in ("w2", "w3"):
         wait(name, lambda name=name: logged(f"(?s){name}#[^\n]* left: .*new: [^\n]*{name}#"))
-        tell(f"{name} takes part again")
+        tell(f"{name} has rejoined")
     jobs = [coordinator, *(f"{array}_{task}" for task in range(1, WORKERS + 1))]
     under_way = ("PENDING", "RUNNING", "COMPLETING")
     wait(
@@ -167,7 +169,7 @@ def disturbed(folder, comd, settings, run):
 
 
 def compare(comd, folder):
-    """Everything that happens in the namespaces. Whether all went well."""
+    """The part of the test that runs inside the namespaces. Returns whether it passed."""
     print("seconds  what happened")
     start_slurm(folder)
     tell(f"Slurm has {NODES} nodes")
@@ -195,11 +197,11 @@ def main():
     if options.inside:
         sys.exit(0 if compare(comd, pathlib.Path(options.inside)) else 1)
     if os.geteuid() != 0 or not all(map(shutil.which, PROGRAMS)):
-        raise SystemExit("slurm: needs root, and on Debian: apt install slurm-wlm")
+        raise SystemExit("slurm: requires root and Slurm. On Debian: apt install slurm-wlm")
     if options.work:
         pathlib.Path(options.work).mkdir(parents=True)
     folder = str(pathlib.Path(options.work or tempfile.mkdtemp(prefix="comd-slurm-")).resolve())
-    # The shell is process 1 there, which has to take leave of orphans that have ended.
+    # The shell is PID 1 in the namespace, and reaps orphaned processes.
     inside = ["bash", "-c", '"$@"; exit $?', "bash", sys.executable, __file__]
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: sys.exit(130))

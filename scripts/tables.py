@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Writes the tables of a document anew: what stands between a line `<!-- comd … -->` and `<!-- end -->`
-becomes what that command prints.
+"""Regenerates the tables in Markdown files.
 
 usage: tables.py --comd FILE DOCUMENT...
+
+The text between the lines `<!-- comd … -->` and `<!-- end -->` is replaced by that command's
+output.
 """
 
 import argparse

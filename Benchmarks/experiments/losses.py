@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""Tries losses that comd does not have, in PyTorch. Each result becomes a line of losses.jsonl.
+"""Evaluates losses that comd does not implement, in PyTorch. Appends results to losses.jsonl.
 
 usage: losses.py TRIAL [--losses NAME...] [--epochs N]      (needs torch, transformers and pillow)
 
-TRIAL is the folder that run.py has left of a trial on Shapes. Its student after stage 1 learns the first
-questions again, as comd would teach them, with each loss for the same number of steps:
+TRIAL is the folder of a Shapes trial from run.py. Its student after projector pretraining is
+fine-tuned on the initial instructions as in comd, with each loss for the same number of steps:
 
-  text           cross-entropy of the teacher's answers: comd's loss
-  soft-1, soft-4 and KL(teacher ‖ student) at their tokens, at temperature 1 or 4 (Hinton et al. 2015)
-  on-policy      and KL(teacher ‖ student) at the tokens of the student's own answers (Agarwal et al. 2023)
-  preference     and DPO, with the teacher's answer preferred to the student's (Rafailov et al. 2023)
+  text        cross-entropy on the teacher's answers (comd's loss)
+  soft-1      text, plus KL(teacher ‖ student) on those answers (Hinton et al. 2015)
+  soft-4      the same at temperature 4
+  on-policy   text, plus KL(teacher ‖ student) on the student's answers (Agarwal et al. 2023)
+  preference  text, plus DPO that prefers the teacher's answer (Rafailov et al. 2023)
 
-The student answers anew before each epoch but the first; its answers count where they differ from the
-teacher's. In all losses the teacher's probabilities are computed once for an answer.
+The student's answers are resampled before each epoch except the first, and are used only where they
+differ from the teacher's. The teacher's probabilities are computed once per answer.
 """
 
 import argparse
@@ -65,7 +66,7 @@ def by_image(answers):
 
 
 class Model:
-    """A LLaVA model in the dialogue form `plain`. Its tower is frozen, and sees each picture once."""
+    """A LLaVA model with the chat template `plain`, and a frozen tower with cached features."""
 
     def __init__(self, folder):
         self.llava = transformers.LlavaForConditionalGeneration.from_pretrained(
@@ -76,7 +77,7 @@ class Model:
         self.features = {}
 
     def images(self, paths):
-        """(pictures, patches, width)"""
+        """Returns the projected features: (images, patches, hidden size)."""
         if new := [path for path in dict.fromkeys(paths) if path not in self.features]:
             pixels = self.processor(
                 [Image.open(path) for path in new], return_tensors="pt"
@@ -93,8 +94,11 @@ class Model:
         return torch.cat([self.images(paths), self.llava.get_input_embeddings()(tokens)], 1)
 
     def logits(self, answers):
-        """For each answer (its tokens, vocabulary). Those about one picture share a row of the batch, where
-        each sees the picture and itself."""
+        """Maps each answer to its logits: (tokens, vocabulary).
+
+        Answers about the same image are packed into one sequence, in which each attends only to the
+        image and to itself.
+        """
         groups, patches = by_image(answers), self.llava.config.image_seq_length
         rows, places = [], []
         for number, group in enumerate(groups):
@@ -129,7 +133,7 @@ class Model:
 
     @torch.no_grad()
     def differing(self, answers):
-        """For each of the teacher's answers a sampled one of at most its length, where that differs."""
+        """Samples an answer up to the length of each teacher answer; keeps those that differ."""
         alike, own = collections.defaultdict(list), {}
         for answer in answers:
             alike[len(answer.prompt), math.ceil(math.log2(len(answer.tokens)))].append(answer)
@@ -158,7 +162,7 @@ def cross_entropy(logits, answers):
 
 
 def divergence(teacher, student, answers, temperature):
-    """Summed over the tokens, and scaled so that its gradient is as large at any temperature."""
+    """KL summed over tokens, scaled so that the gradient is independent of the temperature."""
     p, q = (
         torch.cat([logits[answer] for answer in answers]) / temperature
         for logits in (teacher, student)
@@ -167,7 +171,7 @@ def divergence(teacher, student, answers, temperature):
 
 
 def batch_loss(name, student, answers, own, fixed):
-    """`fixed` has the teacher's logits or, for DPO, the student's when the epoch began."""
+    """`fixed` holds the teacher's logits or, for DPO, the student's at the start of the epoch."""
     pairs = [(answer, own[answer]) for answer in answers if answer in own]
     wrong = [worse for _, worse in pairs]
     logits = student.logits(answers + wrong)
@@ -211,7 +215,7 @@ def train(name, student, teacher, answers, finetune, epochs):
 
 
 def accuracy(model, expected):
-    """The share of the right answers that greedy decoding writes."""
+    """The fraction of the reference answers that greedy decoding reproduces."""
     logits = model.all_logits(expected)
     return sum(
         tuple(logits[answer].argmax(1).tolist()) == answer.tokens for answer in expected
@@ -219,7 +223,7 @@ def accuracy(model, expected):
 
 
 def read(trial, settings):
-    """The teacher's answers to the first questions, and the right ones of the evaluation."""
+    """The teacher's answers to the initial instructions, and the evaluation's references."""
     tokenizer = transformers.AutoTokenizer.from_pretrained(settings["models"]["teacher"]["path"])
 
     def answer(image, *texts):
@@ -240,7 +244,7 @@ def read(trial, settings):
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Tries losses that comd does not have.")
+    parser = argparse.ArgumentParser(description="Evaluates losses that comd does not implement.")
     parser.add_argument("trial", type=pathlib.Path, help="such as runs/experiments/rounds-1")
     parser.add_argument("--losses", nargs="+", choices=LOSSES, default=LOSSES)
     parser.add_argument("--epochs", type=int, default=4)
@@ -262,9 +266,7 @@ def main():
         }
         with LINES.open("a") as file:
             print(json.dumps(line), file=file)
-        print(
-            f"{name}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes"
-        )
+        print(f"{name}: accuracy {100 * line['accuracy']:.1f} %, {line['minutes']} CPU minutes")
 
 
 if __name__ == "__main__":

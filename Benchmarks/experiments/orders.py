@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Prints what one order of judging would have decided in place of both.
+"""Compares judging in one answer order with judging in both.
 
-usage: orders.py TRIAL...      (folders that run.py has left of trials on Shapes)
+usage: orders.py TRIAL...      (folders of Shapes trials from run.py)
 
-It counts the first round's questions that exactly one model has answered as the data's file does.
+Uses the first iteration's instructions for which exactly one model's answer matches the reference.
 """
 
 import json
@@ -15,9 +15,11 @@ import report
 
 THRESHOLD = 0.33
 JUDGED = """
-    WITH answers AS (SELECT instruction, purpose, trim(text) AS text FROM jobs JOIN results USING (address)
+    WITH answers AS (SELECT instruction, purpose, trim(text) AS text
+                     FROM jobs JOIN results USING (address)
                      WHERE purpose = 0 OR purpose = 1 AND iteration = 1)
-    SELECT record, turn, teacher.text, student.text, first_teacher, first_student, second_teacher, second_student
+    SELECT record, turn, teacher.text, student.text,
+           first_teacher, first_student, second_teacher, second_student
     FROM assessments JOIN instructions ON id = assessments.instruction
     JOIN answers teacher ON teacher.instruction = id AND teacher.purpose = 0
     JOIN answers student ON student.instruction = id AND student.purpose = 1
@@ -25,7 +27,7 @@ JUDGED = """
 
 
 def judged(trial):
-    """For each question the scores of the right and the wrong answer: in either order, then their means."""
+    """Yields the scores of the correct and the wrong answer: in each order, and their means."""
     settings = json.loads((trial / "settings.json").read_text())
     records = json.loads(pathlib.Path(settings["data"]["instructions"]).read_text())
     answers = {record["id"]: record["conversations"][1::2] for record in records}
@@ -54,7 +56,8 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     instructions = [scores for trial in trials for scores in judged(trial)]
     print(
-        f"| % of {len(instructions)} questions | the right answer scores higher | the question counts as difficult |"
+        f"| % of {len(instructions)} instructions | the correct answer scores higher "
+        "| the instruction counts as difficult |"
     )
     print("|---|---|---|")
     for name, pairs in zip(
@@ -62,6 +65,5 @@ if __name__ == "__main__":
         zip(*instructions, strict=True),
         strict=True,
     ):
-        print(
-            f"| {name} | {share([a > b for a, b in pairs])} | {share(list(map(is_difficult, pairs)))} |"
-        )
+        higher, difficult = [a > b for a, b in pairs], list(map(is_difficult, pairs))
+        print(f"| {name} | {share(higher)} | {share(difficult)} |")

@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
-"""Tries other ways to learn earlier questions again, in PyTorch. Each result becomes a line of replay.jsonl.
+"""Evaluates replay strategies for earlier data, in PyTorch. Appends results to replay.jsonl.
 
-usage: replay.py TRIAL [--ways NAME...] [--seeds N...] [--epochs N]    (needs what losses.py needs)
+usage: replay.py TRIAL [--ways NAME...] [--seeds N...] [--epochs N]    (same packages as losses.py)
 
-TRIAL is the folder that run.py has left of the arm `rounds`. Its student after stage 1 learns the same
-rounds again, in each way for as many steps as comd would take:
+TRIAL is the folder of a trial of the arm `rounds` from run.py. Its student after projector
+pretraining is fine-tuned on the same iterations again, with each strategy for as many steps as in
+comd:
 
-  all          all samples so far, with a new optimizer and learning-rate schedule in each round: comd's way
-  one-course   the same, with one optimizer and one schedule for all rounds
-  half         the round's new questions, and a random half of the earlier ones
-  difficult    the round's new questions, and the half of the earlier ones with the highest loss
+  all         all samples so far, with a new optimizer and schedule per iteration (as in comd)
+  one-course  the same, with one optimizer and one schedule for all iterations
+  half        the iteration's new instructions, and a random half of the earlier ones
+  difficult   the iteration's new instructions, and the earlier half with the highest loss
 """
 
 import argparse
@@ -37,7 +38,7 @@ ANSWERS = """
 
 
 def read_iterations(trial, settings):
-    """The teacher's answers to each round's new questions."""
+    """The teacher's answers to each iteration's new instructions."""
     tokenizer = transformers.AutoTokenizer.from_pretrained(settings["models"]["teacher"]["path"])
     files = pathlib.Path(settings["data"]["images"]).rglob("*.png")
     images = {hashlib.sha256(file.read_bytes()).digest(): file for file in files}
@@ -65,7 +66,7 @@ def replayed(way, student, earlier):
 
 
 def train(way, student, iterations, finetune, epochs):
-    """The number of steps."""
+    """Trains the student, and returns the number of steps."""
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
     so_far = [losses.concatenated(iterations[:number]) for number in range(len(iterations) + 1)]
     steps = [
@@ -94,13 +95,11 @@ def train(way, student, iterations, finetune, epochs):
 
 
 def main():
-    parser = argparse.ArgumentParser(
-        description="Tries other ways to learn earlier questions again."
-    )
+    parser = argparse.ArgumentParser(description="Evaluates replay strategies for earlier data.")
     parser.add_argument("trial", type=pathlib.Path, help="such as runs/experiments/rounds-1")
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
     parser.add_argument(
-        "--seeds", nargs="+", type=int, default=[1, 2], help="for the order of the samples"
+        "--seeds", nargs="+", type=int, default=[1, 2], help="seeds for shuffling the samples"
     )
     parser.add_argument("--epochs", type=int, default=1)
     chosen = parser.parse_args()
@@ -111,7 +110,7 @@ def main():
         losses.read(chosen.trial, settings),
         {},
     )
-    print("new questions by round:", *map(len, iterations))
+    print("new instructions per iteration:", *map(len, iterations))
     for seed, way in ((seed, way) for seed in chosen.seeds for way in chosen.ways):
         line = {"way": way, "epochs": chosen.epochs, "seed": seed}
         if any(line.items() <= done.items() for done in report.read(LINES)):
@@ -126,9 +125,7 @@ def main():
         }
         with LINES.open("a") as file:
             print(json.dumps(line), file=file)
-        print(
-            f"{way}: {100 * line['accuracy']:.1f} % right answers, {line['minutes']} processor minutes"
-        )
+        print(f"{way}: accuracy {100 * line['accuracy']:.1f} %, {line['minutes']} CPU minutes")
 
 
 if __name__ == "__main__":

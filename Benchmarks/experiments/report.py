@@ -3,8 +3,8 @@
 
 usage: report.py
 
-A table stands between the lines `<!-- trials PLOT: ARM ARM… -->` and `<!-- end -->`. The same trials give
-the same bytes.
+Each table goes between the lines `<!-- trials PLOT: ARM ARM… -->` and `<!-- end -->`. The output is
+deterministic.
 """
 
 import dataclasses
@@ -21,13 +21,13 @@ HERE = pathlib.Path(__file__).resolve().parent
 TRIALS = HERE / "trials.jsonl"
 DOCS = HERE.parent.parent / "docs"
 MARKS = re.compile(r"(<!-- trials ([\w-]+): ([^\n]+) -->\n)(?:(?!<!--).)*(<!-- end -->)", re.S)
-# Student's t for 95 %, from 1 degree of freedom on. The last one serves for more seeds, too: their
-# intervals come out a little too wide.
+# Student's t for 95 %, starting at 1 degree of freedom. The last value is also used for more seeds,
+# which makes their intervals slightly too wide.
 STUDENT_T = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228]
 NORMAL = 1.96
-# Those of Okabe and Ito's, made for the colour-blind, that have a contrast of 3 on white and on black.
+# The colors of the colorblind-safe Okabe-Ito palette with a contrast of 3 on both white and black.
 COLORS = ["#0072b2", "#d55e00", "#009e73", "#cc79a7"]
-# Of the first four arms, the next four, and so on.
+# One dash pattern for each group of four arms.
 DASHES = ["none", "8 4", "2 4"]
 WIDTH, LEFT, UPPER, LABEL_GAP = 800, 48, 52, 18
 
@@ -40,7 +40,7 @@ class Arm:
     steps: float
     minutes: float
     reused: float
-    iterations: list  # mean, lower and upper end of the interval; the first is before any round
+    iterations: list  # (mean, lower bound, upper bound); index 0 is before the first iteration
 
 
 def read(path):
@@ -48,9 +48,10 @@ def read(path):
 
 
 def interval(accuracies, questions):
-    """Mean and 95 % interval of the shares of right answers that the seeds reached.
+    """The mean and 95 % confidence interval of the seeds' accuracies.
 
-    One seed has no spread: its interval is Wilson's for a share of so many questions."""
+    For a single seed, this is the Wilson interval for the number of evaluation questions.
+    """
     mean = statistics.mean(accuracies)
     if len(accuracies) > 1:
         t = STUDENT_T[min(len(accuracies) - 1, len(STUDENT_T)) - 1]
@@ -63,7 +64,7 @@ def interval(accuracies, questions):
 
 
 def summary(lines):
-    """The arms in the order of their first trials, so that an arm keeps its colour."""
+    """The arms in the order of their first trials, so that an arm keeps its color."""
     arms = []
     for name in dict.fromkeys(line["arm"] for line in lines):
         own = [line for line in lines if line["arm"] == name]
@@ -82,10 +83,10 @@ def table(arms):
     iterations = max(len(arm.iterations) for arm in arms)
     head = [
         "arm",
-        "what is tried",
+        "description",
         "seeds",
         "before",
-        *(f"round {n}" for n in range(1, iterations)),
+        *(f"iteration {n}" for n in range(1, iterations)),
     ]
     rows = [[*head, "steps", "minutes", "reused"], ["---"] * (len(head) + 3)]
     for arm in arms:
@@ -100,7 +101,7 @@ def table(arms):
 
 
 def apart(heights, lowest):
-    """Moves labels until there is LABEL_GAP between them; heights grow downwards, to `lowest` at most."""
+    """Spaces labels LABEL_GAP apart. Heights increase downward, up to `lowest`."""
     order = sorted(range(len(heights)), key=heights.__getitem__)
     moved = list(heights)
     for above, below in itertools.pairwise(order):
@@ -116,12 +117,11 @@ def text(x, y, words, kind):
 
 
 def plot(arms):
-    """Each arm's accuracy by round as an SVG picture. At a round the arms stand beside each other, so that
-    their intervals can be told apart."""
+    """Plots accuracy per iteration as SVG. Arms are offset so that intervals do not overlap."""
     iterations, middle = max(len(arm.iterations) for arm in arms), (len(arms) - 1) / 2
     right = WIDTH - 40 - 8 * max(len(arm.name) for arm in arms)
     bottom = UPPER + max(340, LABEL_GAP * len(arms))
-    # In tenths, and never the same.
+    # The axis limits, in tenths. They always differ.
     least = min(9, math.floor(10 * min(low for arm in arms for _, low, _ in arm.iterations)))
     most = max(
         least + 1, math.ceil(10 * max(high for arm in arms for _, _, high in arm.iterations))
@@ -135,12 +135,13 @@ def plot(arms):
     def y(share):
         return bottom - (bottom - UPPER) * (10 * share - least) / (most - least)
 
-    parts = [text(LEFT, 26, "Right answers in % after each round, with 95 % intervals", "title")]
+    parts = [text(LEFT, 26, "Accuracy (%) after each iteration, with 95 % intervals", "title")]
     for tenth in range(least, most + 1):
         parts.append(f'<path class="grid" d="M{LEFT} {y(tenth / 10):.1f}H{right}"/>')
         parts.append(text(LEFT - 8, y(tenth / 10) + 4, 10 * tenth, "tick"))
     parts += [
-        text(x(number), bottom + 24, number or "before", "round") for number in range(iterations)
+        text(x(number), bottom + 24, number or "before", "iteration")
+        for number in range(iterations)
     ]
     ends = {}
     for place, arm in enumerate(arms):
@@ -148,7 +149,7 @@ def plot(arms):
         marks = [(x(number, place), *map(y, one)) for number, one in enumerate(arm.iterations)]
         points = [f"{across:.1f} {mean:.1f}" for across, mean, _, _ in marks]
         bars = "".join(f"M{across:.1f} {low:.1f}V{high:.1f}" for across, _, low, high in marks)
-        # Lines without length have round ends: dots.
+        # Zero-length lines with round caps render as dots.
         dots = "".join(f"M{point}h0" for point in points)
         parts.append(f'<g fill="none" stroke="{color}"><path d="{bars}" stroke-width="1.5"/>')
         parts.append(
@@ -156,7 +157,7 @@ def plot(arms):
         )
         parts.append(f'<path d="{dots}" stroke-width="8" stroke-linecap="round"/></g>')
         ends.setdefault(len(marks), []).append((marks[-1][1], points[-1], color, arm.name))
-    # Names stand above all lines, and make room for those that end in the same round.
+    # Draw labels on top, and space out those of arms that end at the same iteration.
     for count, ending in ends.items():
         beside = x(count - 1, len(arms)) + 12
         for (_, end, color, name), height in zip(
@@ -168,7 +169,7 @@ def plot(arms):
 
 
 def write(lines, docs):
-    """Replaces what stands between each pair of marks in results.md, and its plot."""
+    """Regenerates the table and plot between each pair of markers in results.md."""
 
     def part(marks):
         begin, name, names, end = marks.groups()
@@ -200,23 +201,26 @@ def write(lines, docs):
 
 
 PART = """\
-Right answers in % of {questions:,} questions; the teacher has {teacher:.1f} %.
+Accuracy (%) on {questions:,} questions; the teacher scores {teacher:.1f} %.
 
 {table}
 
-![The student's right answers by round, a line for each arm](results/{plot}.svg)
+![Student accuracy per iteration, one line per arm](results/{plot}.svg)
 """
 
-# The picture has its own background, because a page may be dark where the system is light.
+# The plot has its own background, because the page's theme may differ from the system's.
 SVG = """\
-<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}">
+<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" \
+width="{width}" height="{height}">
 <style>
 text {{ font: 13px system-ui, sans-serif; fill: #1f2328 }}
-.title {{ font-size: 15px; font-weight: 600 }} .tick {{ text-anchor: end }} .round {{ text-anchor: middle }}
+.title {{ font-size: 15px; font-weight: 600 }}
+.tick {{ text-anchor: end }} .iteration {{ text-anchor: middle }}
 .page {{ fill: #ffffff }} .grid {{ stroke: #d1d9e0 }}
 .name {{ stroke: #ffffff; stroke-width: 4; paint-order: stroke }}
 @media (prefers-color-scheme: dark) {{
-text {{ fill: #f0f6fc }} .page {{ fill: #0d1117 }} .grid {{ stroke: #3d444d }} .name {{ stroke: #0d1117 }}
+text {{ fill: #f0f6fc }} .page {{ fill: #0d1117 }}
+.grid {{ stroke: #3d444d }} .name {{ stroke: #0d1117 }}
 }}
 </style>
 <rect class="page" width="{width}" height="{height}" rx="6"/>
@@ -228,5 +232,9 @@ text {{ fill: #f0f6fc }} .page {{ fill: #0d1117 }} .grid {{ stroke: #3d444d }} .
 if __name__ == "__main__":
     trials = read(TRIALS)
     if not trials:
-        sys.exit("trials.jsonl has no trials yet; run.py makes them")
+        sys.exit("trials.jsonl has no trials yet; run run.py first")
+    # Use the arms' current descriptions, not those recorded with the trials.
+    arms = json.loads((HERE / "arms.json").read_text())
+    for trial in trials:
+        trial["tries"] = arms.get(trial["arm"], trial)["tries"]
     write(trials, DOCS)

@@ -1,17 +1,18 @@
 #!/usr/bin/env python3
-"""Compares ways to teach a student. Each result becomes a line of trials.jsonl.
+"""Compares distillation recipes. Appends each trial's result to trials.jsonl.
 
-usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--workers N] [--minutes-max M] [--work DIR]
+usage: run.py [--comd FILE] [--arms NAME...] [--seeds N...] [--workers N] [--minutes-max M]
+              [--work DIR]
 
-An arm of arms.json has a sentence that says what is tried, and the settings in which it differs from
-those of its example, by dotted keys; null removes a key. The example is Shapes, unless the arm says
-"example": "photographs" or "real-text"; docs/results.md says how these are prepared.
-A trial is an arm with a seed; trials that have a line are not run again.
+Each arm in arms.json has a description and overrides for its example's config, as dotted keys; null
+removes a key. The example is Shapes, unless the arm sets "example" to "photographs" or "real-text".
+docs/results.md explains how to prepare those. A trial is an arm with a seed. Trials that are
+already recorded are skipped.
 
-Ctrl-C stops at any moment, and the same command goes on where the run stood. When a trial fails, the
-others are run all the same, and the exit code is 1; the next start tries it again. DIR/ARM-SEED has a
-trial's settings, log and run. It may be deleted once the trial has its line; but later trials with the
-same seed take over what the first one that is still there has answered.
+You can press Ctrl-C at any time and rerun the command to resume. If a trial fails, the others still
+run, the exit code is 1, and the next invocation retries it. DIR/ARM-SEED holds a trial's config,
+log and run. You can delete it once the trial is recorded, but later trials with the same seed reuse
+the inference results of the first such folder that still exists.
 """
 
 import argparse
@@ -39,7 +40,7 @@ import machine  # noqa: E402
 
 # The options of `comd shapes sample`; `evaluation` is the number of questions of each kind.
 SIZE = {"count": 1050, "questions": 6, "captions": 4200, "evaluation": 120}
-# Those of Examples/shapes/cluster.yaml; `places` has the paths.
+# The config of Examples/shapes/cluster.yaml; `places` adds the paths.
 TRAINING = {"batch": 16, "virtual_ranks": 8, "checkpoint_every": 50}
 SHAPES = {
     "run": "shapes",
@@ -49,14 +50,14 @@ SHAPES = {
         "dashboard": "none",
     },
     "models": {"teacher": {"conversation": "plain"}, "student": {"conversation": "plain"}},
-    # The evaluation set measures the rounds.
+    # No validation set: the evaluation set measures each iteration.
     "data": {"held_out": 0},
     "method": {"iterations": 3, "new_questions": 12600},
     "tokens_max": {"answer": 72, "judge": 8, "instruction": 32},
     "pretrain": TRAINING | {"learning_rate": 2e-3, "epochs": 1},
     "tune": TRAINING | {"learning_rate": 1e-3, "epochs": 4},
 }
-# Those of Examples/photographs.yaml.
+# The config of Examples/photographs.yaml.
 PHOTOGRAPHS = {
     "run": "photographs",
     "coordinator": SHAPES["coordinator"],
@@ -75,7 +76,7 @@ PHOTOGRAPHS = {
     },
     "tune": {"batch": 16, "learning_rate": 1e-3, "epochs": 3, "virtual_ranks": 2},
 }
-# Examples/real-text.yaml with a larger student, cut down to what one core can do in about an hour.
+# Examples/real-text.yaml with a larger student, reduced to about an hour on one core.
 TEXT = {
     "run": "text",
     "coordinator": SHAPES["coordinator"],
@@ -95,7 +96,7 @@ TEXT = {
     },
 }
 SETTINGS = {"shapes": SHAPES, "photographs": PHOTOGRAPHS, "real-text": TEXT}
-# Only trials with the same one can be compared.
+# A hash of each example's config. Only trials with the same hash are comparable.
 BASES = {
     example: hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()[:12]
     for example, facts in (SETTINGS | {"shapes": [SHAPES, SIZE]}).items()
@@ -103,7 +104,7 @@ BASES = {
 
 
 class Failure(Exception):
-    """Why a trial has no result."""
+    """A trial produced no result."""
 
 
 def say(line):
@@ -111,7 +112,7 @@ def say(line):
 
 
 def places(example, comd, work):
-    """The settings that name files."""
+    """The settings that are file paths."""
     if example == "real-text":
         data = TOP / "models" / example
         return {
@@ -130,7 +131,7 @@ def places(example, comd, work):
     else:
         data = TOP / "models" / example
         if not (data / "student").exists():
-            sys.exit(f"{data}/student is missing: Examples/{example}/prepare.sh makes it")
+            sys.exit(f"{data}/student is missing: Examples/{example}/prepare.sh creates it")
         models = {"models.student.path": f"{data}/student"}
     return models | {
         "data.instructions": f"{data}/instructions.json",
@@ -157,36 +158,37 @@ def patched(settings, patch):
 
 
 def make_data(comd, work):
-    """The folder with pictures and questions, which all trials share."""
+    """Creates the Shapes dataset that all trials share, and returns its folder."""
     data = work / "-".join(["data", *map(str, SIZE.values())])
-    # Its last file is missing if an earlier start was interrupted.
+    # evaluation.jsonl is written last, so it is missing after an interruption.
     if not (data / "evaluation.jsonl").exists():
         shutil.rmtree(data, ignore_errors=True)
         options = [f"--{name}={value}" for name, value in SIZE.items()]
         try:
             subprocess.run([comd, "shapes", "sample", *options, "--out", str(data)], check=True)
         except (OSError, subprocess.CalledProcessError) as problem:
-            sys.exit(f"no data, so no trials: {problem}")
+            sys.exit(f"cannot create the dataset: {problem}")
     return data
 
 
 def write(path, text):
-    """Replaces the file at once: an interruption leaves the old one or the new one."""
+    """Replaces a file atomically."""
     unfinished = path.with_suffix(".new")
     unfinished.write_text(text)
     os.replace(unfinished, path)
 
 
 def cpu_minutes():
-    """The processor time of all processes that this one has started and that have ended."""
+    """The CPU time of all child processes that have exited."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return (used.ru_utime + used.ru_stime) / 60
 
 
 def execute(command, folder, minutes_max):
-    """Runs comd to its end; the minutes of processor time that it took, with those of interrupted starts.
+    """Runs comd to completion, and returns its CPU minutes, including interrupted attempts.
 
-    They say what a trial costs even where other programs run beside it."""
+    CPU time measures a trial's cost even if other programs share the machine.
+    """
     clock, log = folder / "processor-minutes", folder / "log"
     before = (float(clock.read_text()) if clock.exists() else 0.0) - cpu_minutes()
     with log.open("a") as output:
@@ -194,10 +196,10 @@ def execute(command, folder, minutes_max):
     try:
         process.wait(60 * minutes_max)
     except subprocess.TimeoutExpired:
-        reason = f"not finished after {minutes_max:.0f} minutes; --minutes-max can give it more"
+        reason = f"not finished after {minutes_max:.0f} minutes; increase --minutes-max"
         raise Failure(reason) from None
     finally:
-        # Ctrl-C has reached comd already, and it ignores a SIGTERM that follows at once.
+        # After Ctrl-C, comd is already stopping and ignores an immediate SIGTERM.
         process.terminate()
         try:
             process.wait(60)
@@ -213,7 +215,7 @@ def execute(command, folder, minutes_max):
 
 
 def results(run):
-    """What report.json says for a trial's line. The first accuracy is that before any round."""
+    """A trial's results from report.json. The first accuracy is before the first iteration."""
 
     def score(evaluations, subject):
         return next(one for one in evaluations if one["subject"] == subject)
@@ -240,7 +242,7 @@ def results(run):
 
 
 def graded_by_letter(run, questions):
-    """Accuracies by the letter with which a reply begins: `exact-match` takes "B. yes" for wrong."""
+    """Grades replies by their leading letter, because `exact-match` rejects "B. yes"."""
     expected, correct = [item["answer"] for item in report.read(pathlib.Path(questions))], {}
     replies = sqlite3.connect(f"file:{run}/run.sqlite?mode=ro", uri=True).execute("""
         SELECT subject, iteration, item, text FROM jobs JOIN results USING (address)
@@ -256,13 +258,13 @@ def graded_by_letter(run, questions):
 
 
 def execute_trial(chosen, name, arm, seed, lines):
-    """The trial's line."""
+    """Runs a trial, and returns its record for trials.jsonl."""
     folder = chosen.work / f"{name}-{seed}"
     folder.mkdir(parents=True, exist_ok=True)
     example = arm.get("example", "shapes")
     base, paths = BASES[example], places(example, chosen.comd, chosen.work)
     settings = patched(SETTINGS[example], paths | arm["settings"] | {"method.seed": seed})
-    # JSON is YAML, too.
+    # JSON is valid YAML.
     write(folder / "settings.json", json.dumps(settings, indent=2, ensure_ascii=False))
     command = [chosen.comd, "run", f"--config={folder}/settings.json", f"--dir={folder}/run"]
     command.append(f"--workers={chosen.workers}")
@@ -281,37 +283,38 @@ def execute_trial(chosen, name, arm, seed, lines):
 
 
 def incomparable(arms, lines):
-    """Why new trials could not stand beside those that are there; None if they can."""
+    """The reason why new trials would not be comparable with the recorded ones, or None."""
     for line in lines:
         if line["base"] not in BASES.values():
-            return "trials.jsonl has trials with other SETTINGS or another SIZE: move it away first"
+            return "trials.jsonl has trials with different SETTINGS or SIZE: move it first"
         if line["arm"] in arms and arms[line["arm"]]["settings"] != line["settings"]:
-            return (
-                f"{line['arm']} has other settings in trials.jsonl: give the new arm another name"
-            )
+            return f"{line['arm']} has different settings in trials.jsonl: give it another name"
     return None
 
 
 def time_left(trials, lines):
-    """An estimate: a trial takes as long as others of its arm did, or as all did."""
+    """Estimates the remaining time from the mean of each arm's trials, or of all trials."""
     if not lines:
         return "time unknown"
     every = [line["minutes"] for line in lines]
     own = {name: [line["minutes"] for line in lines if line["arm"] == name] for name, _ in trials}
-    return f"about {sum(statistics.mean(own[name] or every) for name, _ in trials):.0f} min of processor time"
+    minutes = sum(statistics.mean(own[name] or every) for name, _ in trials)
+    return f"about {minutes:.0f} min of CPU time"
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Compares ways to teach a student.")
+    parser = argparse.ArgumentParser(description="Compares distillation recipes.")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     parser.add_argument(
-        "--arms", nargs="+", metavar="NAME", help="of arms.json (default: all on Shapes)"
+        "--arms", nargs="+", metavar="NAME", help="arms from arms.json (default: all Shapes arms)"
     )
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], metavar="N")
     parser.add_argument(
         "--workers", type=int, default=2, metavar="N", help="results do not depend on it"
     )
-    parser.add_argument("--minutes-max", type=float, default=240, metavar="M", help="of one trial")
+    parser.add_argument(
+        "--minutes-max", type=float, default=240, metavar="M", help="timeout per trial"
+    )
     parser.add_argument(
         "--work", type=pathlib.Path, default=TOP / "runs/experiments", metavar="DIR"
     )
@@ -341,17 +344,15 @@ def main():
             continue
         with report.TRIALS.open("a") as file:
             file.write(json.dumps(line, ensure_ascii=False) + "\n")
-        say(
-            f"  {100 * line['accuracy'][-1]:.1f} % right answers, {line['minutes']:.0f} processor minutes"
-        )
+        say(f"  accuracy {100 * line['accuracy'][-1]:.1f} %, {line['minutes']:.0f} CPU minutes")
     sys.exit(1 if failed else 0)
 
 
 if __name__ == "__main__":
-    # Whoever ends this process ends comd, too.
+    # Treat SIGTERM like Ctrl-C, so that comd is stopped, too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         main()
     except KeyboardInterrupt:
-        say("stopped; the same command goes on")
+        say("stopped; rerun the command to resume")
         sys.exit(130)

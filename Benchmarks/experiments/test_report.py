@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests of what needs no run: python3 Benchmarks/experiments/test_report.py"""
+"""Tests of report.py and run.py that need no comd binary. Run with `make test-python`."""
 
 import pathlib
 import tempfile
@@ -172,9 +172,7 @@ class Trials(unittest.TestCase):
 
     def test_the_eta_uses_the_same_arm_or_else_all_arms(self):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
-        self.assertEqual(
-            run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of processor time"
-        )
+        self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of CPU time")
         self.assertEqual(run.time_left([("a", 2)], []), "time unknown")
 
 

@@ -1,8 +1,8 @@
 """`comd-dev bench prefill` and `decode` with CTranslate2, on the same weights.
 
-The model's folder is what `comd model convert --to hf` writes from a GGUF file, converted once
-more: `ct2_generate.py --convert HF_FOLDER FOLDER`. `--precision` is one of CTranslate2's compute
-types. A prompt's tokens are computed without logits, the first token of the answer with.
+To create the model folder, convert a GGUF file with `comd model convert --to hf`, then run
+`ct2_generate.py --convert HF_FOLDER FOLDER`. `--precision` is a CTranslate2 compute type. Logits
+are computed for the first generated token, but not for the prompt.
 """
 
 import json
@@ -15,7 +15,7 @@ import measuring
 
 
 def stored(folder, precision):
-    """Where weights are stored that are loaded without being converted on the way."""
+    """The folder whose weights load in this precision without conversion."""
     return f"{folder}/int8" if precision.startswith("int8") else f"{folder}/float32"
 
 
@@ -35,7 +35,7 @@ class Model:
         self.ids = {word: index for index, word in enumerate(self.words)}
 
     def answer(self, prompts, count):
-        """`count` greedy tokens for each prompt, all prompts side by side."""
+        """Greedily generates `count` tokens for each prompt, in one batch."""
         results = self.generator.generate_batch(
             [[self.words[token] for token in prompt] for prompt in prompts],
             max_batch_size=0,
@@ -43,7 +43,7 @@ class Model:
             sampling_topk=1,
             max_length=count,
             include_prompt_in_result=False,
-            # A word that greedy answers to random prompts do not hold: all answers are whole.
+            # A token that is never generated here, so that no answer stops early.
             end_token=[self.words[0]],
         )
         answers = [result.sequences_ids[0] for result in results]

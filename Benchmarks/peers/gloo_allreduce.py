@@ -1,6 +1,6 @@
-"""`comd-dev bench allreduce` with gloo: torch.distributed over loopback, not encrypted.
+"""`comd-dev bench allreduce` with gloo: torch.distributed over loopback, unencrypted.
 
-`value` is in sums a second, so that more is better; `milliseconds` is the median of a sum.
+`value` is all-reduces per second, so higher is better. `milliseconds` is the median latency.
 """
 
 import os
@@ -39,7 +39,7 @@ def member(rank, chosen, port, results):
 
 def main():
     parser = measuring.options(__doc__)
-    parser.add_argument("--bytes", type=int, default=20 << 20, help="of the vector")
+    parser.add_argument("--bytes", type=int, default=20 << 20, help="size of the vector")
     parser.add_argument("--workers", type=int, default=2, help="processes")
     parser.add_argument("--port", type=int, default=29_533)
     chosen = parser.parse_args()
@@ -54,7 +54,7 @@ def main():
     taken = [results.get() for _ in crew]
     for process in crew:
         process.join()
-    # A sum takes as long as its slowest member.
+    # An all-reduce takes as long as its slowest rank.
     seconds = [max(turn) for turn in zip(*taken, strict=True)]
     measuring.tell(
         "allreduce",

@@ -1,7 +1,7 @@
 """`comd-dev bench prefill` and `decode` with llama.cpp, on the same GGUF file.
 
-Logits are computed for the last token of a prompt alone. `--precision` says how attention is
-computed, `q` plainly and `q-flash` by llama.cpp's flash attention; weights stay as in the file.
+Logits are computed only for a prompt's last token. `--precision` selects standard attention (`q`)
+or flash attention (`q-flash`). The weights keep the file's quantization.
 """
 
 import ctypes
@@ -22,7 +22,7 @@ class Model:
             path.encode(), llama.llama_model_default_params()
         )
         if not self.model:
-            raise SystemExit(f"{path} is no model that llama.cpp loads")
+            raise SystemExit(f"llama.cpp cannot load {path}")
         settings = llama.llama_context_default_params()
         settings.n_ctx = sequences * (-(-positions // 256) * 256)
         settings.n_batch = settings.n_ubatch = 512
@@ -38,7 +38,7 @@ class Model:
         llama.llama_memory_clear(llama.llama_get_memory(self.context), True)
 
     def read(self, rows):
-        """Computes (token, position, sequence, wants logits) for each row."""
+        """Runs a forward pass on a batch of (token, position, sequence, needs logits)."""
         batch = self.batch
         batch.n_tokens = len(rows)
         for i, (token, position, sequence, wanted) in enumerate(rows):
@@ -48,13 +48,13 @@ class Model:
             raise SystemExit("llama_decode failed")
 
     def argmax(self, rows):
-        """The likeliest next token after each of the last batch's rows that wanted logits."""
+        """The most likely next token at each position of the last batch that requested logits."""
         logits = llama.llama_get_logits(self.context)
         pointer = ctypes.cast(logits, ctypes.POINTER(ctypes.c_float))
         return numpy.ctypeslib.as_array(pointer, (rows, self.vocabulary)).argmax(1).tolist()
 
     def answer(self, prompts, count):
-        """`count` greedy tokens for each prompt, all prompts side by side."""
+        """Greedily generates `count` tokens for each prompt, in one batch."""
         self.clear_cache()
         rows = [
             (token, position, sequence, position == len(prompt) - 1)

@@ -1,7 +1,7 @@
 """`comd-dev bench prefill` and `decode` of a vision-language model, with llama.cpp's server.
 
-`--model` is a folder with model.gguf and mmproj.gguf, whose tokens are letters. Nothing is taken from
-a cache. The chat template adds about twenty tokens to a prompt with a picture.
+`--model` is a folder with model.gguf and mmproj.gguf, with one token per letter. Caches are
+disabled. The chat template adds about 20 tokens to a prompt with an image.
 """
 
 import base64
@@ -52,7 +52,7 @@ def main():
     if chosen.work == "prefill":
         measuring.measure("prefill", "tok/s", chosen.length, chosen, version, read)
     else:
-        # Both models have more.
+        # Both models' vocabularies are larger than this.
         chosen.vocabulary = 49_000
         measuring.measure_answers(chosen, version, answer)
 

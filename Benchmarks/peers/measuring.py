@@ -1,7 +1,7 @@
-"""What all peers share: options, timed runs, and the line that `comd-dev bench --json` prints, too.
+"""Shared code of the peers: options, timing, and output in the format of `comd-dev bench --json`.
 
-A peer does the same work as the command of that name, in the fastest way that its own interface
-offers. `value` is the median of the runs; one run before them is not counted.
+A peer does the same work as the corresponding command, in the fastest way that its API offers.
+`value` is the median of the runs, after one warm-up run.
 """
 
 import argparse
@@ -13,8 +13,8 @@ import time
 
 def options(description):
     parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--threads", type=int, default=1, help="threads that compute")
-    parser.add_argument("--precision", default="f32", help="the numbers that are multiplied")
+    parser.add_argument("--threads", type=int, default=1, help="number of compute threads")
+    parser.add_argument("--precision", default="f32", help="data type of the matmuls")
     parser.add_argument("--runs", type=int, default=5, help="timed runs")
     return parser
 
@@ -26,12 +26,12 @@ def seconds(work, *arguments):
 
 
 def tokens(count, vocabulary, seed):
-    """The ids that `comd-dev bench` reads: the same on every machine, spread over the vocabulary."""
+    """The same token ids as in `comd-dev bench`: deterministic and spread over the vocabulary."""
     return [((i + seed * 7_919) * 40_503 + 12_345) % vocabulary for i in range(count)]
 
 
 def tell(bench, unit, rates, chosen, version, **more):
-    """Prints the row; `version` names the peer, `more` are further fields."""
+    """Prints the result. `version` names the peer, and `more` adds fields."""
     row = {
         "bench": bench,
         "value": statistics.median(rates),
@@ -48,17 +48,17 @@ def tell(bench, unit, rates, chosen, version, **more):
 
 
 def measure(bench, unit, amount, chosen, version, work):
-    """Times `work` after one run that is not counted; `amount` units are done in a run."""
+    """Times `work` after one warm-up run. Each run processes `amount` units."""
     work()
     rates = [amount / seconds(work) for _ in range(chosen.runs)]
     tell(bench, unit, rates, chosen, version)
 
 
 def measure_answers(chosen, version, answer):
-    """Rates of generated tokens, with the prompts' time and without.
+    """Measures generation throughput, with and without the prefill time.
 
-    `answer(prompts, count)` generates `count` tokens for each prompt. A run answers twice, once
-    with a single token: what the second answer takes beyond that is generation alone.
+    `answer(prompts, count)` generates `count` tokens for each prompt. Each run calls it twice,
+    first for a single token. The difference between the two times is the decode time.
     """
     seed = 0
 
@@ -85,15 +85,15 @@ def measure_answers(chosen, version, answer):
 
 
 def reading_options(description, works=("prefill", "decode")):
-    """Options of a peer that reads a prompt (`prefill`) or answers requests (`decode`)."""
+    """Options of a peer that benchmarks `prefill` or `decode`."""
     parser = options(description)
     parser.add_argument("work", choices=works)
     parser.add_argument("--model", required=True)
-    parser.add_argument("--length", type=int, default=512, help="tokens of the prompt to read")
+    parser.add_argument("--length", type=int, default=512, help="prompt length for prefill")
     parser.add_argument("--requests", type=int, default=32)
     parser.add_argument("--prompt", type=int, default=128, help="tokens of each request's prompt")
     parser.add_argument("--generate", type=int, default=48, help="tokens for each request")
     parser.add_argument(
-        "--check", help="no measurement: the answer to these token ids, 1,2,3, greedily"
+        "--check", help="instead of timing, print the greedy continuation of these ids (1,2,3)"
     )
     return parser

@@ -11,13 +11,13 @@ import measuring
 
 MEAN = numpy.array([0.48145466, 0.4578275, 0.40821073])
 DEVIATION = numpy.array([0.26862954, 0.26130258, 0.27577711])
-# (level / 255 - mean) / deviation with one product and one sum for each value.
+# (level / 255 - mean) / deviation, as one multiply and one add per value.
 FACTOR = (1 / (255 * DEVIATION)).astype(numpy.float32)
 TERM = (-MEAN / DEVIATION).astype(numpy.float32)
 
 
 def pixel_values(file, side):
-    """Resized so that the shorter edge fits, cut from the middle, normalised: (3, side, side)."""
+    """Resizes the shorter edge, center-crops and normalizes: (3, side, side)."""
     image = Image.open(io.BytesIO(file)).convert("RGB")
     width, height = image.size
     short = min(width, height)
@@ -34,7 +34,7 @@ def pixel_values(file, side):
 def main():
     parser = measuring.options(__doc__)
     parser.add_argument("--images", required=True, help="a folder of JPEG files")
-    parser.add_argument("--count", type=int, default=200, help="the first so many, by name")
+    parser.add_argument("--count", type=int, default=200, help="number of files, in name order")
     parser.add_argument("--side", type=int, default=336)
     chosen = parser.parse_args()
     paths = sorted(pathlib.Path(chosen.images).glob("*.jpg"))[: chosen.count]

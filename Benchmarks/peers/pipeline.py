@@ -1,12 +1,15 @@
-"""One iteration with other people's parts; prints when it began, and each phase's seconds. See ../iteration.py.
+"""One iteration with third-party tools, for ../iteration.py. Prints its start and phase times.
 
-usage: pipeline.py REQUESTS.json FOLDER_OF_THE_TUNED_STUDENT
+usage: pipeline.py REQUESTS.json STUDENT_OUTPUT_FOLDER
 
-A teacher in GGUF runs in llama.cpp's server, with continuous batching and its prompt cache; both orders of a
-judgement go to the same slot. Each slot reads a prompt's fixed text anew, so each role has the number of slots
-that was quickest (docs/log/generation.md). A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in
-transformers; so does the student, which is then not converted after its tuning. Unlike a plain `generate`, it keeps
-the beginnings of prompts and the features of pictures, and pads no prompt. A judge writes its two scores and nothing else.
+A GGUF teacher runs in llama.cpp's server, with continuous batching and the prompt cache. Both
+orders of a judgment go to the same slot. Each slot prefills a prompt's static text separately, so
+each role uses the number of slots that was fastest (docs/log/generation.md).
+
+A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in transformers. So does the
+student, which therefore needs no conversion after fine-tuning. Unlike plain `generate`, this code
+caches prompt prefixes and image features, and does not pad prompts. The judge generates only its
+two scores.
 """
 
 import concurrent.futures
@@ -30,9 +33,9 @@ import measuring
 THREADS = len(os.sched_getaffinity(0))
 TEMPERATURE, SCORE_TOKENS = 0.5, 3
 SLOTS = {"teacher": 8, "judge": 1, "augmentor": 2}
-# Answers that transformers writes together. For a judge's few tokens, a large batch is not worth its padding.
+# Decode batch sizes in transformers. For the judge's few tokens, padding outweighs a large batch.
 DECODE_BATCH, JUDGE_BATCH = 64, 4
-# Samples of a training step, and of one of its passes.
+# Samples per optimizer step, and per forward and backward pass.
 BATCH, MICRO_BATCH = 16, 4
 
 
@@ -91,7 +94,7 @@ class Transformers:
             self.model.model.vision_tower.requires_grad_(False)
 
     def features_of(self, image):
-        """The frozen tower sees each picture once."""
+        """The frozen tower's features, cached per image."""
         if image not in self.features:
             given = self.processor(Image.open(image).convert("RGB"), return_tensors="pt")
             layers = self.model.model.vision_tower(
@@ -101,7 +104,7 @@ class Transformers:
         return self.features[image]
 
     def embed(self, text, image):
-        """What stands at each position (a token, or the picture's file), and its embedding: [positions, width]."""
+        """Returns each position's token or image path, and the embeddings: (positions, hidden)."""
         before, *after = (
             self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>")
         )
@@ -115,8 +118,7 @@ class Transformers:
         )
 
     def prefill(self, requests):
-        """Yields each request with its keys and values by layer, and its first logits. What a prompt has in common
-        with the one before it stays in the cache."""
+        """Yields each request with its KV cache and first logits, reusing the previous prefix."""
         cache, cached = transformers.DynamicCache(), []
         for request in requests:
             positions, rows = self.embed(request["prompt"], request["image"])
@@ -132,7 +134,7 @@ class Transformers:
             yield request, [(layer.keys, layer.values) for layer in cache.layers], logits[:, -1]
 
     def decode(self, batch):
-        """Answers leave the batch when they end."""
+        """Decodes a batch, and removes each sequence when it is finished."""
         requests, caches, logits = zip(*batch, strict=True)
         read = torch.tensor([request["read"] for request in requests])
         left, width, logits = (
@@ -167,7 +169,7 @@ class Transformers:
 
     @torch.no_grad()
     def answer(self, requests, slots=None):
-        """Prompts are read one by one, without padding; those about one picture follow each other."""
+        """Prefills prompts one at a time, without padding, grouped by image."""
         self.model.eval()
         prefilled = self.prefill(
             sorted(requests, key=lambda request: (request["image"] or "", request["prompt"]))
@@ -192,7 +194,7 @@ class Transformers:
         self.model.save_pretrained(folder)
 
     def loss(self, samples):
-        """Padding is at the end, so that attention needs no mask. Logits are computed for the answers only."""
+        """Right-pads, so that attention needs no mask. Computes logits only for the answers."""
         answers = [sample["answer"] + "<|im_end|>" for sample in samples]
         embedded = [
             self.embed(sample["prompt"] + answer, sample["image"])

@@ -1,6 +1,6 @@
-"""`comd-dev bench dispatch` with Ray: tasks that do nothing, handed to worker processes of one machine.
+"""`comd-dev bench dispatch` with Ray: no-op tasks on the worker processes of one machine.
 
-Ray keeps its queue and the results in memory; comd has each result on the disk before it counts.
+Ray keeps its queue and results in memory, whereas comd writes each result to disk before it counts.
 """
 
 import ray

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Makes .build/peers, the Python that runs the peers, unless $COMD_PYTHON names one.
-# llama.cpp is compiled for this very processor: several minutes. By clang, which Swift brings: what
-# gcc 12 makes of its tiles (AMX) ends with an illegal instruction. PIP_EXTRA_INDEX_URL may name
-# PyTorch's index of builds without CUDA, which are smaller.
+# Creates .build/peers, the virtual environment for the peers, unless $COMD_PYTHON is set. Compiling
+# llama.cpp for this CPU takes several minutes. It uses Swift's clang, because gcc 12's AMX code
+# crashes with an illegal instruction. Set PIP_EXTRA_INDEX_URL to PyTorch's CPU-only index for a
+# smaller download.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 if [ -n "${COMD_PYTHON:-}" ]; then

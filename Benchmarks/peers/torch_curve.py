@@ -1,13 +1,14 @@
-"""The loss curve of a run's training, computed by PyTorch and transformers in f32.
+"""Recomputes a training run's loss curve with PyTorch and transformers in f32.
 
 usage: torch_curve.py --model FOLDER --steps FILE [--most N] [--out FILE]
 
-FOLDER is the student as the training began with it (Hugging Face form); FILE is what
-`comd-dev parity training` writes: samples, learning rates and the run's losses. Each step's gradient is
-that of the mean loss over all counted tokens, clipped by its norm, applied with torch.optim.AdamW. All of
-it is in f32 but the loss that is told: PyTorch's f32 sum over a large vocabulary is wrong by some 1e-5, so it
-is taken of the f32 logits in f64.
-Prints the largest difference between the two curves; exits with 1 where it is above --tolerance.
+FOLDER is the initial student in Hugging Face format. FILE is the output of `comd-dev parity
+training`: samples, learning rates and the run's losses. Each step takes the gradient of the mean
+loss over all unmasked tokens, clips its norm and applies torch.optim.AdamW. Only the reported loss
+is computed in f64, from the f32 logits, because PyTorch's f32 sum over a large vocabulary has an
+error of about 1e-5.
+
+Prints the maximum difference between the two curves, and exits with 1 if it exceeds --tolerance.
 """
 
 import argparse

@@ -1,6 +1,6 @@
-"""`comd-dev bench train` with PyTorch: forward and backward of SmolLM2-135M's shape, random weights.
+"""`comd-dev bench train` with PyTorch: forward and backward of SmolLM2-135M with random weights.
 
-bf16 is either the weights themselves (`bf16`), or f32 weights multiplied as bf16 (`bf16-autocast`).
+`bf16` uses bf16 weights; `bf16-autocast` uses f32 weights with bf16 matmuls.
 """
 
 import torch

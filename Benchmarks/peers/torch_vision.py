@@ -1,6 +1,6 @@
-"""`comd-dev bench vision --tower` with PyTorch: pictures through the layers of a DINOv2 tower.
+"""`comd-dev bench vision --tower` with PyTorch: the forward pass of a DINOv2 vision tower.
 
-As LLaVA does, the output of the layer before the last is taken, so the last one is left out.
+LLaVA uses the penultimate layer's output, so the last layer is omitted.
 """
 
 import torch
@@ -13,7 +13,7 @@ def main():
     parser = measuring.options(__doc__)
     parser.add_argument("--tower", required=True, help="the tower's folder")
     parser.add_argument("--batch", type=int, default=8)
-    parser.add_argument("--side", type=int, default=224, help="edge of a picture in pixels")
+    parser.add_argument("--side", type=int, default=224, help="image size in pixels")
     chosen = parser.parse_args()
     torch.set_num_threads(chosen.threads)
     config = transformers.AutoConfig.from_pretrained(chosen.tower)

@@ -1,7 +1,7 @@
 """`comd-dev bench train`, `prefill` and `decode` of a vision-language model, with transformers.
 
-The picture is decoded and seen anew each time, and logits are computed only where they are needed. A
-training changes the projector and the language model or its adapters; the tower is frozen.
+The image is decoded and encoded in every run, and logits are computed only where needed. Training
+updates the projector and the language model or its LoRA adapters; the vision tower is frozen.
 """
 
 import peft
@@ -15,7 +15,7 @@ PROJECTIONS = r".*(language|text)_model\..*_proj"
 
 
 def inputs(processor, chosen, vocabulary, count):
-    """So many sequences, each a picture and then `length` tokens."""
+    """Returns `count` sequences, each an image followed by `length` tokens."""
     marked = (
         getattr(processor, "vision_start_token", "")
         + processor.image_token
@@ -26,7 +26,7 @@ def inputs(processor, chosen, vocabulary, count):
         text=[marked + "a" * chosen.length] * count, images=images, return_tensors="pt"
     )
     for row in range(count):
-        # The first ids are those of control tokens.
+        # The lowest ids are special tokens.
         given.input_ids[row, -chosen.length :] = torch.tensor(
             measuring.tokens(chosen.length, vocabulary, row)
         ).clamp(min=32)

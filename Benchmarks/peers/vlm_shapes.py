@@ -1,9 +1,9 @@
-"""Writes a vision-language model of a real shape with random weights, for every program that is measured.
+"""Writes a full-size vision-language model with random weights, for all benchmarked programs.
 
 usage: vlm_shapes.py smolvlm|qwen3-vl FOLDER COMD
 
-FOLDER is a Hugging Face folder, with llama.cpp's files in Q8_0 in FOLDER/gguf. Tokenizer and chat template
-are those of the tests' small models: a letter is a token.
+FOLDER gets the Hugging Face format, and FOLDER/gguf the Q8_0 files for llama.cpp. The tokenizer and
+chat template come from the tests' tiny models, with one token per letter.
 """
 
 import pathlib
@@ -21,26 +21,52 @@ FIXTURES = pathlib.Path(__file__).resolve().parents[2] / "Tests/Fixtures/Transfo
 
 
 def smolvlm(config, processor):
-    """SmolVLM-256M; a picture is one tile."""
+    """SmolVLM-256M; one tile per image."""
     config["scale_factor"], processor.image_seq_len = 4, 64
     config["vision_config"].update(
-        hidden_size=768, intermediate_size=3072, num_hidden_layers=12, num_attention_heads=12,
-        image_size=512, patch_size=16)  # fmt: skip
+        hidden_size=768,
+        intermediate_size=3072,
+        num_hidden_layers=12,
+        num_attention_heads=12,
+        image_size=512,
+        patch_size=16,
+    )
     config["text_config"].update(
-        vocab_size=49_280, hidden_size=576, intermediate_size=1536, num_hidden_layers=30,
-        num_attention_heads=9, num_key_value_heads=3, head_dim=64, max_position_embeddings=8192)  # fmt: skip
+        vocab_size=49_280,
+        hidden_size=576,
+        intermediate_size=1536,
+        num_hidden_layers=30,
+        num_attention_heads=9,
+        num_key_value_heads=3,
+        head_dim=64,
+        max_position_embeddings=8192,
+    )
     edge = {"longest_edge": 512}
     processor.image_processor = transformers.SmolVLMImageProcessor(size=edge, max_image_size=edge)
 
 
 def qwen3_vl(config, processor):
-    """Qwen3-VL-2B; a picture has at most 1024 × 1024 pixels."""
+    """Qwen3-VL-2B; an image has at most 1024 × 1024 pixels."""
     config["vision_config"].update(
-        depth=24, hidden_size=1024, intermediate_size=4096, num_heads=16, patch_size=16,
-        out_hidden_size=2048, num_position_embeddings=2304, deepstack_visual_indexes=[5, 11, 17])  # fmt: skip
+        depth=24,
+        hidden_size=1024,
+        intermediate_size=4096,
+        num_heads=16,
+        patch_size=16,
+        out_hidden_size=2048,
+        num_position_embeddings=2304,
+        deepstack_visual_indexes=[5, 11, 17],
+    )
     config["text_config"].update(
-        vocab_size=151_936, hidden_size=2048, intermediate_size=6144, num_hidden_layers=28,
-        num_attention_heads=16, num_key_value_heads=8, head_dim=128, max_position_embeddings=8192)  # fmt: skip
+        vocab_size=151_936,
+        hidden_size=2048,
+        intermediate_size=6144,
+        num_hidden_layers=28,
+        num_attention_heads=16,
+        num_key_value_heads=8,
+        head_dim=128,
+        max_position_embeddings=8192,
+    )
     config["text_config"]["rope_parameters"].update(rope_theta=5e6, mrope_section=[24, 20, 20])
     pixels = {"shortest_edge": 1 << 16, "longest_edge": 1 << 20}
     processor.image_processor = transformers.Qwen2VLImageProcessor(size=pixels, patch_size=16)
@@ -49,7 +75,7 @@ def qwen3_vl(config, processor):
 def save_weights(config, file):
     with torch.device("meta"):
         model = getattr(transformers, config.architectures[0])(config)
-    # Drawing billions of numbers takes minutes, and no kernel's time depends on them.
+    # Sampling billions of values takes minutes, and kernel speed does not depend on them.
     drawn = (0.02 * torch.randn(1_000_003, generator=torch.manual_seed(1))).bfloat16()
     tensors = {
         name: drawn.repeat(weight.numel() // len(drawn) + 1)[: weight.numel()].view(weight.shape)
@@ -60,7 +86,7 @@ def save_weights(config, file):
 
 
 def quantize_file(file):
-    """Replaces matrices of f16 by Q8_0."""
+    """Quantizes a GGUF file's f16 matrices to Q8_0."""
     reader, kind = gguf.GGUFReader(file), gguf.GGMLQuantizationType
     writer = gguf.GGUFWriter(f"{file}.new", reader.fields["general.architecture"].contents())
     for name, field in reader.fields.items():

@@ -17,9 +17,9 @@ chosen = parser.parse_args()
 settings = xllamacpp.CommonParams()
 settings.model.path = chosen.model
 settings.port = chosen.port
-# Questions answered at the same time, and the tokens that they share.
+# Concurrent requests, and the context length that they share.
 settings.n_parallel, settings.n_ctx = 4, 16384
-# The other processors are mostly hyperthreads, and threads of llama.cpp keep them busy while they wait.
+# Half of the CPUs are usually hyperthreads, and llama.cpp's threads busy-wait on them.
 settings.cpuparams.n_threads = settings.cpuparams_batch.n_threads = max(1, os.cpu_count() // 2)
 server = xllamacpp.Server(settings)
 print(f"listening at {server.listening_address}", flush=True)

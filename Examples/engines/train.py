@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Tune a model with TRL on the samples that comd writes: for `engine.train` in cluster.yaml.
+"""Fine-tunes a model with TRL on samples from comd. Use it as `engine.train` in cluster.yaml.
 
-Needs `pip install trl`, and `peft` with --lora. Starts again from its last checkpoint.
+Requires `pip install trl`, and `peft` for --lora. Resumes from its last checkpoint.
 """
 
 import argparse
@@ -15,13 +15,13 @@ from trl import SFTConfig, SFTTrainer
 
 
 def samples(path, with_images):
-    """One sample for each answer, with the dialogue before it as prompt. Only answers are learned."""
+    """Yields a prompt-completion sample per assistant message. Only completions are trained on."""
     with open(path, encoding="utf-8") as lines:
         conversations = [json.loads(line) for line in lines]
     for conversation in conversations:
         messages = conversation["messages"]
         if not with_images:
-            # Templates of text models expect plain texts.
+            # The chat templates of text models expect strings.
             for message in messages:
                 message["content"] = "\n".join(part["text"] for part in message["content"])
         for place, message in enumerate(messages):
@@ -41,7 +41,7 @@ def main():
     parser.add_argument("--learning-rate", type=float, default=2e-5)
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument(
-        "--lora", type=int, metavar="RANK", help="train adapters of this rank, and merge them"
+        "--lora", type=int, metavar="RANK", help="train LoRA adapters of this rank, and merge them"
     )
     chosen = parser.parse_args()
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Makes everything that Examples/photographs.yaml names, in models/photographs: finds the objects in the
-# photographs of a folder, writes questions about them, and assembles a student that has never seen any.
-# Needs the Python packages of requirements.txt.
+# Creates the inputs of Examples/photographs.yaml in models/photographs: detects the objects in a
+# folder of photographs, generates instructions about them, and assembles a student with an
+# untrained projector. Requires the Python packages in requirements.txt.
 # usage: prepare.sh PHOTOS      (a folder of JPEG files)
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 top="$(cd "$here/../.." && pwd)"
-[ -d "${1:-}" ] || { echo "prepare.sh: say where the photographs are: prepare.sh PHOTOS" >&2; exit 2; }
+[ -d "${1:-}" ] || { echo "usage: prepare.sh PHOTOS (a folder of JPEG files)" >&2; exit 2; }
 out="$top/models/photographs"
 python="${PYTHON:-python3}"
 comd="${COMD:-$top/.build/release/comd}"
@@ -20,9 +20,9 @@ hub.snapshot_download(sys.argv[1], local_dir=sys.argv[2], allow_patterns=["*.jso
 if [ ! -e "$out/student/config.json" ]; then
   fetch HuggingFaceTB/SmolLM2-135M-Instruct "$out/language"
   fetch facebook/dinov2-small "$out/tower"
-  # The tower's own settings cut off the edges of a photograph, where the teacher finds objects, too.
+  # The tower's default preprocessing crops the edges, where the teacher also detects objects.
   cp "$here/preprocessor_config.json" "$out/tower"
-  # SmolLM2 has no token for pictures: one of its control tokens that no dialogue uses stands for them.
+  # SmolLM2 has no image token, so reuse a special token that its chat template does not use.
   "$comd" model assemble --language "$out/language" --layers 3 --vision "$out/tower" \
     --image-token "<empty_output>" --out "$out/student"
 fi

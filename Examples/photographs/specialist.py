@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Makes a detector of objects the teacher of a run: it answers questions about photographs.
+"""Turns an object detector into a teacher that answers questions about photographs.
 
-usage: specialist.py find PHOTOS OUT    finds the objects in a folder's photographs (*.jpg)
-       specialist.py ask PHOTOS OUT     writes captions, questions and an examination from the objects
-       specialist.py serve OUT PORT     answers and asks like a chat model, behind OpenAI's protocol
+usage: specialist.py find PHOTOS OUT    detects the objects in a folder's photographs (*.jpg)
+       specialist.py ask PHOTOS OUT     generates captions, instructions and an evaluation set
+       specialist.py serve OUT PORT     serves the teacher as an OpenAI-compatible endpoint
 
-OUT/objects.jsonl has a line for each photograph: its file, the SHA-256 of its bytes, and for each object
-its name and its box (left, top, right and lower edge, as shares of the picture). With another detector of
-your own, write that file yourself: the rest needs no more than Python.
+OUT/objects.jsonl has one line per photograph: its file name, its SHA-256, and each object's name
+and bounding box (left, top, right, bottom, as fractions of the image). To use another detector,
+write that file yourself; the other commands need only the standard library.
 """
 
 import base64
@@ -31,13 +31,13 @@ PLURALS = {
     "knife": "knives",
     "mouse": "mice",
 }
-# Shares of the photographs: some examine the student, and of the others some have questions at first.
+# The fraction of photographs for evaluation, and the fraction of the rest with initial instructions.
 EVALUATION_FRACTION, INSTRUCTION_FRACTION = 0.15, 0.25
 QUESTIONS_PER_IMAGE = 6
 THERE, COUNT, PLACE, LARGEST = "is there", "how many", "where is", "what is"
 
 
-# MARK: what is seen
+# MARK: detection
 
 
 def find(photos, out):
@@ -55,7 +55,7 @@ def find(photos, out):
             try:
                 photo = Image.open(path).convert("RGB")
             except OSError as problem:
-                print(f"left out: {path}: {problem}", file=sys.stderr)
+                print(f"skipped: {path}: {problem}", file=sys.stderr)
                 continue
             with torch.no_grad():
                 found = model(**processor(images=[photo], return_tensors="pt"))
@@ -95,7 +95,7 @@ def one(name):
     return ("an " if name[0] in "aeiou" else "a ") + name
 
 
-# MARK: what is asked
+# MARK: questions and answers
 
 
 def kind_of(question):
@@ -103,7 +103,7 @@ def kind_of(question):
 
 
 def answer(question, objects):
-    """Nothing if the question has no answer, so that the student does not learn it."""
+    """Returns the answer, or "" if there is none, so that the student is not trained on it."""
     words = question.strip().lower().rstrip("?.")
     names = [item[0] for item in objects]
     if match := re.fullmatch(r"is there an? (.+) in this picture", words):
@@ -123,8 +123,11 @@ def answer(question, objects):
 
 
 def questions(objects, usual, rng):
-    """All that can be asked about a photograph, by kind. As many absent things as present ones are asked
-    about, drawn from `usual`, the things in all photographs: their names give less away."""
+    """All possible questions about a photograph, by kind.
+
+    Existence questions are balanced between present and absent objects. Absent ones are sampled
+    from `usual`, the objects of all photographs, so that an object's name is a weak cue.
+    """
     names = collections.Counter(item[0] for item in objects)
     absent = [name for name in rng.sample(usual, min(len(usual), 100)) if name not in names]
     absent = list(dict.fromkeys(absent))[: max(1, len(names))]
@@ -141,7 +144,7 @@ def questions(objects, usual, rng):
 
 
 def some(objects, usual, rng, count):
-    """As many questions, each time one of a kind that is drawn first."""
+    """Samples `count` questions, each by first sampling a kind."""
     kinds, chosen = [kind for kind in questions(objects, usual, rng).values() if kind], []
     while kinds and len(chosen) < count:
         kind = rng.choice(kinds)
@@ -160,7 +163,7 @@ def caption(objects):
 
 
 def guessed(instructions, items):
-    """The share of the items that the most frequent answer to their question, or to its kind, gets right."""
+    """The accuracy of always giving the most frequent answer to a question, or to its kind."""
     counts = collections.defaultdict(collections.Counter)
     for turns in (record["conversations"] for record in instructions):
         for question, reply in zip(turns[::2], turns[1::2], strict=False):
@@ -185,7 +188,7 @@ def ask(photos, out):
     os.symlink(photos.resolve(), link)
     instructions = []
     for record in training[: int(INSTRUCTION_FRACTION * len(training))]:
-        # The run drops these answers: it asks the teacher.
+        # The run ignores these answers, and queries the teacher instead.
         turns = [
             {"from": source, "value": text}
             for question in some(record["objects"], usual, rng, QUESTIONS_PER_IMAGE)
@@ -217,13 +220,13 @@ def ask(photos, out):
                 items.append(item)
                 print(json.dumps(item), file=lines)
     print(
-        f"{len(instructions)} photographs with questions, {len(captions)} with captions, {len(evaluation)} examined"
+        f"{len(instructions)} photographs with instructions, {len(captions)} with captions, "
+        f"{len(evaluation)} for evaluation"
     )
     for kind in ["all", THERE, LARGEST, COUNT, PLACE]:
         if own := [item for item in items if kind in ("all", item["category"])]:
-            print(
-                f"guessing without the photograph, {kind}: {100 * guessed(instructions, own):.1f} % of {len(own)}"
-            )
+            accuracy = guessed(instructions, own)
+            print(f"guessing without the photograph, {kind}: {100 * accuracy:.1f} % of {len(own)}")
 
 
 # MARK: the teacher
@@ -231,7 +234,7 @@ def ask(photos, out):
 
 class Teacher(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    # Head and body are sent apart: the body would wait 40 ms for the client's acknowledgement.
+    # Headers and body are sent separately, and Nagle's algorithm would delay the body by 40 ms.
     disable_nagle_algorithm = True
     objects, usual = {}, []
 
@@ -260,8 +263,8 @@ class Teacher(http.server.BaseHTTPRequestHandler):
                 photo = base64.b64decode(part["image_url"]["url"].partition(",")[2])
                 objects = self.objects.get(hashlib.sha256(photo).hexdigest())
         if objects is None:
-            return self.send_error(400, "a photograph that objects.jsonl does not have")
-        # prompts/augmentor.txt asks for a new question by an old one, and words about it.
+            return self.send_error(400, "this photograph is not in objects.jsonl")
+        # An augmentor prompt (prompts/augmentor.txt) is an existing question followed by more text.
         question, _, wish = text.strip().partition("\n")
         words = (
             self.another(question, objects, request.get("seed"))
@@ -288,7 +291,7 @@ def serve(out, port):
         Teacher.objects[record["sha256"]] = record["objects"]
         Teacher.usual += [item[0] for item in record["objects"]]
     server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Teacher)
-    print(f"answers at http://127.0.0.1:{port}/v1", flush=True)
+    print(f"listening at http://127.0.0.1:{port}/v1", flush=True)
     server.serve_forever()
 
 

@@ -1,15 +1,13 @@
 #!/usr/bin/env python3
-"""Opens a student that a run has made with transformers, and compares it with comd.
+"""Loads a distilled student with transformers, and compares it with comd.
 
-usage: check.py STUDENT PICTURE [QUESTION]        ($COMD: the program, default .build/release/comd)
+usage: check.py STUDENT IMAGE [PROMPT]        ($COMD: the binary, default .build/release/comd)
 
-Needs comd-dev beside it: make dev.
+Runs the prompt and the image through both programs, and compares the token ids (equal), the pixel
+values (within 1/255) and the logits at every position (within 1e-4 of the largest). Then prints the
+answer that transformers generates. Exits with 1 on a mismatch.
 
-Asks the student the question about the picture in both programs and compares the tokens (equal),
-the pixel values (within 1/255) and the logits of every position (within 1e-4 of the largest). Then
-transformers alone answers. Exits with 1 when they differ.
-
-Needs torch, transformers, safetensors and pillow.
+Requires comd-dev next to comd (`make dev`), torch, transformers, safetensors and pillow.
 """
 
 import json
@@ -47,9 +45,9 @@ def main():
         student, dtype=torch.float32, output_loading_info=True
     )
     problems = {name: found for name, found in report.items() if found}
-    print("tensors missing or left over:", problems or "none")
+    print("missing or unexpected tensors:", problems or "none")
 
-    # The picture once for comd, and once per patch for transformers.
+    # comd takes one image token; transformers takes one per patch.
     tokenizer = AutoTokenizer.from_pretrained(student)
     image_token = model.config.image_token_id
     place = tokenizer.convert_ids_to_tokens(image_token)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Turns ScienceQA's questions with pictures and Flickr8k's captions into the files of the example.
+"""Converts ScienceQA's image questions and Flickr8k's captions to the example's datasets.
 
 usage: pools.py DATA OUT
 
-The first 512 questions with a picture become the instruction pool, the next 64 the examination; of
-captions, those whose photo is in the data folder.
+The first 512 questions with an image become the instruction pool, and the next 64 the evaluation
+set. Captions are kept if their photo is in the data folder.
 """
 
 import csv

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Turns ScienceQA's questions without a picture into the files of the real-text example.
+"""Converts ScienceQA's text-only questions to the datasets of the real-text example.
 
 usage: pools.py DATA OUT [CHARACTERS]      (DATA holds scienceqa/test_4241.jsonl)
 
-A third becomes the examination, the rest the instruction pool. Questions of one kind begin alike
-("Which word does not rhyme?"), and of each kind a third is drawn. A question that comes twice, whatever
-the order of its choices, is on one side only. With CHARACTERS, longer questions are left out of both.
+A third becomes the evaluation set, and the rest the instruction pool. The split is stratified by
+kind, which is identified by a question's first line ("Which word does not rhyme?"). Duplicates stay
+in the same split, even if their choices are reordered. Questions longer than CHARACTERS are
+skipped.
 """
 
 import collections
@@ -25,7 +26,7 @@ def kind(question):
 
 
 def content(question):
-    """What a question says, whatever the order of its choices."""
+    """A question's text and choices, independent of the choices' order."""
     text, *choices = re.split(r"\n[A-J]\. ", question)
     return text, tuple(sorted(choices))
 
@@ -47,7 +48,7 @@ def main():
     for _, groups in sorted(kinds.items()):
         draw.shuffle(groups)
         for group in groups:
-            # Kinds of one or two questions are drawn as well, so that a third is a third.
+            # Draw per group, so that a third of the rare kinds goes to evaluation, too.
             (evaluation if draw.random() < 1 / 3 else pool).extend(group)
     if sys.argv[3:]:
         pool, evaluation = (
@@ -73,14 +74,15 @@ def main():
             lines.write(
                 json.dumps({key: record[key] for key in ("id", "question", "answer")}) + "\n"
             )
-    # The same for `exact-match`, which asks each once; `scienceqa` also asks for the likeliest letter.
+    # The same set for `exact-match`, which sends one request per question; `scienceqa` also
+    # requests the most likely letter.
     with open(out / "letters.jsonl", "w", encoding="utf-8") as lines:
         for record in sorted(evaluation, key=lambda record: int(record["id"])):
             lines.write(
                 json.dumps({"question": record["question"] + ENDING, "answer": record["answer"]})
                 + "\n"
             )
-    print(f"{len(pool)} instructions, {len(evaluation)} questions in the examination")
+    print(f"{len(pool)} instructions, {len(evaluation)} evaluation questions")
 
 
 main()

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Makes the data of Examples/real-text.yaml in models/real-text, and says which models are missing.
+# Creates the datasets of Examples/real-text.yaml in models/real-text, and lists missing models.
 # usage: prepare.sh DATA      (DATA holds scienceqa/test_4241.jsonl; default: $COMD_DATA_DIR)
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 top="$(cd "$here/../.." && pwd)"
 data="${1:-${COMD_DATA_DIR:-}}"
-[ -n "$data" ] || { echo "prepare.sh: say where the data is: prepare.sh DATA" >&2; exit 2; }
+[ -n "$data" ] || { echo "usage: prepare.sh DATA (or set COMD_DATA_DIR)" >&2; exit 2; }
 out="$top/models/real-text"
 
 "${PYTHON:-python3}" "$here/pools.py" "$data" "$out/data"

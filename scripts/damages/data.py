@@ -1,4 +1,4 @@
-"""What can be wrong with records, pictures, prompts and settings."""
+"""Damage to records, images, prompts and the config file."""
 
 import pathlib
 import re
@@ -14,7 +14,7 @@ IMAGES = pathlib.Path(__file__).resolve().parents[2] / "Tests/Fixtures/Formats/i
 
 @kind
 def other_type(world):
-    """a field has a value of another type"""
+    """a field has the wrong type"""
     file, records, number = world.pick_record()
     holder, key, path = world.random.choice(list(leaves(records[number])))
     others = [17, -1.5, True, None, "text", [], {}, ["text"], {"text": "text"}]
@@ -34,7 +34,7 @@ def field_missing(world):
 
 @kind
 def unknown_field(world):
-    """records have a field that nobody needs"""
+    """a record has an unknown field"""
     values = [None, "text", 1e300, 10**30, [[1, 2], {"a": "b"}], {"image": 5}, "\\\"", float("nan"),
               float("-inf")]  # fmt: skip
     file, records, number = world.pick_record()
@@ -45,7 +45,7 @@ def unknown_field(world):
 
 @kind
 def nested(world):
-    """a field is a list in a list in a list …"""
+    """a field is a deeply nested list"""
     file, records, number = world.pick_record()
     depth = world.random.choice([100, 1_000, 10_000, 1_000_000])
     records[number]["tree"] = "HERE"
@@ -56,7 +56,7 @@ def nested(world):
 
 @kind
 def other_record(world):
-    """a record is something else"""
+    """a record is not a valid object"""
     file, records, number = world.pick_record()
     records[number] = world.random.choice([None, [], {}, "text", 5, [records[number]]])
     return world.write_records(file, records, number)
@@ -64,7 +64,7 @@ def other_record(world):
 
 @kind
 def long_text(world):
-    """a text is longer than the models can read"""
+    """a string exceeds the context length"""
     file, records, number, holder, key = world.pick_text()
     words = world.random.choice([600, 5_000, 100_000, 1_000_000])
     holder[key] += " red" * words
@@ -73,7 +73,7 @@ def long_text(world):
 
 @kind
 def empty_text(world):
-    """a text is empty"""
+    """a string is empty"""
     file, records, number, holder, key = world.pick_text()
     holder[key] = world.random.choice(["", " ", "\n\t", "\u3000", "<image>"])
     return world.write_records(file, records, number, expected="told")
@@ -81,7 +81,7 @@ def empty_text(world):
 
 @kind
 def image_marks(world):
-    """a text has marks of pictures where none belong"""
+    """a string has stray <image> placeholders"""
     file, records, number, holder, key = world.pick_text()
     for _ in range(world.random.randrange(1, 4)):
         place = world.random.randrange(len(holder[key]) + 1)
@@ -91,7 +91,7 @@ def image_marks(world):
 
 @kind
 def repeated(world):
-    """a record is there many times"""
+    """a record is duplicated"""
     file, records, number = world.pick_record()
     count = world.random.choice([1, 5, 50])
     return world.write_records(
@@ -106,7 +106,7 @@ def pick_image_name(world):
 
 @kind
 def foreign_image(world):
-    """a record names a picture that is not in the folder of pictures"""
+    """a record's image path is outside the image folder"""
     file, records, number, name = pick_image_name(world)
     others = ["../" * 9 + "etc/passwd", "/etc/passwd", f"https://example.org/{name}", name.upper(),
               name + "/", "/dev/zero", "x" * 5000, "a\0b.png", "."]  # fmt: skip
@@ -118,7 +118,7 @@ def foreign_image(world):
 
 @kind
 def absolute_paths(world):
-    """records name their pictures by absolute paths"""
+    """records have absolute image paths"""
     file, records, _ = world.pick_record()
     folder = "data" if file.endswith(".jsonl") else "data/images"
     for record in records:
@@ -126,11 +126,11 @@ def absolute_paths(world):
     return world.write_records(file, records, expected="same")
 
 
-# Pictures.
+# Images.
 
 
 def png(width, height, rows, bits=8):
-    """A grey PNG of these bytes for each row, which begins with its filter."""
+    """A grayscale PNG. Each row in `rows` starts with its filter byte."""
 
     def chunk(name, content):
         body = name + content
@@ -143,7 +143,7 @@ def png(width, height, rows, bits=8):
 
 @kind
 def other_image(world):
-    """a picture is of another form than its name says, or of a rare one"""
+    """an image has a rare format, or one that does not match its extension"""
     formats = sorted(path for path in IMAGES.iterdir() if path.suffix in (".png", ".jpg"))
     chosen = world.random.choice(formats)
     return world.write(world.pick("images"), chosen.read_bytes(), f"now {chosen.name}", "full")
@@ -151,9 +151,10 @@ def other_image(world):
 
 @kind
 def unknown_image(world):
-    """a picture is of a form that is not read"""
+    """an image has an unsupported format"""
     formats = {
-        "GIF": b"GIF89a\x01\0\x01\0\x80\0\0\0\0\0\xff\xff\xff,\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;",
+        "GIF": b"GIF89a\x01\0\x01\0\x80\0\0\0\0\0\xff\xff\xff"
+        b",\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;",
         "TIFF": b"II*\0\x08\0\0\0" + bytes(100),
         "HEIC": b"\0\0\0\x18ftypheic\0\0\0\0mif1heic" + bytes(100),
         "AVIF": b"\0\0\0\x18ftypavif\0\0\0\0mif1avif" + bytes(100),
@@ -167,7 +168,7 @@ def unknown_image(world):
 
 @kind
 def cut_jpeg(world):
-    """a JPEG ends too early"""
+    """a JPEG is truncated"""
     chosen = world.random.choice(sorted(IMAGES.glob("*.jpg")))
     content = chosen.read_bytes()
     place = world.random.randrange(2, len(content) * 9 // 10)
@@ -178,17 +179,17 @@ def cut_jpeg(world):
 
 @kind
 def huge_image(world):
-    """a picture says that it is huge, or is"""
+    """an image is huge, or its header claims so"""
     file = world.pick("images")
     side = world.random.choice([20_000, 100_000, 2**31 - 1])
     if side == 20_000:
         return world.write(file, png(side, side, bytes(side * (side // 8 + 1)), 1), f"{side}²")
-    return world.write(file, png(side, side, bytes(99)), f"{side}², it says", "told")
+    return world.write(file, png(side, side, bytes(99)), f"{side}² in the header", "told")
 
 
 @kind
 def odd_size(world):
-    """a picture is a dot or a line"""
+    """an image is empty, tiny or one pixel wide"""
     width, height = world.random.choice([(1, 1), (1, 4000), (4000, 1), (3, 2), (0, 0), (0, 48)])
     rows = (b"\0" + b"\x80" * width) * height
     expected = "any" if width and height else "told"
@@ -214,7 +215,7 @@ def odd_setting(world):
 
 @kind
 def misspelt_setting(world):
-    """a setting's name is misspelt"""
+    """a config key is misspelled"""
     text = world.read("cluster.yaml").decode()
     match = world.random.choice(list(re.finditer(r"(\w+):(?= )", text)))
     text = text[: match.end(1)] + "x" + text[match.end(1) :]
@@ -223,7 +224,7 @@ def misspelt_setting(world):
 
 @kind
 def placeholder_missing(world):
-    """a prompt lacks the place for a question or an answer"""
+    """a prompt template lacks a placeholder"""
     file = f"prompts/{world.random.choice(['judge', 'augmentor'])}.txt"
     text = world.read(file).decode()
     name = world.random.choice(re.findall(r"{\w+}", text))

@@ -1,4 +1,4 @@
-"""What can happen to any file: to its bytes, its name and its encoding, before a run or while it goes on."""
+"""Damage to any file's content, name or encoding, before or during a run."""
 
 import gzip
 import os
@@ -10,11 +10,11 @@ from damages.world import MODELS, kind
 
 @kind
 def cut(world):
-    """a file ends at a random byte"""
+    """a file is truncated at a random byte"""
     file = world.pick()
     content = world.read(file)
     place = world.random.randrange(1, len(content))
-    # A picture's last bytes are no part of what is seen, and nobody knows how many lines there were.
+    # A PNG's last bytes hold no pixels, and a JSON Lines file does not record its length.
     is_seen = (file.endswith(".png") and place < len(content) - 32) or file.endswith(".safetensors")
     expected = "told" if is_seen else "loose" if file.endswith(".jsonl") else None
     return world.write(file, content[:place], f"after {place} of {len(content)} bytes", expected)
@@ -22,7 +22,7 @@ def cut(world):
 
 @kind
 def flipped_bit(world):
-    """one bit of a file is another"""
+    """one bit of a file is flipped"""
     file = world.pick()
     content = bytearray(world.read(file))
     place, bit = world.random.randrange(len(content)), world.random.randrange(8)
@@ -43,7 +43,7 @@ def overwritten(world):
 
 @kind
 def zeroed(world):
-    """a file has its length, but zeros from a random byte on"""
+    """a file keeps its length, but is zeroed from a random offset"""
     file = world.pick()
     content = world.read(file)
     place = world.random.randrange(len(content) - 1)
@@ -74,7 +74,7 @@ def doubled(world):
 
 @kind
 def other_file(world):
-    """a file holds what another one should"""
+    """a file has another input's content"""
     file = other = world.pick()
     while other == file:
         other = world.pick()
@@ -83,14 +83,14 @@ def other_file(world):
 
 @kind
 def web_page(world):
-    """a file is a page that asks to log in"""
+    """a file is an HTML login page"""
     page = b"<!DOCTYPE html>\n<html><head><title>Log in</title></head><body></body></html>\n"
     return world.write(world.pick("data", "images", "models", "weights"), page, expected="told")
 
 
 @kind
 def lfs_pointer(world):
-    """a file is what Git has in its place without Git LFS"""
+    """a file is a Git LFS pointer"""
     file = world.pick("data", "images", "models", "weights")
     text = "version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize {}\n"
     pointer = text.format("5e" * 32, len(world.read(file)))
@@ -99,17 +99,17 @@ def lfs_pointer(world):
 
 @kind
 def compressed(world):
-    """a file was not unpacked"""
+    """a file is still gzipped"""
     file = world.pick()
     return world.write(file, gzip.compress(world.read(file), mtime=0))
 
 
-# A file's name, and what it stands for.
+# A file's name and type.
 
 
 @kind
 def renamed(world):
-    """a file has the name that a second download gets"""
+    """a file is renamed to "NAME (1)", like a second download"""
     file = world.pick()
     path = world.path(file)
     path.rename(path.with_stem(path.stem + " (1)"))
@@ -118,14 +118,14 @@ def renamed(world):
 
 @kind
 def removed(world):
-    """a file is not there"""
+    """a file is missing"""
     file = world.pick()
     world.path(file).unlink()
     return world.damage(file)
 
 
 def replace(world, file, make):
-    """Takes a file away and makes something else under its name."""
+    """Replaces a file with whatever `make` creates at its path."""
     path = world.path(file)
     path.unlink()
     make(path)
@@ -134,7 +134,7 @@ def replace(world, file, make):
 
 @kind
 def linked(world):
-    """files are links to where they really are, as in the cache of the Hugging Face hub"""
+    """files are symlinks, as in the Hugging Face Hub cache"""
     file = world.pick()
     (world.folder / "blobs").mkdir()
     folder = world.path(file).parent
@@ -143,12 +143,12 @@ def linked(world):
             blob = world.folder / f"blobs/{number:040x}"
             path.rename(blob)
             path.symlink_to(os.path.relpath(blob, folder))
-    return world.damage(file, "and all beside it", "same")
+    return world.damage(file, "and its siblings", "same")
 
 
 @kind
 def linked_folder(world):
-    """a folder is a link to where it really is"""
+    """a folder is a symlink"""
     name = world.random.choice([*MODELS, "data", "data/images", "prompts"])
     place = world.folder / "elsewhere"
     world.path(name).rename(place)
@@ -158,19 +158,19 @@ def linked_folder(world):
 
 @kind
 def dangling_link(world):
-    """a file is a link to nothing"""
+    """a file is a dangling symlink"""
     return replace(world, world.pick(), lambda path: path.symlink_to("gone"))
 
 
 @kind
 def link_loop(world):
-    """a file is a link to itself"""
+    """a file is a symlink to itself"""
     return replace(world, world.pick(), lambda path: path.symlink_to(path.name))
 
 
 @kind
 def folder_loop(world):
-    """a folder holds a link to itself"""
+    """a folder contains a symlink to itself"""
     name = world.random.choice([*MODELS, "data/images", "prompts"])
     (world.path(name) / "again").symlink_to(".")
     return world.damage(name, expected="same")
@@ -178,25 +178,25 @@ def folder_loop(world):
 
 @kind
 def folder(world):
-    """a folder has a file's name"""
+    """a file is replaced by a folder"""
     return replace(world, world.pick(), lambda path: path.mkdir())
 
 
 @kind
 def fifo(world):
-    """a file is a pipe that nobody writes to"""
+    """a file is a named pipe without a writer"""
     return replace(world, world.pick(), os.mkfifo)
 
 
 @kind
 def unreadable(world):
-    """nobody may read a file"""
+    """a file has no read permission"""
     file = world.pick()
     world.path(file).chmod(0)
     return world.damage(file)
 
 
-# A text's encoding.
+# Text encoding.
 
 
 def pick_plain_text(world):
@@ -205,28 +205,28 @@ def pick_plain_text(world):
 
 @kind
 def byte_order_mark(world):
-    """a text begins with a byte order mark"""
+    """a text file starts with a byte order mark"""
     file = pick_plain_text(world)
     return world.write(file, b"\xef\xbb\xbf" + world.read(file), expected="same")
 
 
 @kind
 def windows_lines(world):
-    """a text's lines end as on Windows"""
+    """a text file has CRLF line endings"""
     file = pick_plain_text(world)
     return world.write(file, world.read(file).replace(b"\n", b"\r\n"), expected="same")
 
 
 @kind
 def utf_16(world):
-    """a text is UTF-16"""
+    """a text file is UTF-16"""
     file = pick_plain_text(world)
     return world.write(file, world.read(file).decode().encode("utf-16"))
 
 
 @kind
 def latin_1(world):
-    """a text has a letter in Latin-1"""
+    """a text file has a Latin-1 character"""
     file = world.pick("data")
     if file.endswith(".csv"):
         lines = world.read(file).splitlines(keepends=True)
@@ -242,7 +242,7 @@ def latin_1(world):
 
 @kind
 def odd_characters(world):
-    """a text has characters that nobody sees, or half of one"""
+    """a string has invisible characters or a lone surrogate"""
     odd = ["\0", "\ud83d", "\u202e", "\u200b" * 50, "\x1b[2J", "\ufffd", "e" + "\u0301" * 500]
     file, records, number, holder, key = world.pick_text()
     place = world.random.randrange(len(holder[key]))
@@ -250,7 +250,7 @@ def odd_characters(world):
     return world.write_records(file, records, number)
 
 
-# While the run is under way.
+# During the run.
 
 
 def later(world, act, **facts):
@@ -263,29 +263,29 @@ def later(world, act, **facts):
 
 @kind
 def removed_meanwhile(world):
-    """a file is removed while the run reads it, or has"""
+    """a file is removed during the run"""
     return later(world, lambda path: path.unlink())
 
 
 @kind
 def cut_meanwhile(world):
-    """a file becomes shorter while the run reads it, or has"""
+    """a file is truncated during the run"""
     return later(world, lambda path: os.truncate(path, path.stat().st_size // 3))
 
 
 @kind
 def overwritten_meanwhile(world):
-    """a file is written over while the run reads it, or has"""
+    """a file is overwritten during the run"""
     return later(world, lambda path: path.write_bytes(bytes(path.stat().st_size)))
 
 
 @kind
 def removed_between(world):
-    """a file is removed between two starts of the run"""
+    """a file is removed before the run resumes"""
     return later(world, lambda path: path.unlink(), starts_again=True)
 
 
 @kind
 def cut_between(world):
-    """a file becomes shorter between two starts of the run"""
+    """a file is truncated before the run resumes"""
     return later(world, lambda path: os.truncate(path, path.stat().st_size // 3), starts_again=True)

@@ -1,4 +1,4 @@
-"""What can be wrong with the folder of a model."""
+"""Damage to a model folder."""
 
 import json
 import struct
@@ -24,7 +24,7 @@ def tensor_missing(world):
 
 @kind
 def tensor_renamed(world):
-    """a tensor has the name that another program gives it"""
+    """a tensor's name has a `module.` prefix"""
     file, tensors, name = pick_tensor(world)
     tensors = {"module." + key if key == name else key: value for key, value in tensors.items()}
     return world.write_tensors(file, tensors, place=name, expected="told", words=(name,))
@@ -32,7 +32,7 @@ def tensor_renamed(world):
 
 @kind
 def tensor_shape(world):
-    """a tensor is of another shape"""
+    """a tensor has the wrong shape"""
     file, tensors, name = pick_tensor(world)
     kind, shape, values = tensors[name]
     row = len(values) // shape[0]
@@ -47,7 +47,7 @@ def tensor_shape(world):
 
 @kind
 def not_finite(world):
-    """a weight is not a number, or infinite"""
+    """a weight is NaN or infinite"""
     file, tensors, name = pick_tensor(world)
     kind, _shape, values = tensors[name]
     value = struct.pack("<f", world.random.choice([float("nan"), float("inf"), float("-inf")]))
@@ -59,7 +59,7 @@ def not_finite(world):
 
 @kind
 def tensor_header(world):
-    """what the weights' file says of a tensor cannot be"""
+    """a tensor's safetensors header entry is invalid"""
     file, tensors, name = pick_tensor(world)
     field, value = world.random.choice([
         ("dtype", "I32"), ("dtype", "F64"), ("dtype", "Q4_K"), ("dtype", 5), ("shape", [-1, -1]),
@@ -73,7 +73,7 @@ def tensor_header(world):
 
 @kind
 def header_length(world):
-    """the weights' file says that its header is of an absurd length"""
+    """the safetensors header length is invalid"""
     file = world.pick("weights")
     length = world.random.choice([0, 1, 2**20, 2**31, 2**63 - 1, 2**63, 2**64 - 1])
     content = struct.pack("<Q", length) + world.read(file)[8:]
@@ -81,7 +81,7 @@ def header_length(world):
 
 
 def shard(world, model):
-    """Puts a model's weights into two files with an index, which is returned."""
+    """Splits a model's weights into two shards, and returns the weight map."""
     tensors = world.tensors(f"{model}/model.safetensors")
     world.path(f"{model}/model.safetensors").unlink()
     names = sorted(tensors)
@@ -100,7 +100,7 @@ def write_index(world, model, index):
 
 @kind
 def shards(world):
-    """the weights are in two files, as those of large models are"""
+    """the weights are sharded, like those of large models"""
     model = world.random.choice(MODELS)
     write_index(world, model, shard(world, model))
     return world.damage(f"{model}/model.safetensors", expected="same")
@@ -108,7 +108,7 @@ def shards(world):
 
 @kind
 def shard_missing(world):
-    """one of the files of the weights was not downloaded"""
+    """a shard of the weights is missing"""
     model = world.random.choice(MODELS)
     index = shard(world, model)
     write_index(world, model, index)
@@ -119,7 +119,7 @@ def shard_missing(world):
 
 @kind
 def wrong_index(world):
-    """the index says that a tensor is where it is not"""
+    """the index maps a tensor to the wrong shard"""
     model = world.random.choice(MODELS)
     index = shard(world, model)
     name = world.random.choice(sorted(index))
@@ -134,17 +134,17 @@ def wrong_index(world):
     )
 
 
-# The files beside the weights.
+# Config and tokenizer files.
 
 
 def fields(path):
-    """The last name in the path of a field; what follows are places in a list."""
+    """The last key in a field's path, ignoring list indices."""
     return tuple(name for name in path.split(".") if not name.isdigit())[-1:]
 
 
 @kind
 def config_value(world):
-    """a number of a model's configuration is another one, or none"""
+    """a value in a model's config is wrong or null"""
     file = world.pick("models")
     while not file.endswith("config.json"):
         file = world.pick("models")
@@ -170,18 +170,18 @@ def config_field_missing(world):
 
 @kind
 def short_vocabulary(world):
-    """a tokenizer lacks the last of its words"""
+    """a tokenizer's vocabulary is truncated"""
     file = f"{world.random.choice(MODELS)}/tokenizer.json"
     tokenizer = json.loads(world.read(file))
     words = tokenizer["model"]["vocab"]
     count = world.random.randrange(len(words))
     tokenizer["model"]["vocab"] = {word: place for word, place in words.items() if place < count}
-    return world.write(file, json.dumps(tokenizer).encode(), f"{count} of {len(words)} words")
+    return world.write(file, json.dumps(tokenizer).encode(), f"{count} of {len(words)} tokens")
 
 
 @kind
 def other_tokenizer(world):
-    """a tokenizer is that of a model with more words"""
+    """a tokenizer's ids exceed the model's vocabulary size"""
     file = f"{world.random.choice(MODELS)}/tokenizer.json"
     tokenizer = json.loads(world.read(file))
     words = tokenizer["model"]["vocab"]
@@ -193,7 +193,7 @@ def other_tokenizer(world):
 
 @kind
 def no_vision(world):
-    """a model cannot see"""
+    """a model has no vision tower"""
     model = world.random.choice(MODELS)
     file, prefix = f"{model}/model.safetensors", "language_model."
     tensors = world.tensors(file)
@@ -207,7 +207,7 @@ def no_vision(world):
 
 @kind
 def other_files(world):
-    """a model's folder has all that others need"""
+    """a model folder has extra files for other frameworks"""
     model = world.random.choice(MODELS)
     (world.path(model) / "onnx").mkdir()
     for name in [

@@ -1,4 +1,4 @@
-"""The inputs of a small run, in a folder of their own, and the ways to change them."""
+"""A private copy of a small run's inputs, and helpers that damage it."""
 
 import json
 import os
@@ -6,15 +6,15 @@ import struct
 import typing
 
 MODELS = ["teacher", "student"]
-# What stage 1 learns from: a file of each form, with the settings' key for it.
+# The projector pretraining data: one file per format, with its config key.
 PRETRAINING_FILES = {
     "captions.json": "captions",
     "captions.csv": "captions",
-    "dialogues.json": "conversations",
+    "conversations.json": "conversations",
 }
 
 
-# Every kind of damage by its name: a function that does it to a World, and gives a Damage.
+# Maps the name of each kind of damage to a function that takes a World and returns a Damage.
 KINDS = {}
 
 
@@ -24,33 +24,33 @@ def kind(function):
 
 
 class Damage(typing.NamedTuple):
-    """What was damaged, where, and what a run may make of it."""
+    """The location of the damage, and the expected outcome of the run."""
 
     file: str
     place: str = ""
-    # any: a run that ends well has learned as much as usual, or names what it left out.
-    # loose: the inputs may mean something else now; each phase of a run that ends well has learned.
-    # told: the run fails or goes on, but it names the damage.
-    # full: the run ends well and has learned as much as usual.
-    # same: the run ends well, and the student is the usual one to the last bit.
+    # any: a successful run uses as much data as usual, or reports what it skipped.
+    # loose: the inputs may have a different meaning now; no phase of a successful run is empty.
+    # told: the run may fail or continue, but it names the damage.
+    # full: the run succeeds and uses as much data as usual.
+    # same: the run succeeds, and the student's weights are bit-identical to the usual ones.
     expected: str = "any"
-    # Words that name the damage as well as the file's name does: a record, a tensor, a field.
+    # Words that identify the damage as well as the file name does: a record, tensor or field.
     words: tuple = ()
-    # Done to the run under way, after this share of the time that it usually takes.
+    # `act` is called during the run, after the fraction `moment` of its usual duration.
     act: typing.Callable = None
     moment: float = 0
-    # The run is stopped at that moment, and started again after `act`.
+    # If true, the run is stopped at that moment and resumed after `act`.
     starts_again: bool = False
 
 
 class World:
-    """The inputs of one run. All that is random about their damage comes from `random`."""
+    """The inputs of one run. `random` is the only source of randomness for their damage."""
 
     def __init__(self, folder, pretraining_file, random):
         self.folder, self.pretraining_file, self.random = folder, f"data/{pretraining_file}", random
 
     def files(self, group):
-        """The files of a group, by their names below the folder."""
+        """The files of a group, as paths relative to the folder."""
         if group == "data":
             return ["data/instructions.json", self.pretraining_file, "data/evaluation.jsonl"]
         if group == "settings":
@@ -63,7 +63,7 @@ class World:
         ]
 
     def pick(self, *groups):
-        """A file of one of the groups; of any without one."""
+        """Picks a file from one of the groups (default: all groups)."""
         groups = groups or ("data", "images", "models", "weights", "settings", "prompts")
         return self.random.choice(self.files(self.random.choice(groups)))
 
@@ -74,7 +74,7 @@ class World:
         return self.path(file).read_bytes()
 
     def write(self, file, content, place="", expected=None, **facts):
-        """Replaces a file's content, which is the damage."""
+        """Overwrites a file, and returns the Damage."""
         self.path(file).write_bytes(content)
         return self.damage(file, place, expected, **facts)
 
@@ -89,7 +89,7 @@ class World:
         return json.loads(text)
 
     def write_records(self, file, records, number=None, where="", **facts):
-        """Replaces the records of a file; the one of this number, from 0, is damaged."""
+        """Overwrites a file's records. `number` is the index of the damaged one."""
         lines = [json.dumps(record) for record in records]
         text = "\n".join(lines) if file.endswith(".jsonl") else "[" + ",\n".join(lines) + "]"
         places = ["all records" if number is None else f"record {number + 1}"] + [where] * bool(
@@ -98,14 +98,14 @@ class World:
         return self.write(file, (text + "\n").encode(), ", ".join(places), **facts)
 
     def pick_record(self, file=None):
-        """A file of records, all of them, and the number of one, from 0."""
+        """Returns a data file, its records, and the index of a random one."""
         files = [name for name in self.files("data") if not name.endswith(".csv")]
         file = file or self.random.choice(files)
         records = self.records(file)
         return file, records, self.random.randrange(len(records))
 
     def pick_text(self, file=None):
-        """The same, and a text of that record which the run reads: what holds it, and its key."""
+        """Like `pick_record`, plus the container and key of a string that the run uses."""
         file, records, number = self.pick_record(file)
         record = records[number]
         speakers = ["human", "gpt"] if file == self.pretraining_file else ["human"]
@@ -127,7 +127,7 @@ class World:
         }  # fmt: skip
 
     def write_tensors(self, file, tensors, change=None, **facts):
-        """Writes a safetensors file; `change` is given its header before that."""
+        """Writes a safetensors file. `change` may modify the header first."""
         header, end = {}, 0
         for name, (kind, shape, values) in tensors.items():
             header[name] = {"dtype": kind, "shape": shape, "data_offsets": [end, end + len(values)]}
@@ -141,7 +141,7 @@ class World:
 
 
 def leaves(value, path=""):
-    """All values that hold no others: what holds each, its key there, and its path in all."""
+    """Yields the container, key and dotted path of each leaf of a JSON value."""
     for key, inner in list(value.items() if isinstance(value, dict) else enumerate(value)):
         place = f"{path}.{key}" if path else key
         if isinstance(inner, (dict, list)) and inner:

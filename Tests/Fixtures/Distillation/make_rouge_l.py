@@ -1,4 +1,4 @@
-"""Writes rouge-l.json: what the rouge-score package says of texts in ASCII, for RougeLTests.
+"""Writes rouge-l.json: rouge-score's results on ASCII strings, for RougeLTests.
 
 python3 -m pip install rouge-score==0.1.2
 python3 make_rouge_l.py > rouge-l.json

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Golden configurations, as transformers 5.23.0 writes them, and two older files by hand.
+"""Golden configs as transformers 5.23.0 writes them, plus handwritten ones in the older format.
 
 Run: python make_configs.py (beside this file).
 """
@@ -159,7 +159,7 @@ save(
         image_grid_pinpoints=[[28, 56], [56, 28], [84, 28]],
     ),
 )
-# As the hub has them, written by transformers 4.
+# As on the Hugging Face Hub, written by transformers 4.
 save(
     "vicuna-7b",
     json.dumps(

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Golden pictures, second part: what cameras, browsers and damage make of files, beside Pillow's pixels.
+"""Golden decoded images: EXIF orientation, transparency, WebP and corrupt files.
 
-Writes small files into images/, and images/decoded.safetensors for these and for those that make_images.py wrote
-before: what Pillow shows, turned by exif_transpose, on white. Files that Pillow refuses go into images/refused/.
+Writes small files into images/, and images/decoded.safetensors for these and for those from
+make_images.py, which must run first. It holds Pillow's pixels after exif_transpose, composited on
+white. Files that Pillow rejects go into images/refused/.
+
 Made with Pillow 13.0.0, numpy 2.4.6, safetensors 0.8.0. Run: python make_decoded_images.py
 """
 
@@ -19,18 +21,17 @@ from safetensors.numpy import save_file
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "images")
 REFUSED = os.path.join(HERE, "refused")
 os.makedirs(REFUSED, exist_ok=True)
-warnings.simplefilter("ignore")  # about EXIF that is odd on purpose
+warnings.simplefilter("ignore")  # some EXIF data is deliberately invalid
 random = np.random.default_rng(11)
 WIDTH, HEIGHT = 7, 5
 
 
 def shown(data):
-    """What Pillow shows of a file."""
+    """The RGB pixels that Pillow decodes from a file."""
     image = Image.open(io.BytesIO(data))
     image = ImageOps.exif_transpose(image)
-    if (
-        image.mode == "I;16"
-    ):  # convert("RGB") would clip; the upper byte is what Pillow takes of 16-bit colour
+    # convert("RGB") would clip. Take the upper byte, as Pillow does for 16-bit color.
+    if image.mode == "I;16":
         image = Image.fromarray((np.array(image) >> 8).astype(np.uint8))
     if image.has_transparency_data:
         image = image.convert("RGBA")
@@ -86,7 +87,7 @@ alpha = rgb.copy()
 alpha.putalpha(Image.fromarray(random.integers(0, 256, (HEIGHT, WIDTH), dtype=np.uint8)))
 plain = [row.tobytes() for row in np.array(rgb)]
 
-# --- Turned pictures, by EXIF in each container, and by XMP where EXIF says nothing.
+# --- Orientation: from EXIF in each container, and from XMP if EXIF has none.
 
 
 def exif(order="<", kind=3, value=None, entries=None, magic=None, count=1):
@@ -122,7 +123,7 @@ write(
     saved(rgb, "WEBP", quality=60, xmp=packet % b'tiff:Orientation="8"', exif=exif()),
 )
 
-# --- Odd EXIF never costs a picture.
+# --- Invalid EXIF data must not make decoding fail.
 date = struct.pack("<HHI", 306, 2, 20) + struct.pack("<I", 9999)
 short = struct.pack("<HHIHH", 274, 3, 1, 6, 0)
 odd = {
@@ -186,12 +187,12 @@ write(
     saved(alpha, "WEBP", save_all=True, append_images=[rgb.convert("RGBA")], lossless=True),
 )
 
-# --- JPEG as odd programs write it.
+# --- Unusual JPEG files.
 write("adobe-rgb.jpg", saved(rgb, "JPEG", quality=60, optimize=True, keep_rgb=True))
 jpeg = saved(rgb, "JPEG", quality=60, optimize=True)
 write("garbage-behind.jpg", jpeg + b"behind the end\xff\xd8\xff\xc0")
 
-# --- Damage: whatever Pillow refuses, and what it reads all the same.
+# --- Corrupt files: some that Pillow still reads, and some that it rejects.
 idat = zlib.compress(b"".join(b"\0" + row for row in plain), 9)
 note = b"Comment\0a note"
 write("pixels-checksum.png", png(8, 2, plain, data=chunk(b"IDAT", idat, checksum=1)))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Golden pictures: files of every kind beside what Pillow and transformers make of them.
+"""Golden images: files in every format, and the output of Pillow and transformers for them.
 
 Made with Pillow 13.0.0, transformers 5.23.0 (its Pillow-backed image processors), numpy 2.4.6.
 Run: python make_images.py (beside this file).
@@ -52,9 +52,8 @@ write("palette-4bit.png", rgb.quantize(11), bits=4)
 write("palette-transparent.png", rgb.quantize(40), transparency=3)
 deep = Image.fromarray((np.linspace(0, 700, 37 * 23).reshape(23, 37)).astype(np.uint16))
 write("grey-16bit.png", deep)
-with open(
-    os.path.join(HERE, "interlaced.png"), "wb"
-) as f:  # Pillow writes none: built from its parts
+# Pillow cannot write interlaced PNGs, so assemble one by hand.
+with open(os.path.join(HERE, "interlaced.png"), "wb") as f:
     import struct
     import zlib
 
@@ -98,7 +97,7 @@ write("jpeg-progressive.jpg", rgb, quality=70, progressive=True)
 write("jpeg-grey.jpg", rgb.convert("L"), quality=80)
 write("jpeg-cmyk.jpg", rgb.convert("CMYK"), quality=90)
 exif = Image.Exif()
-exif[0x0112] = 6  # turned by 90 degrees
+exif[0x0112] = 6  # rotated by 90 degrees
 write("jpeg-exif.jpg", rgb, quality=85, exif=exif)
 
 resized = {}
@@ -153,8 +152,8 @@ for name, processor in processors.items():
         processed[f"{name} {sample}"] = values.astype(np.float32)
 save_file(processed, os.path.join(HERE, "processed.safetensors"))
 
-# For pictures of many sizes: the resolution that LLaVA-NeXT chooses, and which lines and columns of
-# 24 features a tile it keeps.
+# For many image sizes: the resolution that LLaVA-NeXT selects, and the rows and columns of features
+# (24 per tile side) that remain after unpadding.
 pinpoints = [[336, 672], [672, 336], [672, 672], [1008, 336], [336, 1008]]
 sizes = [
     (336, 672),
@@ -173,7 +172,7 @@ for height, width in sizes:
     best = select_best_resolution((height, width), pinpoints)
     down, across = best[0] // 14, best[1] // 14
     places = torch.stack(torch.meshgrid(torch.arange(down), torch.arange(across), indexing="ij"))
-    _, lines, columns = unpad_image(places, (height, width)).shape  # of the middle
+    _, lines, columns = unpad_image(places, (height, width)).shape  # centered
     first, left = (down - lines) // 2, (across - columns) // 2
     rows.append([height, width, *best, first, first + lines, left, left + columns])
 save_file({"tiling": np.array(rows, dtype=np.float32)}, os.path.join(HERE, "tiling.safetensors"))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Golden tensors: stored blocks beside what the reference implementations decode.
+"""Golden tensors: quantized blocks, and the values that the reference implementations decode.
 
-Makes quantised.gguf + quantised-expected.safetensors, plain.safetensors, and bf16/f16 files as the
+Writes quantised.gguf, quantised-expected.safetensors, and f32, f16 and bf16 files as the
 `safetensors` package writes them. Made with gguf 0.19.0, safetensors 0.8.0, torch 2.15.0.
 Run: python make_tensors.py (beside this file).
 """
@@ -22,7 +22,7 @@ random = np.random.default_rng(20260)
 
 
 def half(count):
-    """Finite halves of both signs, subnormal ones among them."""
+    """Finite f16 values of both signs, including subnormals."""
     values = (random.standard_normal(count) * 10.0 ** random.integers(-7, 2, count)).astype(
         np.float16
     )
@@ -30,7 +30,7 @@ def half(count):
 
 
 def blocks(kind, count):
-    """Random blocks; the places of the f16 scales get finite numbers."""
+    """Random blocks with finite f16 scales."""
     size = gguf.GGML_QUANT_SIZES[kind][1]
     data = random.integers(0, 256, (count, size), dtype=np.uint8)
     scales = {
@@ -88,7 +88,7 @@ def quantised():
 
 
 def plain():
-    """One file per width, from values that rounding treats in every way."""
+    """One file per data type, with values that cover every rounding case."""
     values = torch.tensor(
         [
             0.0,

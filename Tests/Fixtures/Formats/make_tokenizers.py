@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Golden tokens: small tokenizers of every supported kind, trained here, and what they give.
+"""Golden tokens: trains a small tokenizer of every supported kind, and records its output.
 
 Made with tokenizers 0.23.3, gguf 0.19.0, transformers 5.23.0, sentencepiece 0.2.3.
-Run: python make_tokenizers.py [MODELS_DIR] (beside this file). With the folder of real GGUF models it
-also makes real-*-golden.json: ids of their tokenizers rebuilt in `tokenizers` from vocabulary and merges.
+Run: python make_tokenizers.py [MODELS_DIR] (beside this file). Given a folder of real GGUF models,
+it also writes real-*-golden.json: the ids from their tokenizers, rebuilt in `tokenizers` from the
+vocabulary and merges.
 """
 
 import json
@@ -103,7 +104,7 @@ def write(name, tokenizer):
 
 
 def cases(tokenizer, texts=TEXTS):
-    """Per text: plain ids (control tokens not parsed, nothing around), ids with control, both decodings."""
+    """For each text: its ids with special tokens off and on, and both decodings of the latter."""
     rows = []
     for text in texts:
         tokenizer.encode_special_tokens = True
@@ -168,7 +169,7 @@ def split(regex):
 
 
 def llama(name, vocabulary=700, legacy=True, split_words=False, gemma=""):
-    """Llama's form: legacy normalizers, or the newer Metaspace; or Gemma's, cut behind a text."""
+    """A Llama tokenizer (legacy normalizers or Metaspace), or Gemma's, split after `gemma`."""
     tokenizer = Tokenizer(models.BPE(unk_token="<unk>", fuse_unk=True, byte_fallback=True))
     if gemma:
         tokenizer.normalizer = normalizers.Replace(" ", "▁")
@@ -251,7 +252,7 @@ def sentencepiece_gguf():
         2 if model.is_unknown(i) else 3 if model.is_control(i) else 6 if model.is_byte(i) else 1
         for i in range(count)
     ]
-    types[0] = 3  # named as control, as the converter of Llama has it in added tokens
+    types[0] = 3  # a special token, as in the added tokens of Llama's converter
     writer = gguf.GGUFWriter(os.path.join(HERE, "sentencepiece.gguf"), "llama")
     writer.add_tokenizer_model("llama")
     writer.add_tokenizer_pre("default")
@@ -294,7 +295,7 @@ def sentencepiece_gguf():
 
 
 def classes():
-    """Per class the ranges of all scalars that are in it, as the regexes of `tokenizers` have them."""
+    """Writes the code point ranges of each character class in the regexes of `tokenizers`."""
     patterns = {"letter": r"\p{L}", "number": r"\p{N}", "space": r"\s"}
     result = {}
     for name, pattern in patterns.items():
@@ -302,7 +303,7 @@ def classes():
         ranges = []
         for start in range(0, 0x110000, 0x1000):
             scalars = [c for c in range(start, start + 0x1000) if not 0xD800 <= c < 0xE000]
-            # A full stop between all, so that every member stands alone.
+            # Separate the characters with periods, so that each match is one character.
             text = "." + ".".join(map(chr, scalars)) + "."
             for piece, _ in splitter.pre_tokenize_str(text):
                 if len(piece) == 1 and piece != ".":

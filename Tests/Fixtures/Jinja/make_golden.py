@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes golden.json beside itself: what jinja2, set up as in transformers, makes of some templates."""
+"""Writes golden.json: templates rendered by jinja2, configured as in transformers."""
 
 import json
 import pathlib

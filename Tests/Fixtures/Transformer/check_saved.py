@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""Opens folders that this project saved with transformers and compares the logits.
+"""Loads model folders saved by comd with transformers, and compares the logits.
 
 usage: python check_saved.py FOLDER LOGITS.safetensors TOKENS [IMAGE] [+ FOLDER ...]
        (TOKENS like 1,2,3)
 
-LOGITS is what `comd-dev parity logits --model FOLDER --tokens TOKENS [--image IMAGE]` wrote. The image
-token stands once among TOKENS. IMAGE is a picture, or a .safetensors with its `pixel_values` and, of
-tiles, `image_sizes`.
-Prints the largest difference relative to the largest logit; fails from 1e-4, and when a tensor of
-the folder is missing or left over.
+LOGITS is the output of `comd-dev parity logits --model FOLDER --tokens TOKENS [--image IMAGE]`.
+TOKENS contains the image token once. IMAGE is an image file, or a .safetensors file with its
+`pixel_values` and, for tiled images, `image_sizes`.
+
+Prints the maximum difference relative to the largest logit. Fails if it is 1e-4 or more, or if the
+folder has missing or unexpected tensors.
 """
 
 import os
@@ -40,7 +41,7 @@ def check(folder, logits_path, tokens, image=None):
     inputs = {}
     found = load_file(logits_path)["logits"]
     if config.model_type in kinds:
-        # How many positions tiles take depends on the picture.
+        # With tiles, the number of image tokens depends on the image.
         count = config.image_seq_length
         if config.model_type == "llava_next":
             count = len(found) - len(tokens) + 1

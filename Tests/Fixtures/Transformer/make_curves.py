@@ -5,12 +5,12 @@ usage: python make_curves.py FOLDER OUT.safetensors
 
 FOLDER is a model as make_golden.py writes it. Needs torch, transformers, safetensors.
 
-  tokens, masks (all)  the conversations one after the other; mask 1 where a token counts
-  lengths (samples)    of each
-  f32 (steps)          mean loss of a counted token before each of 50 AdamW steps; step s takes the
-                       samples 4s … 4s + 3, round and round; warm-up and cosine, clipped
+  tokens, masks (all)  the concatenated conversations; the mask is 1 for tokens in the loss
+  lengths (samples)    the length of each conversation
+  f32 (steps)          mean loss per unmasked token before each of 50 AdamW steps; step s takes the
+                       samples 4s … 4s + 3, cyclically; warm-up, cosine decay, clipping
   bf16 (steps)         the same with the linear layers in bf16 (autocast), weights and sums in f32
-The versions that made them are in the file's metadata.
+The file's metadata records the package versions.
 """
 
 import math

@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
-"""Tiny GGUF models with a vocabulary, and the logits that transformers computes with their weights.
+"""Tiny GGUF models with a vocabulary, and the logits that transformers computes from them.
 
 usage: python make_gguf.py      (needs torch, transformers, safetensors, gguf, numpy, xllamacpp)
 
-Writes gguf/{llama,llama3,qwen2,gemma3}.gguf, laid out as llama.cpp's converter does it: rows of q
-and k permuted for Llama, the divisors of its stretched angles as a tensor, 1 added to Gemma's norms,
-projections of the feed-forward network in Q8_0, all else in F32. Beside each NAME-golden.safetensors:
-  input_ids (T)      as f32: the tokens of TEXT, as llama.cpp cuts it too
-  logits (T, V)      by transformers, of the weights as they are stored
-  greedy (8)         as f32: how llama.cpp itself goes on without the end token, on the same weights
-                     all in F32
-The versions that made them are in each file's metadata.
+Writes gguf/{llama,llama3,qwen2,gemma3}.gguf in the layout of llama.cpp's converter: Llama's q and k
+rows are permuted, its RoPE scaling factors are a tensor, and 1 is added to Gemma's norm weights.
+MLP projections are Q8_0, and everything else is F32. Each has a NAME-golden.safetensors:
+  input_ids (T)      as f32: TEXT as tokenized by llama.cpp
+  logits (T, V)      from transformers, with the stored weights
+  greedy (8)         as f32: llama.cpp's continuation with EOS suppressed, on the same weights
+                     in F32
+Each file's metadata records the package versions.
 """
 
 import json
@@ -43,7 +43,7 @@ VERSIONS = {"generator": "make_gguf.py"} | {
 TEXT = "the cat<|sep|> that the hat"
 MERGES = ["t h", "a t", "th e", "\u0120 the", "c at", "h at", "\u0120 th", "\u0120th at"]
 SPECIAL_TOKENS = ["<|end|>", "<|sep|>"]
-# The alphabet of byte-level BPE, as far as it is needed, then what the merges make.
+# The part of the byte-level BPE alphabet that is needed, then the merged tokens.
 TOKENS = (
     SPECIAL_TOKENS
     + [chr(c) for c in range(ord("a"), ord("z") + 1)]
@@ -77,7 +77,7 @@ torch.set_num_threads(1)
 
 
 def permute(weights, heads):
-    """Halves of a head become neighbours, as llama.cpp rotates them."""
+    """Interleaves the two halves of each head, as llama.cpp's RoPE expects."""
     shape = weights.shape
     halves = weights.reshape(heads, 2, shape[0] // heads // 2, *shape[1:])
     return halves.swapaxes(1, 2).reshape(shape)
@@ -92,7 +92,7 @@ def gguf_name(name, names):
 
 
 def divisors(config):
-    """What Llama 3.1 divides the frequencies by: 1, the factor, or something between."""
+    """Llama 3.1's RoPE frequency divisors: 1, the scaling factor, or a value in between."""
     rope, pairs = config.rope_parameters, config.head_dim // 2
     low, high, factor = rope["low_freq_factor"], rope["high_freq_factor"], rope["factor"]
     values = []
@@ -162,7 +162,7 @@ def write(path, model, quantised):
 
 
 def by_llama_cpp(path, count):
-    """The tokens of TEXT as llama.cpp cuts it, and those with which it goes on."""
+    """Returns llama.cpp's tokenization of TEXT, and its greedy continuation."""
     params = xllamacpp.CommonParams()
     params.model.path = path
     params.n_ctx, params.n_parallel, params.n_gpu_layers = 128, 1, 0
@@ -279,7 +279,7 @@ golden(
     ),
     13,
 )
-# Seven layers: llama.cpp lets every sixth see everything.
+# Seven layers, because llama.cpp gives every sixth layer full attention.
 golden(
     "gemma3",
     Gemma3ForCausalLM(

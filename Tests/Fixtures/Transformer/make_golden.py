@@ -1,27 +1,27 @@
 #!/usr/bin/env python3
 """Golden values of small random models, computed by transformers in f32 on one thread.
 
-usage: python make_golden.py [CASE...]     (all when none is named; CASE/lora: its adapters alone)
+usage: python make_golden.py [CASE...]     (default: all; CASE/lora: only its LoRA values)
 
 Writes beside itself; needs torch, torchvision, transformers, safetensors, pillow, num2words.
 
 For each case a Hugging Face folder CASE/ (config.json, model.safetensors) and in it
 golden.safetensors:
   input_ids (T)      as f32; the image token repeated once per patch
-  mask (T)           1 where the token counts in the loss
-  pixel_values       (images, 3, H, W), for models that see; (images, tiles, 3, H, W) for LLaVA-NeXT,
-                     zeros where a picture has fewer tiles than another
-  image_sizes        (images, 2) as f32, for LLaVA-NeXT: height and width before tiles were cut
+  mask (T)           1 for tokens in the loss
+  pixel_values       (images, 3, H, W), for VLMs; (images, tiles, 3, H, W) for LLaVA-NeXT,
+                     zero-padded to the largest number of tiles
+  image_sizes        (images, 2) as f32, for LLaVA-NeXT: height and width before tiling
   logits (T, V)      loss ()
   gradient/NAME      of the mean loss, for every parameter that has one, named as in the file
-  curve (steps)      mean loss before each of 20 AdamW steps with warm-up and cosine, clipped
+  curve (steps)      mean loss before each of 20 AdamW steps (warm-up, cosine decay, clipping)
   rates (steps)      their learning rates
   after/NAME         parameters after those steps, of the tensors listed in AFTER
-Some have lora.safetensors, too, of the same model and sample with low-rank adapters written out here
-in plain torch, its own weights frozen but the projector's:
+Some cases also have lora.safetensors: the same model and sample with LoRA, implemented here in
+plain torch. The base weights are frozen, except for the projector:
   NAME               the adapters, lora_A (rank, in) and lora_B (out, rank), as peft names them
   logits, loss, gradient/NAME, curve, rates, after/NAME, as above, of adapters and projector
-The versions that made them are in each file's metadata.
+Each file's metadata records the package versions.
 """
 
 import math
@@ -76,14 +76,14 @@ torch.use_deterministic_algorithms(True)
 
 
 def randomise(model, seed):
-    """Every parameter random and far from its initial zeros and ones, so that each one matters."""
+    """Randomizes all parameters, including norms and biases, so that each affects the output."""
     generator = torch.Generator().manual_seed(seed)
     for name, p in sorted(model.named_parameters()):
         noise = torch.randn(p.shape, generator=generator)
         scale_like = p.ndim == 1 and ("norm" in name or "lambda" in name) and "bias" not in name
         with torch.no_grad():
             if scale_like:
-                # Gemma keeps the distance from 1.
+                # Gemma stores norm weights as offsets from 1.
                 p.copy_(
                     (0 if "gemma" in model.config.model_type and "vision_tower" not in name else 1)
                     + 0.2 * noise
@@ -187,7 +187,7 @@ class LoRALinear(torch.nn.Module):
         self.lora_A = torch.nn.Parameter(
             (2 * torch.rand((rank, inputs), generator=generator) - 1) / inputs**0.5
         )
-        # Not 0, as a training begins, or A would have no gradient.
+        # Not the usual zero initialization, or A would have no gradient.
         self.lora_B = torch.nn.Parameter(0.3 * torch.randn((outputs, rank), generator=generator))
 
     def forward(self, x):
@@ -328,8 +328,8 @@ inputs, mask = text_inputs(4, 59, 12, [16, 16])
 inputs["pixel_values"] = torch.randn((2, 3, 24, 24), generator=torch.Generator().manual_seed(4))
 golden("llava-dinov2", randomise(model, 4), inputs, mask, [""])
 
-# A projector of one layer, the way a folder can hold it that transformers opens: no activation, and
-# a second layer that does nothing. The tower has no mask token, as every tower that is saved here.
+# A linear projector in a form that transformers can load: no activation, and an identity as the
+# second layer. Like every tower that comd saves, this one has no mask token.
 model = LlavaForConditionalGeneration(
     LlavaConfig(
         vision_config=Dinov2Config(**{**dino.to_dict(), "use_mask_token": False}),
@@ -349,7 +349,7 @@ second.weight.copy_(torch.eye(36))
 second.bias.zero_()
 golden("llava-linear", model, inputs, mask, ["linear_1", "language_model"])
 
-# Biases wherever Llama can have them, and a separate output.
+# Llama with all optional biases and an untied output layer.
 inputs, mask = text_inputs(7, 61, 21)
 biased = {
     **llama,
@@ -360,7 +360,7 @@ biased = {
 }
 golden("llama-bias", randomise(LlamaForCausalLM(LlamaConfig(**biased)), 7), inputs, mask, [""])
 
-# The class token among the features, and those of the last layer but one of DINOv2.
+# Features from DINOv2's penultimate layer, including the class token.
 model = LlavaForConditionalGeneration(
     LlavaConfig(
         vision_config=dino,
@@ -381,7 +381,7 @@ golden(
     ["multi_modal_projector", "language_model", "lm_head"],
 )
 
-# Angles stretched as Llama 3.1 does it: of the eight pairs of a head some are kept, some blended,
+# Llama 3.1 RoPE scaling: of a head's eight frequencies, some are unchanged, some interpolated, and
 # some divided by the factor.
 inputs, mask = text_inputs(9, 53, 26)
 stretched = dict(
@@ -406,7 +406,7 @@ stretched = dict(
 )
 golden("llama3", randomise(LlamaForCausalLM(LlamaConfig(**stretched)), 9), inputs, mask, [""])
 
-# A window in all layers, much shorter than the text.
+# A sliding window in all layers, much shorter than the sequence.
 inputs, mask = text_inputs(10, 53, 27)
 windowed = dict(
     vocab_size=53,
@@ -430,7 +430,7 @@ golden(
     [""],
 )
 
-# A window behind the first layer only, and positions divided by a factor.
+# A sliding window in all layers after the first, and linear RoPE scaling.
 inputs, mask = text_inputs(11, 53, 25)
 golden(
     "qwen2-window",
@@ -452,7 +452,7 @@ golden(
     [""],
 )
 
-# Layers with and without a window, each kind with angles of its own.
+# Sliding-window and full-attention layers, each with their own RoPE parameters.
 inputs, mask = text_inputs(12, 53, 24)
 golden(
     "gemma3",
@@ -483,8 +483,8 @@ golden(
     [""],
 )
 
-# SigLIP's tower, which has no class token, so that all of its rows are patches; with its pooling
-# head, which no language model reads.
+# A SigLIP tower. It has no class token, so all positions are patches, and its pooling head is
+# unused.
 siglip = SiglipVisionConfig(
     hidden_size=21,
     intermediate_size=29,
@@ -507,8 +507,8 @@ inputs, mask = text_inputs(13, 59, 12, [16, 16])
 inputs["pixel_values"] = torch.randn((2, 3, 20, 20), generator=torch.Generator().manual_seed(13))
 golden("llava-siglip", randomise(model, 13), inputs, mask, [""])
 
-# Any resolution: a wide picture in three tiles and a tall one in two, each behind the whole picture;
-# both have lines or columns that only padding fills.
+# AnyRes: a wide image in three tiles and a tall one in two, each after the downscaled full image.
+# Both have rows or columns that are only padding.
 model = LlavaNextForConditionalGeneration(
     LlavaNextConfig(
         vision_config=clip,
@@ -534,13 +534,13 @@ golden(
     ["multi_modal_projector", "language_model", "lm_head", "image_newline"],
 )
 
-# Adapters: everywhere, beside biases and a projector or none, and at some layers only.
+# LoRA: on all projections, with a projector or with biases, and on only some projections.
 ALL = ["q_proj", "k_proj", "v_proj", "o_proj", "gate_proj", "up_proj", "down_proj"]
 lora("llava-clip", 21, rank=3, alpha=5.0, targets=ALL)
 lora("llama-bias", 22, rank=5, alpha=4.0, targets=ALL)
 lora("gemma3", 23, rank=2, alpha=3.0, targets=["q_proj", "v_proj", "down_proj"])
 
-# Models whose inputs are made by their own processors: a dialogue about two pictures.
+# Models whose inputs come from their own processors: a conversation about two images.
 for seed, (case, make) in enumerate(processors.CASES.items(), 31):
     model, processor = make()
     inputs = processors.encode(processor, **processors.SAMPLE)
@@ -552,7 +552,7 @@ for seed, (case, make) in enumerate(processors.CASES.items(), 31):
         case, seed, rank=2, alpha=3.0, targets=["q_proj", "v_proj", "down_proj"], more_inputs=inputs
     )
 
-# The position table of DINOv2 at other sizes: bicubic as torch does it, and its gradient.
+# DINOv2's position embeddings at other sizes: torch's bicubic interpolation, and its gradient.
 generator = torch.Generator().manual_seed(5)
 table = torch.randn((1, 1 + 25, 3), generator=generator, requires_grad=True)
 tensors = {"table": table.detach()[0].clone()}

@@ -3,10 +3,10 @@
 
 usage: python make_smollm2.py MODELS_DIR      (needs gguf, numpy, xllamacpp)
 
-llama.cpp rounds activations to 8 bits before it multiplies them with quantised weights; that is
-not what the weights say. So the GGUF is first dequantised to F32, and llama.cpp runs on that, with
-an F32 cache: then both sides compute the same function. For the record the file also holds what
-llama.cpp answers on the quantised file itself.
+llama.cpp quantizes activations to 8 bits before a matmul with quantized weights, which changes the
+result. The GGUF file is therefore dequantized to F32 first, and llama.cpp runs on that with an F32
+KV cache, so that both sides compute the same function. For reference, the golden file also holds
+llama.cpp's output on the quantized file.
 """
 
 import json
@@ -95,7 +95,7 @@ def tokens(answer):
 
 
 def margin(answer):
-    """How near the nearest tie was: the least gap between the two likeliest tokens."""
+    """The smallest gap between the top two logprobs at any step."""
     tops = [step["top_logprobs"] for step in steps(answer)]
     return round(min(top[0]["logprob"] - top[1]["logprob"] for top in tops), 5)
 

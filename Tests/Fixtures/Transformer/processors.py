@@ -1,8 +1,9 @@
 """Small vision-language models with their processors, for make_golden.py.
 
-Besides the golden values, each folder gets a tokenizer, a chat template that writes dialogues as the
-family's own does, the pictures of the golden sample, and dialogues.json: token ids by
-`apply_chat_template`, and for pictures of odd sizes the number of their values and the sum of squares.
+Besides the golden values, each folder gets a tokenizer, a chat template equivalent to the model
+family's, the golden sample's images, and dialogues.json. That file holds token ids from
+`apply_chat_template` and, for images of unusual sizes, the count and sum of squares of their pixel
+values.
 """
 
 import json
@@ -17,13 +18,13 @@ SIZES = [(1, 1), (7, 5), (40, 40), (23, 61), (200, 90), (3, 500), (333, 2), (18,
 
 
 def pattern_image(height, width):
-    """A pattern that the tests can make, too."""
+    """A pattern that the Swift tests can reproduce."""
     index = numpy.arange(3 * height * width, dtype=numpy.int64)
     return Image.fromarray((index * index // 7 % 251).astype("uint8").reshape(height, width, 3))
 
 
 def tokenizer(specials, adds_begin=False, **roles):
-    """Letters; several line ends are one token, as in real vocabularies."""
+    """One token per letter. Consecutive newlines merge, as in real vocabularies."""
     merges = [("Ċ", "Ċ"), ("ĊĊ", "Ċ"), ("Ġ", "A"), ("e", "r")]
     words = (
         specials
@@ -102,7 +103,8 @@ TOWER = dict(
     patch_size=4,
 )
 QWEN_WORDS = (
-    r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+"
+    r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}"
+    r"| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+"
     r"|\s+(?!\S)|\s+"
 )
 CHATML = ["<|im_start|>", "<|im_end|>"]
@@ -110,7 +112,7 @@ CHATML = ["<|im_start|>", "<|im_end|>"]
 
 def qwen3():
     words = tokenizer([*CHATML, "<think>", "</think>"])
-    # Qwen's rule keeps the line ends before an answer together; GPT-2's would split them.
+    # Qwen's regex keeps the newlines before an answer together; GPT-2's would split them.
     words.backend_tokenizer.pre_tokenizer = pre_tokenizers.Sequence(
         [
             pre_tokenizers.Split(Regex(QWEN_WORDS), "isolated"),
@@ -136,7 +138,8 @@ def smolvlm():
         ]
     )
     template = (
-        "{{ bos_token }}{% for m in messages %}{{ m.role | capitalize }}:{{ ' ' if m.content[0].type != 'image' }}"
+        "{{ bos_token }}{% for m in messages %}{{ m.role | capitalize }}:"
+        "{{ ' ' if m.content[0].type != 'image' }}"
         + content("<image>")
         + "{{ eos_token }}\n{% endfor %}{{ 'Assistant:' if add_generation_prompt }}"
     )
@@ -261,7 +264,7 @@ SAMPLE = dict(
 
 
 def encode(processor, system, texts, pictures, last):
-    """The model's inputs. Pictures come before the first text, or `last`."""
+    """The model's inputs. Images precede the first text, or follow it if `last` is set."""
     messages = [
         {"role": ["user", "assistant"][index % 2], "content": [{"type": "text", "text": text}]}
         for index, text in enumerate(texts)
