@@ -31,7 +31,7 @@ PLURALS = {
     "knife": "knives",
     "mouse": "mice",
 }
-# The fraction of photographs for evaluation, and the fraction of the rest with initial instructions.
+# The fraction of photographs for evaluation, and of the rest that get initial instructions.
 EVALUATION_FRACTION, INSTRUCTION_FRACTION = 0.15, 0.25
 QUESTIONS_PER_IMAGE = 6
 THERE, COUNT, PLACE, LARGEST = "is there", "how many", "where is", "what is"
