@@ -51,7 +51,7 @@ def make_models(comd, work):
             subprocess.run(
                 [comd, "model", *command, f"--out={folder}"], check=True, stdout=sys.stderr
             )
-        return {"path": str(folder), "conversation": "chatml"}
+        return {"path": str(folder), "chat_template": "chatml"}
 
     if work == "text":
         teacher = pathlib.Path(os.environ.get("COMD_MODELS_DIR", TOP / "models"), TEACHER).resolve()
@@ -96,9 +96,13 @@ def write_settings(chosen, folder):
                     "dashboard": "none",
                 },
                 "models": models,
-                "data": {"instructions": "questions.json", "images": str(data), "held_out": 0},
+                "data": {
+                    "instructions": "questions.json",
+                    "images": str(data),
+                    "validation_size": 0,
+                },
                 "method": {"iterations": 2},
-                "tokens_max": {"answer": 128, "instruction": 64},
+                "max_new_tokens": {"answer": 128, "instruction": 64},
                 "verify": 0,
             }
         )

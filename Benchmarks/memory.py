@@ -43,14 +43,14 @@ def measured(comd, model, finetune, workers, folder):
                     "dashboard": "none",
                 },
                 "models": {
-                    role: {"path": model, "conversation": "chatml"}
+                    role: {"path": model, "chat_template": "chatml"}
                     for role in ("teacher", "student")
                 },
                 "data": {"instructions": "questions.json", "images": "."},
                 "prompts": ".",
                 "method": {"iterations": 1, "scores": "agreement"},
-                "tokens_max": {"answer": 2, "instruction": 2},
-                "tune": {"epochs": 2} | finetune,
+                "max_new_tokens": {"answer": 2, "instruction": 2},
+                "finetune": {"num_train_epochs": 2} | finetune,
             }
         )
     )
@@ -84,7 +84,7 @@ def main(model, comd=TOP / ".build/release/comd"):
     print("| trained | workers | estimate, MiB | measured | |\n|---|---:|---:|---:|---:|")
     info = json.loads(
         subprocess.check_output(
-            [comd, "model", "info", model, "--batch=8", "--context=256", "--json"]
+            [comd, "model", "info", model, "--batch-size=8", "--max-model-len=256", "--json"]
         )
     )
     decode = [
@@ -103,14 +103,14 @@ def main(model, comd=TOP / ".build/release/comd"):
             info["generation"]["total_bytes"],
             peak([*decode, "--runs=1"], pathlib.Path(folder)),
         )
-    for trained, finetune in {"all": {}, "lora": {"lora": {"rank": 16}}}.items():
+    for trained, finetune in {"all": {}, "lora": {"lora": {"r": 16}}}.items():
         command = [
             comd,
             "model",
             "info",
             model,
             f"--train={trained}",
-            f"--rows={SAMPLE_TOKENS}",
+            f"--train-tokens={SAMPLE_TOKENS}",
             "--json",
         ]
         info = json.loads(subprocess.check_output(command))
@@ -148,8 +148,8 @@ def measured_vlm(comd, model, image, finetune, folder):
                 "prompts": ".",
                 "verify": 0,
                 "method": {"iterations": 1, "scores": "agreement"},
-                "tokens_max": {"answer": 4, "instruction": 2},
-                "tune": {"epochs": 1000} | finetune,
+                "max_new_tokens": {"answer": 4, "instruction": 2},
+                "finetune": {"num_train_epochs": 1000} | finetune,
             }
         )
     )
@@ -179,7 +179,7 @@ def main_vlm(image, trained, model, comd=TOP / ".build/release/comd"):
         )
 
     tokens = forecast()["image_tokens"] + SAMPLE_TOKENS
-    info = forecast(f"--rows={tokens}", f"--context={tokens}")
+    info = forecast(f"--train-tokens={tokens}", f"--max-model-len={tokens}")
     prefill = [
         f"{comd}-dev",
         "bench",
@@ -190,7 +190,7 @@ def main_vlm(image, trained, model, comd=TOP / ".build/release/comd"):
         "--runs=1",
     ]
     with tempfile.TemporaryDirectory() as folder:
-        folder, finetune = pathlib.Path(folder), {"lora": {"rank": 16}} if trained == "lora" else {}
+        folder, finetune = pathlib.Path(folder), {"lora": {"r": 16}} if trained == "lora" else {}
         # One image does not fill the feature cache.
         estimated = info["generation"]["total_bytes"] - info["generation"]["feature_bytes"]
         show("nothing: 1 request", 1, estimated, peak(prefill, folder))

@@ -168,7 +168,7 @@ def convert_models(places):
             ids = json.loads(
                 start([places.comd + "-dev", "parity", "tokens", *prompt, "--text", TEXT], 1)
             )
-            prompt += ["--raw", "--max-tokens", "24", "--prompt", TEXT]
+            prompt += ["--raw", "--max-new-tokens", "24", "--prompt", TEXT]
             ours = json.loads(start([places.comd, "generate", *prompt], 1))["tokens"]
             check = ["--check", ",".join(map(str, ids["tokens"])), "--generate", "24"]
             check += ["--model", unchecked, "--precision", "float32"]

@@ -91,15 +91,15 @@ class Training(launcher.Run):
             data = self.folder / "conversations.json"
             data.write_text(json.dumps(records))
             datasets = f"instructions: {data}\n  images: {self.folder}\n  conversations: {data}"
-            models = f"path: {model}, conversation: chatml"
+            models = f"path: {model}, chat_template: chatml"
         else:
             data = TOP / "runs/shapes-data"
             datasets = (
-                f"instructions: {data}/instructions.json\n  instructions_limit: 8\n"
+                f"instructions: {data}/instructions.json\n  max_instructions: 8\n"
                 f"  images: {data}/images\n  captions: {data}/captions.json\n"
-                f"  captions_limit: 320"
+                f"  max_captions: 320"
             )
-            models = f"path: {TOP}/Models/shapes/student, conversation: plain"
+            models = f"path: {TOP}/Models/shapes/student, chat_template: plain"
         self.config.write_text(f"""
 run: training
 coordinator: {{ control: "tcp://127.0.0.1:{control}", bulk: "tcp://127.0.0.1:{bulk}",
@@ -192,7 +192,12 @@ pretrain: {{ {recipe} }}
 
 
 SHAPES_RECIPE = dict(
-    batch=16, learning_rate="2e-3", epochs=10, virtual_ranks=8, checkpoint_every=20, trainable="all"
+    batch_size=16,
+    learning_rate="2e-3",
+    num_train_epochs=10,
+    virtual_ranks=8,
+    save_steps=20,
+    trainable="all",
 )
 
 
@@ -255,7 +260,7 @@ def curves(options, folder):
     records = conversations(160)
     found, rollbacks = {}, {}
     for workers in (1, 2, 3):
-        with Training(options, f"{folder}/{workers}", recipe(4, 200, 160, checkpoint_every=20),
+        with Training(options, f"{folder}/{workers}", recipe(4, 200, 160, save_steps=20),
                       options.model, records).begin(workers) as training:  # fmt: skip
             for at in (50, 110, 165):
                 training.wait(at)
@@ -288,12 +293,12 @@ def recipe(batch, steps, samples, **more):
     epochs = -(-steps * batch // samples)
     return (
         dict(
-            batch=batch,
+            batch_size=batch,
             virtual_ranks=batch,
             learning_rate="2e-5",
-            epochs=epochs,
+            num_train_epochs=epochs,
             trainable="all",
-            checkpoint_every=NEVER,
+            save_steps=NEVER,
         )
         | more
     )
@@ -339,7 +344,7 @@ def checkpoint(options, folder):
     for turn in range(options.rounds):
         for interval in taken:
             with Training(options, f"{folder}/{turn}-{interval}",
-                          recipe(8, count + 8, 64, checkpoint_every=interval), options.model,
+                          recipe(8, count + 8, 64, save_steps=interval), options.model,
                           records).begin(2) as training:  # fmt: skip
                 training.wait(count + 4)
                 # Span two checkpoint intervals, to include all of a checkpoint's delayed work.

@@ -237,12 +237,12 @@ class Cluster(launcher.Run):
         replacements = {
             # Each training run has about 20 steps. It must contain checkpoints, but far enough
             # apart that a fault can lose work.
-            "checkpoint_every: 50": "checkpoint_every: 7",
+            "save_steps: 50": "save_steps: 7",
             "iterations: 3": "iterations: 2",
-            "epochs: 1": "epochs: 3",
-            "epochs: 4": "epochs: 2",
+            "num_train_epochs: 1": "num_train_epochs: 3",
+            "num_train_epochs: 4": "num_train_epochs: 2",
             # Projector pretraining keeps f32 gradients, so both types are covered.
-            "tune: {": "tune: { gradient_dtype: bf16,",
+            "finetune: {": "finetune: { gradient_dtype: bf16,",
         }
         self.config.write_text(launcher.shapes_config(data, ALL_INTERFACES, replacements))
         self.init(workers, self.network.address(0))

@@ -62,13 +62,13 @@ run: damage
 coordinator: {{ control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }}
 prompts: prompts
 method: {{ iterations: 1, seed: 1, judge_attempts: 1 }}
-tokens_max: {{ answer: 12, judge: 8, instruction: 24 }}
-pretrain: {{ batch: 4, learning_rate: 2e-3, virtual_ranks: 2 }}
-tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 2 }}
+max_new_tokens: {{ answer: 12, judge: 8, instruction: 24 }}
+pretrain: {{ batch_size: 4, learning_rate: 2e-3, virtual_ranks: 2 }}
+finetune: {{ batch_size: 4, learning_rate: 5e-4, virtual_ranks: 2 }}
 evaluate: [ {{ name: exact-match, path: data/evaluation.jsonl }} ]
 data: {{ instructions: data/instructions.json, images: data/images, {key}: data/{file} }}
-models: {{ teacher: {{ path: teacher, conversation: plain }},
-          student: {{ path: student, conversation: plain }} }}
+models: {{ teacher: {{ path: teacher, chat_template: plain }},
+          student: {{ path: student, chat_template: plain }} }}
 """
 
 

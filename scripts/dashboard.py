@@ -116,6 +116,7 @@ def figures(site):
         after = site.ask("/status.json")
         check("the dashboard shows the run", before["run"] in text, before["run"])
         phases = {before["phase"], after["phase"]}
+        phases = {re.sub("^tuning", "fine-tuning", phase) for phase in phases}
         check("the dashboard shows the phase", any(phase in text for phase in phases), phases)
         if before["phase"] != after["phase"]:
             return print("       skipping the counts: the phase changed")

@@ -26,7 +26,11 @@ def running(comd):
     ):
         data = run.folder / "data"
         launcher.sample_shapes(comd, data, count=600, questions=6, captions=600, evaluation=6)
-        run.config.write_text(launcher.shapes_config(data, COORDINATOR, {"epochs: 4": "epochs: 1"}))
+        run.config.write_text(
+            launcher.shapes_config(
+                data, COORDINATOR, {"num_train_epochs: 4": "num_train_epochs: 1"}
+            )
+        )
         run.start_local(3)
         yield run
 

@@ -39,15 +39,15 @@ INSTRUCTIONS = [
 SHORT = """
 coordinator: {{ dashboard: none }}
 method: {{ iterations: 1, seed: 1, scores: {scores} }}
-tokens_max: {{ answer: 24, judge: 8, instruction: 24 }}
+max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
 """
 ENDPOINT = """
 run: endpoint
 models:
   teacher: {{ endpoint: "http://127.0.0.1:{port}/v1", model: teacher }}
-  student: {{ path: ../../models/student, conversation: chatml }}
+  student: {{ path: ../../models/student, chat_template: chatml }}
 data: {{ instructions: ../../data/instructions.json, images: ../../data/images }}
-tune: {{ batch: 16, learning_rate: 2e-5 }}
+finetune: {{ batch_size: 16, learning_rate: 2e-5 }}
 """
 
 
@@ -65,7 +65,7 @@ def begin(run, options, settings, scores="preference"):
     }
     for place, here in places.items():
         settings = settings.replace(f"../../{place}", str(here))
-    settings = re.sub(r"batch: \d+", "batch: 2, virtual_ranks: 2", settings)
+    settings = re.sub(r"batch_size: \d+", "batch_size: 2, virtual_ranks: 2", settings)
     run.config.write_text(settings + SHORT.format(scores=scores))
     run.start_local(1, cwd=TOP)
 

@@ -41,19 +41,19 @@ coordinator:
   bulk: "tcp://127.0.0.1:{}"
   dashboard: "127.0.0.1:{}"
 models:
-  teacher: {{ path: {models}/teacher, conversation: plain }}
-  student: {{ path: {models}/student, conversation: plain }}
+  teacher: {{ path: {models}/teacher, chat_template: plain }}
+  student: {{ path: {models}/student, chat_template: plain }}
 data: {{ instructions: data/instructions.json, images: data/images, captions: data/captions.json }}
 prompts: {prompts}
 method: {{ iterations: 1, seed: 1, judge_attempts: 1 }}
-tokens_max: {{ answer: 24, judge: 8, instruction: 24 }}
+max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
 pretrain:
-  batch: 4
+  batch_size: 4
   learning_rate: 2e-3
   virtual_ranks: 4
-  epochs: {epochs}
-  checkpoint_every: 50
-tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 4, checkpoint_every: 50 }}
+  num_train_epochs: {epochs}
+  save_steps: 50
+finetune: {{ batch_size: 4, learning_rate: 5e-4, virtual_ranks: 4, save_steps: 50 }}
 """
 # What an attacker sends before it stalls: part of a ZeroMQ greeting or HTTP request, or garbage.
 PARTIAL_MESSAGES = [
@@ -168,7 +168,7 @@ def messages(run, dashboard_port, options):
 
 def connections(run, dashboard_port, options):
     """Opens thousands of unauthenticated connections to every port."""
-    serve = ["serve", TOP / "Models/shapes/student", "--port", 0, "--conversation", "plain"]
+    serve = ["serve", TOP / "Models/shapes/student", "--port", 0, "--chat-template", "plain"]
     run.start("serve", run.comd, *serve, prefix=limited(OPEN_FILES_MAX))
     run.wait_for_log("coordinator", "w2#")
     run.wait_for_log("serve", "http://")

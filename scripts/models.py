@@ -193,7 +193,7 @@ def compare(comd, llama, folder, image, work):
         folder,
         "--prompt",
         PROMPT,
-        "--max-tokens",
+        "--max-new-tokens",
         TOKENS,
         "--json",
     ]
@@ -203,7 +203,7 @@ def compare(comd, llama, folder, image, work):
     logits = model(**inputs).logits[0]
     torch.nn.functional.cross_entropy(logits[-7:-1], ids[-6:]).backward()
     found = load_file(work / "own")
-    output(comd, "convert", folder, "--out", work / "saved")
+    output(comd, "model", "convert", folder, "--out", work / "saved")
     again, inputs_again = load(work / "saved", image)
     deviations = [
         deviation(load_file(work / "logits")["logits"], logits),
@@ -214,7 +214,7 @@ def compare(comd, llama, folder, image, work):
         ),
         deviation(again.requires_grad_(False)(**inputs_again).logits[0], logits),
     ]
-    output(comd, "model", "export", folder, "--gguf", "--out", work / "gguf")
+    output(comd, "model", "convert", folder, "--gguf", "--out", work / "gguf")
     cells = [f"{value:.0e}" if value else "0" for value in deviations] + [
         agreement(own["tokens"], written)
     ]

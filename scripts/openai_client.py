@@ -63,7 +63,7 @@ def main():
                         "1", "--evaluation", "1", "--out", folder], check=True)  # fmt: skip
         image = next(pathlib.Path(folder, "images").iterdir()).read_bytes()
     server = subprocess.Popen(
-        [comd, "serve", TOP / "Models/shapes/teacher", "--port", "0", "--conversation", "plain"],
+        [comd, "serve", TOP / "Models/shapes/teacher", "--port", "0", "--chat-template", "plain"],
         stderr=subprocess.PIPE,
         text=True,
     )

@@ -32,9 +32,9 @@ def settings(data, is_long):
     """The config of a small run on the Shapes dataset in `data`."""
     replacements = {
         "iterations: 3": "iterations: 1",
-        "epochs: 1": f"epochs: {20 if is_long else 1}",
-        "epochs: 4": "epochs: 1",
-        "checkpoint_every: 50": "checkpoint_every: 5",
+        "num_train_epochs: 1": f"num_train_epochs: {20 if is_long else 1}",
+        "num_train_epochs: 4": "num_train_epochs: 1",
+        "save_steps: 50": "save_steps: 5",
     }
     return launcher.shapes_config(data, replacements=replacements)
 

@@ -6,12 +6,12 @@ cd "$(dirname "$0")/.."
 export ASAN_OPTIONS=detect_leaks=0
 common=(-c release -Xswiftc -enable-testing --disable-xctest)
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address \
-  --filter '^(Kernels|Formats|Transformer|Protocol|Transport|HTTP|Journal)Tests'
+  --filter '^(Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal)Tests'
 # THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift. The race
 # reported on Swift's shared empty array is benign: the same value is written again.
 mkdir -p .build-thread
 echo 'race:_swiftEmptyArrayStorage' >.build-thread/suppressions
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
 swift test "${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread \
-  --filter '^(Kernels|Transformer|Transport|Store|Coordinator|Worker)Tests' \
-  --filter '^(Hashing|Formats|Preflight|HTTP|Endpoints|ChatServer|Dashboard)Tests'
+  --filter '^(Kernels|Transformer|Transport|Store|CoordinatorRuntime|WorkerRuntime)Tests' \
+  --filter '^(BlobStore|Formats|PromptEncoding|HTTP|Endpoints|ChatServer|Dashboard)Tests'

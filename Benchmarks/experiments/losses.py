@@ -191,7 +191,7 @@ def batch_loss(name, student, answers, own, fixed):
 
 def train(name, student, teacher, answers, finetune, epochs):
     samples = by_image(answers)
-    steps = epochs * math.ceil(len(samples) / finetune["batch"])
+    steps = epochs * math.ceil(len(samples) / finetune["batch_size"])
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
     optimizer = torch.optim.AdamW(weights, finetune["learning_rate"], weight_decay=0, fused=True)
     schedule = transformers.get_cosine_schedule_with_warmup(
@@ -206,7 +206,7 @@ def train(name, student, teacher, answers, finetune, epochs):
             own = student.differing(answers)
             fixed = student.all_logits([*own, *own.values()])
         random.shuffle(samples)
-        for batch in batches(samples, finetune["batch"]):
+        for batch in batches(samples, finetune["batch_size"]):
             batch_loss(name, student, concatenated(batch), own, fixed).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
             optimizer.step()
@@ -259,7 +259,7 @@ def main():
             continue
         transformers.set_seed(seed)
         student, began = Model(chosen.trial / "run/students/0"), time.process_time()
-        train(name, student, teacher, answers, settings["tune"], chosen.epochs)
+        train(name, student, teacher, answers, settings["finetune"], chosen.epochs)
         line |= {
             "minutes": round((time.process_time() - began) / 60, 1),
             "accuracy": accuracy(student, expected),

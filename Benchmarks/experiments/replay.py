@@ -70,7 +70,7 @@ def train(way, student, iterations, finetune, epochs):
     weights = [weight for weight in student.llava.parameters() if weight.requires_grad]
     so_far = [losses.concatenated(iterations[:number]) for number in range(len(iterations) + 1)]
     steps = [
-        epochs * math.ceil(len(losses.by_image(answers)) / finetune["batch"])
+        epochs * math.ceil(len(losses.by_image(answers)) / finetune["batch_size"])
         for answers in so_far[1:]
     ]
     for earlier, new, count in zip(so_far, iterations, steps, strict=False):
@@ -84,7 +84,7 @@ def train(way, student, iterations, finetune, epochs):
             )
         samples, batches = losses.by_image(replayed(way, student, earlier) + new), []
         while len(batches) < count:
-            batches += losses.batches(random.sample(samples, len(samples)), finetune["batch"])
+            batches += losses.batches(random.sample(samples, len(samples)), finetune["batch_size"])
         for batch in batches[:count]:
             losses.batch_loss("text", student, losses.concatenated(batch), {}, {}).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
@@ -118,7 +118,7 @@ def main():
         transformers.set_seed(seed)
         student, began = losses.Model(chosen.trial / "run/students/0"), time.process_time()
         student.features = features
-        line["steps"] = train(way, student, iterations, settings["tune"], chosen.epochs)
+        line["steps"] = train(way, student, iterations, settings["finetune"], chosen.epochs)
         line |= {
             "minutes": round((time.process_time() - began) / 60, 1),
             "accuracy": losses.accuracy(student, expected),

@@ -41,7 +41,7 @@ import machine  # noqa: E402
 # The options of `comd shapes sample`; `evaluation` is the number of questions of each kind.
 SIZE = {"count": 1050, "questions": 6, "captions": 4200, "evaluation": 120}
 # The config of Examples/shapes/cluster.yaml; `places` adds the paths.
-TRAINING = {"batch": 16, "virtual_ranks": 8, "checkpoint_every": 50}
+TRAINING = {"batch_size": 16, "virtual_ranks": 8, "save_steps": 50}
 SHAPES = {
     "run": "shapes",
     "coordinator": {
@@ -49,13 +49,13 @@ SHAPES = {
         "bulk": "tcp://127.0.0.1:0",
         "dashboard": "none",
     },
-    "models": {"teacher": {"conversation": "plain"}, "student": {"conversation": "plain"}},
+    "models": {"teacher": {"chat_template": "plain"}, "student": {"chat_template": "plain"}},
     # No validation set: the evaluation set measures each iteration.
-    "data": {"held_out": 0},
-    "method": {"iterations": 3, "new_questions": 12600},
-    "tokens_max": {"answer": 72, "judge": 8, "instruction": 32},
-    "pretrain": TRAINING | {"learning_rate": 2e-3, "epochs": 1},
-    "tune": TRAINING | {"learning_rate": 1e-3, "epochs": 4},
+    "data": {"validation_size": 0},
+    "method": {"iterations": 3, "min_new_instructions": 12600},
+    "max_new_tokens": {"answer": 72, "judge": 8, "instruction": 32},
+    "pretrain": TRAINING | {"learning_rate": 2e-3, "num_train_epochs": 1},
+    "finetune": TRAINING | {"learning_rate": 1e-3, "num_train_epochs": 4},
 }
 # The config of Examples/photographs.yaml.
 PHOTOGRAPHS = {
@@ -63,43 +63,79 @@ PHOTOGRAPHS = {
     "coordinator": SHAPES["coordinator"],
     "models": {
         "teacher": {"endpoint": "http://127.0.0.1:8123/v1", "model": "specialist"},
-        "student": {"conversation": "chatml"},
+        "student": {"chat_template": "chatml"},
     },
-    "data": {"held_out": 0},
-    "method": {"iterations": 3, "new_questions": 5000, "scores": "agreement", "rouge_l_max": 1},
-    "tokens_max": {"answer": 8, "instruction": 32},
+    "data": {"validation_size": 0},
+    "method": {
+        "iterations": 3,
+        "min_new_instructions": 5000,
+        "scores": "agreement",
+        "max_rouge_l": 1,
+    },
+    "max_new_tokens": {"answer": 8, "instruction": 32},
     "pretrain": {
-        "batch": 16,
+        "batch_size": 16,
         "learning_rate": 1e-3,
         "virtual_ranks": 2,
         "trainable": "projector-and-language",
     },
-    "tune": {"batch": 16, "learning_rate": 1e-3, "epochs": 3, "virtual_ranks": 2},
+    "finetune": {
+        "batch_size": 16,
+        "learning_rate": 1e-3,
+        "num_train_epochs": 3,
+        "virtual_ranks": 2,
+    },
 }
 # Examples/real-text.yaml with a larger student, reduced to about an hour on one core.
 TEXT = {
     "run": "text",
     "coordinator": SHAPES["coordinator"],
     "models": {
-        "teacher": {"conversation": "chatml", "precision": "int8"},
-        "student": {"conversation": "chatml"},
+        "teacher": {"chat_template": "chatml", "precision": "int8"},
+        "student": {"chat_template": "chatml"},
     },
-    "data": {"held_out": 0, "instructions_limit": 128},
-    "method": {"iterations": 2, "scores": "agreement", "temperature": 0, "rouge_l_max": 1},
-    "tokens_max": {"answer": 16, "instruction": 64},
-    "tune": {
-        "batch": 8,
+    "data": {"validation_size": 0, "max_instructions": 128},
+    "method": {"iterations": 2, "scores": "agreement", "temperature": 0, "max_rouge_l": 1},
+    "max_new_tokens": {"answer": 16, "instruction": 64},
+    "finetune": {
+        "batch_size": 8,
         "learning_rate": 2e-4,
-        "epochs": 1,
+        "num_train_epochs": 1,
         "virtual_ranks": 1,
-        "lora": {"rank": 16},
+        "lora": {"r": 16},
     },
 }
 SETTINGS = {"shapes": SHAPES, "photographs": PHOTOGRAPHS, "real-text": TEXT}
+# trials.jsonl records and hashes settings under their comd 1.0 names.
+RECORDED_NAMES = {
+    "batch_size": "batch",
+    "chat_template": "conversation",
+    "finetune": "tune",
+    "max_instructions": "instructions_limit",
+    "max_new_tokens": "tokens_max",
+    "max_rouge_l": "rouge_l_max",
+    "min_new_instructions": "new_questions",
+    "num_train_epochs": "epochs",
+    "r": "rank",
+    "save_steps": "checkpoint_every",
+    "validation_size": "held_out",
+}
+
+
+def as_recorded(settings):
+    """Translates nested or dotted keys to the names in trials.jsonl."""
+    if not isinstance(settings, dict):
+        return settings
+    return {
+        ".".join(RECORDED_NAMES.get(name, name) for name in key.split(".")): as_recorded(value)
+        for key, value in settings.items()
+    }
+
+
 # A hash of each example's config. Only trials with the same hash are comparable.
 BASES = {
     example: hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()[:12]
-    for example, facts in (SETTINGS | {"shapes": [SHAPES, SIZE]}).items()
+    for example, facts in (as_recorded(SETTINGS) | {"shapes": [as_recorded(SHAPES), SIZE]}).items()
 }
 
 
@@ -276,8 +312,8 @@ def execute_trial(chosen, name, arm, seed, lines):
     if example == "real-text":
         found |= graded_by_letter(folder / "run", settings["evaluate"][0]["path"])
     return {
-        "arm": name, "tries": arm["tries"], "seed": seed, "settings": arm["settings"], "base": base,
-        "minutes": round(minutes, 1), **found,
+        "arm": name, "tries": arm["tries"], "seed": seed, "settings": as_recorded(arm["settings"]),
+        "base": base, "minutes": round(minutes, 1), **found,
         "machine": machine.description(), "date": time.strftime("%Y-%m-%d", time.gmtime()),
     }  # fmt: skip
 
@@ -287,7 +323,7 @@ def incomparable(arms, lines):
     for line in lines:
         if line["base"] not in BASES.values():
             return "trials.jsonl has trials with different SETTINGS or SIZE: move it first"
-        if line["arm"] in arms and arms[line["arm"]]["settings"] != line["settings"]:
+        if line["arm"] in arms and as_recorded(arms[line["arm"]]["settings"]) != line["settings"]:
             return f"{line['arm']} has different settings in trials.jsonl: give it another name"
     return None
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests of report.py and run.py that need no comd binary. Run with `make test-python`."""
 
+import json
 import pathlib
 import tempfile
 import unittest
@@ -118,12 +119,19 @@ class Pages(unittest.TestCase):
 
 class Trials(unittest.TestCase):
     def test_a_patch_changes_a_copy_under_dotted_keys(self):
-        settings = {"tune": {"epochs": 4, "batch": 16}}
-        changed = run.patched(settings, {"tune.epochs": 8, "data.images": "a", "prompts": "b"})
-        self.assertEqual(
-            changed, {"tune": {"epochs": 8, "batch": 16}, "data": {"images": "a"}, "prompts": "b"}
+        settings = {"finetune": {"num_train_epochs": 4, "batch_size": 16}}
+        changed = run.patched(
+            settings, {"finetune.num_train_epochs": 8, "data.images": "a", "prompts": "b"}
         )
-        self.assertEqual(settings, {"tune": {"epochs": 4, "batch": 16}})
+        self.assertEqual(
+            changed,
+            {
+                "finetune": {"num_train_epochs": 8, "batch_size": 16},
+                "data": {"images": "a"},
+                "prompts": "b",
+            },
+        )
+        self.assertEqual(settings, {"finetune": {"num_train_epochs": 4, "batch_size": 16}})
 
     def test_null_in_a_patch_removes_a_key(self):
         self.assertEqual(
@@ -169,6 +177,15 @@ class Trials(unittest.TestCase):
             "another name", run.incomparable(arms, [line("a", 1, [0.5], settings={"x": 1})])
         )
         self.assertIn("SETTINGS", run.incomparable(arms, [gone | {"base": "other"}]))
+
+    def test_the_recorded_trials_are_comparable_with_the_current_arms(self):
+        arms = json.loads((run.HERE / "arms.json").read_text())
+        self.assertIsNone(run.incomparable(arms, report.read(report.TRIALS)))
+
+    def test_renamed_settings_match_their_recorded_names(self):
+        arms = {"a": {"settings": {"finetune.num_train_epochs": 8}}}
+        recorded = line("a", 1, [0.5], settings={"tune.epochs": 8})
+        self.assertIsNone(run.incomparable(arms, [recorded]))
 
     def test_the_eta_uses_the_same_arm_or_else_all_arms(self):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]

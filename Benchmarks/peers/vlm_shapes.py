@@ -114,7 +114,7 @@ def main(name, folder, comd):
     processor.save_pretrained(folder)
     save_weights(config, f"{folder}/model.safetensors")
     subprocess.run(
-        [comd, "model", "export", folder, "--gguf", "--precision=f16", f"--out={folder}/gguf"],
+        [comd, "model", "convert", folder, "--gguf", "--precision=f16", f"--out={folder}/gguf"],
         check=True,
     )
     for file in list(pathlib.Path(folder, "gguf").iterdir()):
