@@ -3,13 +3,14 @@
 
 usage: blobs.py --comd FILE [--mib 512] [--mbit 400] [--rounds 3]
 
-Requires root and iproute2 with tc's tbf. Starts a run on Shapes whose teacher folder has an extra
-file of --mib MiB, with one network namespace per node. Workers 1 to 3 fetch the teacher
-concurrently. Then worker 4 joins over a link of --mbit Mbit/s. The baseline is the throughput of a
-plain TCP connection over the same link in the same round.
+Requires root and iproute2 with tc's tbf. Starts a run on Shapes whose teacher's weights are padded
+by --mib MiB, with one network namespace per node. Workers 1 to 3 fetch the teacher concurrently.
+Then worker 4 joins over a link of --mbit Mbit/s. The baseline is the throughput of a plain TCP
+connection over the same link in the same round.
 """
 
 import argparse
+import json
 import os
 import pathlib
 import re
@@ -76,8 +77,17 @@ def sent_bytes(network, node):
 
 
 def teacher(folder, mib):
+    """Copies the Shapes teacher, and pads its weights with an unused tensor of `mib` MiB."""
     shutil.copytree(TOP / "Models/shapes/teacher", folder)
-    with open(folder / "ballast.bin", "wb") as file:
+    content = (folder / "model.safetensors").read_bytes()
+    start = 8 + int.from_bytes(content[:8], "little")
+    header, size = json.loads(content[8:start]), len(content) - start
+    offsets = [size, size + (mib << 20)]
+    header["ballast"] = {"dtype": "F32", "shape": [mib << 18], "data_offsets": offsets}
+    text = json.dumps(header).encode()
+    text += b" " * (-len(text) % 8)
+    with open(folder / "model.safetensors", "wb") as file:
+        file.write(len(text).to_bytes(8, "little") + text + content[start:])
         for _ in range(mib):
             file.write(os.urandom(1 << 20))
 
