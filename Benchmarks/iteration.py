@@ -1,20 +1,25 @@
 #!/usr/bin/env python3
-"""Measures one whole iteration, phase by phase, in turns with a pipeline of other people's parts.
+"""Times each phase of one iteration, alternating with a pipeline of third-party tools.
 
-usage: iteration.py text|pictures [--questions N] [--turns N] [--comd FILE] [--before FILE] [--record FILE]
+usage: iteration.py text|images [--questions N] [--turns N] [--comd FILE] [--before FILE]
+                    [--record FILE]
 
-  text      Qwen2.5-Coder-1.5B (Q4_K_M, from $COMD_MODELS_DIR) teaches SmolLM2-135M
-  pictures  SmolLM2-135M behind the tower of facebook/dinov2-small teaches another one like it
+  text    distills Qwen2.5-Coder-1.5B (Q4_K_M, from $COMD_MODELS_DIR) into SmolLM2-135M
+  images  teacher and student are SmolLM2-135M with the vision tower facebook/dinov2-small
 
-The questions are ScienceQA's, from $COMD_DATA_DIR. `--before` names another build of comd, which takes
-its turns, too. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run, and
-writes as many tokens for each; with pictures, it is transformers alone. Times run from the start of the
-process to the last new question; `starting` is comd's check of its inputs, and Python's imports.
-A turn takes about half an hour on two cores: `--record` keeps each, so that the same command goes on later.
+The questions come from ScienceQA in $COMD_DATA_DIR. `--before` adds another comd build to the
+comparison. The pipeline (peers/pipeline.py, run by $COMD_PYTHON) gets the prompts of comd's run and
+generates the same number of tokens for each; with images, it uses only transformers. Timing runs
+from process start to the last generated instruction. `starting` covers comd's input validation and
+Python's imports.
+
+A turn takes about half an hour on two cores. `--record` saves each turn, so that rerunning the
+command resumes.
 """
 
 import argparse
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -32,7 +37,7 @@ TOP = HERE.parent
 STUDENT, TOWER = "HuggingFaceTB/SmolLM2-135M-Instruct", "facebook/dinov2-small"
 TEACHER = "Qwen2.5-Coder-1.5B-Instruct.Q4_K_M.gguf"
 PHASES = ["starting", "answering", "tuning", "assessing", "augmenting"]
-# By their codes in a run's database.
+# Indexed by the purpose code in a run's database.
 PURPOSES = ["teacher", "student", "judge", "augmentor"]
 
 
@@ -43,43 +48,76 @@ def make_models(comd, work):
         folder = TOP / ".build/bench" / name
         if not folder.exists():
             folder.parent.mkdir(parents=True, exist_ok=True)
-            subprocess.run([comd, "model", *command, f"--out={folder}"], check=True, stdout=sys.stderr)
-        return {"path": str(folder), "conversation": "chatml"}
+            subprocess.run(
+                [comd, "model", *command, f"--out={folder}"], check=True, stdout=sys.stderr
+            )
+        return {"path": str(folder), "chat_template": "chatml"}
 
     if work == "text":
         teacher = pathlib.Path(os.environ.get("COMD_MODELS_DIR", TOP / "models"), TEACHER).resolve()
-        return {"teacher": {"path": str(teacher), "precision": "int8"}, "student": made("smollm2", "convert", STUDENT)}
-    # The projectors are untrained, which takes the same time.
-    parts = ["assemble", f"--language={STUDENT}", f"--vision={TOWER}", "--image-token=<|endoftext|>"]
-    # With the same tower, the student would find the teacher's features in comd's cache.
-    return {role: made(f"seeing-{role}", *parts, f"--feature-layer={layer}") for role, layer in [("teacher", -1), ("student", -2)]}
+        return {
+            "teacher": {"path": str(teacher), "precision": "int8"},
+            "student": made("smollm2", "convert", STUDENT),
+        }
+    # The projectors are untrained, which does not affect the timing.
+    parts = [
+        "assemble",
+        f"--language={STUDENT}",
+        f"--vision={TOWER}",
+        "--image-token=<|endoftext|>",
+    ]
+    # Use different layers, or the student would get cache hits on the teacher's image features.
+    return {
+        role: made(f"seeing-{role}", *parts, f"--feature-layer={layer}")
+        for role, layer in [("teacher", -1), ("student", -2)]
+    }
 
 
 def write_settings(chosen, folder):
-    """Writes questions and cluster.yaml; returns the models and the pictures by their digests."""
+    """Writes the questions and cluster.yaml. Returns the models, and the image paths by digest."""
     data = pathlib.Path(os.environ.get("COMD_DATA_DIR", TOP / "data"), "scienceqa").resolve()
     items = map(json.loads, (data / "test_4241.jsonl").read_text().splitlines())
-    items = [item for item in items if bool(item.get("image")) == (chosen.work == "pictures")][: chosen.questions]
+    items = [item for item in items if bool(item.get("image")) == (chosen.work == "images")][
+        : chosen.questions
+    ]
     questions = [
-        {"conversations": [{"from": "human", "value": item["question"]}]} | {key: item[key] for key in ["image"] if item.get(key)}
+        {"conversations": [{"from": "human", "value": item["question"]}]}
+        | {key: item[key] for key in ["image"] if item.get(key)}
         for item in items
     ]
     (folder / "questions.json").write_text(json.dumps(questions))
     models = make_models(chosen.comd, chosen.work)
-    (folder / "cluster.yaml").write_text(json.dumps({
-        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0", "dashboard": "none"},
-        "models": models, "data": {"instructions": "questions.json", "images": str(data), "held_out": 0},
-        "method": {"iterations": 2}, "tokens_max": {"answer": 128, "instruction": 64}, "verify": 0,
-    }))  # fmt: skip
+    (folder / "cluster.yaml").write_text(
+        json.dumps(
+            {
+                "coordinator": {
+                    "control": "tcp://127.0.0.1:0",
+                    "bulk": "tcp://127.0.0.1:0",
+                    "dashboard": "none",
+                },
+                "models": models,
+                "data": {
+                    "instructions": "questions.json",
+                    "images": str(data),
+                    "validation_size": 0,
+                },
+                "method": {"iterations": 2},
+                "max_new_tokens": {"answer": 128, "instruction": 64},
+                "verify": 0,
+            }
+        )
+    )
     files = [data / item["image"] for item in items if item.get("image")]
     return models, {hashlib.sha256(file.read_bytes()).digest(): str(file) for file in files}
 
 
 def run_comd(comd, settings, run):
-    """Runs until the new questions are written; the seconds of each phase."""
+    """Runs comd through the first augmentation, and returns the seconds of each phase."""
     command = [comd, "run", f"--config={settings}", f"--dir={run}", "--workers=1"]
     started = time.time()
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    process = subprocess.Popen(
+        command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True
+    )
     lines = []
     for line in process.stderr:
         lines.append(line)
@@ -87,58 +125,92 @@ def run_comd(comd, settings, run):
             process.send_signal(signal.SIGTERM)
     process.wait()
     with sqlite3.connect(run / "run.sqlite") as store:
-        begun = store.execute("SELECT subject, at FROM events WHERE kind = 'phase' ORDER BY id").fetchall()
-    seconds = {name: (end - start) / 1000 for (name, start), (_, end) in zip(begun, begun[1:])}
+        begun = store.execute(
+            "SELECT subject, at FROM events WHERE kind = 'phase' ORDER BY id"
+        ).fetchall()
+    seconds = {name: (end - start) / 1000 for (name, start), (_, end) in itertools.pairwise(begun)}
     if "augmenting 1" not in seconds:
         sys.exit("".join(lines[-20:]))
     seconds["starting 1"] = round(dict(begun)["answering 1"] / 1000 - started, 3)
     return {phase: seconds[f"{phase} 1"] for phase in PHASES}
 
 
-def prompt_of(request, pictures):
-    """The text of a request's canonical bytes, with <image> in place of its picture, and the picture's file."""
+def prompt_of(request, images):
+    """Decodes a request's canonical bytes into its prompt, with <image>, and its image path."""
     place = len("comd-request-1") + 32
     (count,) = struct.unpack_from(">Q", request, place)
-    text, picture, place = "", None, place + 8
+    text, image, place = "", None, place + 8
     for _ in range(count):
         kind, length = struct.unpack_from(">BQ", request, place)
         part, place = request[place + 9 : place + 9 + length], place + 9 + length
         text += "<image>" if kind == 2 else part.decode()
-        picture = pictures[part] if kind == 2 else picture
-    return {"prompt": text, "picture": picture}
+        image = images[part] if kind == 2 else image
+    return {"prompt": text, "image": image}
 
 
-def requests_of(run, pictures):
-    """What the models were asked in the first iteration, and what they answered, by role."""
+def requests_of(run, images):
+    """The first iteration's requests and answers, by role."""
     with sqlite3.connect(run / "run.sqlite") as store:
         rows = store.execute(
-            """SELECT j.purpose, j.instruction, j.request, r.prompt_tokens, length(r.tokens) / 4, r.text
+            """SELECT j.purpose, j.instruction, j.request, r.prompt_tokens,
+                length(r.tokens) / 4, r.text
             FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
-            JOIN instructions i ON i.id = j.instruction WHERE i.parent IS NULL AND coalesce(j.iteration, 1) = 1
+            JOIN instructions i ON i.id = j.instruction
+            WHERE i.parent IS NULL AND coalesce(j.iteration, 1) = 1
             ORDER BY j.id"""
         ).fetchall()
     requests = {role: [] for role in PURPOSES}
     for purpose, question, request, read, written, text in rows:
-        asked = prompt_of(request, pictures) | {"question": question, "read": read, "written": written, "answer": text}
+        asked = prompt_of(request, images) | {
+            "question": question,
+            "read": read,
+            "written": written,
+            "answer": text,
+        }
         requests[PURPOSES[purpose]].append(asked)
     return requests
 
 
 def run_pipeline(models, requests, folder):
     file = folder / "requests.json"
-    file.write_text(json.dumps({"models": {role: model["path"] for role, model in models.items()}, "requests": requests}))
+    file.write_text(
+        json.dumps(
+            {
+                "models": {role: model["path"] for role, model in models.items()},
+                "requests": requests,
+            }
+        )
+    )
     python = os.environ.get("COMD_PYTHON", TOP / ".build/peers/bin/python")
     started = time.time()
-    output = subprocess.check_output([python, HERE / "peers/pipeline.py", file, folder / "tuned"], text=True)
+    output = subprocess.check_output(
+        [python, HERE / "peers/pipeline.py", file, folder / "finetuned"], text=True
+    )
     seconds = json.loads(output.splitlines()[-1])
     return {"starting": round(seconds.pop("begun") - started, 3)} | seconds
 
 
 def tokens_of(requests):
-    """Read or written in each phase, cached or not."""
-    tokens = {role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES}
-    learnt = sum(one["read"] for one in requests["student"]) + sum(one["written"] for one in requests["teacher"])
-    return dict(zip(PHASES, [0, tokens["teacher"], learnt, tokens["student"] + tokens["judge"], tokens["augmentor"]]))
+    """Prompt and generated tokens of each phase, including cached ones."""
+    tokens = {
+        role: sum(one["read"] + one["written"] for one in requests[role]) for role in PURPOSES
+    }
+    trained = sum(one["read"] for one in requests["student"]) + sum(
+        one["written"] for one in requests["teacher"]
+    )
+    return dict(
+        zip(
+            PHASES,
+            [
+                0,
+                tokens["teacher"],
+                trained,
+                tokens["student"] + tokens["judge"],
+                tokens["augmentor"],
+            ],
+            strict=True,
+        )
+    )
 
 
 def run_turn(chosen):
@@ -147,29 +219,40 @@ def run_turn(chosen):
     turn = {}
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
-        models, pictures = write_settings(chosen, folder)
+        models, images = write_settings(chosen, folder)
         for side, comd in builds.items():
             seconds = run_comd(comd, folder / "cluster.yaml", folder / side)
-            requests = requests_of(folder / side, pictures)
+            requests = requests_of(folder / side, images)
             report = subprocess.check_output([comd, "report", f"--dir={folder / side}"], text=True)
-            tables = [part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))]
+            tables = [
+                part for part in report.split("\n\n") if part.startswith(("phase ", "seconds "))
+            ]
             turn[side] = {"seconds": seconds, "tokens": tokens_of(requests), "tables": tables}
             print(f"{side}: {seconds}", file=sys.stderr, flush=True)
-        turn["pipeline"] = {"seconds": run_pipeline(models, requests, folder), "tokens": tokens_of(requests), "tables": []}
+        turn["pipeline"] = {
+            "seconds": run_pipeline(models, requests, folder),
+            "tokens": tokens_of(requests),
+            "tables": [],
+        }
         print(f"pipeline: {turn['pipeline']['seconds']}", file=sys.stderr, flush=True)
     return turn
 
 
 def print_table(turns):
-    """Medians with their spread; then where comd's time went in the last turn."""
+    """Prints medians and ranges, then comd's time breakdown for the last turn."""
     print("| phase |", " | ".join(turns[0]), "|\n|---|" + "---:|" * len(turns[0]))
     for name, phases in [(phase, [phase]) for phase in PHASES] + [("all", PHASES)]:
         cells = []
         for side, first in turns[0].items():
             seconds = [sum(turn[side]["seconds"][phase] for phase in phases) for turn in turns]
-            middle, tokens = statistics.median(seconds), sum(first["tokens"][phase] for phase in phases)
+            middle, tokens = (
+                statistics.median(seconds),
+                sum(first["tokens"][phase] for phase in phases),
+            )
             spread = f" ({min(seconds):.0f}–{max(seconds):.0f})" if len(seconds) > 1 else ""
-            cells.append(f"{middle:.0f} s{spread}" + (f", {tokens / middle:.0f} tok/s" if tokens else ""))
+            cells.append(
+                f"{middle:.0f} s{spread}" + (f", {tokens / middle:.0f} tok/s" if tokens else "")
+            )
         print(f"| {name} |", " | ".join(cells), "|")
     for side, last in turns[-1].items():
         if last["tables"]:
@@ -178,16 +261,24 @@ def print_table(turns):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("work", choices=["text", "pictures"])
+    parser.add_argument("work", choices=["text", "images"])
     parser.add_argument("--questions", type=int, default=32)
     parser.add_argument("--turns", type=int, default=3)
     parser.add_argument("--comd", default=TOP / ".build/release/comd")
     parser.add_argument("--before", help="another build of comd")
-    parser.add_argument("--record", type=pathlib.Path, help="JSON lines; turns of the same programs that are in it are not run again")
+    parser.add_argument(
+        "--record",
+        type=pathlib.Path,
+        help="JSON Lines file; turns recorded for the same programs are skipped",
+    )
     chosen = parser.parse_args()
-    lines = chosen.record.read_text().splitlines() if chosen.record and chosen.record.exists() else []
+    lines = (
+        chosen.record.read_text().splitlines() if chosen.record and chosen.record.exists() else []
+    )
     files = [chosen.before, chosen.comd, HERE / "peers/pipeline.py"]
-    programs = [hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest()[:12] for file in files if file]
+    programs = [
+        hashlib.sha256(pathlib.Path(file).read_bytes()).hexdigest()[:12] for file in files if file
+    ]
     workload = {"work": chosen.work, "questions": chosen.questions, "programs": programs}
     turns = [record["sides"] for record in map(json.loads, lines) if record["workload"] == workload]
     while len(turns) < chosen.turns:
@@ -195,7 +286,16 @@ def main():
         turns.append(run_turn(chosen))
         if chosen.record:
             with chosen.record.open("a") as file:
-                print(json.dumps({"generator": "Benchmarks/iteration.py", "workload": workload, "sides": turns[-1]}), file=file)
+                print(
+                    json.dumps(
+                        {
+                            "generator": "Benchmarks/iteration.py",
+                            "workload": workload,
+                            "sides": turns[-1],
+                        }
+                    ),
+                    file=file,
+                )
     print_table(turns)
 
 

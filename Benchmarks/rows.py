@@ -1,6 +1,6 @@
-"""What is measured: each row is a work, ours and the peers that do it, and what is aimed at.
+"""The benchmark definitions. Each row is a workload, with comd, its peers and target ratios.
 
-A side has variants (precisions, ways of a peer). Each is tried once; the quickest one is measured.
+A side has variants, such as precisions. Each is run once, and the fastest is measured.
 """
 
 import dataclasses
@@ -14,14 +14,14 @@ LENGTH, BATCH = 512, 2
 
 @dataclasses.dataclass
 class Side:
-    """One program that does the work; `command` is for `variant`, the options follow it."""
+    """One program that runs a row's workload."""
 
     name: str
-    program: str  # of comd: the words after `bench`; of a peer: the script
+    program: str  # for comd, the subcommand of `bench`; for a peer, the script
     variants: list[str]
     options: list[str]
-    aim: float = 0  # ours ÷ this peer
-    own: bool = False  # comd itself, in another way
+    aim: float = 0  # target for comd's throughput ÷ this peer's
+    own: bool = False  # the peer is comd with other options
 
 
 @dataclasses.dataclass
@@ -29,29 +29,33 @@ class Row:
     name: str
     work: str
     threads: int
-    sides: list[Side]  # ours first
+    sides: list[Side]  # comd first
     key: str = "value"
     runs: int = 1  # timed runs of each process
-    processes: int = 1  # of several, the memory of the one that measures says nothing
-    needs: list[str] = dataclasses.field(default_factory=list)  # files without which it cannot be
+    processes: int = 1  # peak memory is reported only for one process
+    needs: list[str] = dataclasses.field(default_factory=list)  # required files
 
 
 def all_rows(places, threads):
-    """The rows in the order of the table; `places` are where models and pictures are."""
+    """The rows in table order. `places` has the paths of models and images."""
     rows = []
     for count in sorted({1, threads}):
         rows += [training(count, precision, aim) for precision, aim in (("f32", 2.5), ("bf16", 2))]
     for model in places.language_models:
-        rows.append(reading(model, threads))
+        rows.append(prefill(model, threads))
     for requests, aims in ((32, (4, 2.5)), (1, (1, 1))):
-        rows += [answering(model, threads, requests, aims) for model in places.language_models]
-    rows += [seeing(places.tower, threads), judging(places, threads), opening(places.pictures)]
-    for model in places.seeing_models:
-        rows += seeing_model(model, places.picture, threads)
+        rows += [decode(model, threads, requests, aims) for model in places.language_models]
+    rows += [
+        vision_tower(places.tower, threads),
+        judging(places, threads),
+        preprocessing(places.images),
+    ]
+    for model in places.vlms:
+        rows += vlm_rows(model, places.image, threads)
     rows.append(dispatching(threads))
     for workers in (2, 4):
         for size in (1, 20, 100):
-            rows += [summing(workers, size), summing(workers, size, plain=True)]
+            rows += [all_reduce(workers, size), all_reduce(workers, size, plain=True)]
     return rows
 
 
@@ -85,7 +89,7 @@ def generating_sides(work, model, options, aims):
     ]
 
 
-def reading(model, threads):
+def prefill(model, threads):
     return Row(
         f"prefill-{model.name}-t{threads}",
         f"prefill of {LENGTH} tokens, {model.title}",
@@ -96,12 +100,12 @@ def reading(model, threads):
     )
 
 
-def answering(model, threads, requests, aims):
+def decode(model, threads, requests, aims):
     prompt, generate = (32, 32) if requests > 1 else (32, 64)
     options = ["--requests", requests, "--prompt", prompt, "--generate", generate]
     return Row(
         f"decode-{requests}-{model.name}-t{threads}",
-        f"decode, {requests} at once, {generate} tokens each, {model.title}",
+        f"decode, {requests} concurrent requests, {generate} tokens each, {model.title}",
         threads,
         generating_sides("decode", model, [str(option) for option in options], aims),
         key="generating",
@@ -110,11 +114,11 @@ def answering(model, threads, requests, aims):
     )
 
 
-def seeing(tower, threads):
+def vision_tower(tower, threads):
     options = ["--tower", tower, "--side", "224", "--batch", "8"]
     return Row(
         f"vision-t{threads}",
-        "8 pictures of 224 px through the DINOv2-derived tower",
+        "8 images of 224 px through the DINOv2-derived tower",
         threads,
         [
             Side(OURS, "vision", ["f32", "bf16"], options),
@@ -125,47 +129,67 @@ def seeing(tower, threads):
     )
 
 
-def seeing_model(model, picture, threads):
+def vlm_rows(model, image, threads):
     """Training, prefill and decode of a whole vision-language model."""
-    # Where the processor has no bf16, one trial of it takes minutes.
+    # On a CPU without bf16, a single bf16 run takes minutes.
     bf16 = ["bf16"] if any("bf16" in name for name in machine.description()["abilities"]) else []
-    own, shown = ["--model", model.folder], ["--image", picture]
+    own, shown = ["--model", model.folder], ["--image", image]
 
     def row(work, title, options, aim, **more):
         sides = [
             Side(OURS, work, ["f32" if work == "train" else "int8", *bf16], own + options),
             Side("transformers", "torch_vlm.py", ["f32", *bf16], [work, *own, *options], aim),
-            Side("llama.cpp", "llama_server.py", ["q8_0"], [work, "--model", model.folder + "/gguf", *options], aim),
+            Side(
+                "llama.cpp",
+                "llama_server.py",
+                ["q8_0"],
+                [work, "--model", model.folder + "/gguf", *options],
+                aim,
+            ),
         ]
         sides = sides[: 2 if work == "train" else 3]
-        return Row(f"vlm-{model.name}-{work}", f"{title}, {model.title}", threads, sides, needs=[model.folder, picture], **more)
+        return Row(
+            f"vlm-{model.name}-{work}",
+            f"{title}, {model.title}",
+            threads,
+            sides,
+            needs=[model.folder, image],
+            **more,
+        )
 
-    trained = ["--lora", "16", "--batch", "1"] if model.has_adapters else ["--batch", "2"]
-    samples = "LoRA, one photograph" if model.has_adapters else "two photographs, each"
+    trained = ["--lora", "16", "--batch", "1"] if model.uses_lora else ["--batch", "2"]
+    samples = "LoRA, one photograph" if model.uses_lora else "two photographs, each"
     answers = ["--requests", "32", "--prompt", "4", "--generate", "16"]
     return [
-        row("train", f"forward and backward, {samples} with 128 tokens", [*shown, "--length", "128", *trained], 1.7),
+        row(
+            "train",
+            f"forward and backward, {samples} with 128 tokens",
+            [*shown, "--length", "128", *trained],
+            1.7,
+        ),
         row("prefill", "prefill of a photograph and 128 tokens", [*shown, "--length", "128"], 3),
-        row("decode", "decode, 32 at once, 16 tokens each", answers, 4, key="generating"),
+        row(
+            "decode", "decode, 32 concurrent requests, 16 tokens each", answers, 4, key="generating"
+        ),
     ]
 
 
 def judging(places, threads):
-    options = ["--model", places.judge, "--image", places.picture, "--instructions", str(JUDGED)]
+    options = ["--model", places.judge, "--image", places.image, "--instructions", str(JUDGED)]
     return Row(
         f"judge-t{threads}",
-        f"{JUDGED} instructions about one picture judged in both orders, SmolLM2-135M that sees",
+        f"{JUDGED} instructions about one image judged in both orders, SmolLM2-135M VLM",
         threads,
         [
             Side(OURS, "judge", ["f32"], options),
             Side("comd without caches", "judge", ["f32"], [*options, "--no-caches"], 2, own=True),
         ],
-        needs=[places.judge, places.picture],
+        needs=[places.judge, places.image],
     )
 
 
-def opening(pictures):
-    options = ["--images", pictures, "--count", "200", "--side", "336"]
+def preprocessing(images):
+    options = ["--images", images, "--count", "200", "--side", "336"]
     return Row(
         "image-t1",
         "200 JPEG files to CLIP's pixel values, 336 px",
@@ -174,7 +198,7 @@ def opening(pictures):
             Side(OURS, "image", ["f32"], options),
             Side("Pillow + NumPy", "pillow_image.py", ["f32"], options, 2),
         ],
-        needs=[pictures],
+        needs=[images],
     )
 
 
@@ -182,7 +206,7 @@ def dispatching(threads):
     options = ["--jobs", "20000", "--workers", "8"]
     return Row(
         "dispatch",
-        "20,000 jobs that cost nothing, 8 worker processes; ours durable and encrypted",
+        "20,000 no-op jobs, 8 worker processes; comd is durable and encrypted",
         threads,
         [
             Side(OURS, "dispatch", ["f32"], options),
@@ -192,13 +216,13 @@ def dispatching(threads):
     )
 
 
-def summing(workers, mebibytes, plain=False):
-    """gloo encrypts nothing."""
+def all_reduce(workers, mebibytes, plain=False):
+    """gloo is always unencrypted."""
     options = ["--bytes", str(mebibytes << 20), "--workers", str(workers)]
     return Row(
         f"allreduce-{workers}x{mebibytes}" + ("-plain" if plain else ""),
         f"all-reduce of {mebibytes} MiB over {workers} processes of one machine, "
-        + ("not encrypted" if plain else "ours sealed"),
+        + ("not encrypted" if plain else "comd encrypted"),
         workers,
         [
             Side(OURS, "allreduce", ["f32"], options + ["--plain"] * plain),

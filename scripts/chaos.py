@@ -1,19 +1,25 @@
 #!/usr/bin/env python3
-"""A real run under faults, beside the same run undisturbed: both must end with the same report.
+"""Runs comd under injected faults and checks that the report matches an undisturbed run's.
 
 usage: chaos.py --comd FILE [--minutes 10] [--workers 4] [--seed N] [--keep]
 
-Needs root and iproute2: every node has a network namespace of its own, on a bridge in one more. What
-goes wrong, one thing every second or so, several at a time: a worker or the coordinator is killed
-(SIGKILL) or stopped (SIGSTOP), a node's link goes down or is slow, one node no longer reaches the
-coordinator or the other way round, a node's packets are lost, late, doubled and swapped, the
-coordinator's disk is full, a process's clock steps. What this machine lacks the tool for is left out,
-and said at the start. Runs are repeated until the minutes are over.
+Requires root and iproute2: each node has its own network namespace, connected by a bridge. About
+once a second, one of these faults starts, and they may overlap:
+
+  - a worker or the coordinator is killed (SIGKILL) or suspended (SIGSTOP)
+  - a node's link goes down or is throttled
+  - traffic between a node and the coordinator is dropped in one direction
+  - a node's packets are dropped, delayed, duplicated or reordered
+  - the coordinator's disk fills up
+  - a process's wall clock jumps
+
+Faults that need a missing tool are skipped and listed at startup. Runs repeat for --minutes.
 """
 
 import argparse
 import collections
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -29,17 +35,20 @@ import tempfile
 import threading
 import time
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
+import launcher
+from launcher import COORDINATOR, TOP, call
+
 RUN_SECONDS_MAX = 1200
 DISK_MIB = 400
-# After a cut line, or a start of the coordinator, until every worker is connected again.
+ALL_INTERFACES = '{ control: "tcp://0.0.0.0:7700", bulk: "tcp://0.0.0.0:7701", dashboard: none }'
+# Time for all workers to reconnect after a partition or a coordinator restart.
 CONNECTING_SECONDS = 6
-# After a disturbance of packets, until what was lost or waited has arrived.
+# Time for dropped or delayed packets to arrive after a packet fault ends.
 SETTLING_SECONDS = 3
 CLOCK_OFFSETS = [-5 * 3600, -90, 0, 20, 3600, 300 * 86400]
 SLOW_LINK = ["rate", "2mbit", "burst", "16kb", "latency", "400ms"]
-# The signals that shall end everything. They are only noted, so that nothing is left half done; and as
-# all other processes have sessions of their own, Ctrl-C reaches none but this one.
+# Termination signals are only recorded here, so that cleanup is never interrupted. All other
+# processes have their own sessions, so Ctrl-C reaches only this one.
 interrupts = []
 
 
@@ -47,19 +56,12 @@ def say(text):
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
-def call(*command, check=True):
-    done = subprocess.run(command, capture_output=True, text=True, start_new_session=True)
-    if check and done.returncode:
-        raise SystemExit(f"chaos: {' '.join(command)}: {done.stderr.strip()}")
-    return done.returncode == 0
-
-
 class Network:
-    """A bridge in a namespace of its own, and a namespace with one link for each node.
+    """One network namespace per node, connected by a bridge in another namespace.
 
-    A link is a veth pair from eth0 to portN, which is at the bridge. While packets of a node are to be
-    disturbed its port is at another bridge, sideN, and between the two bridges is relay.py, which is a
-    process. So it costs nothing while it disturbs nothing.
+    A link is a veth pair from the node's eth0 to portN on the bridge. During a packet fault, portN
+    moves to a second bridge, sideN, and relay.py forwards frames between the two bridges. Healthy
+    links bypass the relay and have no overhead.
     """
 
     def __init__(self, nodes):
@@ -67,7 +69,7 @@ class Network:
         self.hub = f"{self.tag}hub"
         self.nodes = nodes
         self.relay = None
-        self.disturbed = {}  # node: what goes wrong there, as a set of (way, word)
+        self.disturbed = {}  # node: its active faults, as a set of (direction, fault)
 
     def open(self):
         call("ip", "netns", "add", self.hub)
@@ -105,6 +107,10 @@ class Network:
     def name(self, node):
         return f"{self.tag}n{node}"
 
+    def inside(self, node):
+        """The command prefix that runs a program in a node's namespace."""
+        return ["ip", "netns", "exec", self.name(node)]
+
     def address(self, node):
         return f"10.77.0.{node + 1}"
 
@@ -116,17 +122,23 @@ class Network:
         call("ip", "-n", self.hub, "link", "set", link, *words)
 
     def blackhole(self, node, other, how):
-        call("ip", "-n", self.name(node), "route", how, "blackhole", self.address(other),
-             check=False)  # fmt: skip
+        call(
+            "ip", "-n", self.name(node), "route", how, "blackhole", self.address(other), check=False
+        )
 
     def slow(self, node, way, on):
-        """Makes one direction of a node's link slow, or fast again."""
+        """Turns throttling on or off for one direction of a node's link."""
         space, link = (self.name(node), "eth0") if way == "up" else (self.hub, f"port{node}")
         how, what = ("replace", ["tbf", *SLOW_LINK]) if on else ("del", [])
-        return call("tc", "-n", space, "qdisc", how, "dev", link, "root", *what, check=False)
+        return (
+            call(
+                "tc", "-n", space, "qdisc", how, "dev", link, "root", *what, check=False
+            ).returncode
+            == 0
+        )
 
     def disturb(self, node, way, **words):
-        """What relay.py shall do to the packets of a node from now on; zero ends it."""
+        """Sets the packet faults that relay.py applies to a node. A value of 0 ends a fault."""
         on = self.disturbed.setdefault(node, set())
         was = bool(on)
         for word, value in words.items():
@@ -135,7 +147,7 @@ class Network:
         try:
             print(order, file=self.relay.stdin, flush=True)
         except BrokenPipeError:
-            raise SystemExit("chaos: relay.py has ended")
+            raise SystemExit("chaos: relay.py exited unexpectedly") from None
         if on and not was:
             self.hub_link(f"port{node}", "master", f"side{node}")
             self.hub_link(f"far{node}", "master", "bridge")
@@ -144,7 +156,7 @@ class Network:
             self.hub_link(f"port{node}", "master", "bridge")
 
     def close(self):
-        """Takes everything away. What relay.py did to how many packets."""
+        """Removes the namespaces, and returns relay.py's frame counts per fault."""
         frames = {}
         if self.relay:
             try:
@@ -158,14 +170,14 @@ class Network:
 
 
 class Process:
-    """A process that is started again when it ends, until it ends well. It has a clock of its own."""
+    """A process with its own wall clock that is restarted until it exits successfully."""
 
-    def __init__(self, name, command, log, clock_library):
-        self.name, self.command, self.log = name, command, log
+    def __init__(self, name, start, folder, clock_library):
+        self.name, self.start = name, start
         self.handle, self.done, self.starts = None, False, 0
         self.start_at = 0.0
         self.stopped_until = None
-        self.offset = log.with_suffix(".clock")
+        self.offset = folder / f"{name}.clock"
         self.offset.write_bytes(struct.pack("=q", 0))
         self.environment = dict(os.environ)
         if clock_library:
@@ -173,7 +185,7 @@ class Process:
             self.environment["CLOCK_OFFSET_FILE"] = str(self.offset)
 
     def set_clock(self, seconds):
-        """From now on the process sees another time of day, so many seconds from ours."""
+        """Offsets the process's wall clock from the system's."""
         with open(self.offset, "r+b") as file:
             file.write(struct.pack("=q", seconds))
 
@@ -181,10 +193,7 @@ class Process:
         now = time.monotonic()
         if self.handle is None:
             if not self.done and now >= self.start_at:
-                with open(self.log, "ab") as log:
-                    self.handle = subprocess.Popen(
-                        self.command, stdout=log, stderr=log, env=self.environment,
-                        start_new_session=True)  # fmt: skip
+                self.handle = self.start(env=self.environment)
                 self.starts += 1
             return
         if self.stopped_until and now >= self.stopped_until:
@@ -213,96 +222,81 @@ class Process:
             return True
         return False
 
-    def end(self):
-        self.done = True
-        if self.handle:
-            self.signal(signal.SIGCONT)
-            self.signal(signal.SIGTERM)
-            try:
-                self.handle.wait(15)
-            except subprocess.TimeoutExpired:
-                self.signal(signal.SIGKILL)
-                self.handle.wait()
 
+class Cluster(launcher.Run):
+    """A run with one node per process, whose folder is on a small disk."""
 
-class Cluster:
-    def __init__(self, network, folder, clock_library):
-        self.network, self.folder, self.clock_library = network, folder, clock_library
-        self.run = folder / "run"
+    def __init__(self, comd, folder, network, clock_library):
+        super().__init__(comd, folder)
+        self.network, self.clock_library = network, clock_library
         self.coordinator, self.workers = None, []
 
-    def open(self, comd, data, workers):
-        network, folder = self.network, self.folder
-        self.run.mkdir(parents=True)
-        call("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", str(self.run))
-        text = (TOP / "Examples/shapes/cluster.yaml").read_text()
-        text = re.sub(r"coordinator: .*", "coordinator: { control: \"tcp://0.0.0.0:7700\", "
-                      "bulk: \"tcp://0.0.0.0:7701\", dashboard: none }", text)  # fmt: skip
-        text = text.replace("../../runs/shapes-data", str(data)).replace("../..", str(TOP))
-        text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
-        # Trainings of some twenty steps: with checkpoints in them, and none so near that it never counts.
-        text = text.replace("checkpoint_every: 50", "checkpoint_every: 7")
-        text = text.replace("iterations: 3", "iterations: 2")
-        text = text.replace("epochs: 1", "epochs: 3").replace("epochs: 4", "epochs: 2")
-        # Stage 1 sends f32.
-        text = text.replace("tune: {", "tune: { gradient_dtype: bf16,")
-        config = folder / "cluster.yaml"
-        config.write_text(text)
-        call(comd, "init", "--dir", str(folder), "--workers", str(workers), "--host",
-             network.address(0))  # fmt: skip
+    def open(self, data, workers):
+        self.dir.mkdir()
+        call("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.dir)
+        replacements = {
+            # Each training run has about 20 steps. It must contain checkpoints, but far enough
+            # apart that a fault can lose work.
+            "save_steps: 50": "save_steps: 7",
+            "iterations: 3": "iterations: 2",
+            "num_train_epochs: 1": "num_train_epochs: 3",
+            "num_train_epochs: 4": "num_train_epochs: 2",
+            # Projector pretraining keeps f32 gradients, so both types are covered.
+            "finetune: {": "finetune: { gradient_dtype: bf16,",
+        }
+        self.config.write_text(launcher.shapes_config(data, ALL_INTERFACES, replacements))
+        self.init(workers, self.network.address(0))
 
-        def in_node(node, *words):
-            return ["ip", "netns", "exec", network.name(node), comd, *words]
+        def supervised(node, name, start, *arguments):
+            start = functools.partial(start, *arguments, prefix=self.network.inside(node))
+            return Process(name, start, self.folder, self.clock_library)
 
-        self.coordinator = Process(
-            "coordinator",
-            in_node(0, "coordinator", "--config", str(config), "--dir", str(self.run)),
-            folder / "coordinator.log", self.clock_library)  # fmt: skip
+        self.coordinator = supervised(0, COORDINATOR, self.start_coordinator)
         self.workers = [
-            Process(
-                f"w{number}",
-                in_node(
-                    number, "worker", "--access", str(folder / f"keys/workers/w{number}.access"),
-                    "--dir", str(folder / f"w{number}"), "--threads", "1"),  # fmt: skip
-                folder / f"w{number}.log", self.clock_library)  # fmt: skip
-            for number in range(1, workers + 1)
+            supervised(node, f"w{node}", self.start_worker, f"w{node}")
+            for node in range(1, workers + 1)
         ]
 
-    def processes(self):
+    def nodes(self):
         return [self.coordinator, *self.workers]
 
     def keep(self):
-        for process in self.processes():
+        for process in self.nodes():
             process.keep()
 
     def close(self):
-        for process in [*self.workers, self.coordinator]:
-            if process:
-                process.end()
-        call("umount", "-l", str(self.run), check=False)
+        self.stop()
+        call("umount", "-l", self.dir, check=False)
 
 
 class Faults:
-    """What goes wrong, drawn from a seed; what was done is undone when its time is over."""
+    """Injects seeded random faults, and reverts each when its duration has elapsed."""
 
     def __init__(self, cluster, random):
         self.cluster, self.network, self.random = cluster, cluster.network, random
-        self.on = {}  # what is wrong: when it is undone, and how
+        self.on = {}  # active fault: (end time, function that reverts it)
         self.next = time.monotonic() + 5
         self.counts = {}
-        self.killed = {}  # worker: when, until its coordinator has noticed
-        self.blind = {}  # worker, or "coordinator": until when no kill of it can be noticed
+        self.killed = {}  # worker: time of the kill, until the coordinator detects it
+        self.blind = {}  # worker or "coordinator": time until which kills are undetectable
         self.faults = [
-            ("worker killed", self.kill), ("worker killed", self.kill),
-            ("worker stopped", self.stop), ("link down", self.link), ("one way cut", self.one_way),
+            ("worker killed", self.kill),
+            ("worker killed", self.kill),
+            ("worker stopped", self.stop),
+            ("link down", self.link),
+            ("one-way partition", self.one_way),
             ("coordinator killed", self.kill_coordinator),
-            ("coordinator stopped", self.stop_coordinator), ("disk full", self.fill),
-        ]  # fmt: skip
+            ("coordinator stopped", self.stop_coordinator),
+            ("disk full", self.fill),
+        ]
         if self.network.relay:
             self.faults += [
                 ("packets lost", lambda: self.packets(lost=0.05)),
-                ("packets late", lambda: self.packets(late=0.08)),
-                ("packets doubled and swapped", lambda: self.packets(doubled=0.02, swapped=0.02)),
+                ("packets delayed", lambda: self.packets(late=0.08)),
+                (
+                    "packets duplicated and reordered",
+                    lambda: self.packets(doubled=0.02, swapped=0.02),
+                ),
             ]
         if self.network.has_tbf:
             self.faults += [("link slow", self.slow)]
@@ -317,15 +311,17 @@ class Faults:
             return
         self.next = now + self.random.uniform(0.4, 1.6)
         name, act = self.random.choice(self.faults)
-        # The coordinator's own faults are rarer, or nothing would ever be done.
-        if act in (self.kill_coordinator, self.stop_coordinator, self.fill):
-            if self.random.random() < 0.6:
-                return
+        # Coordinator faults are rarer, or the run would make no progress.
+        if (
+            act in (self.kill_coordinator, self.stop_coordinator, self.fill)
+            and self.random.random() < 0.6
+        ):
+            return
         if act():
             self.counts[name] = self.counts.get(name, 0) + 1
 
     def begin(self, key, seconds, act, undo):
-        """Does something for so many seconds, if it is not going on already. Whether it was done."""
+        """Starts a fault unless it is already active. Returns whether it was started."""
         if key in self.on:
             return False
         self.on[key] = time.monotonic() + seconds, undo
@@ -340,7 +336,7 @@ class Faults:
         return self.random.randrange(1, len(self.cluster.workers) + 1)
 
     def node_and_ways(self):
-        """A node, the coordinator's more rarely, and which directions of its link."""
+        """Picks a node (rarely the coordinator's) and the directions of its link."""
         node = 0 if self.random.random() < 0.1 else self.worker_node()
         return node, self.random.choice([["up"], ["down"], ["up", "down"]])
 
@@ -354,8 +350,8 @@ class Faults:
         return True
 
     def hide(self, node, seconds):
-        """What happens at a node cannot be noticed: it is no measure of how quickly it is."""
-        name = self.cluster.processes()[node].name
+        """Excludes a node's kills from the detection latency while they cannot be detected."""
+        name = self.cluster.nodes()[node].name
         until = time.monotonic() + seconds
         self.blind[name] = max(until, self.blind.get(name, 0))
         if node == 0:
@@ -379,19 +375,25 @@ class Faults:
         node, seconds = self.worker_node(), self.random.uniform(0.5, 8)
         self.hide(node, seconds + CONNECTING_SECONDS)
         return self.begin(
-            ("link", node), seconds, lambda: self.network.hub_link(f"port{node}", "down"),
-            lambda: self.network.hub_link(f"port{node}", "up"))  # fmt: skip
+            ("link", node),
+            seconds,
+            lambda: self.network.hub_link(f"port{node}", "down"),
+            lambda: self.network.hub_link(f"port{node}", "up"),
+        )
 
     def one_way(self):
         node, seconds = self.worker_node(), self.random.uniform(0.5, 8)
         ends = self.random.choice([(0, node), (node, 0)])
         self.hide(node, seconds + CONNECTING_SECONDS)
         return self.begin(
-            ("one way", *ends), seconds, lambda: self.network.blackhole(*ends, "add"),
-            lambda: self.network.blackhole(*ends, "del"))  # fmt: skip
+            ("one way", *ends),
+            seconds,
+            lambda: self.network.blackhole(*ends, "add"),
+            lambda: self.network.blackhole(*ends, "del"),
+        )
 
     def packets(self, **words):
-        """Disturbs a node's packets. A connection that ends is noticed later by what is resent."""
+        """Disturbs a node's packets. Retransmissions delay the detection of a closed connection."""
         (node, ways), seconds = self.node_and_ways(), self.random.uniform(3, 10)
         self.hide(node, seconds + SETTLING_SECONDS)
 
@@ -400,11 +402,14 @@ class Faults:
                 self.network.disturb(node, way, **words)
 
         return self.begin(
-            ("packets", node, *words), seconds, lambda: act(words),
-            lambda: act(dict.fromkeys(words, 0)))  # fmt: skip
+            ("packets", node, *words),
+            seconds,
+            lambda: act(words),
+            lambda: act(dict.fromkeys(words, 0)),
+        )
 
     def slow(self):
-        """Makes a node's link slow. The end of a connection waits behind what is on its way."""
+        """Throttles a node's link. A connection reset then queues behind the data in flight."""
         (node, ways), seconds = self.node_and_ways(), self.random.uniform(2, 6)
         self.hide(node, seconds + SETTLING_SECONDS)
 
@@ -415,12 +420,12 @@ class Faults:
         return self.begin(("slow", node), seconds, lambda: act(True), lambda: act(False))
 
     def step_clock(self):
-        process = self.random.choice(self.cluster.processes())
+        process = self.random.choice(self.cluster.nodes())
         process.set_clock(self.random.choice(CLOCK_OFFSETS))
         return True
 
     def fill(self):
-        filler = self.cluster.run / "filler"
+        filler = self.cluster.dir / "filler"
 
         def act():
             with open(filler, "wb") as file:
@@ -431,11 +436,12 @@ class Faults:
                     pass
 
         return self.begin(
-            "disk", self.random.uniform(1, 5), act, lambda: filler.unlink(missing_ok=True))  # fmt: skip
+            "disk", self.random.uniform(1, 5), act, lambda: filler.unlink(missing_ok=True)
+        )
 
 
 def watch_departures(cluster, faults, delays, ended):
-    """Reads the coordinator's log as it grows: how long after its death a worker had left."""
+    """Tails the coordinator's log, and records how long it takes to detect each killed worker."""
     place = 0
     while not ended.is_set():
         time.sleep(0.02)
@@ -453,7 +459,7 @@ def watch_departures(cluster, faults, delays, ended):
 
 
 def facts(report):
-    """What of a report says what came out, not who did it and how often."""
+    """The fields of a report that must not depend on scheduling or faults."""
     kept = {key: report[key] for key in ("pretraining", "iterations", "kernel_set")}
     kept["student"] = report["student"]["weights_sha256"]
     kept["jobs"] = {key: report["jobs"][key] for key in ("accepted", "quarantined", "lost")}
@@ -461,11 +467,14 @@ def facts(report):
 
 
 def one_run(comd, network, clock_library, data, folder, workers, seed):
-    """A whole run; `seed` None: undisturbed. Its report, what went wrong, delays of detection."""
+    """Returns a run's report, fault counts, detection latencies, duration and coordinator starts.
+
+    With `seed` None, no faults are injected.
+    """
     with contextlib.ExitStack() as ends:
-        cluster = Cluster(network, folder, clock_library)
+        cluster = Cluster(comd, folder, network, clock_library)
         ends.callback(cluster.close)
-        cluster.open(comd, data, workers)
+        cluster.open(data, workers)
         faults = Faults(cluster, random.Random(seed))
         ends.callback(faults.calm)
         delays, ended = [], threading.Event()
@@ -476,20 +485,19 @@ def one_run(comd, network, clock_library, data, folder, workers, seed):
         begun = time.monotonic()
         while not cluster.coordinator.done:
             if time.monotonic() - begun > RUN_SECONDS_MAX:
-                tail = (folder / "coordinator.log").read_text()[-3000:]
-                raise SystemExit(f"chaos: the run did not end (seed {seed}):\n{tail}")
+                raise cluster.error(f"the run with seed {seed} did not finish")
             if interrupts:
-                raise SystemExit(f"chaos: ended by {signal.Signals(interrupts[0]).name}")
+                raise SystemExit(f"chaos: interrupted by {signal.Signals(interrupts[0]).name}")
             cluster.keep()
             if seed is not None:
                 faults.turn()
             time.sleep(0.05)
-        report = json.loads((cluster.run / "report.json").read_text())
+        report = cluster.report()
     return report, faults.counts, delays, time.monotonic() - begun, cluster.coordinator.starts
 
 
 def make_clock_library(place):
-    """The library with which a process has a clock of its own; None without a C compiler."""
+    """Compiles clock.c for LD_PRELOAD. Returns None if there is no C compiler."""
     library = place / "clock.so"
     source = str(TOP / "scripts/clock.c")
     compiler = shutil.which("cc") or shutil.which("clang")
@@ -499,37 +507,45 @@ def make_clock_library(place):
     return library
 
 
-def say_what_is_left_out(network, clock_library):
+def report_skipped_faults(network, clock_library):
     for there, tool, faults in (
-        (network.relay, "/dev/net/tun for relay.py", "packets lost, late, doubled and swapped"),
+        (
+            network.relay,
+            "/dev/net/tun for relay.py",
+            "packet loss, delay, duplication and reordering",
+        ),
         (network.has_tbf, "tc with tbf", "slow links"),
-        (clock_library, "C compiler", "steps of the clock"),
+        (clock_library, "C compiler", "clock jumps"),
     ):
         if not there:
-            say(f"left out, as this machine has no {tool}: {faults}")
+            say(f"skipping {faults}: this machine has no {tool}")
 
 
 def relay_worked(counts, frames):
-    """Whether relay.py disturbed packets in each way in which it was told to, some times at least."""
+    """Whether relay.py affected frames with every packet fault injected at least five times."""
     if frames:
         say("relay.py: frames " + ", ".join(f"{key} {value}" for key, value in frames.items()))
-    told = {"packets lost": ["lost"], "packets late": ["late"],
-            "packets doubled and swapped": ["doubled", "swapped"]}  # fmt: skip
+    told = {
+        "packets lost": ["lost"],
+        "packets delayed": ["late"],
+        "packets duplicated and reordered": ["doubled", "swapped"],
+    }
     expected = [word for name, words in told.items() if counts[name] >= 5 for word in words]
     return all(frames.get(word) for word in expected)
 
 
 def runs(options, network, clock_library, place, counts):
-    """The undisturbed run, and disturbed ones until the time is over. Whether all reports are equal."""
+    """Does the undisturbed run, then runs with faults. Returns whether all reports match."""
 
     def run(name, seed):
         folder = place / name
         return one_run(options.comd, network, clock_library, data, folder, options.workers, seed)
 
     data, good, delays = place / "data", True, []
-    call(options.comd, "shapes", "sample", "--count", str(options.questions), "--questions", "4",
-         "--captions", "200", "--evaluation", "4", "--out", str(data))  # fmt: skip
-    say("the undisturbed run")
+    launcher.sample_shapes(
+        options.comd, data, count=options.images, questions=4, captions=200, evaluation=4
+    )
+    say("starting the undisturbed run")
     expected, _, _, seconds, _ = run("calm", None)
     say(f"undisturbed: {seconds:.0f} s, {expected['jobs']['accepted']} jobs")
     end, seed = time.monotonic() + options.minutes * 60, options.seed
@@ -541,18 +557,20 @@ def runs(options, network, clock_library, place, counts):
         good = good and same
         jobs = report["jobs"]
         say(
-            f"seed {seed}: {'the same report' if same else 'ANOTHER REPORT'} after {seconds:.0f} s; "
+            f"seed {seed}: {'same report' if same else 'DIFFERENT REPORT'} after {seconds:.0f} s; "
             f"{', '.join(f'{k} {v}' for k, v in sorted(new_counts.items()))}; "
             f"coordinator started {starts} times; {jobs['attempts']} attempts, "
-            f"{jobs['reassigned']} reassigned, {jobs['duplicates_compared']} twins compared, "
-            f"{jobs['duplicates_differing']} differing, {jobs['lost']} lost")  # fmt: skip
+            f"{jobs['reassigned']} reassigned, {jobs['duplicates_compared']} duplicates compared, "
+            f"{jobs['duplicates_differing']} differing, {jobs['lost']} lost"
+        )
         seed += 1
-    say("in all: " + ", ".join(f"{key} {value}" for key, value in sorted(counts.items())))
+    say("total: " + ", ".join(f"{key} {value}" for key, value in sorted(counts.items())))
     if delays:
         say(
-            f"a killed worker had left after {statistics.median(delays):.2f} s in the median, "
-            f"{max(delays):.2f} s at most ({len(delays)} times, none behind a disturbed link or "
-            "while the coordinator stood still or was away)")  # fmt: skip
+            f"time to detect a killed worker: median {statistics.median(delays):.2f} s, "
+            f"maximum {max(delays):.2f} s ({len(delays)} kills, excluding those during a link "
+            "fault or while the coordinator was suspended or down)"
+        )
     return good
 
 
@@ -562,11 +580,11 @@ def main():
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--workers", type=int, default=4)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--questions", type=int, default=150, help="pictures of the pool")
-    parser.add_argument("--keep", action="store_true", help="leave logs and runs")
+    parser.add_argument("--images", type=int, default=150, help="images in the pool")
+    parser.add_argument("--keep", action="store_true", help="keep logs and runs")
     options = parser.parse_args()
     if os.geteuid() != 0 or not shutil.which("ip"):
-        raise SystemExit("chaos: needs root, and `ip` of iproute2")
+        raise SystemExit("chaos: requires root and `ip` (iproute2)")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: interrupts.append(number))
     options.comd = str(pathlib.Path(options.comd).resolve())
@@ -576,7 +594,7 @@ def main():
     try:
         network.open()
         clock_library = make_clock_library(place)
-        say_what_is_left_out(network, clock_library)
+        report_skipped_faults(network, clock_library)
         good = runs(options, network, clock_library, place, counts)
     finally:
         frames = network.close()

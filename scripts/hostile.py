@@ -1,20 +1,20 @@
 #!/usr/bin/env python3
-"""Attacks small runs over the network. Each must end with the student of the undisturbed run.
+"""Attacks small runs over the network. Each must produce the same weights as an undisturbed run.
 
 usage: hostile.py --comd FILE --peer FILE [--only WORD] [--keep]
 
-  messages     a worker with a valid access file sends the coordinator and the other workers every
-               message that there is, with numbers at the ends of their ranges and beyond, and with
-               answers that contradict each other
-  connections  a stranger without any key opens thousands of connections to all ports, says nothing
-               or half of a request, and closes some; every process may have 1,024 files open. A
-               worker that starts meanwhile must get in.
+  messages     a worker with a valid access file sends every type of message to the coordinator
+               and the other workers, with boundary and out-of-range values and contradictory
+               replies
+  connections  an unauthenticated client opens thousands of connections to all ports, sends
+               nothing or a partial request, and closes some. Each process is limited to 1,024
+               open files. A worker that starts during the attack must be able to join.
 
-Everything is on the loopback, and takes a minute each.
+All traffic is on the loopback interface. Each attack takes about a minute.
 """
 
 import argparse
-import json
+import contextlib
 import os
 import pathlib
 import random
@@ -22,7 +22,6 @@ import resource
 import shutil
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
@@ -30,138 +29,95 @@ import time
 import urllib.error
 import urllib.request
 
-TOP = pathlib.Path(__file__).resolve().parent.parent
+import launcher
+from launcher import TOP
+
 ATTACK_SECONDS, RUN_SECONDS_MAX, UNDISTURBED_SECONDS_MIN = 20, 180, 15
+OPEN_FILES_MAX = 1024
 SETTINGS = """\
 run: hostile
-coordinator: {{ control: "tcp://127.0.0.1:{}", bulk: "tcp://127.0.0.1:{}", dashboard: "127.0.0.1:{}" }}
+coordinator:
+  control: "tcp://127.0.0.1:{}"
+  bulk: "tcp://127.0.0.1:{}"
+  dashboard: "127.0.0.1:{}"
 models:
-  teacher: {{ path: {models}/teacher, conversation: plain }}
-  student: {{ path: {models}/student, conversation: plain }}
+  teacher: {{ path: {models}/teacher, chat_template: plain }}
+  student: {{ path: {models}/student, chat_template: plain }}
 data: {{ instructions: data/instructions.json, images: data/images, captions: data/captions.json }}
 prompts: {prompts}
 method: {{ iterations: 1, seed: 1, judge_attempts: 1 }}
-tokens_max: {{ answer: 24, judge: 8, instruction: 24 }}
-pretrain: {{ batch: 4, learning_rate: 2e-3, virtual_ranks: 4, epochs: {epochs}, checkpoint_every: 50 }}
-tune: {{ batch: 4, learning_rate: 5e-4, virtual_ranks: 4, checkpoint_every: 50 }}
+max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
+pretrain:
+  batch_size: 4
+  learning_rate: 2e-3
+  virtual_ranks: 4
+  num_train_epochs: {epochs}
+  save_steps: 50
+finetune: {{ batch_size: 4, learning_rate: 5e-4, virtual_ranks: 4, save_steps: 50 }}
 """
-# What a stranger begins and does not finish: ZeroMQ's greeting, a request over HTTP, neither.
-BEGINNINGS = [
-    b"", b"\xff\0\0\0\0\0\0\0\x01\x7f", b"\xff\0\0\0\0\0\0\0\x01\x7f\x03\0CURVE" + bytes(45) + b"\x04\xff",
-    b"GET / HTTP/1.1\r\nHost: a\r\n", b"POST /v1/chat/completions HTTP/1.1\r\nContent-Length: 9999\r\n\r\n{",
+# What an attacker sends before it stalls: part of a ZeroMQ greeting or HTTP request, or garbage.
+PARTIAL_MESSAGES = [
+    b"",
+    b"\xff\0\0\0\0\0\0\0\x01\x7f",
+    b"\xff\0\0\0\0\0\0\0\x01\x7f\x03\0CURVE" + bytes(45) + b"\x04\xff",
+    b"GET / HTTP/1.1\r\nHost: a\r\n",
+    b"POST /v1/chat/completions HTTP/1.1\r\nContent-Length: 9999\r\n\r\n{",
     bytes(range(256)),
-]  # fmt: skip
+]
 
 
 def fail(what, log=""):
     raise SystemExit(f"hostile: {what}" + (f":\n{log[-3000:]}" if log else ""))
 
 
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
+def limited(files):
+    """The command prefix that limits the number of open files."""
+    return ["prlimit", f"--nofile={files}"] if files else []
+
+
+@contextlib.contextmanager
+def cluster(options, place, name, files=None):
+    """Starts a coordinator and two workers. Yields the Run and the dashboard's port."""
+    with launcher.Run(options.comd, place / name) as run:
+        (run.folder / "data").symlink_to(place / "data")
+        ports = launcher.free_ports(3)
+        paths = {"models": TOP / "Models/shapes", "prompts": TOP / "Examples/shapes/prompts"}
+        run.config.write_text(SETTINGS.format(*ports, **paths, epochs=options.epochs))
+        run.init(workers=4)
+        run.start_coordinator(prefix=limited(files))
+        for worker in ("w1", "w2"):
+            run.start_worker(worker, prefix=limited(files))
+        yield run, ports[2]
+
+
+def student_of(run):
+    """Waits for the run and its workers to finish, and returns the hash of the weights."""
+    report = run.finish(RUN_SECONDS_MAX)
+    for name, process in run.processes.items():
+        if name.startswith("w") and process.wait(20):
+            raise run.error(f"{name} exited with code {process.returncode}", name)
+    return report["student"]["weights_sha256"]
+
+
+def listening_ports(run):
+    """Maps each TCP port that a process of the run, or its child, listens on to its name."""
+    listening = {}
+    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
+        for line in pathlib.Path(table).read_text().splitlines()[1:]:
+            fields = line.split()
+            if fields[3] == "0A":
+                listening[fields[9]] = int(fields[1].rpartition(":")[2], 16)
+    ports = {}
+    for name, process in run.processes.items():
+        for member in [process.pid, *children(process.pid)]:
+            for file in pathlib.Path(f"/proc/{member}/fd").iterdir():
+                try:
+                    inode = os.readlink(file).removeprefix("socket:[").removesuffix("]")
+                except OSError:
+                    continue
+                if inode in listening:
+                    ports[listening[inode]] = name
     return ports
-
-
-class Run:
-    """A coordinator and two workers, each a process that may have `files` files open."""
-
-    def __init__(self, options, place, name, files=None):
-        self.comd, self.files, self.folder = options.comd, files, place / name
-        self.folder.mkdir()
-        (self.folder / "data").symlink_to(place / "data")
-        ports = free_ports(3)
-        self.page = ports[2]
-        settings = SETTINGS.format(
-            *ports, models=TOP / "Models/shapes", prompts=TOP / "Examples/shapes/prompts",
-            epochs=options.epochs)  # fmt: skip
-        (self.folder / "cluster.yaml").write_text(settings)
-        self.processes = {}
-
-    def __enter__(self):
-        self.call("init", "--dir", str(self.folder), "--workers", "4", "--host", "127.0.0.1")
-        self.begun = time.monotonic()
-        self.start("coordinator", "coordinator", "--config", "cluster.yaml", "--dir", "run")
-        for name in ("w1", "w2"):
-            self.start_worker(name)
-        return self
-
-    def __exit__(self, *_):
-        for process in self.processes.values():
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes.values():
-            try:
-                process.wait(10)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
-
-    def call(self, *words):
-        done = subprocess.run([self.comd, *words], capture_output=True, text=True)
-        if done.returncode:
-            fail(f"comd {words[0]} fails", done.stderr)
-
-    def start(self, name, *words):
-        def limit():
-            if self.files:
-                resource.setrlimit(resource.RLIMIT_NOFILE, (self.files, self.files))
-
-        with open(self.folder / f"{name}.log", "wb") as log:
-            self.processes[name] = subprocess.Popen(
-                [self.comd, *words], cwd=self.folder, stdout=log, stderr=log, preexec_fn=limit)
-
-    def start_worker(self, name):
-        self.start(name, "worker", "--access", self.access(name), "--dir", name, "--threads", "1")
-
-    def access(self, name):
-        return str(self.folder / f"keys/workers/{name}.access")
-
-    def log(self, name):
-        return (self.folder / f"{name}.log").read_text(errors="replace")
-
-    def wait_for(self, name, text, seconds=30):
-        end = time.monotonic() + seconds
-        while text not in self.log(name):
-            if time.monotonic() > end:
-                fail(f"{name} does not say {text!r} within {seconds} s", self.log(name))
-            time.sleep(0.05)
-
-    def student(self):
-        """The digest of the trained weights, once the run has ended."""
-        try:
-            status = self.processes["coordinator"].wait(RUN_SECONDS_MAX)
-        except subprocess.TimeoutExpired:
-            fail("the run does not end", self.log("coordinator"))
-        if status:
-            fail(f"the coordinator ends with exit code {status}", self.log("coordinator"))
-        for name, process in self.processes.items():
-            if name.startswith("w") and process.wait(20):
-                fail(f"{name} ends with exit code {process.returncode}", self.log(name))
-        return json.loads((self.folder / "run/report.json").read_text())["student"]["weights_sha256"]
-
-    def ports(self):
-        """The TCP ports on which each process and its children listen."""
-        listening = {}
-        for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-            for line in pathlib.Path(table).read_text().splitlines()[1:]:
-                fields = line.split()
-                if fields[3] == "0A":
-                    listening[fields[9]] = int(fields[1].rpartition(":")[2], 16)
-        ports = {}
-        for name, process in self.processes.items():
-            for member in [process.pid, *children(process.pid)]:
-                for file in pathlib.Path(f"/proc/{member}/fd").iterdir():
-                    try:
-                        inode = os.readlink(file).removeprefix("socket:[").removesuffix("]")
-                    except OSError:
-                        continue
-                    if inode in listening:
-                        ports.setdefault(name, set()).add(listening[inode])
-        return ports
 
 
 def children(parent):
@@ -171,8 +127,8 @@ def children(parent):
             yield from children(int(child))
 
 
-class Stranger(threading.Thread):
-    """Holds up to `held` connections to one port, and opens new ones all the time."""
+class Attacker(threading.Thread):
+    """Keeps opening connections to one port, and holds up to `held` of them."""
 
     def __init__(self, port, held):
         super().__init__(daemon=True)
@@ -185,7 +141,7 @@ class Stranger(threading.Thread):
             connection.settimeout(0.5)
             try:
                 connection.connect(("127.0.0.1", self.port))
-                connection.sendall(chance.choice(BEGINNINGS))
+                connection.sendall(chance.choice(PARTIAL_MESSAGES))
                 self.opened += 1
             except OSError:
                 time.sleep(0.001)
@@ -196,15 +152,13 @@ class Stranger(threading.Thread):
             connection.close()
 
 
-def messages(run, options):
-    """A worker with a valid key that keeps to no rule."""
-    run.wait_for("coordinator", "w2#")
-    with open(run.folder / "peer.log", "wb") as log:
-        run.processes["peer"] = subprocess.Popen(
-            [options.peer, run.access("w3"), str(RUN_SECONDS_MAX)], stdout=log, stderr=log)
-    student = run.student()
+def messages(run, dashboard_port, options):
+    """A worker with a valid key violates the protocol."""
+    run.wait_for_log("coordinator", "w2#")
+    run.start("peer", options.peer, run.access("w3"), RUN_SECONDS_MAX)
+    student = student_of(run)
     if run.processes["peer"].poll():
-        fail("the hostile worker fails", run.log("peer"))
+        fail("the hostile worker failed", run.log("peer"))
     sent = run.log("peer").splitlines()[-1]
     for port in ("control", "bulk", "workers' files", "workers' gradients"):
         if port not in sent:
@@ -212,40 +166,43 @@ def messages(run, options):
     return student, f"sent: {sent}"
 
 
-def connections(run, options):
-    """Thousands of connections without a key to every port."""
-    run.start("serve", "serve", str(TOP / "Models/shapes/student"), "--port", "0",
-              "--conversation", "plain")  # fmt: skip
-    run.wait_for("coordinator", "w2#")
-    run.wait_for("serve", "http://")
-    # The page is a process of its own, which may listen later than a worker joins.
-    answers(run.page, run, "coordinator")
-    ports = {port: name for name, ports in run.ports().items() for port in ports}
+def connections(run, dashboard_port, options):
+    """Opens thousands of unauthenticated connections to every port."""
+    serve = ["serve", TOP / "Models/shapes/student", "--port", 0, "--chat-template", "plain"]
+    run.start("serve", run.comd, *serve, prefix=limited(OPEN_FILES_MAX))
+    run.wait_for_log("coordinator", "w2#")
+    run.wait_for_log("serve", "http://")
+    # The dashboard is a separate process, and may start listening after a worker has joined.
+    wait_for_response(dashboard_port, run, "coordinator")
+    ports = listening_ports(run)
     if len(ports) < 8:
-        fail(f"only {len(ports)} ports are found: {ports}")
-    strangers = [Stranger(port, held=options.connections) for port in ports]
-    for stranger in strangers:
-        stranger.start()
+        fail(f"found only {len(ports)} ports: {ports}")
+    attackers = [Attacker(port, held=options.connections) for port in ports]
+    for attacker in attackers:
+        attacker.start()
     time.sleep(ATTACK_SECONDS / 4)
-    run.start_worker("w4")
+    run.start_worker("w4", prefix=limited(OPEN_FILES_MAX))
     begun = time.monotonic()
-    run.wait_for("coordinator", "w4#")
+    run.wait_for_log("coordinator", "w4#", timeout=30)
     joined = time.monotonic() - begun
     time.sleep(max(0, ATTACK_SECONDS * 3 / 4 - joined))
-    for stranger in strangers:
-        stranger.is_over = True
-    for stranger in strangers:
-        stranger.join()
+    for attacker in attackers:
+        attacker.is_over = True
+    for attacker in attackers:
+        attacker.join()
     for port, owner in ports.items():
-        if owner == "serve" or port == run.page:
-            answers(port, run, owner)
-    run.processes.pop("serve").terminate()
-    opened = sum(stranger.opened for stranger in strangers)
-    return run.student(), f"{opened} connections to {len(ports)} ports; a new worker got in after {joined:.1f} s"
+        if owner == "serve" or port == dashboard_port:
+            wait_for_response(port, run, owner)
+    run.kill("serve")
+    opened = sum(attacker.opened for attacker in attackers)
+    return (
+        student_of(run),
+        f"{opened} connections to {len(ports)} ports; a new worker joined in {joined:.1f} s",
+    )
 
 
-def answers(port, run, owner):
-    """A server answers soon after the strangers have gone, unless its run has ended well."""
+def wait_for_response(port, run, owner):
+    """Waits until an HTTP port responds, unless its process has exited successfully."""
     end = time.monotonic() + 20
     while True:
         try:
@@ -257,15 +214,16 @@ def answers(port, run, owner):
             if run.processes[owner].poll() == 0:
                 return
             if time.monotonic() > end:
-                fail(f"port {port} of {owner} does not answer any more ({error})", run.log(owner))
+                fail(f"port {port} of {owner} does not respond ({error})", run.log(owner))
             time.sleep(0.2)
 
 
 def undisturbed(options, place):
-    """The student of a run that is long enough to be attacked, and how long it took."""
+    """Returns the weights' hash and the duration of a run that is long enough to attack."""
     while True:
-        with Run(options, place, f"undisturbed-{options.epochs}") as run:
-            student, seconds = run.student(), time.monotonic() - run.begun
+        with cluster(options, place, f"undisturbed-{options.epochs}") as (run, _):
+            begun = time.monotonic()
+            student, seconds = student_of(run), time.monotonic() - begun
         if seconds > UNDISTURBED_SECONDS_MIN:
             return student, seconds
         options.epochs = int(options.epochs * 1.5 * UNDISTURBED_SECONDS_MIN / seconds) + 1
@@ -273,36 +231,42 @@ def undisturbed(options, place):
 
 def main():
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--comd", required=True, type=lambda path: str(pathlib.Path(path).resolve()))
-    parser.add_argument("--peer", required=True, type=lambda path: str(pathlib.Path(path).resolve()))
-    parser.add_argument("--only", default="", help="the attacks whose name has this word")
-    parser.add_argument("--epochs", type=int, default=20, help="of stage 1, at least: how long a run is")
-    parser.add_argument("--connections", type=int, default=1200, help="held to each port")
-    parser.add_argument("--keep", action="store_true", help="keep the folder of the runs")
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--comd", required=True, type=lambda path: str(pathlib.Path(path).resolve())
+    )
+    parser.add_argument(
+        "--peer", required=True, type=lambda path: str(pathlib.Path(path).resolve())
+    )
+    parser.add_argument("--only", default="", help="run only attacks whose name contains this")
+    parser.add_argument(
+        "--epochs", type=int, default=20, help="minimum pretraining epochs; sets a run's length"
+    )
+    parser.add_argument("--connections", type=int, default=1200, help="connections held per port")
+    parser.add_argument("--keep", action="store_true", help="keep logs and runs")
     options = parser.parse_args()
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    # So that nothing is left behind.
+    # Clean up on SIGTERM, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-hostile-"))
     try:
-        done = subprocess.run(
-            [options.comd, "shapes", "sample", "--count", "6", "--questions", "2", "--captions", "16",
-             "--evaluation", "0", "--out", str(place / "data")], capture_output=True, text=True)  # fmt: skip
-        if done.returncode:
-            fail("the data cannot be made", done.stderr)
+        launcher.sample_shapes(
+            options.comd, place / "data", count=6, questions=2, captions=16, evaluation=0
+        )
         student, seconds = undisturbed(options, place)
         print(f"undisturbed: {student[:16]}, {seconds:.0f} s", flush=True)
-        for attack, files in ((messages, None), (connections, 1024)):
+        for attack, files in ((messages, None), (connections, OPEN_FILES_MAX)):
             if options.only not in attack.__name__:
                 continue
-            with Run(options, place, attack.__name__, files) as run:
-                found, what = attack(run, options)
-                seconds = time.monotonic() - run.begun
+            with cluster(options, place, attack.__name__, files) as (run, dashboard_port):
+                begun = time.monotonic()
+                found, what = attack(run, dashboard_port, options)
+                seconds = time.monotonic() - begun
             if found != student:
-                fail(f"{attack.__name__}: the student is another one: {found[:16]}")
-            print(f"{attack.__name__}: the same student, {seconds:.0f} s; {what}", flush=True)
+                fail(f"{attack.__name__}: the student's weights differ: {found[:16]}")
+            print(f"{attack.__name__}: same weights, {seconds:.0f} s; {what}", flush=True)
     finally:
         if options.keep:
             print(f"kept: {place}", file=sys.stderr)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""What operators meet: a small run in each situation, which must end like the undisturbed one.
+"""Tests operational scenarios. Each small run must produce the weights of an undisturbed run.
 
 usage: operations.py --comd FILE [--only WORD] [--keep]
 
-Needs root, iproute2 and nftables: every node has a network namespace of its own. Prints a table:
-the situation, whether the student has the weights of the undisturbed run, and how long it took.
+Requires root, iproute2 and nftables: each node has its own network namespace. Prints a table with
+each situation, whether the student's weights match, and the duration.
 """
 
 import argparse
@@ -14,14 +14,14 @@ import pathlib
 import re
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
 import time
 
 import chaos
-from chaos import TOP, call
+import launcher
+from launcher import call
 
 RUN_SECONDS_MAX = 300
 # The ports of docs/operations.md: the coordinator's, and a worker's first two.
@@ -29,99 +29,63 @@ DOCUMENTED = {"coordinator": "7700, 7701", "worker": "7702, 7703"}
 
 
 def settings(data, is_long):
-    """The settings of a small run on the example data in this folder."""
-    text = (TOP / "Examples/shapes/cluster.yaml").read_text()
-    text = re.sub(r"coordinator: .*", "coordinator: { dashboard: none }", text)
-    text = text.replace("../../runs/shapes-data", str(data)).replace("../..", str(TOP))
-    text = text.replace("prompts: prompts", f"prompts: {TOP}/Examples/shapes/prompts")
-    text = text.replace("iterations: 3", "iterations: 1")
-    epochs = 20 if is_long else 1
-    text = text.replace("epochs: 1", f"epochs: {epochs}").replace("epochs: 4", "epochs: 1")
-    return text.replace("checkpoint_every: 50", "checkpoint_every: 5")
+    """The config of a small run on the Shapes dataset in `data`."""
+    replacements = {
+        "iterations: 3": "iterations: 1",
+        "num_train_epochs: 1": f"num_train_epochs: {20 if is_long else 1}",
+        "num_train_epochs: 4": "num_train_epochs: 1",
+        "save_steps: 50": "save_steps: 5",
+    }
+    return launcher.shapes_config(data, replacements=replacements)
 
 
-class Site:
-    """Nodes, each with a network namespace and its own /etc/hosts; the coordinator runs on node 0."""
+def write_data(comd, folder):
+    launcher.sample_shapes(comd, folder, count=60, questions=3, captions=120, evaluation=4)
 
-    def __init__(self, comd, data, folder, nodes, host, is_long):
-        self.comd, self.folder, self.host = comd, folder, host
-        self.network = chaos.Network(nodes)
-        self.processes = []
-        self.run = folder / "run"
-        folder.mkdir(parents=True)
-        self.config = folder / "cluster.yaml"
+
+class Site(launcher.Run):
+    """A run on four nodes, each with its own network namespace and /etc/hosts."""
+
+    def __init__(self, comd, data, folder, is_long):
+        super().__init__(comd, folder)
+        self.network = chaos.Network(4)
         self.config.write_text(settings(data, is_long))
 
     def __enter__(self):
         self.network.open()
         for node in range(self.network.nodes):
             self.set_hosts(node, {self.network.address(0): "node0"})
-        self.init()
+        self.init(4, "node0")
         return self
 
     def __exit__(self, *_):
-        for process in self.processes:
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes:
-            try:
-                process.wait(15)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+        self.stop()
         self.network.close()
         for node in range(self.network.nodes):
             shutil.rmtree(self.hosts(node).parent, ignore_errors=True)
 
     def hosts(self, node):
-        """`ip netns exec` shows this file to its processes as /etc/hosts."""
+        """The file that `ip netns exec` mounts as the node's /etc/hosts."""
         return pathlib.Path("/etc/netns") / self.network.name(node) / "hosts"
 
     def set_hosts(self, node, names):
         self.hosts(node).parent.mkdir(parents=True, exist_ok=True)
         lines = ["127.0.0.1 localhost", *(f"{address} {name}" for address, name in names.items())]
-        # Written in place: processes that run see the same file.
+        # Write in place, so that running processes see the change.
         with open(self.hosts(node), "w") as file:
             file.write("\n".join(lines) + "\n")
 
-    def in_node(self, node, *words):
-        return ["ip", "netns", "exec", self.network.name(node), *words]
-
-    def start(self, node, name, *words):
-        with open(self.folder / f"{name}.log", "ab") as log:
-            process = subprocess.Popen(
-                self.in_node(node, self.comd, *words), stdout=log, stderr=log, start_new_session=True)
-        self.processes.append(process)
-        return process
-
     def coordinator(self, node=0):
-        return self.start(
-            node, "coordinator", "coordinator", "--config", str(self.config), "--dir", str(self.run))
+        return self.start_coordinator(prefix=self.network.inside(node))
+
+    def worker(self, node, name, **options):
+        return self.start_worker(name, prefix=self.network.inside(node), **options)
 
     def comd_call(self, *words):
-        call(*self.in_node(0, self.comd, *words))
-
-    def init(self, workers=4, host=None):
-        self.comd_call("init", "--dir", str(self.folder), "--workers", str(workers),
-                       "--host", host or self.host)  # fmt: skip
-
-    def log(self, name):
-        path = self.folder / f"{name}.log"
-        return path.read_text(errors="replace") if path.exists() else ""
-
-    def wait_for(self, name, text, seconds=60):
-        """Waits until a process has logged this."""
-        end = time.monotonic() + seconds
-        while text not in self.log(name):
-            if time.monotonic() > end:
-                raise SystemExit(f"operations: {name} never said {text!r}:\n{self.log(name)[-2000:]}")
-            time.sleep(0.05)
-
-    def worker(self, node, name, *options):
-        return self.start(node, name, "worker", "--access", str(self.folder / f"keys/workers/{name}.access"),
-                          "--dir", str(self.folder / name), "--threads", "1", *options)  # fmt: skip
+        return call(*self.network.inside(0), self.comd, *words)
 
     def firewall(self, node, ports):
-        """Drops everything that others begin, except to these ports."""
+        """Drops all incoming connections, except to these ports."""
         rules = f"""
             table inet filter {{
                 chain input {{
@@ -132,27 +96,24 @@ class Site:
                     tcp dport {{ {ports} }} accept
                 }}
             }}"""
-        done = subprocess.run(self.in_node(node, "nft", "-f", "-"), input=rules, text=True, capture_output=True)
-        if done.returncode:
-            raise SystemExit(f"operations: nft: {done.stderr.strip()}")
+        call(*self.network.inside(node), "nft", "-f", "-", input=rules)
 
     def refused(self, process):
-        """A worker that is refused ends by itself, with an exit code of its own."""
+        """Checks that a rejected worker exits with code 3."""
         if process.wait(60) != 3:
-            raise SystemExit(f"operations: a refused worker ended with {process.returncode}, not 3")
+            raise SystemExit(
+                f"operations: a rejected worker exited with {process.returncode}, not 3"
+            )
 
-    def finish(self, coordinator):
-        """Waits for the run's end and gives the student's weights, by their hash."""
+    def outcome(self):
+        """Waits for the run, and returns the hash of the student's weights or the error."""
         try:
-            code = coordinator.wait(RUN_SECONDS_MAX)
-        except subprocess.TimeoutExpired:
-            return "did not end"
-        if code:
-            return f"ended with {code}"
-        return json.loads((self.run / "report.json").read_text())["student"]["weights_sha256"]
+            return self.finish(RUN_SECONDS_MAX)["student"]["weights_sha256"]
+        except launcher.RunError as error:
+            return str(error).partition(";")[0]
 
 
-# Each situation gets a site and starts its processes; it returns the coordinator.
+# Each situation takes a Site, starts its processes and returns the coordinator.
 
 
 def undisturbed(site):
@@ -162,7 +123,7 @@ def undisturbed(site):
 
 
 def beside_coordinator(site):
-    """Debian's /etc/hosts has the machine's own name at 127.0.1.1."""
+    """Debian's /etc/hosts maps the machine's own name to 127.0.1.1."""
     site.set_hosts(0, {"127.0.1.1": "node0"})
     site.worker(0, "w1")
     site.worker(1, "w2")
@@ -170,7 +131,7 @@ def beside_coordinator(site):
 
 
 def late_name(site):
-    """systemd may start a worker before the network knows names."""
+    """systemd may start a worker before name resolution works."""
     site.set_hosts(1, {})
     site.worker(1, "w1")
     site.worker(2, "w2")
@@ -198,7 +159,7 @@ def documented_ports(site):
     return undisturbed(site)
 
 
-def two_cut_off(site):
+def partitioned(site):
     """w1 and w2 reach the coordinator and w3, but not each other."""
     site.network.blackhole(1, 2, "add")
     for node in (1, 2, 3):
@@ -207,101 +168,99 @@ def two_cut_off(site):
 
 
 def revoked(site):
-    """A key that was revoked while no coordinator ran."""
+    """A key is revoked while the coordinator is down."""
     site.comd_call("revoke", "w2", "--keys", str(site.folder / "keys"))
     site.worker(1, "w1")
     coordinator = site.coordinator()
     site.refused(site.worker(2, "w2"))
-    site.wait_for("coordinator", "w2 was refused: its key is revoked")
+    site.wait_for_log("coordinator", "w2 was refused: its key is revoked")
     return coordinator
 
 
 def running(site):
-    """A run that has begun, with one worker."""
+    """Starts a run with one worker, and waits for its first phase."""
     site.worker(1, "w1")
     coordinator = site.coordinator()
-    site.wait_for("coordinator", "phase: ")
+    site.wait_for_log("coordinator", "phase: ")
     return coordinator
 
 
 def admitted(site):
-    """A worker whose key is made while the run is on."""
+    """A worker's key is created during the run."""
     coordinator = running(site)
-    site.init(workers=5)
+    site.init(5, "node0")
     site.worker(2, "w5")
-    site.wait_for("coordinator", "w5#")
+    site.wait_for_log("coordinator", "w5#")
     return coordinator
 
 
 def one_file_twice(site):
     coordinator = running(site)
-    second = site.start(2, "second", "worker", "--access", str(site.folder / "keys/workers/w1.access"),
-                        "--dir", str(site.folder / "second"), "--threads", "1")  # fmt: skip
+    second = site.worker(2, "second", access="w1")
     site.refused(second)
-    site.wait_for("second", f"with the address {site.network.address(1)}")
+    site.wait_for_log("second", f"with the address {site.network.address(1)}")
     return coordinator
 
 
 def paused(site):
     """A pause survives a restart of the coordinator."""
     coordinator = running(site)
-    site.comd_call("pause", "--dir", str(site.run))
+    site.comd_call("pause", "--dir", site.dir)
     coordinator.send_signal(signal.SIGTERM)
     coordinator.wait(30)
     site.worker(2, "w2")
     coordinator = site.coordinator()
     time.sleep(5)
-    status = subprocess.run(site.in_node(0, site.comd, "status", "--json", "--dir", str(site.run)),
-                            capture_output=True, text=True)  # fmt: skip
-    if not json.loads(status.stdout)["paused"] or site.processes[0].poll() is not None:
-        raise SystemExit("operations: the pause did not survive")
-    site.comd_call("resume", "--dir", str(site.run))
+    status = site.comd_call("status", "--json", "--dir", site.dir)
+    if not json.loads(status.stdout)["paused"] or not site.is_running("w1"):
+        raise SystemExit("operations: the pause did not survive the restart")
+    site.comd_call("resume", "--dir", site.dir)
     return coordinator
 
 
 def preempted(site):
-    """SIGTERM in the middle of a training: the worker hands over what it has."""
+    """A worker gets SIGTERM during training, and hands over its state."""
     coordinator = undisturbed(site)
-    worker = site.processes[1]
-    site.wait_for("coordinator", "2 members")
+    worker = site.processes["w2"]
+    site.wait_for_log("coordinator", "2 members")
     worker.send_signal(signal.SIGTERM)
     if worker.wait(30) != 130:
-        raise SystemExit(f"operations: the worker ended with {worker.returncode}, not 130")
-    site.wait_for("coordinator", "left: said goodbye")
+        raise SystemExit(f"operations: the worker exited with {worker.returncode}, not 130")
+    site.wait_for_log("coordinator", "left: said goodbye")
     if "is void" in site.log("coordinator"):
         raise SystemExit("operations: a step was lost")
     return coordinator
 
 
 def moved(site):
-    """The coordinator goes on at another address and port; workers get its new access files."""
+    """The coordinator resumes at another address and port; workers get new access files."""
     site.worker(1, "w1")
     site.worker(2, "w2")
     coordinator = site.coordinator()
-    site.wait_for("coordinator", "2 members")
+    site.wait_for_log("coordinator", "2 members")
     coordinator.send_signal(signal.SIGTERM)
     coordinator.wait(30)
     text = site.config.read_text().replace(
-        "{ dashboard: none }",
-        '{ control: "tcp://*:7800", bulk: "tcp://*:7801", dashboard: none }')  # fmt: skip
+        "{ dashboard: none }", '{ control: "tcp://*:7800", bulk: "tcp://*:7801", dashboard: none }'
+    )
     site.config.write_text(text)
-    site.init(host=site.network.address(3))
+    site.init(4, site.network.address(3))
     coordinator = site.coordinator(node=3)
-    site.wait_for("w1", ":7800")
+    site.wait_for_log("w1", ":7800")
     time.sleep(1)
-    if any(worker.poll() is not None for worker in site.processes[:2]):
-        raise SystemExit("operations: a worker ended in place of following the coordinator")
-    site.wait_for("coordinator", "phase: evaluating")
+    if not (site.is_running("w1") and site.is_running("w2")):
+        raise SystemExit("operations: a worker exited instead of following the coordinator")
+    site.wait_for_log("coordinator", "phase: evaluating")
     if "is lost" in site.log("coordinator"):
-        raise SystemExit("operations: the workers lost their part of the training")
+        raise SystemExit("operations: the workers lost their training state")
     return coordinator
 
 
 def crawling(site):
     """w2 runs for 10 ms of each second."""
     coordinator = undisturbed(site)
-    site.wait_for("coordinator", "2 members")
-    worker = site.processes[1]
+    site.wait_for_log("coordinator", "2 members")
+    worker = site.processes["w2"]
 
     def crawl():
         while worker.poll() is None and coordinator.poll() is None:
@@ -320,20 +279,20 @@ SITUATIONS = {
     "name resolvable only after 10 s": late_name,
     "IPv6 only": ipv6_only,
     "only the documented ports open": documented_ports,
-    "two workers cut from each other": two_cut_off,
+    "two workers partitioned from each other": partitioned,
     "worker revoked without a coordinator": revoked,
     "worker admitted to a live run": admitted,
     "pause and restart": paused,
     "worker preempted by SIGTERM": preempted,
     "coordinator moved to another address and port": moved,
-    "long trainings, undisturbed": undisturbed,
-    # Longer than the second process tries.
-    "long trainings, one access file on two machines": one_file_twice,
-    "long trainings, one worker at 1 % of a core": crawling,
+    "long training, undisturbed": undisturbed,
+    # The run must outlast the second process's retries.
+    "long training, one access file on two machines": one_file_twice,
+    "long training, one worker at 1 % of a core": crawling,
 }
 
 
-# Where no machine is missing and nothing has to be waited for, the run takes its usual time.
+# These situations lose no machine and wait for nothing, so they must take the usual time.
 USUAL = ["beside the coordinator", "IPv6 only", "documented ports", "admitted to a live run"]
 
 
@@ -341,32 +300,35 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--comd", required=True)
     parser.add_argument("--only", default="", help="situations whose name contains this")
-    parser.add_argument("--keep", action="store_true", help="leave logs and runs")
+    parser.add_argument("--keep", action="store_true", help="keep logs and runs")
     options = parser.parse_args()
     if os.geteuid() != 0 or not shutil.which("ip") or not shutil.which("nft"):
-        raise SystemExit("operations: needs root, `ip` of iproute2 and `nft` of nftables")
+        raise SystemExit("operations: requires root, `ip` (iproute2) and `nft` (nftables)")
     comd = str(pathlib.Path(options.comd).resolve())
     place = pathlib.Path(tempfile.mkdtemp(prefix="comd-operations-"))
     data = place / "data"
-    call(comd, "shapes", "sample", "--count", "60", "--questions", "3", "--captions", "120",
-         "--evaluation", "4", "--out", str(data))  # fmt: skip
+    write_data(comd, data)
     expected, usual, good = {}, {}, True
     print(f"{'situation':52} {'student':22} seconds", flush=True)
     for number, (name, begin) in enumerate(SITUATIONS.items()):
         is_long = name.startswith("long")
         if expected.get(is_long) and not re.search(options.only, name):
             continue
-        with Site(comd, data, place / f"{number}", 4, "node0", is_long) as site:
+        with Site(comd, data, place / f"{number}", is_long) as site:
             started = time.monotonic()
-            result = site.finish(begin(site))
+            begin(site)
+            result = site.outcome()
             seconds = time.monotonic() - started
         expected.setdefault(is_long, result)
         usual.setdefault(is_long, seconds)
         late = any(word in name for word in USUAL) and seconds > 1.5 * usual[is_long]
         same = result == expected[is_long] and re.fullmatch("[0-9a-f]{64}", result)
         good = good and bool(same) and not late
-        print(f"{name:52} {'the same' if same else result[:22]:22} {seconds:.0f}"
-              + (" too long" if late else ""), flush=True)
+        print(
+            f"{name:52} {'same weights' if same else result:22} {seconds:.0f}"
+            + (" too long" if late else ""),
+            flush=True,
+        )
     if good and not options.keep:
         shutil.rmtree(place)
     else:

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Tests of what needs no run: python3 Benchmarks/experiments/test_report.py"""
+"""Tests of report.py and run.py that need no comd binary. Run with `make test-python`."""
 
+import json
 import pathlib
 import tempfile
 import unittest
@@ -12,9 +13,18 @@ import run
 
 def line(arm, seed, accuracy, **others):
     return {
-        "arm": arm, "tries": f"tries {arm}", "seed": seed, "settings": {}, "base": run.BASES["shapes"], "steps": 70,
-        "minutes": 10, "reused": 0.25, "accuracy": accuracy, "evaluation_questions": 100, "teacher": 0.98,
-    } | others  # fmt: skip
+        "arm": arm,
+        "tries": f"tries {arm}",
+        "seed": seed,
+        "settings": {},
+        "base": run.BASES["shapes"],
+        "steps": 70,
+        "minutes": 10,
+        "reused": 0.25,
+        "accuracy": accuracy,
+        "evaluation_questions": 100,
+        "teacher": 0.98,
+    } | others
 
 
 class Intervals(unittest.TestCase):
@@ -22,15 +32,15 @@ class Intervals(unittest.TestCase):
         for one, other in zip(found, expected, strict=True):
             self.assertAlmostEqual(one, other, places=4)
 
-    def test_several_seeds_have_students_interval(self):
+    def test_several_seeds_use_the_t_interval(self):
         # 0.02 / sqrt(3) * 4.303
         self.check(report.interval([0.48, 0.5, 0.52], 100), (0.5, 0.4503, 0.5497))
 
-    def test_one_seed_has_the_interval_of_its_questions(self):
+    def test_one_seed_uses_the_wilson_interval(self):
         # Newcombe 1998, table I: 81 of 263.
         self.check(report.interval([81 / 263], 263), (0.3080, 0.2553, 0.3662))
 
-    def test_no_interval_leaves_what_a_share_can_be(self):
+    def test_intervals_are_clamped_to_0_and_1(self):
         self.assertEqual(report.interval([0.9, 1.0], 100)[2], 1)
         self.assertEqual(report.interval([0.0, 0.1], 100)[1], 0)
 
@@ -40,11 +50,11 @@ class Intervals(unittest.TestCase):
 
 
 class Pages(unittest.TestCase):
-    lines = [
+    lines = (
         line("b", 1, [0.3, 0.5, 0.6]),
         line("a<b", 1, [0.3, 0.4]),
         line("b", 2, [0.3, 0.5, 0.7], minutes=20),
-    ]
+    )
 
     def test_the_table_has_a_row_for_each_arm_in_the_order_of_trials(self):
         rows = report.table(report.summary(self.lines)).splitlines()
@@ -70,7 +80,7 @@ class Pages(unittest.TestCase):
         self.assertEqual(report.apart([50, 10, 51], 200), [50, 10, 50 + gap])
         self.assertEqual(report.apart([199, 200], 200), [200 - gap, 200])
 
-    def test_the_same_trials_give_the_same_bytes_and_leave_the_rest_of_the_page(self):
+    def test_output_is_deterministic_and_preserves_the_rest_of_the_page(self):
         with tempfile.TemporaryDirectory() as folder:
             docs = pathlib.Path(folder)
             page = docs / "results.md"
@@ -85,14 +95,20 @@ class Pages(unittest.TestCase):
     def test_each_table_has_the_arms_that_its_mark_names(self):
         with tempfile.TemporaryDirectory() as folder:
             page = pathlib.Path(folder) / "results.md"
-            page.write_text("<!-- trials one: b -->\n<!-- end -->\n<!-- trials two: a<b b -->\n<!-- end -->\n")
+            page.write_text(
+                "<!-- trials one: b -->\n<!-- end -->\n<!-- trials two: a<b b -->\n<!-- end -->\n"
+            )
             report.write(self.lines, page.parent)
             rows = [row.split()[1] for row in page.read_text().splitlines() if "| tries" in row]
             self.assertEqual(rows, ["b", "a<b", "b"])
 
     def test_a_page_with_missing_marks_or_trials_is_left_alone(self):
         whole = "<!-- trials one: b -->\n<!-- end -->\n"
-        for text in ("mine\n", "<!-- trials two: b -->\nmine\n" + whole, whole.replace(": b", ": c")):
+        for text in (
+            "mine\n",
+            "<!-- trials two: b -->\nmine\n" + whole,
+            whole.replace(": b", ": c"),
+        ):
             with tempfile.TemporaryDirectory() as folder:
                 page = pathlib.Path(folder) / "results.md"
                 page.write_text(text)
@@ -103,21 +119,35 @@ class Pages(unittest.TestCase):
 
 class Trials(unittest.TestCase):
     def test_a_patch_changes_a_copy_under_dotted_keys(self):
-        settings = {"tune": {"epochs": 4, "batch": 16}}
-        changed = run.patched(settings, {"tune.epochs": 8, "data.images": "a", "prompts": "b"})
-        self.assertEqual(
-            changed, {"tune": {"epochs": 8, "batch": 16}, "data": {"images": "a"}, "prompts": "b"}
+        settings = {"finetune": {"num_train_epochs": 4, "batch_size": 16}}
+        changed = run.patched(
+            settings, {"finetune.num_train_epochs": 8, "data.images": "a", "prompts": "b"}
         )
-        self.assertEqual(settings, {"tune": {"epochs": 4, "batch": 16}})
+        self.assertEqual(
+            changed,
+            {
+                "finetune": {"num_train_epochs": 8, "batch_size": 16},
+                "data": {"images": "a"},
+                "prompts": "b",
+            },
+        )
+        self.assertEqual(settings, {"finetune": {"num_train_epochs": 4, "batch_size": 16}})
 
     def test_null_in_a_patch_removes_a_key(self):
-        self.assertEqual(run.patched({"data": {"a": 1, "b": 2}}, {"data.a": None}), {"data": {"b": 2}})
+        self.assertEqual(
+            run.patched({"data": {"a": 1, "b": 2}}, {"data.a": None}), {"data": {"b": 2}}
+        )
 
-    def test_a_line_has_the_students_scores_and_not_the_others(self):
+    def test_a_record_has_only_the_students_scores(self):
         def scores(*accuracies):
-            subjects = zip(("student-blind", "student", "teacher"), accuracies)
+            subjects = zip(("student-blind", "student", "teacher"), accuracies, strict=False)
             return [
-                {"subject": subject, "accuracy": share, "items": 8, "by_category": {"count": share / 2}}
+                {
+                    "subject": subject,
+                    "accuracy": share,
+                    "items": 8,
+                    "by_category": {"count": share / 2},
+                }
                 for subject, share in subjects
             ]
 
@@ -143,12 +173,23 @@ class Trials(unittest.TestCase):
         arms = {"a": {"settings": {}}}
         gone = line("gone", 1, [0.5], settings={"x": 1})
         self.assertIsNone(run.incomparable(arms, [line("a", 1, [0.5]), gone]))
-        self.assertIn("another name", run.incomparable(arms, [line("a", 1, [0.5], settings={"x": 1})]))
+        self.assertIn(
+            "another name", run.incomparable(arms, [line("a", 1, [0.5], settings={"x": 1})])
+        )
         self.assertIn("SETTINGS", run.incomparable(arms, [gone | {"base": "other"}]))
 
-    def test_the_time_left_is_that_of_the_same_arm_or_of_all(self):
+    def test_the_recorded_trials_are_comparable_with_the_current_arms(self):
+        arms = json.loads((run.HERE / "arms.json").read_text())
+        self.assertIsNone(run.incomparable(arms, report.read(report.TRIALS)))
+
+    def test_renamed_settings_match_their_recorded_names(self):
+        arms = {"a": {"settings": {"finetune.num_train_epochs": 8}}}
+        recorded = line("a", 1, [0.5], settings={"tune.epochs": 8})
+        self.assertIsNone(run.incomparable(arms, [recorded]))
+
+    def test_the_eta_uses_the_same_arm_or_else_all_arms(self):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
-        self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of processor time")
+        self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of CPU time")
         self.assertEqual(run.time_left([("a", 2)], []), "time unknown")
 
 

@@ -1,14 +1,15 @@
 """`comd-dev bench prefill` and `decode` with llama.cpp, on the same GGUF file.
 
-Logits are computed for the last token of a prompt alone. `--precision` says how attention is
-computed, `q` plainly and `q-flash` by llama.cpp's flash attention; weights stay as in the file.
+Logits are computed only for a prompt's last token. `--precision` selects standard attention (`q`)
+or flash attention (`q-flash`). The weights keep the file's quantization.
 """
 
 import ctypes
 
 import llama_cpp as llama
-import measuring
 import numpy
+
+import measuring
 
 
 class Model:
@@ -21,7 +22,7 @@ class Model:
             path.encode(), llama.llama_model_default_params()
         )
         if not self.model:
-            raise SystemExit(f"{path} is no model that llama.cpp loads")
+            raise SystemExit(f"llama.cpp cannot load {path}")
         settings = llama.llama_context_default_params()
         settings.n_ctx = sequences * (-(-positions // 256) * 256)
         settings.n_batch = settings.n_ubatch = 512
@@ -33,11 +34,11 @@ class Model:
         self.vocabulary = llama.llama_vocab_n_tokens(vocabulary)
         self.batch = llama.llama_batch_init(512, 0, 1)
 
-    def forget(self):
+    def clear_cache(self):
         llama.llama_memory_clear(llama.llama_get_memory(self.context), True)
 
     def read(self, rows):
-        """Computes (token, position, sequence, wants logits) for each row."""
+        """Runs a forward pass on a batch of (token, position, sequence, needs logits)."""
         batch = self.batch
         batch.n_tokens = len(rows)
         for i, (token, position, sequence, wanted) in enumerate(rows):
@@ -46,15 +47,15 @@ class Model:
         if llama.llama_decode(self.context, batch) != 0:
             raise SystemExit("llama_decode failed")
 
-    def likeliest(self, rows):
-        """The likeliest next token after each of the last batch's rows that wanted logits."""
+    def argmax(self, rows):
+        """The most likely next token at each position of the last batch that requested logits."""
         logits = llama.llama_get_logits(self.context)
         pointer = ctypes.cast(logits, ctypes.POINTER(ctypes.c_float))
         return numpy.ctypeslib.as_array(pointer, (rows, self.vocabulary)).argmax(1).tolist()
 
     def answer(self, prompts, count):
-        """`count` greedy tokens for each prompt, all prompts side by side."""
-        self.forget()
+        """Greedily generates `count` tokens for each prompt, in one batch."""
+        self.clear_cache()
         rows = [
             (token, position, sequence, position == len(prompt) - 1)
             for sequence, prompt in enumerate(prompts)
@@ -66,13 +67,16 @@ class Model:
             self.read(part)
             ends = [sequence for _, _, sequence, wanted in part if wanted]
             if ends:
-                for sequence, token in zip(ends, self.likeliest(len(ends))):
+                for sequence, token in zip(ends, self.argmax(len(ends)), strict=True):
                     answers[sequence].append(token)
         for step in range(count - 1):
             self.read(
-                [(a[-1], len(p) + step, i, True) for i, (a, p) in enumerate(zip(answers, prompts))]
+                [
+                    (a[-1], len(p) + step, i, True)
+                    for i, (a, p) in enumerate(zip(answers, prompts, strict=True))
+                ]
             )
-            for answer, token in zip(answers, self.likeliest(len(prompts))):
+            for answer, token in zip(answers, self.argmax(len(prompts)), strict=True):
                 answer.append(token)
         return answers
 

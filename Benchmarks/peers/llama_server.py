@@ -1,14 +1,15 @@
 """`comd-dev bench prefill` and `decode` of a vision-language model, with llama.cpp's server.
 
-`--model` is a folder with model.gguf and mmproj.gguf, whose tokens are letters. Nothing is taken from
-a cache. The chat template adds about twenty tokens to a prompt with a picture.
+`--model` is a folder with model.gguf and mmproj.gguf, with one token per letter. Caches are
+disabled. The chat template adds about 20 tokens to a prompt with an image.
 """
 
 import base64
 import pathlib
 
-import measuring
 import xllamacpp
+
+import measuring
 
 
 def start(chosen, slots):
@@ -31,9 +32,17 @@ def main():
     greedy = {"temperature": 0, "cache_prompt": False, "ignore_eos": True}
 
     def read():
-        url = "data:image/jpeg;base64," + base64.b64encode(pathlib.Path(chosen.image).read_bytes()).decode()
-        content = [{"type": "image_url", "image_url": {"url": url}}, {"type": "text", "text": "a" * chosen.length}]
-        reply = server.handle_chat_completions({"messages": [{"role": "user", "content": content}], "max_tokens": 1} | greedy)
+        url = (
+            "data:image/jpeg;base64,"
+            + base64.b64encode(pathlib.Path(chosen.image).read_bytes()).decode()
+        )
+        content = [
+            {"type": "image_url", "image_url": {"url": url}},
+            {"type": "text", "text": "a" * chosen.length},
+        ]
+        reply = server.handle_chat_completions(
+            {"messages": [{"role": "user", "content": content}], "max_tokens": 1} | greedy
+        )
         assert reply["timings"]["prompt_n"] > chosen.length, reply
 
     def answer(prompts, count):
@@ -43,7 +52,7 @@ def main():
     if chosen.work == "prefill":
         measuring.measure("prefill", "tok/s", chosen.length, chosen, version, read)
     else:
-        # Both models have more.
+        # Both models' vocabularies are larger than this.
         chosen.vocabulary = 49_000
         measuring.measure_answers(chosen, version, answer)
 

@@ -1,12 +1,15 @@
-"""One iteration with other people's parts; prints when it began, and each phase's seconds. See ../iteration.py.
+"""One iteration with third-party tools, for ../iteration.py. Prints its start and phase times.
 
-usage: pipeline.py REQUESTS.json FOLDER_OF_THE_TUNED_STUDENT
+usage: pipeline.py REQUESTS.json STUDENT_OUTPUT_FOLDER
 
-A teacher in GGUF runs in llama.cpp's server, with continuous batching and its prompt cache; both orders of a
-judgement go to the same slot. Each slot reads a prompt's fixed text anew, so each role has the number of slots
-that was quickest (docs/log/generation.md). A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in
-transformers; so does the student, which is then not converted after its tuning. Unlike a plain `generate`, it keeps
-the beginnings of prompts and the features of pictures, and pads no prompt. A judge writes its two scores and nothing else.
+A GGUF teacher runs in llama.cpp's server, with continuous batching and the prompt cache. Both
+orders of a judgment go to the same slot. Each slot prefills a prompt's static text separately, so
+each role uses the number of slots that was fastest (docs/log/generation.md).
+
+A teacher with a DINOv2 tower, which llama.cpp cannot load, runs in transformers. So does the
+student, which therefore needs no conversion after fine-tuning. Unlike plain `generate`, this code
+caches prompt prefixes and image features, and does not pad prompts. The judge generates only its
+two scores.
 """
 
 import concurrent.futures
@@ -20,18 +23,19 @@ import sys
 import time
 import urllib.request
 
-import measuring
 import torch
 import transformers
 import xllamacpp
 from PIL import Image
 
+import measuring
+
 THREADS = len(os.sched_getaffinity(0))
 TEMPERATURE, SCORE_TOKENS = 0.5, 3
 SLOTS = {"teacher": 8, "judge": 1, "augmentor": 2}
-# Answers that transformers writes together. For a judge's few tokens, a large batch is not worth its padding.
+# Decode batch sizes in transformers. For the judge's few tokens, padding outweighs a large batch.
 DECODE_BATCH, JUDGE_BATCH = 64, 4
-# Samples of a training step, and of one of its passes.
+# Samples per optimizer step, and per forward and backward pass.
 BATCH, MICRO_BATCH = 16, 4
 
 
@@ -57,7 +61,10 @@ class LlamaServer:
         for slot in range(slots):
             self.slots.put(slot)
         by_question = sorted(requests, key=lambda request: request["question"])
-        groups = [list(group) for _, group in itertools.groupby(by_question, lambda request: request["question"])]
+        groups = [
+            list(group)
+            for _, group in itertools.groupby(by_question, lambda request: request["question"])
+        ]
         with concurrent.futures.ThreadPoolExecutor(slots) as pool:
             list(pool.map(self.answer_in_one_slot, groups))
 
@@ -66,7 +73,9 @@ class LlamaServer:
         for request in requests:
             body = {"prompt": request["prompt"], "n_predict": length(request), "ignore_eos": True}
             body |= {"temperature": TEMPERATURE, "cache_prompt": True, "id_slot": slot}
-            asked = urllib.request.Request(f"{self.server.listening_address}/completion", json.dumps(body).encode())
+            asked = urllib.request.Request(
+                f"{self.server.listening_address}/completion", json.dumps(body).encode()
+            )
             with urllib.request.urlopen(asked) as reply:
                 assert json.load(reply)["tokens_predicted"] == length(request)
         self.slots.put(slot)
@@ -75,54 +84,73 @@ class LlamaServer:
 class Transformers:
     def __init__(self, folder):
         config = transformers.AutoConfig.from_pretrained(folder)
-        self.model = getattr(transformers, config.architectures[0]).from_pretrained(folder, dtype=torch.float32)
+        self.model = getattr(transformers, config.architectures[0]).from_pretrained(
+            folder, dtype=torch.float32
+        )
         self.tokenizer = transformers.AutoTokenizer.from_pretrained(folder)
         self.features = {}
         if hasattr(config, "vision_config"):
             self.processor = transformers.AutoImageProcessor.from_pretrained(folder)
             self.model.model.vision_tower.requires_grad_(False)
 
-    def features_of(self, picture):
-        """The frozen tower sees each picture once."""
-        if picture not in self.features:
-            given = self.processor(Image.open(picture).convert("RGB"), return_tensors="pt")
-            layers = self.model.model.vision_tower(given["pixel_values"], output_hidden_states=True).hidden_states
-            self.features[picture] = layers[self.model.config.vision_feature_layer][0, 1:]
-        return self.features[picture]
+    def features_of(self, image):
+        """The frozen tower's features, cached per image."""
+        if image not in self.features:
+            given = self.processor(Image.open(image).convert("RGB"), return_tensors="pt")
+            layers = self.model.model.vision_tower(
+                given["pixel_values"], output_hidden_states=True
+            ).hidden_states
+            self.features[image] = layers[self.model.config.vision_feature_layer][0, 1:]
+        return self.features[image]
 
-    def embed(self, text, picture):
-        """What stands at each position (a token, or the picture's file), and its embedding: [positions, width]."""
-        before, *after = (self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>"))
+    def embed(self, text, image):
+        """Returns each position's token or image path, and the embeddings: (positions, hidden)."""
+        before, *after = (
+            self.tokenizer.encode(part, add_special_tokens=False) for part in text.split("<image>")
+        )
         table = self.model.get_input_embeddings()
-        if not picture:
+        if not image:
             return before, table(torch.tensor(before))
-        seen = self.model.model.multi_modal_projector(self.features_of(picture))
+        seen = self.model.model.multi_modal_projector(self.features_of(image))
         words = table(torch.tensor(before + after[0]))
-        return before + [picture] * len(seen) + after[0], torch.cat([words[: len(before)], seen, words[len(before) :]])
+        return before + [image] * len(seen) + after[0], torch.cat(
+            [words[: len(before)], seen, words[len(before) :]]
+        )
 
     def prefill(self, requests):
-        """Yields each request with its keys and values by layer, and its first logits. What a prompt has in common
-        with the one before it stays in the cache."""
+        """Yields each request with its KV cache and first logits, reusing the previous prefix."""
         cache, cached = transformers.DynamicCache(), []
         for request in requests:
-            positions, rows = self.embed(request["prompt"], request["picture"])
+            positions, rows = self.embed(request["prompt"], request["image"])
             assert len(positions) == request["read"]
-            common = sum(1 for _ in itertools.takewhile(bool, map(operator.eq, cached, positions[:-1])))
+            common = sum(
+                1 for _ in itertools.takewhile(bool, map(operator.eq, cached, positions[:-1]))
+            )
             cache.crop(common - len(cached))
-            logits = self.model(inputs_embeds=rows[None, common:], cache=cache, use_cache=True, logits_to_keep=1).logits
+            logits = self.model(
+                inputs_embeds=rows[None, common:], cache=cache, use_cache=True, logits_to_keep=1
+            ).logits
             cached = positions
             yield request, [(layer.keys, layer.values) for layer in cache.layers], logits[:, -1]
 
     def decode(self, batch):
-        """Answers leave the batch when they end."""
-        requests, caches, logits = zip(*batch)
+        """Decodes a batch, and removes each sequence when it is finished."""
+        requests, caches, logits = zip(*batch, strict=True)
         read = torch.tensor([request["read"] for request in requests])
-        left, width, logits = torch.tensor([length(request) for request in requests]), int(read.max()), torch.cat(logits)
+        left, width, logits = (
+            torch.tensor([length(request) for request in requests]),
+            int(read.max()),
+            torch.cat(logits),
+        )
 
         def padded(tensors):
-            return torch.cat([torch.nn.functional.pad(one, (0, 0, width - one.shape[2], 0)) for one in tensors])
+            return torch.cat(
+                [torch.nn.functional.pad(one, (0, 0, width - one.shape[2], 0)) for one in tensors]
+            )
 
-        cache = transformers.DynamicCache([tuple(map(padded, zip(*layer))) for layer in zip(*caches)])
+        cache = transformers.DynamicCache(
+            [tuple(map(padded, zip(*layer, strict=True))) for layer in zip(*caches, strict=True)]
+        )
         while True:
             tokens = torch.multinomial((logits / TEMPERATURE).softmax(-1), 1)
             left -= 1
@@ -134,24 +162,30 @@ class Transformers:
                 tokens, read, left = tokens[going], read[going], left[going]
             width += 1
             mask = torch.arange(width) >= width - 1 - read[:, None]
-            logits = self.model(tokens, attention_mask=mask, position_ids=read[:, None], cache=cache, use_cache=True).logits[:, -1]
+            logits = self.model(
+                tokens, attention_mask=mask, position_ids=read[:, None], cache=cache, use_cache=True
+            ).logits[:, -1]
             read = read + 1
 
     @torch.no_grad()
     def answer(self, requests, slots=None):
-        """Prompts are read one by one, without padding; those about one picture follow each other."""
+        """Prefills prompts one at a time, without padding, grouped by image."""
         self.model.eval()
-        prefilled = self.prefill(sorted(requests, key=lambda request: (request["picture"] or "", request["prompt"])))
+        prefilled = self.prefill(
+            sorted(requests, key=lambda request: (request["image"] or "", request["prompt"]))
+        )
         size = DECODE_BATCH if any(request["written"] for request in requests) else JUDGE_BATCH
         while batch := list(itertools.islice(prefilled, size)):
             self.decode(batch)
 
-    def tune(self, samples, folder):
+    def finetune(self, samples, folder):
         self.model.train()
         weights = [weight for weight in self.model.parameters() if weight.requires_grad]
         optimizer = torch.optim.AdamW(weights, lr=2e-5, weight_decay=0, fused=True)
         for batch in batches(samples, BATCH):
-            batch.sort(key=lambda sample: sample["read"] + len(self.tokenizer.tokenize(sample["answer"])))
+            batch.sort(
+                key=lambda sample: sample["read"] + len(self.tokenizer.tokenize(sample["answer"]))
+            )
             for some in batches(batch, MICRO_BATCH):
                 self.loss(some).backward()
             torch.nn.utils.clip_grad_norm_(weights, 1)
@@ -160,24 +194,40 @@ class Transformers:
         self.model.save_pretrained(folder)
 
     def loss(self, samples):
-        """Padding is at the end, so that attention needs no mask. Logits are computed for the answers only."""
+        """Right-pads, so that attention needs no mask. Computes logits only for the answers."""
         answers = [sample["answer"] + "<|im_end|>" for sample in samples]
-        embedded = [self.embed(sample["prompt"] + answer, sample["picture"]) for sample, answer in zip(samples, answers)]
+        embedded = [
+            self.embed(sample["prompt"] + answer, sample["image"])
+            for sample, answer in zip(samples, answers, strict=True)
+        ]
         given = torch.nn.utils.rnn.pad_sequence([rows for _, rows in embedded], batch_first=True)
         hidden = self.model.model(inputs_embeds=given, use_cache=False).last_hidden_state
-        rows = torch.cat([one[sample["read"] - 1 : len(positions) - 1] for one, sample, (positions, _) in zip(hidden, samples, embedded)])
-        targets = [token for sample, (positions, _) in zip(samples, embedded) for token in positions[sample["read"] :]]
-        return torch.nn.functional.cross_entropy(self.model.lm_head(rows), torch.tensor(targets), reduction="sum")
+        rows = torch.cat(
+            [
+                one[sample["read"] - 1 : len(positions) - 1]
+                for one, sample, (positions, _) in zip(hidden, samples, embedded, strict=True)
+            ]
+        )
+        targets = [
+            token
+            for sample, (positions, _) in zip(samples, embedded, strict=True)
+            for token in positions[sample["read"] :]
+        ]
+        return torch.nn.functional.cross_entropy(
+            self.model.lm_head(rows), torch.tensor(targets), reduction="sum"
+        )
 
 
-def main(file, tuned):
+def main(file, finetuned):
     begun = time.time()
     torch.set_num_threads(THREADS)
     transformers.logging.disable_progress_bar()
     work = json.loads(pathlib.Path(file).read_text())
     requests, loaded = work["requests"], {}
     answers = {request["question"]: request["answer"] for request in requests["teacher"]}
-    samples = [request | {"answer": answers[request["question"]]} for request in requests["student"]]
+    samples = [
+        request | {"answer": answers[request["question"]]} for request in requests["student"]
+    ]
 
     def model(role):
         path = work["models"][role]
@@ -190,7 +240,7 @@ def main(file, tuned):
 
     phases = {
         "answering": lambda: ask_teacher("teacher"),
-        "tuning": lambda: model("student").tune(samples, tuned),
+        "tuning": lambda: model("student").finetune(samples, finetuned),
         "assessing": lambda: (model("student").answer(requests["student"]), ask_teacher("judge")),
         "augmenting": lambda: ask_teacher("augmentor"),
     }

@@ -1,18 +1,19 @@
-"""`comd-dev bench vision --tower` with PyTorch: pictures through the layers of a DINOv2 tower.
+"""`comd-dev bench vision --tower` with PyTorch: the forward pass of a DINOv2 vision tower.
 
-As LLaVA does, the output of the layer before the last is taken, so the last one is left out.
+LLaVA uses the penultimate layer's output, so the last layer is omitted.
 """
 
-import measuring
 import torch
 import transformers
+
+import measuring
 
 
 def main():
     parser = measuring.options(__doc__)
     parser.add_argument("--tower", required=True, help="the tower's folder")
     parser.add_argument("--batch", type=int, default=8)
-    parser.add_argument("--side", type=int, default=224, help="edge of a picture in pixels")
+    parser.add_argument("--side", type=int, default=224, help="image size in pixels")
     chosen = parser.parse_args()
     torch.set_num_threads(chosen.threads)
     config = transformers.AutoConfig.from_pretrained(chosen.tower)
@@ -24,12 +25,12 @@ def main():
     pixels = torch.rand(chosen.batch, 3, chosen.side, chosen.side).to(precision)
 
     @torch.inference_mode()
-    def see():
+    def encode():
         model(pixel_values=pixels)
 
     measuring.measure(
-        "vision", "img/s", chosen.batch, chosen, f"PyTorch {torch.__version__}", see
-    )  # fmt: skip
+        "vision", "img/s", chosen.batch, chosen, f"PyTorch {torch.__version__}", encode
+    )
 
 
 main()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Tune a model with TRL on the samples that comd writes: for `engine.train` in cluster.yaml.
+"""Fine-tunes a model with TRL on samples from comd. Use it as `engine.train` in cluster.yaml.
 
-Needs `pip install trl`, and `peft` with --lora. Starts again from its last checkpoint.
+Requires `pip install trl`, and `peft` for --lora. Resumes from its last checkpoint.
 """
 
 import argparse
@@ -14,19 +14,20 @@ from transformers import AutoProcessor, AutoTokenizer
 from trl import SFTConfig, SFTTrainer
 
 
-def samples(path, with_pictures):
-    """One sample for each answer, with the dialogue before it as prompt. Only answers are learned."""
-    for line in open(path, encoding="utf-8"):
-        dialogue = json.loads(line)
-        messages = dialogue["messages"]
-        if not with_pictures:
-            # Templates of text models expect plain texts.
+def samples(path, with_images):
+    """Yields a prompt-completion sample per assistant message. Only completions are trained on."""
+    with open(path, encoding="utf-8") as lines:
+        conversations = [json.loads(line) for line in lines]
+    for conversation in conversations:
+        messages = conversation["messages"]
+        if not with_images:
+            # The chat templates of text models expect strings.
             for message in messages:
                 message["content"] = "\n".join(part["text"] for part in message["content"])
         for place, message in enumerate(messages):
             if message["role"] == "assistant":
                 sample = {"prompt": messages[:place], "completion": [message]}
-                yield sample | ({"images": dialogue["images"]} if with_pictures else {})
+                yield sample | ({"images": conversation["images"]} if with_images else {})
 
 
 def main():
@@ -39,25 +40,29 @@ def main():
     parser.add_argument("--batch", type=int, default=16)
     parser.add_argument("--learning-rate", type=float, default=2e-5)
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument("--lora", type=int, metavar="RANK", help="train adapters of this rank, and merge them")
+    parser.add_argument(
+        "--lora", type=int, metavar="RANK", help="train LoRA adapters of this rank, and merge them"
+    )
     chosen = parser.parse_args()
 
     with open(chosen.data, encoding="utf-8") as lines:
-        with_pictures = any(json.loads(line)["images"] for line in lines)
-    dataset = Dataset.from_list(list(samples(chosen.data, with_pictures)))
-    if with_pictures:
+        with_images = any(json.loads(line)["images"] for line in lines)
+    dataset = Dataset.from_list(list(samples(chosen.data, with_images)))
+    if with_images:
         dataset = dataset.cast_column("images", Sequence(Image()))
-    adapters = None
+    lora_config = None
     if chosen.lora:
         from peft import LoraConfig
 
-        adapters = LoraConfig(r=chosen.lora, lora_alpha=2 * chosen.lora, target_modules="all-linear")
-    kind = AutoProcessor if with_pictures else AutoTokenizer
+        lora_config = LoraConfig(
+            r=chosen.lora, lora_alpha=2 * chosen.lora, target_modules="all-linear"
+        )
+    kind = AutoProcessor if with_images else AutoTokenizer
     trainer = SFTTrainer(
         model=chosen.model,
         processing_class=kind.from_pretrained(chosen.model),
         train_dataset=dataset,
-        peft_config=adapters,
+        peft_config=lora_config,
         args=SFTConfig(
             output_dir=chosen.checkpoints,
             num_train_epochs=chosen.epochs,

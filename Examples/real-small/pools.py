@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Turns ScienceQA's questions with pictures and Flickr8k's captions into the files of the example.
+"""Converts ScienceQA's image questions and Flickr8k's captions to the example's datasets.
 
 usage: pools.py DATA OUT
 
-The first 512 questions with a picture become the instruction pool, the next 64 the examination; of
-captions, those whose photo is in the data folder.
+The first 512 questions with an image become the instruction pool, and the next 64 the evaluation
+set. Captions are kept if their photo is in the data folder.
 """
 
 import csv
@@ -13,7 +13,7 @@ import os
 import pathlib
 import sys
 
-POOL, EXAMINATION = 512, 64
+POOL, EVALUATION = 512, 64
 
 
 def questions(data):
@@ -63,7 +63,7 @@ def main():
     (out / "instructions.json").write_text(json.dumps([instruction(r) for r in records[:POOL]]))
     (out / "captions.json").write_text(json.dumps(list(captions(data))))
     with open(out / "evaluation.jsonl", "w", encoding="utf-8") as lines:
-        for record in records[POOL:POOL + EXAMINATION]:
+        for record in records[POOL : POOL + EVALUATION]:
             lines.write(json.dumps(item(record)) + "\n")
 
 

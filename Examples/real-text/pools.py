@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Turns ScienceQA's questions without a picture into the files of the real-text example.
+"""Converts ScienceQA's text-only questions to the datasets of the real-text example.
 
 usage: pools.py DATA OUT [CHARACTERS]      (DATA holds scienceqa/test_4241.jsonl)
 
-A third becomes the examination, the rest the instruction pool. Questions of one kind begin alike
-("Which word does not rhyme?"), and of each kind a third is drawn. A question that comes twice, whatever
-the order of its choices, is on one side only. With CHARACTERS, longer questions are left out of both.
+A third becomes the evaluation set, and the rest the instruction pool. The split is stratified by
+kind, which is identified by a question's first line ("Which word does not rhyme?"). Duplicates stay
+in the same split, even if their choices are reordered. Questions longer than CHARACTERS are
+skipped.
 """
 
 import collections
@@ -25,7 +26,7 @@ def kind(question):
 
 
 def content(question):
-    """What a question says, whatever the order of its choices."""
+    """A question's text and choices, independent of the choices' order."""
     text, *choices = re.split(r"\n[A-J]\. ", question)
     return text, tuple(sorted(choices))
 
@@ -43,35 +44,45 @@ def main():
     for (text, _), group in same.items():
         kinds[kind(text)].append(group)
     draw = random.Random(1)
-    pool, examination = [], []
+    pool, evaluation = [], []
     for _, groups in sorted(kinds.items()):
         draw.shuffle(groups)
         for group in groups:
-            # Kinds of one or two questions are drawn as well, so that a third is a third.
-            (examination if draw.random() < 1 / 3 else pool).extend(group)
+            # Draw per group, so that a third of the rare kinds goes to evaluation, too.
+            (evaluation if draw.random() < 1 / 3 else pool).extend(group)
     if sys.argv[3:]:
-        pool, examination = (
+        pool, evaluation = (
             [record for record in side if len(record["question"]) <= int(sys.argv[3])]
-            for side in (pool, examination)
+            for side in (pool, evaluation)
         )
     out.mkdir(parents=True, exist_ok=True)
     (out / "images").mkdir(exist_ok=True)
-    (out / "instructions.json").write_text(json.dumps([
-        {
-            "id": record["id"],
-            "type": "school",
-            "conversations": [{"from": "human", "value": record["question"] + ENDING}],
-        }
-        for record in sorted(pool, key=lambda record: int(record["id"]))
-    ]))
+    (out / "instructions.json").write_text(
+        json.dumps(
+            [
+                {
+                    "id": record["id"],
+                    "type": "school",
+                    "conversations": [{"from": "human", "value": record["question"] + ENDING}],
+                }
+                for record in sorted(pool, key=lambda record: int(record["id"]))
+            ]
+        )
+    )
     with open(out / "test.jsonl", "w", encoding="utf-8") as lines:
-        for record in sorted(examination, key=lambda record: int(record["id"])):
-            lines.write(json.dumps({key: record[key] for key in ("id", "question", "answer")}) + "\n")
-    # The same for `exact-match`, which asks each once; `scienceqa` also asks for the likeliest letter.
+        for record in sorted(evaluation, key=lambda record: int(record["id"])):
+            lines.write(
+                json.dumps({key: record[key] for key in ("id", "question", "answer")}) + "\n"
+            )
+    # The same set for `exact-match`, which sends one request per question; `scienceqa` also
+    # requests the most likely letter.
     with open(out / "letters.jsonl", "w", encoding="utf-8") as lines:
-        for record in sorted(examination, key=lambda record: int(record["id"])):
-            lines.write(json.dumps({"question": record["question"] + ENDING, "answer": record["answer"]}) + "\n")
-    print(f"{len(pool)} instructions, {len(examination)} questions in the examination")
+        for record in sorted(evaluation, key=lambda record: int(record["id"])):
+            lines.write(
+                json.dumps({"question": record["question"] + ENDING, "answer": record["answer"]})
+                + "\n"
+            )
+    print(f"{len(pool)} instructions, {len(evaluation)} evaluation questions")
 
 
 main()

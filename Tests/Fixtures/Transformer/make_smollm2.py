@@ -3,14 +3,22 @@
 
 usage: python make_smollm2.py MODELS_DIR      (needs gguf, numpy, xllamacpp)
 
-llama.cpp rounds activations to 8 bits before it multiplies them with quantised weights; that is
-not what the weights say. So the GGUF is first dequantised to F32, and llama.cpp runs on that, with
-an F32 cache: then both sides compute the same function. For the record the file also holds what
-llama.cpp answers on the quantised file itself.
+llama.cpp quantizes activations to 8 bits before a matmul with quantized weights, which changes the
+result. The GGUF file is therefore dequantized to F32 first, and llama.cpp runs on that with an F32
+KV cache, so that both sides compute the same function. For reference, the golden file also holds
+llama.cpp's output on the quantized file.
 """
-import json, os, sys, tempfile
+
+import json
+import os
+import sys
+import tempfile
 from importlib.metadata import version
-import gguf, numpy as np, xllamacpp
+
+import numpy as np
+import xllamacpp
+
+import gguf
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 NAME = "SmolLM2-135M-Instruct.Q4_1.gguf"
@@ -56,9 +64,16 @@ def greedy(path):
     server = xllamacpp.Server(params)
     answers = []
     for prompt in PROMPTS:
-        answer = server.handle_completions({
-            "prompt": prompt, "temperature": 0, "n_predict": TOKENS,
-            "cache_prompt": False, "return_tokens": True, "n_probs": 2})
+        answer = server.handle_completions(
+            {
+                "prompt": prompt,
+                "temperature": 0,
+                "n_predict": TOKENS,
+                "cache_prompt": False,
+                "return_tokens": True,
+                "n_probs": 2,
+            }
+        )
         answers.append(answer)
     return answers
 
@@ -80,20 +95,26 @@ def tokens(answer):
 
 
 def margin(answer):
-    """How near the nearest tie was: the least gap between the two likeliest tokens."""
+    """The smallest gap between the top two logprobs at any step."""
     tops = [step["top_logprobs"] for step in steps(answer)]
     return round(min(top[0]["logprob"] - top[1]["logprob"] for top in tops), 5)
 
 
-cases = [{
-    "prompt": prompt, "prompt_tokens": exact["usage"]["prompt_tokens"], "tokens": tokens(exact),
-    "text": exact["choices"][0]["text"], "margin_min": margin(exact),
-    "tokens_of_quantised": tokens(quantised)}
-    for prompt, exact, quantised in zip(PROMPTS, exact_answers, quantised_answers)]
+cases = [
+    {
+        "prompt": prompt,
+        "prompt_tokens": exact["usage"]["prompt_tokens"],
+        "tokens": tokens(exact),
+        "text": exact["choices"][0]["text"],
+        "margin_min": margin(exact),
+        "tokens_of_quantised": tokens(quantised),
+    }
+    for prompt, exact, quantised in zip(PROMPTS, exact_answers, quantised_answers, strict=True)
+]
 with open(os.path.join(HERE, "smollm2.json"), "w") as f:
     made_by = f"make_smollm2.py, xllamacpp {version('xllamacpp')}, gguf {version('gguf')}"
-    f.write('{"made_by": "%s", "model": "%s", "cases": [\n' % (made_by, NAME))
+    f.write(f'{{"made_by": "{made_by}", "model": "{NAME}", "cases": [\n')
     f.write(",\n".join(json.dumps(case) for case in cases) + "\n]}\n")
-for exact, quantised in zip(exact_answers, quantised_answers):
-    same = sum(a == b for a, b in zip(tokens(exact), tokens(quantised)))
+for exact, quantised in zip(exact_answers, quantised_answers, strict=True):
+    same = sum(a == b for a, b in zip(tokens(exact), tokens(quantised), strict=False))
     print("RESULT", len(tokens(exact)), exact["usage"], margin(exact), "same places", same)

@@ -1,6 +1,6 @@
-"""A coordinator with made-up data, for page.py and for work on the page.
+"""A mock coordinator with synthetic data, for dashboard.py and for dashboard development.
 
-usage: page_mock.py [--port 7790] [--data usual|begun|many|odd|finished] [--key KEY]
+usage: dashboard_mock.py [--port 7790] [--data usual|begun|many|odd|finished] [--key KEY]
 """
 
 import argparse
@@ -20,23 +20,30 @@ FILES = pathlib.Path(__file__).resolve().parent.parent / "Sources/Coordinator/CP
 SCREENS = ["/", "/examples", "/workers", "/history"]
 TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript",
          ".svg": "image/svg+xml", ".txt": "text/plain"}  # fmt: skip
-POLICY = ("default-src 'none'; connect-src 'self'; img-src 'self' blob:; script-src 'self'; "
-          "style-src 'self'; frame-ancestors 'none'")  # fmt: skip
+POLICY = (
+    "default-src 'none'; connect-src 'self'; img-src 'self' blob:; script-src 'self'; "
+    "style-src 'self'; frame-ancestors 'none'"
+)
 PAGE = 20
 HOUR = 3600
 TASKS = ["conversation", "detail", "reasoning"]
 KINDS = ["adversarial", "popular", "random"]
 SUBJECTS = ["the dog", "the red car", "the woman with the umbrella", "the sign", "the bicycle"]
-FORMS = ["What is {} doing?", "How many others are beside {}?", "Is {} left of the tree?",
-         "Describe {} and what is around it.", "Why might {} be here?"]  # fmt: skip
+QUESTION_TEMPLATES = [
+    "What is {} doing?",
+    "How many others are beside {}?",
+    "Is {} left of the tree?",
+    "Describe {} and what is around it.",
+    "Why might {} be here?",
+]
 LOST = "left: silent for 6.1 s"
 ODD = "x" * 300
 ARABIC = "ما لون السيارة التي تقف أمام المبنى؟"
 
 
 @functools.cache
-def picture(digest):
-    """A PNG with a disc on a coloured ground, other for each digest."""
+def image(digest):
+    """A PNG of a disc on a colored background, different for each digest."""
     red, green, blue, x, y, radius = bytes.fromhex(digest)[:6]
     width, height = 240, 180
     x, y, radius = 40 + x % 160, 40 + y % 100, 20 + radius % 40
@@ -49,8 +56,9 @@ def picture(digest):
         rows.append(b"\0" + line[: 3 * width])
 
     def chunk(kind, data):
-        return (struct.pack(">I", len(data)) + kind + data
-                + struct.pack(">I", zlib.crc32(kind + data)))  # fmt: skip
+        return (
+            struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+        )
 
     head = struct.pack(">2I5B", width, height, 8, 2, 0, 0, 0)
     return (b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", head)
@@ -58,13 +66,13 @@ def picture(digest):
 
 
 class Run:
-    """The answers of the coordinator of a made-up run."""
+    """The API responses for a mock run."""
 
     def __init__(self, data):
         self.data = data
         self.began = time.time() - 2.2 * HOUR
         self.paused = False
-        self.told = []
+        self.commands = []
         self.examples = {iteration: self.judged(iteration) for iteration in (1, 2)}
 
     def judged(self, iteration):
@@ -72,7 +80,7 @@ class Run:
         found = []
         for place in range(87):
             id = 100 * iteration + place
-            question = chance.choice(FORMS).format(chance.choice(SUBJECTS))
+            question = chance.choice(QUESTION_TEMPLATES).format(chance.choice(SUBJECTS))
             example = {
                 "id": id, "question": question, "task": TASKS[place % 3],
                 "pictures": [hashlib.sha256(question.encode()).hexdigest()],
@@ -106,8 +114,8 @@ class Run:
             "run_progress": 0.41, "tuning_pool": 400, "cache_pool": 900, "judged": 310,
             "difficult": 95, "workers": self.workers(),
             "away": [{"name": "w3", "doing": "has left: silent for 6.1 s"}],
-            "waiting_for": f"{984 - done} jobs wait, 16 are with workers",
-            "troubles": ["w5 cannot read a picture of job 4711: no space left on device"],
+            "waiting_for": f"{984 - done} jobs queued, 16 leased",
+            "troubles": ["w5 cannot read an image of job 4711: no space left on device"],
             "recent": [{"at": self.began + 1000 * place, "what": what} for place, what in enumerate(
                 ["w3 joined", "tuning 1 ended", f"w3 {LOST}", "assessing 2 began"])],
             "servers": [{"role": "teacher", "requests": 3210, "prompt_tokens": 1_234_000,
@@ -115,7 +123,11 @@ class Run:
         if self.data == "finished":
             for name in ["run_eta_seconds", "eta_seconds", "jobs_per_second", "troubles"]:
                 del status[name]
-            status |= {"phase": "finished", "run_progress": 1, "waiting_for": "4 iterations are done"}
+            status |= {
+                "phase": "finished",
+                "run_progress": 1,
+                "waiting_for": "4 iterations are done",
+            }
         if self.data == "odd":
             status |= {"run": ODD, "troubles": [ODD], "waiting_for": ODD, "away": None,
                        "servers": None}  # fmt: skip
@@ -128,7 +140,7 @@ class Run:
             "jobs": dict.fromkeys(
                 ["waiting", "leased", "done", "quarantined", "speculated", "reassigned"], 0),
             "tuning_pool": 0, "cache_pool": 0, "judged": 0, "difficult": 0, "workers": [],
-            "waiting_for": "models and data are being read", "recent": []}  # fmt: skip
+            "waiting_for": "loading models and data", "recent": []}  # fmt: skip
 
     def workers(self):
         last = 1000 if self.data == "many" else 8
@@ -143,7 +155,11 @@ class Run:
                 "busy_seconds": 6100 + place, "dropped": 0, "doing": "holds 2 jobs",
                 "speed": round(0.9 + chance.random() / 5, 2)})  # fmt: skip
         workers[5] |= {"threads": 2, "speed": 0.24, "accepted": 102}
-        workers[3] |= {"health": "suspect", "silent_seconds": 4.2, "doing": "not heard for 4.2 s"}
+        workers[3] |= {
+            "health": "suspect",
+            "silent_seconds": 4.2,
+            "doing": "no heartbeat for 4.2 s",
+        }
         if self.data == "odd":
             workers[0] |= {"name": ODD, "doing": ODD, "speed": None, "memory_bytes": None}
         return workers
@@ -163,11 +179,16 @@ class Run:
             at += seconds
         phases.append({"name": "finished" if self.data == "finished" else "assessing 2", "at": at})
         events = [(20 + 9 * place, "worker", f"w{place}", "joined") for place in range(1, 9)]
-        events += [(2300, "worker", "w3", LOST), (2900, "worker", "w3", "joined"),
-                   (5200, "worker", "w3", LOST)]  # fmt: skip
+        events += [
+            (2300, "worker", "w3", LOST),
+            (2900, "worker", "w3", "joined"),
+            (5200, "worker", "w3", LOST),
+        ]
         for name, start in [("tuning 1", 1360), ("tuning 2", 5480)]:
-            events += [(start + 400 * epoch, "training", name, f"epoch {epoch} ended")
-                       for epoch in (1, 2, 3)]  # fmt: skip
+            events += [
+                (start + 400 * epoch, "training", name, f"epoch {epoch} ended")
+                for epoch in (1, 2, 3)
+            ]
         chance = random.Random(1)
         first = self.began // 60 * 60
         moments = range(int(first), int(time.time()), 60)
@@ -190,10 +211,10 @@ class Run:
         if self.data == "begun":
             return {}
 
-        def result(set, subject, *right):
+        def result(set, subject, *accuracies):
             names = KINDS if set == "pope" else ["counting", "text", "colours"]
-            shares = {name: part / 100 for name, part in zip(names, right)}
-            return {"set": set, "subject": subject, "accuracy": sum(right) / 300, "items": 300,
+            shares = {name: part / 100 for name, part in zip(names, accuracies, strict=True)}
+            return {"set": set, "subject": subject, "accuracy": sum(accuracies) / 300, "items": 300,
                     "by_category": shares}  # fmt: skip
 
         def iteration(index, tuning, cache, difficult, written, loss, *evaluations):
@@ -230,14 +251,16 @@ class Run:
         if query.get("order") == "difficulty":
             found = sorted(found, key=lambda each: -each["difficulty"])
         if query.get("order") == "disagreement":
-            found = sorted(found, key=lambda each: -abs(
-                lead(each["teacher_first"]) - lead(each["student_first"])))  # fmt: skip
+            found = sorted(
+                found,
+                key=lambda each: -abs(lead(each["teacher_first"]) - lead(each["student_first"])),
+            )
         offset = int(query.get("offset", 0))
         return {"examples": found[offset : offset + PAGE], "total": len(found),
                 "iteration": iteration, "newest": 2, "tasks": TASKS}  # fmt: skip
 
     def command(self, asked):
-        self.told.append(asked)
+        self.commands.append(asked)
         if asked["command"] in ("pause", "resume"):
             self.paused = asked["command"] == "pause"
         return {"done": True}
@@ -248,9 +271,9 @@ def lead(scores):
 
 
 def serve(data="usual", key=None, port=0):
-    """A server on this machine for a made-up run; `server.run` is the run.
+    """Returns a local server for a mock run, which is available as `server.run`.
 
-    With a key it answers only those who have it, as a coordinator does to other machines.
+    With `key`, requests must be authenticated, as remote requests to a coordinator must.
     """
     run = Run(data)
 
@@ -266,7 +289,7 @@ def serve(data="usual", key=None, port=0):
             self.send_header("Content-Type", f"{kind}; charset=utf-8")
             self.send_header("Content-Length", str(len(body)))
             self.send_header("Content-Security-Policy", POLICY)
-            with contextlib.suppress(ConnectionError):  # The browser has left the page.
+            with contextlib.suppress(ConnectionError):  # The browser disconnected.
                 self.end_headers()
                 self.wfile.write(body)
 
@@ -277,23 +300,24 @@ def serve(data="usual", key=None, port=0):
             if "/" not in path[1:] and file.is_file():
                 return self.reply(file.read_bytes(), TYPES[file.suffix])
             if key and self.headers["Authorization"] != f"Bearer {key}":
-                return self.reply({"error": "a key is needed"}, code=401)
+                return self.reply({"error": "a key is required"}, code=401)
             if path.startswith("/picture/") and int(path[9:], 16):
-                return self.reply(picture(path[9:]), "image/png")
+                return self.reply(image(path[9:]), "image/png")
             answers = {
-                "/status.json": run.status, "/history.json": run.history,
+                "/status.json": run.status,
+                "/history.json": run.history,
                 "/report.json": run.report,
                 "/examples.json": lambda: run.chosen(query),
                 "/explain.json": lambda: {"lines": [f"{query['subject']}: holds 2 jobs"]},
-            }  # fmt: skip
+            }
             if path not in answers:
-                return self.reply({"error": "there is no such page"}, code=404)
+                return self.reply({"error": "not found"}, code=404)
             self.reply(answers[path]())
 
         def do_POST(self):
             asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             if not self.headers["Authorization"]:
-                return self.reply({"error": "a key is needed"}, code=401)
+                return self.reply({"error": "a key is required"}, code=401)
             self.reply(run.command(asked))
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler)
