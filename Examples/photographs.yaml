@@ -1,20 +1,20 @@
-# A small model learns what a detector of objects knows about photographs: what is there, how many, and
-# where. Examples/photographs/prepare.sh makes the data and the student, and says how to start the teacher.
+# Distills an object detector into a small VLM that answers what is in a photo, how many, and where.
+# Examples/photographs/prepare.sh creates the dataset and the student, and explains how to start the teacher.
 run: photographs
 coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
 models:
   teacher: { endpoint: "http://127.0.0.1:8123/v1", model: specialist }
-  student: { path: ../models/photographs/student, conversation: chatml }
+  student: { path: ../models/photographs/student, chat_template: chatml }
 data:
   instructions: ../models/photographs/instructions.json
   images: ../models/photographs/images
-  captions: ../models/photographs/captions.json   # also of photographs that are asked about later
-  held_out: 0                                     # `evaluate` measures the rounds
-prompts: photographs/prompts                      # specialist.py expects these; no system text, so samples are short
-# Answers of a word need no judge. Questions that differ in one word are new ones.
-method: { iterations: 3, new_questions: 5000, scores: agreement, rouge_l_max: 1, seed: 1 }
-tokens_max: { answer: 8, instruction: 32 }
-# The student has only 3 of its 30 layers left, so its language learns with the projector.
-pretrain: { batch: 16, learning_rate: 1e-3, virtual_ranks: 2, trainable: projector-and-language }
-tune: { batch: 16, learning_rate: 1e-3, epochs: 3, virtual_ranks: 2 }
+  captions: ../models/photographs/captions.json   # includes the photos used by later iterations
+  validation_size: 0                              # iterations are measured with `evaluate` instead
+prompts: photographs/prompts                      # required by specialist.py; no system prompt keeps samples short
+# One-word answers need no judge. `max_rouge_l: 1` accepts instructions that differ by a single word.
+method: { iterations: 3, min_new_instructions: 5000, scores: agreement, max_rouge_l: 1, seed: 1 }
+max_new_tokens: { answer: 8, instruction: 32 }
+# The student keeps only 3 of its 30 layers, so the language model is trained along with the projector.
+pretrain: { batch_size: 16, learning_rate: 1e-3, virtual_ranks: 2, trainable: projector-and-language }
+finetune: { batch_size: 16, learning_rate: 1e-3, num_train_epochs: 3, virtual_ranks: 2 }
 evaluate: [ { name: exact-match, path: ../models/photographs/evaluation.jsonl } ]

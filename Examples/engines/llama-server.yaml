@@ -1,14 +1,14 @@
-# llama.cpp's server answers for the teacher; the workers tune the student together, by comd's own
-# engine. That answers for it, too: a tuning writes safetensors, which llama.cpp cannot read.
-# `pip install xllamacpp`; with llama.cpp itself, the last line is
+# llama.cpp's server runs teacher inference, and the built-in engine fine-tunes the student. comd also
+# serves the student, because fine-tuning writes safetensors, which llama.cpp cannot load.
+# Requires `pip install xllamacpp`. To use llama.cpp itself, replace the last line with
 # exec llama-server --model {model} --port {port}
 # comd run --config Examples/engines/llama-server.yaml --dir runs/llama --workers 1
 run: llama
 models:
   teacher: { path: ../../models/teacher.gguf }
-  student: { path: ../../models/student, conversation: chatml }
+  student: { path: ../../models/student, chat_template: chatml }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
-tune: { batch: 16, learning_rate: 2e-5, epochs: 1 }
+finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
   serve: >-
     if [ -d {model} ]; then exec comd serve {model} --port {port}; fi;

@@ -1,11 +1,12 @@
-# Any model that `transformers` knows, on CPUs or a GPU: `pip install "transformers[serving]" trl`.
+# Any model that `transformers` supports, on CPUs or a GPU.
+# Requires `pip install "transformers[serving]" trl`.
 # comd run --config Examples/engines/transformers.yaml --dir runs/any --workers 1
 run: any
 models:
   teacher: { path: ../../models/teacher }
   student: { path: ../../models/student }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
-tune: { batch: 8, learning_rate: 2e-5, epochs: 1 }
+finetune: { batch_size: 8, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
   serve: "transformers serve {model} --port {port}"
   train: >-

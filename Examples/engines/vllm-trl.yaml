@@ -1,12 +1,12 @@
-# Both models on a GPU node: vLLM answers, TRL tunes. `pip install vllm trl` there.
-# Not run yet: the options are those of vLLM's documentation. `make engines` runs it where vLLM is.
+# Both models on a GPU node: vLLM for inference, TRL for fine-tuning. Requires `pip install vllm trl`.
+# Untested: the flags follow vLLM's documentation. `make engines` runs this config if vLLM is installed.
 # comd run --config Examples/engines/vllm-trl.yaml --dir runs/gpu --workers 1
 run: gpu
 models:
-  teacher: { path: ../../models/teacher }            # of any architecture that vLLM knows
+  teacher: { path: ../../models/teacher }            # any architecture that vLLM supports
   student: { path: ../../models/student }
 data: { instructions: ../../data/instructions.json, images: ../../data/images }
-tune: { batch: 16, learning_rate: 2e-5, epochs: 1 }
+finetune: { batch_size: 16, learning_rate: 2e-5, num_train_epochs: 1 }
 engine:
   serve: "vllm serve {model} --host 127.0.0.1 --port {port} --gpu-memory-utilization 0.9"
   train: >-

@@ -1,11 +1,11 @@
-# promtool test rules alerts.test.yml: which alerts fire in which situation, and that no others do.
+# promtool test rules alerts.test.yml: checks that each scenario fires exactly the expected alerts.
 rule_files:
   - alerts.yml
 
 evaluation_interval: 1m
 
 tests:
-  - name: a run that answers, then trains, then is paused; a worker is drained
+  - name: a healthy run does inference, trains and is paused; one worker is drained
     interval: 1m
     input_series:
       - series: up{job="comd", instance="a"}
@@ -33,7 +33,7 @@ tests:
         eval_time: 3h
         exp_samples: []
 
-  - name: the coordinator falls in the middle of the run
+  - name: the coordinator crashes in the middle of the run
     interval: 1m
     input_series:
       - series: up{job="comd", instance="a"}
@@ -53,7 +53,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="ComdCoordinatorDown"}', value: 1 }
 
-  - name: the run comes to its end; there was none before
+  - name: a run starts after an idle period and finishes
     interval: 1m
     input_series:
       - series: up{job="comd", instance="a"}
@@ -91,7 +91,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="ComdNoWorkers"}', value: 1 }
 
-  - name: nothing ends any more, in one run among the jobs, in another in a training
+  - name: one run stalls during inference, another during training
     interval: 1m
     input_series:
       - series: comd_workers{job="comd", instance="a", health="alive"}
@@ -118,7 +118,7 @@ tests:
           - { labels: '{alertname="ComdStalled", instance="a"}', value: 1 }
           - { labels: '{alertname="ComdStalled", instance="b"}', value: 1 }
 
-  - name: one of four workers is lost, and comes back
+  - name: one of four workers is lost and rejoins
     interval: 1m
     input_series:
       - series: comd_workers{job="comd", instance="a", health="alive"}
@@ -135,7 +135,7 @@ tests:
         eval_time: 70m
         exp_samples: []
 
-  - name: a model's server does not answer, a worker sends nonsense, the disk is full
+  - name: an endpoint is down, a worker sends invalid messages, the disk is full
     interval: 1m
     input_series:
       - series: comd_current_failures{job="comd", instance="a"}

@@ -1,5 +1,5 @@
-# severity: `page` needs somebody at once, `ticket` can wait for the morning. The commands are given
-# on the coordinator's machine, with the run's folder: --dir RUN.
+# Severity `page` needs immediate attention; `ticket` can wait until morning. Run the suggested
+# commands on the coordinator's machine, with --dir RUN.
 groups:
   - name: comd
     rules:
@@ -8,10 +8,10 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: The coordinator at {{ $labels.instance }} is gone, long before the run's end.
+          summary: The coordinator at {{ $labels.instance }} went down well before the run's ETA.
           description: >-
-            `comd status` tells why. Start the coordinator again with the same command: the run goes
-            on where it was. Workers wait for it for four hours.
+            Run `comd status` for the cause. Restart the coordinator with the same command to resume
+            the run. Workers wait up to four hours for it.
 
       - alert: ComdRunEnded
         expr: >-
@@ -22,8 +22,8 @@ groups:
         annotations:
           summary: The run at {{ $labels.instance }} has ended.
           description: >-
-            `comd status` tells whether it is finished. If so, `comd report` shows its results. If
-            not, start the coordinator again with the same command.
+            Check with `comd status` whether it finished. If it did, `comd report` shows the
+            results. Otherwise, restart the coordinator with the same command.
 
       - alert: ComdNoWorkers
         expr: comd_workers{health="alive"} == 0
@@ -32,8 +32,9 @@ groups:
         annotations:
           summary: The run at {{ $labels.instance }} has no workers.
           description: >-
-            Start workers. If they run, their logs say why they cannot connect: mostly a firewall,
-            an old address in the access file, or another version of comd.
+            Start workers. If they are already running, check their logs for connection errors.
+            Common causes are a firewall, an outdated address in the access file, and a version
+            mismatch.
 
       - alert: ComdStalled
         expr: >-
@@ -46,11 +47,11 @@ groups:
         labels: { severity: page }
         annotations:
           summary: >-
-            The run at {{ $labels.instance }} has workers, but for half an hour no job and no
-            training step has ended.
+            The run at {{ $labels.instance }} has workers, but has not completed a job or training
+            step in 30 minutes.
           description: >-
-            `comd explain` tells what the run waits for. If single steps or answers of your models
-            take that long, raise `for` in this rule.
+            `comd explain` shows what the run is waiting for. If a single step or request normally
+            takes this long with your models, increase `for` in this rule.
 
       - alert: ComdWorkersLost
         expr: >-
@@ -60,36 +61,37 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: >-
-            Of the workers at {{ $labels.instance }}, a quarter or more are gone; {{ $value }} are
-            left.
+            The run at {{ $labels.instance }} has lost at least a quarter of its workers;
+            {{ $value }} remain.
           description: >-
-            The run goes on, more slowly. Look at the machines that `comd status` no longer lists,
-            and start their workers again. If you have stopped them yourself, do nothing.
+            The run continues at reduced throughput. Check the machines that are missing from `comd
+            status`, and restart their workers. Ignore this alert if you stopped them on purpose.
 
       - alert: ComdFailures
         expr: comd_current_failures > 0
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: Something fails again and again in the run at {{ $labels.instance }}.
+          summary: The run at {{ $labels.instance }} has persistent failures.
           description: >-
-            `comd status` lists the failures with their reasons, such as a model's server that does
-            not answer, a worker with too little memory, or a picture that cannot be read.
+            `comd status` lists the failures and their causes, such as an unresponsive endpoint, a
+            worker with too little memory, or an unreadable image.
 
       - alert: ComdInvalidMessages
         expr: increase(comd_worker_invalid_messages_total[1h]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: Worker {{ $labels.worker }} has sent messages that make no sense.
+          summary: Worker {{ $labels.worker }} has sent invalid messages.
           description: >-
-            They were dropped, and the coordinator's log describes them. Install the coordinator's
-            version of comd there. If it has that, test the machine's memory, or shut the worker out
-            with `comd revoke {{ $labels.worker }}`.
+            The messages were dropped; see the coordinator's log for details. Make sure that the
+            worker runs the same version of comd as the coordinator. If it does, test the machine's
+            memory, or revoke the worker with `comd revoke {{ $labels.worker }}`.
 
       - alert: ComdJournalEnded
         expr: comd_journal_ended == 1
         labels: { severity: ticket }
         annotations:
-          summary: The run at {{ $labels.instance }} no longer records its events.
+          summary: The run at {{ $labels.instance }} has stopped recording its journal.
           description: >-
-            `comd status` tells why. The run goes on; only its replay lacks the rest.
+            Run `comd status` for the cause. The run continues, but `comd replay` will not cover the
+            rest of it.

@@ -1,4 +1,4 @@
-# For a Prometheus on the coordinator's machine: the metrics are served to that machine only.
+# Run Prometheus on the coordinator's machine: by default, metrics are served only to local clients.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -11,7 +11,7 @@ scrape_configs:
     static_configs:
       - targets: ["localhost:7780"] # coordinator.dashboard in cluster.yaml
 
-# Where alerts are sent:
+# To send alerts to an Alertmanager:
 # alerting:
 #   alertmanagers:
 #     - static_configs:

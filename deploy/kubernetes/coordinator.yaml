@@ -1,6 +1,6 @@
-# The coordinator. Its volume holds the cluster's folder (settings, keys, models, pictures) in
-# /data/cluster and the run's folder in /data/run. The keys are no Secret, because `comd init` and
-# `comd revoke` change them while the coordinator runs.
+# The coordinator. Its volume holds the cluster folder (config, keys, models, images) in /data/cluster
+# and the run folder in /data/run. The keys are not stored in a Secret, because `comd init` and
+# `comd revoke` modify them while the coordinator is running.
 apiVersion: v1
 kind: Service
 metadata: { name: comd-coordinator }
@@ -23,17 +23,17 @@ spec:
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 90
-      # `comd status` in the container `files` looks for the coordinator's process.
+      # `comd status` runs in the `files` container and needs to see the coordinator process.
       shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true
         fsGroup: 10001
-        # `Always` would let the group read the keys after a restart, and comd refuses such keys.
+        # `Always` would make the keys group-readable after a restart, and comd rejects such keys.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       initContainers:
-        # Runs before, during and after the coordinator, for `kubectl cp` and `kubectl exec`.
-        # The coordinator starts when the file /data/ready exists.
+        # A sidecar for `kubectl cp` and `kubectl exec`, available even while the coordinator is down.
+        # The coordinator starts once /data/ready exists.
         - name: files
           image: comd
           restartPolicy: Always

@@ -1,4 +1,4 @@
-# Only comd's own pods reach comd's ports.
+# Allow traffic to comd's ports only from comd pods.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: { name: comd }

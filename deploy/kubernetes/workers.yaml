@@ -1,12 +1,12 @@
 # Workers: kubectl scale statefulset comd-worker --replicas 8
 #
-# Each worker needs an access file of its own. A StatefulSet numbers its pods, and pod N uses
-# wN.access; a Deployment could not tell them apart.
+# Each worker needs its own access file. This is a StatefulSet rather than a Deployment because its
+# pods are numbered: pod N uses wN.access.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: comd-worker }
 spec:
-  # Without `replicas`, `kubectl apply` keeps the number that `kubectl scale` has set.
+  # `replicas` is omitted so that `kubectl apply` keeps the value set by `kubectl scale`.
   podManagementPolicy: Parallel
   ordinals: { start: 1 }
   selector: { matchLabels: { app: comd, role: worker } }
@@ -15,7 +15,7 @@ spec:
       labels: { app: comd, role: worker }
     spec:
       automountServiceAccountToken: false
-      # On SIGTERM, a worker finishes its jobs and hands over its part of a training: 25 s at most.
+      # On SIGTERM, a worker finishes its jobs and hands off its training shards within 25 s.
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
@@ -28,12 +28,12 @@ spec:
             - name: NUMBER
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
-          # No Service leads to workers, so they need no readiness probe.
+          # Workers are not behind a Service, so they need no readiness probe.
           ports:
             - { name: gradients, containerPort: 7702 }
             - { name: files, containerPort: 7703 }
           resources:
-            # The disk holds the cache, and checkpoints and results that are being sent.
+            # The disk holds the cache, plus checkpoints and results that are waiting to be uploaded.
             requests: { ephemeral-storage: 60Gi }
             limits: { cpu: 8, memory: 32Gi }
           securityContext:
