@@ -37,6 +37,12 @@ func module(
     swiftSettings: settings)
 }
 
+/// A module that is an area of its own, in the folder `Sources/NAME`.
+func module(_ name: String, _ dependencies: [Target.Dependency], settings: [SwiftSetting]) -> Target
+{
+  .target(name: name, dependencies: dependencies, swiftSettings: settings)
+}
+
 /// A module in C.
 func cModule(
   _ area: String, _ name: String, libraries: [String] = [], exclude: [String] = []
@@ -72,6 +78,7 @@ let package = Package(
     .library(name: "Endpoints", targets: ["Endpoints"]),
     .library(name: "Formats", targets: ["Formats"]),
     .library(name: "HTTP", targets: ["HTTP"]),
+    .library(name: "HTTPClient", targets: ["HTTPClient"]),
     .library(name: "Journal", targets: ["Journal"]),
     .library(name: "WireFormat", targets: ["WireFormat"]),
   ],
@@ -89,15 +96,18 @@ let package = Package(
     module("Common", "Executors", ["Locks"]),
     module("Common", "JSON", settings: strict + optimized),
     module("Common", "BlobStore", ["Domain", "Locks", "COpenSSL"]),
-    module(
-      "Common", "Settings", ["Domain", "Distillation", yams], settings: strict + unoptimized),
 
-    // The paper as pure functions, the files that people bring, the scorers.
-    module("Method", "Distillation", ["Domain"]),
+    // Reads and validates `cluster.yaml`.
+    module(
+      "Settings", ["Domain", "ChatTemplates", "Distillation", yams],
+      settings: strict + unoptimized),
+
+    // The paper as pure functions, readers of users' datasets, the scorers.
+    module("Method", "Distillation", ["Domain", "ChatTemplates"]),
     module("Method", "Datasets", ["Domain", "BlobStore", "JSON"]),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
-    // What goes over the wire, and how.
+    // The wire format and its transports.
     module("Protocol", "ExchangePlan", ["Domain"], settings: strict + inlined),
     cModule("Protocol", "CProtocol", libraries: ["protobuf-c"]),
     module("Protocol", "WireFormat", ["Domain", "CProtocol"], settings: unsafeModule),
@@ -105,6 +115,7 @@ let package = Package(
       "Protocol", "Transport", ["Locks", "CZeroMQ", "COpenFiles", "COpenSSL"],
       settings: unsafeModule),
     module("Protocol", "HTTP", ["COpenFiles", "Executors", "Locks"], settings: unsafeModule),
+    module("Protocol", "HTTPClient", ["CCurl", "Locks"], settings: unsafeModule),
 
     // Models, from file to logits to gradients.
     cModule("Engine", "CKernels"),
@@ -118,24 +129,25 @@ let package = Package(
     module(
       "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks"],
       settings: strict + optimized),
-    module("Engine", "Jinja", settings: strict + unoptimized),
-    module("Engine", "PromptEncoding", ["Domain", "Distillation", "Formats", "Jinja", "Transformer"]),
+    module("Engine", "ChatTemplates", ["Domain"]),
+    module("Engine", "PromptEncoding", ["Domain", "ChatTemplates", "Formats", "Transformer"]),
     module(
-      "Engine", "Hub", ["Domain", "Endpoints", "BlobStore", "Transformer", "COpenSSL"],
+      "Engine", "Hub", ["Domain", "BlobStore", "Formats", "HTTPClient", "COpenSSL"],
       settings: strict + unoptimized),
     module(
-      "Engine", "Endpoints", ["Domain", "Formats", "Executors", "Locks", "CCurl"],
+      "Engine", "Endpoints", ["Domain", "Formats", "Executors", "HTTPClient", "Locks"],
       settings: unsafeModule),
     module(
       "Engine", "ChatServer",
       [
-        "Domain", "Distillation", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
+        "Domain", "ChatTemplates", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
         "PromptEncoding", "Executors", "HTTP",
       ], settings: strict + unoptimized),
 
-    // Who gets which job, and what is remembered.
+    // Scheduling and storage.
     module(
-      "Coordinator", "CoordinatorCore", ["Domain", "Distillation", "ExchangePlan", heap],
+      "Coordinator", "CoordinatorCore",
+      ["Domain", "ChatTemplates", "Distillation", "ExchangePlan", heap],
       settings: strict + inlined),
     module(
       "Coordinator", "Journal", ["Domain", "CoordinatorCore", "WireFormat", "CZlib"],
@@ -144,16 +156,20 @@ let package = Package(
     module(
       "Coordinator", "CoordinatorRuntime",
       [
-        "Domain", "Distillation", "CoordinatorCore", "WireFormat", "Journal", "Transport", "Store",
+        "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "WireFormat", "Journal",
+        "Transport", "Store",
         "Settings", "BlobStore", "Datasets", "Evaluation", "Executors",
         "PromptEncoding", "Formats", "Endpoints", "Locks", logging,
       ]),
 
-    // The files of the page are built into the program.
+    // The dashboard's files are built into the program.
     cModule("Coordinator", "CPages", exclude: ["files"]),
     module(
       "Coordinator", "Dashboard",
-      ["CoordinatorRuntime", "CoordinatorCore", "CPages", "Domain", "HTTP", "Locks", "Settings", "Store"],
+      [
+        "CoordinatorRuntime", "CoordinatorCore", "CPages", "Domain", "HTTP", "Locks", "Settings",
+        "Store",
+      ],
       settings: unsafeModule + unoptimized),
 
     // Generation, a training step, the cache.
@@ -161,13 +177,14 @@ let package = Package(
     module(
       "Worker", "WorkerRuntime",
       [
-        "Domain", "Distillation", "WorkerCore", "ExchangePlan", "WireFormat", "Transport",
+        "Domain", "ChatTemplates", "Distillation", "WorkerCore", "ExchangePlan", "WireFormat",
+        "Transport",
         "Settings", "BlobStore", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
         "PromptEncoding", "Endpoints", "Locks", logging,
       ]),
 
     // The built-in example world.
-    module("Shapes", "Shapes", ["Domain", "Formats"]),
+    module("Shapes", ["Domain", "Formats"], settings: strict),
 
     // The system's libraries.
     cModule("System", "COpenBLAS"),
@@ -181,10 +198,12 @@ let package = Package(
     .target(
       name: "CommandLineTool",
       dependencies: [
-        "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
+        "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
         "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
-        "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors", "PromptEncoding",
-        "ChatServer", "Dashboard", "Endpoints", "Hub", "Shapes", "Locks", "COpenFiles", arguments,
+        "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
+        "PromptEncoding",
+        "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locks",
+        "COpenFiles", arguments,
         logging,
       ],
       path: "Sources/CommandLine", exclude: ["Main"], swiftSettings: strict + unoptimized),
@@ -195,18 +214,23 @@ let package = Package(
     // For people who work on comd: `make build` compiles none of it.
     .target(
       name: "Simulation",
-      dependencies: ["Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore"],
+      dependencies: [
+        "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore",
+      ],
       path: "Development/Simulation", swiftSettings: strict),
     .target(
       name: "ShapesTraining",
       dependencies: [
-        "Domain", "Distillation", "Shapes", "ModelTypes", "Formats", "Kernels", "Transformer",
+        "Domain", "ChatTemplates", "Distillation", "Shapes", "ModelTypes", "Formats", "Kernels",
+        "Transformer",
       ],
       path: "Development/ShapesTraining", swiftSettings: strict),
     .target(
       name: "Measurements",
       dependencies: [
-        "CoordinatorRuntime", "CoordinatorCore", "Distillation", "Domain", "ExchangePlan", "Executors",
+        "CoordinatorRuntime", "CoordinatorCore", "Distillation", "Domain", "ChatTemplates",
+        "ExchangePlan",
+        "Executors",
         "Formats", "BlobStore", "Kernels", "PromptEncoding", "WireFormat", "Store", "Transformer",
         "Transport", "WorkerRuntime", logging,
       ],
@@ -214,7 +238,8 @@ let package = Package(
     .executableTarget(
       name: "DeveloperTool",
       dependencies: [
-        "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain", "Executors",
+        "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
+        "ChatTemplates", "Executors",
         "Formats", "BlobStore", "Kernels", "ModelTypes", "WireFormat", "Settings", "ShapesTraining",
         "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
         "WorkerRuntime", "Locks", arguments,
@@ -246,8 +271,11 @@ let package = Package(
 
     tests("Common", "Domain", ["TestSupport"]),
     tests("Common", "BlobStore", ["TestSupport", "Domain"]),
-    tests("Common", "Settings", ["TestSupport", "Domain", "Distillation"]),
-    tests("Method", "Distillation", ["TestSupport", "Domain"]),
+    .testTarget(
+      name: "SettingsTests",
+      dependencies: ["Settings", "TestSupport", "Domain", "ChatTemplates", "Distillation"],
+      swiftSettings: strict + unoptimized),
+    tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
     tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),
@@ -261,30 +289,34 @@ let package = Package(
     tests(
       "Engine", "PromptEncoding",
       [
-        "TestSupport", "ClusterFixtures", "Domain", "Distillation", "Formats", "BlobStore",
-        "Jinja", "Locks", "Transformer",
+        "TestSupport", "ClusterFixtures", "Domain", "Formats", "BlobStore",
+        "ChatTemplates", "Locks", "Transformer",
       ]),
-    tests("Engine", "Jinja", ["TestSupport"]),
-    tests("Engine", "Endpoints", ["TestSupport", "Domain", "Executors"]),
+    tests("Engine", "ChatTemplates", ["TestSupport"]),
+    tests("Engine", "Endpoints", ["TestSupport", "Domain", "HTTPClient", "Executors"]),
     tests(
       "Engine", "ChatServer",
       [
-        "ClusterFixtures", "Distillation", "Domain", "Endpoints", "Formats", "Kernels", "PromptEncoding",
+        "ClusterFixtures", "Domain", "ChatTemplates", "Endpoints", "Formats", "Kernels",
+        "PromptEncoding",
         "TestSupport", "Transformer",
       ]),
     tests(
-      "Coordinator", "CoordinatorCore", ["TestSupport", "Domain", "Distillation", "ExchangePlan"]),
+      "Coordinator", "CoordinatorCore",
+      ["TestSupport", "Domain", "ChatTemplates", "Distillation", "ExchangePlan"]),
     tests(
       "Coordinator", "Journal",
-      ["TestSupport", "Domain", "Distillation", "CoordinatorCore", "Simulation"]),
+      ["TestSupport", "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "Simulation"]),
     tests(
       "Coordinator", "Store",
       ["TestSupport", "Domain", "BlobStore", "CoordinatorCore", "Simulation"]),
     tests(
       "Coordinator", "CoordinatorRuntime",
       [
-        "TestSupport", "ClusterFixtures", "Datasets", "Domain", "Distillation", "Formats",
-        "PromptEncoding", "CoordinatorCore", "Settings", "Store", "WireFormat", "Journal", "Transport",
+        "TestSupport", "ClusterFixtures", "Datasets", "Domain", "ChatTemplates", "Distillation",
+        "Formats",
+        "PromptEncoding", "CoordinatorCore", "Settings", "Store", "WireFormat", "Journal",
+        "Transport",
         "BlobStore", "WorkerRuntime", "Locks", logging,
       ]),
     tests(
@@ -308,8 +340,11 @@ let package = Package(
     .testTarget(
       name: "CommandLineTests",
       dependencies: [
-        "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "Domain", "BlobStore",
-        "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer", "Shapes",
+        "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "Domain",
+        "ChatTemplates",
+        "BlobStore",
+        "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
+        "Shapes",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
@@ -323,7 +358,7 @@ if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
   let modules: KeyValuePairs<String, [Target.Dependency]> = [
     "GGUF": ["Formats"], "Safetensors": ["Formats"], "Tokenizer": ["Formats"],
     "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal"], "HTTP": ["HTTP"],
-    "Chat": ["ChatServer", "Endpoints"],
+    "Chat": ["ChatServer", "Endpoints", "HTTPClient"],
   ]
   package.targets += modules.map { name, dependencies in
     .target(

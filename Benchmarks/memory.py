@@ -160,7 +160,7 @@ def measured_vlm(comd, model, image, finetune, folder):
     taken, lines = None, []
     for line in process.stderr:
         lines.append(line)
-        if taken is None and "tuning 1 step 1 committed" in line:
+        if taken is None and "fine-tuning 1 step 1 committed" in line:
             worker = re.search(r'"w1": *(\d+)', (folder / "run/pids.json").read_text())[1]
             taken = 1024 * int(
                 re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[1]

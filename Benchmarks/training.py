@@ -234,7 +234,7 @@ def histories(options, folder):
             found[f"{workers}, {', '.join(f'{done.count(w)} {w}' for w in sorted(set(done)))}"] = (
                 training.weights()
             )
-            rollbacks = len(training.logged("is lost, going on from"))
+            rollbacks = len(training.logged("is lost, rolling back to"))
         say(f"{workers} workers: {done}; {rollbacks} rollbacks")
     return {"steps": steps, "weights": found, "values": len(set(found.values()))}
 
@@ -271,7 +271,7 @@ def curves(options, folder):
                 training.start_worker(name)
             weights = training.weights()
             found[workers] = (training.losses(), weights)
-            rollbacks[workers] = len(training.logged("is lost, going on from"))
+            rollbacks[workers] = len(training.logged("is lost, rolling back to"))
             say(f"{workers} workers: {len(found[workers][0])} steps, {weights}")
         run = training.dir
     steps = pathlib.Path(folder) / "steps.jsonl"
@@ -386,8 +386,8 @@ def kill(options, folder):
                 f"steps of two workers {after:.2f} s"
             )
             training.start_worker(name)
-        fences = training.logged("is void")
-        rollbacks = training.logged("is lost, going on from")
+        fences = training.logged("was aborted")
+        rollbacks = training.logged("is lost, rolling back to")
     return {"step": spread([f[0] for f in found]), "to next commit": spread([f[1] for f in found]),
             "step afterwards": spread([f[2] for f in found]), "fences": len(fences),
             "back": len(rollbacks)}  # fmt: skip
@@ -424,8 +424,8 @@ def goodput(options, folder):
                 last, steps = training.commits[-1]
                 found.append((steps - first, last - begun))
                 say(f"{kind}: {steps - first} steps, {(steps - first) / (last - begun):.4f}/s")
-        fences = len(training.logged("is void"))
-        rollbacks = len(training.logged("is lost, going on from"))
+        fences = len(training.logged("was aborted"))
+        rollbacks = len(training.logged("is lost, rolling back to"))
     time.sleep(10)
     rates = {
         kind: sum(s for s, _ in found) / sum(t for _, t in found) for kind, found in taken.items()

@@ -22,6 +22,6 @@ let package = Package(
     fuzzer("FuzzGGUF", modules: "Formats"), fuzzer("FuzzSafetensors", modules: "Formats"),
     fuzzer("FuzzTokenizer", modules: "Formats"), fuzzer("FuzzImages", modules: "Formats"),
     fuzzer("FuzzWire", modules: "WireFormat"), fuzzer("FuzzJournal", modules: "Journal"),
-    fuzzer("FuzzHTTP", modules: "HTTP"), fuzzer("FuzzChat", modules: "ChatServer", "Endpoints"),
+    fuzzer("FuzzHTTP", modules: "HTTP"), fuzzer("FuzzChat", modules: "ChatServer", "Endpoints", "HTTPClient"),
   ]
 )

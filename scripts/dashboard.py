@@ -102,7 +102,7 @@ def settle(page):
     wait(
         page,
         """document.querySelector('#examples-count').textContent !== '…'
-        && [...document.querySelectorAll('.picture')].every(each => each.firstChild)""",
+        && [...document.querySelectorAll('.image')].every(each => each.firstChild)""",
     )
 
 
@@ -122,7 +122,7 @@ def figures(site):
             return print("       skipping the counts: the phase changed")
         for name, pattern, of in [
             ("finished jobs", r"done\s+([\d,]+)", lambda status: status["jobs"]["done"]),
-            ("instructions", r"([\d,]+) in all", lambda status: status["cache_pool"]),
+            ("instructions", r"([\d,]+) in total", lambda status: status["cache_pool"]),
             ("judged instructions", r"Judged: ([\d,]+)", lambda status: status["judged"]),
         ]:
             low, high = sorted([of(before), of(after)])
@@ -133,7 +133,7 @@ def figures(site):
                 f"{shown}, not {low} to {high}",
             )
         if before.get("run_eta_seconds") is not None and not before["paused"]:
-            hour, minute = map(int, re.search(r"ends .*?(\d\d):(\d\d)", text, re.I).groups())
+            hour, minute = map(int, re.search(r"ETA .*?(\d\d):(\d\d)", text, re.I).groups())
             end = time.localtime(time.time() + before["run_eta_seconds"])
             apart = abs((hour - end.tm_hour) * 60 + minute - end.tm_min)
             check(
@@ -171,7 +171,7 @@ def examples(site):
 
         def compare(sentence, query):
             there = site.ask(f"/examples.json?{query}")["examples"]
-            expected = [f"question {each['id']}" for each in there]
+            expected = [f"instruction {each['id']}" for each in there]
             for _ in range(50):
                 lines = page.locator("#examples article h2 + p").all_inner_texts()
                 shown = [line.split(",")[0] for line in lines]
@@ -317,7 +317,7 @@ def buttons(browser):
             check("the key is removed from the URL", "abc" not in page.url, page.url)
             page.click("text=Pause the run")
             page.click("text=Resume the run")
-            page.click("text=Let it finish")
+            page.click("text=Drain")
             page.once("dialog", lambda dialog: dialog.dismiss())
             page.click("text=Revoke")
             asked = [each["command"] for each in server.run.commands]
@@ -357,14 +357,14 @@ def troubles(browser):
         for key in ["wrong", "abc"]:
             page.fill("#key", key)
             page.press("#key", "Enter")
-            page.wait_for_selector("text=does not accept" if key == "wrong" else "#glance a")
+            page.wait_for_selector("text=Invalid operator key" if key == "wrong" else "#glance a")
         check("the dashboard prompts until the key is valid", page.locator("#key-form").is_hidden())
     with mock() as (_, url), browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
         page.wait_for_selector("#glance a")
         context.set_offline(True)
-        page.wait_for_selector("text=does not answer")
+        page.wait_for_selector("text=is unreachable")
         check("the dashboard reports an unreachable coordinator", True)
 
 
@@ -443,7 +443,7 @@ def main():
                 look(browser)
         browser.close()
     if failures:
-        sys.exit("\npage.py: " + "\n".join([f"{len(failures)} failed", *failures]))
+        sys.exit("\ndashboard.py: " + "\n".join([f"{len(failures)} failed", *failures]))
 
 
 if __name__ == "__main__":

@@ -227,7 +227,7 @@ def preempted(site):
     if worker.wait(30) != 130:
         raise SystemExit(f"operations: the worker exited with {worker.returncode}, not 130")
     site.wait_for_log("coordinator", "left: said goodbye")
-    if "is void" in site.log("coordinator"):
+    if "was aborted" in site.log("coordinator"):
         raise SystemExit("operations: a step was lost")
     return coordinator
 

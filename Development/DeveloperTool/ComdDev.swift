@@ -1,7 +1,7 @@
 import ArgumentParser
 import CommandLineTool
 
-/// The root command of the program for people who work on comd.
+/// The root command of `comd-dev`, the tool for comd's developers.
 struct ComdDev: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "comd-dev",

@@ -20,8 +20,8 @@ struct ShapesBuild: AsyncParsableCommand {
     commandName: "build",
     abstract: "Train the models of the built-in example world and report their accuracy.",
     discussion: """
-      Takes 60 to 90 minutes on two cores. Every training saves its state: after an interruption, \
-      the same command continues, with the same result.
+      Takes 60 to 90 minutes on two cores. Training is checkpointed: after an interruption, \
+      the same command resumes, with the same result.
 
       Example:
         comd-dev shapes build --seed 1 --out Models/shapes
@@ -33,22 +33,22 @@ struct ShapesBuild: AsyncParsableCommand {
   var out = "Models/shapes"
   @Option(help: "Folder for checkpoints; may be removed after the build.")
   var state = "runs/shapes-build"
-  @Option(help: "The folder of the prompts that the models learn to read.")
+  @Option(help: "The folder of the prompts that the models are trained on.")
   var prompts = "Examples/shapes/prompts"
-  @Option(help: "Fraction of the full length of every training; below 1 only to try out the build.")
+  @Option(help: "Fraction of each training run's full length; use less than 1 only for testing.")
   var scale = 1.0
 
   func validate() throws {
     try require("--scale", scale, in: 0.0001...10)
     let files = FileManager.default
-    // With a state, this goes on with an earlier build.
+    // If there is a saved state, this resumes the earlier build.
     for path in ["teacher", "student", "report.txt"].map({ out + "/" + $0 })
     where files.fileExists(atPath: path) && !files.fileExists(atPath: state) {
-      throw ValidationError("--out: \(path) is there already and would be replaced: remove it")
+      throw ValidationError("--out: \(path) already exists and would be replaced: remove it")
     }
     for role in worldPromptRoles
     where !files.fileExists(atPath: promptFile(role)) {
-      throw ValidationError("--prompts: \(promptFile(role)) is not there")
+      throw ValidationError("--prompts: \(promptFile(role)) does not exist")
     }
   }
 

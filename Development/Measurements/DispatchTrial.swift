@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorRuntime
 import CoordinatorCore
 import Distillation
@@ -23,7 +24,7 @@ public struct DispatchTrial: Sendable {
   ///   - workers: their names; timing begins when all have joined.
   ///   - folder: a new folder for the keys and, in `run`, the store.
   ///   - journalBytesMax: the journal's size limit; nil records nothing.
-  ///   - statusesPerSecond: how often the status is asked for meanwhile, as by the run's page.
+  ///   - statusesPerSecond: how often the status is polled meanwhile, as by the dashboard.
   public init(
     jobs: Int, workers: [String], folder: String, journalBytesMax: Int64? = 4 << 30,
     statusesPerSecond: Int = 0, log: Logger
@@ -71,7 +72,7 @@ public struct DispatchTrial: Sendable {
     }
     let start = ContinuousClock.now
     try await loop.handle(.prepared(trialInput, pool: pool))
-    // After the last answer, the state machine's first request is the data set for the tuning.
+    // After the last answer, the state machine first requests the fine-tuning dataset.
     for await case .buildDataset in requests { return .now - start }
     throw CancellationError()
   }

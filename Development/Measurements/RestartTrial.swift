@@ -1,3 +1,4 @@
+import ChatTemplates
 import Executors
 import CoordinatorRuntime
 import CoordinatorCore

@@ -3,8 +3,8 @@ public import Domain
 import PromptEncoding
 public import Transformer
 
-/// The input of each step of a training, for reproducing it with other software: samples as token
-/// ids, in the order of the virtual ranks, and the learning rate.
+/// The input of each step of a training run, for reproducing it with other software: samples as
+/// token ids, in the order of the virtual ranks, and the learning rate.
 public struct StepListing {
   public struct Sample: Hashable, Sendable {
     /// An image appears as the model's image token, once.

@@ -17,7 +17,7 @@ public struct SumAddress: Hashable, Codable, Sendable {
   }
 }
 
-/// One member of an all-reduce outside a training, for `comd-dev bench allreduce`.
+/// One member of a standalone all-reduce, for `comd-dev bench allreduce`.
 ///
 /// The vector takes the same path as a gradient: one virtual rank for each member, the same cells,
 /// mesh and tree. Its elements are integers, so that the exact sum is known.

@@ -1,3 +1,4 @@
+import ChatTemplates
 public import Distillation
 public import Domain
 import Formats
@@ -5,7 +6,7 @@ public import Kernels
 public import Shapes
 public import Transformer
 
-/// The number of right answers, and of questions asked.
+/// The number of correct answers and of questions asked.
 public struct Tally: Hashable, Sendable {
   public var right = 0
   public var asked = 0

@@ -31,7 +31,7 @@ public func judging(
     let (scene, truth) = (items[index].scene, items[index].exercise.answer)
     let isTeachersBetter =
       scene.score(teacher[index], truth: truth) > scene.score(student[index], truth: truth)
-    // The right answer takes the teacher's place.
+    // The correct answer replaces the teacher's.
     func placed(_ scores: ScorePair) -> ScorePair {
       isTeachersBetter ? scores : ScorePair(teacher: scores.student, student: scores.teacher)
     }

@@ -1,4 +1,4 @@
-public import Distillation
+public import ChatTemplates
 public import Domain
 public import Formats
 public import Shapes
@@ -16,7 +16,7 @@ public struct LessonEncoder: Sendable {
     self.sight = sight
   }
 
-  /// Each item as a dialogue of its own; all share the image as their prefix.
+  /// Each item as a separate conversation; all share the image as their prefix.
   public func branched(_ lesson: Lesson) -> TrainingInput {
     let dialogues = lesson.items.map { item in
       segments(lesson, turns: [item], placement: .beforeQuestion)
@@ -27,7 +27,7 @@ public struct LessonEncoder: Sendable {
       branches: dialogues.map { Array($0.dropFirst()) })
   }
 
-  /// All items as turns of one dialogue.
+  /// All items as turns of one conversation.
   public func dialogue(_ lesson: Lesson, placement: ImagePlacement) -> TrainingInput {
     TrainingInput(
       images: [image(lesson.scene)],

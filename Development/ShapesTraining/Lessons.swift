@@ -1,8 +1,9 @@
+import ChatTemplates
 public import Distillation
 import Domain
 public import Shapes
 
-/// A question and the answer to learn, as texts.
+/// A question and its target answer, as strings.
 public struct LessonItem: Hashable, Sendable {
   public var question: String
   public var answer: String
@@ -24,7 +25,7 @@ public struct Lesson: Hashable, Sendable {
   }
 }
 
-/// The proportions of the tasks that a teacher learns.
+/// The proportions of the tasks in a teacher's training data.
 public struct TeacherMix: Hashable, Sendable {
   public var answers: Int
   public var judgements: Int
@@ -139,7 +140,7 @@ public struct LessonWriter: Sendable {
 }
 
 extension Prompt {
-  /// The text before the first control token: in the plain template, the question.
+  /// The text before the first special token: in the plain template, the question.
   fileprivate var firstText: String {
     for case .text(let text) in parts { return text }
     return ""

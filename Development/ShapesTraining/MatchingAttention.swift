@@ -8,7 +8,7 @@ import Transformer
 /// meaning.
 ///
 /// With purely random weights, most of the first hundred thousand questions are spent on learning
-/// this. With this start, 60,000 questions taught what took more than 300,000 before
+/// this. With this initialization, 60,000 questions achieved what took more than 300,000 before
 /// (docs/log/models.md).
 /// - Parameters:
 ///   - matching: standard deviation of the query and key weights.

@@ -81,7 +81,7 @@ extension Drawing {
 
 /// What can be true of one cell, each with its number from 0.
 ///
-/// The same facts label the patches when the tower learns to see.
+/// The same facts label the patches when the vision tower is trained.
 enum CellFact {
   static let scene = 0
   static let outer = scene + SceneKind.allCases.count

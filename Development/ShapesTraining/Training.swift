@@ -10,7 +10,7 @@ public struct TrapezoidSchedule: Hashable, Sendable {
   public var decayShare: Double
 
   public init(peak: Double, warmup: Int = 100, total: Int, decayShare: Double = 0.4) {
-    precondition(total > 0 && warmup >= 0, "a training has steps")
+    precondition(total > 0 && warmup >= 0, "a training run needs steps")
     self.peak = peak
     self.warmup = warmup
     self.total = total
@@ -25,7 +25,7 @@ public struct TrapezoidSchedule: Hashable, Sendable {
   }
 }
 
-/// The name, length and batch size of a training.
+/// The name, length and batch size of a training run.
 public struct TrainingCourse: Hashable, Sendable {
   public var name: String
   public var schedule: TrapezoidSchedule
@@ -56,7 +56,7 @@ public struct TrainingProgress: Sendable {
 /// The settings of AdamW for all models of this module.
 let worldOptimizer = Optimizer(betas: (0.9, 0.98), weightDecay: 0.05, maxGradNorm: 1)
 
-/// Where a training saves its state, and how it reports progress.
+/// Where a training run saves its state, and how it reports progress.
 public struct TrainingCheckpoints {
   /// The checkpoint file, read if it exists; nil to save none.
   public var checkpoint: String?
@@ -101,7 +101,7 @@ public func train(
   try await train(change, course, workers, checkpoints)
 }
 
-/// The parameters that a training changes, and what else to do at each step.
+/// The trainable parameters of a training run, and what else to do at each step.
 struct ParameterChange {
   var parameters: FloatBuffer
   /// The offset of their gradient in the gradient that the workers compute.

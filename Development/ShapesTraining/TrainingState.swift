@@ -2,7 +2,7 @@ import Formats
 import Foundation
 import Kernels
 
-/// The checkpoint of a training.
+/// The checkpoint of a training run.
 struct TrainingState {
   var step: Int
   var parameters: FloatBuffer

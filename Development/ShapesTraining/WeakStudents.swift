@@ -35,11 +35,11 @@ extension WorldBuild {
     return pairs
   }
 
-  /// Trains a student as in a run, and passes it on at six stages: twice during stage 1, then while
-  /// it is tuned on questions of all kinds.
+  /// Trains a student as in a run, and passes it to `body` at six stages: twice during projector
+  /// pretraining, then during fine-tuning on questions of all kinds.
   ///
   /// - Parameters:
-  ///   - name: the prefix of the trainings' names.
+  ///   - name: the prefix of the training runs' names.
   ///   - body: receives the number of the stage, and the student.
   func forEachWeakStudent(
     _ student: Model, of name: String, _ body: (UInt64, Model) async throws -> Void

@@ -36,14 +36,14 @@ public let studentSize = LanguageSize(hidden: 128, layers: 4, heads: 4, feedForw
 
 /// Trains and saves the models of the built-in world.
 ///
-/// 1. *Reading*: both language models learn on scenes given as words, which need no vision: the
-///    student on the kinds in `QuestionKind.read`, the teacher on all, and on judging and asking.
-/// 2. *Seeing*: the tower learns to map each cell to the words with which the teacher reads it.
+/// 1. *Reading*: both language models train on scenes given as text, which need no vision: the
+///    student on the kinds in `QuestionKind.read`, the teacher on all, plus judging and augmenting.
+/// 2. *Seeing*: the tower is trained to map each cell to the words that describe it to the teacher.
 /// 3. *Teaching*: tower, projector and teacher are trained together on drawings.
 /// 4. *Mistakes*: weak students are trained as in a run; they and the teacher answer questions.
 /// 5. *Judging*: like 3, with these answers among the lessons.
 ///
-/// Every training saves its state. An interrupted build continues from there, with the same result.
+/// Every training run saves its state, so an interrupted build resumes with the same result.
 public struct WorldBuild {
   let settings: WorldBuildSettings
   let prompts: PromptSet
@@ -176,11 +176,11 @@ public struct WorldBuild {
   func statePath(_ name: String) -> String { settings.stateFolder + "/" + name }
 }
 
-/// Later trainings use other lessons than earlier ones.
+/// Later training runs use different lessons from earlier ones.
 private let teachingStart: UInt64 = 1 << 40
 private let judgingStart: UInt64 = 2 << 40
 
-/// A lesson on drawings; every third one only has the kinds that take longest to learn.
+/// A lesson on drawings; every third one has only the kinds that converge most slowly.
 private func drawingLesson(
   _ index: UInt64, _ writer: LessonWriter, mix: TeacherMix = .everything
 ) -> Lesson {
@@ -192,13 +192,15 @@ private func drawingLesson(
 extension TeacherMix {
   /// For the beginning, which only teaches to answer.
   static let answering = TeacherMix(answers: 92, judgements: 0, minNewInstructions: 0, captions: 8)
-  static let everything = TeacherMix(answers: 65, judgements: 20, minNewInstructions: 10, captions: 5)
+  static let everything = TeacherMix(
+    answers: 65, judgements: 20, minNewInstructions: 10, captions: 5)
   /// For use together with lessons that judge actual answers.
-  static let finishing = TeacherMix(answers: 63, judgements: 14, minNewInstructions: 18, captions: 5)
+  static let finishing = TeacherMix(
+    answers: 63, judgements: 14, minNewInstructions: 18, captions: 5)
 }
 
-/// Half of the lessons are single questions, half are dialogues with the image in either
-/// position: the forms in which the student will be tuned and asked.
+/// Half of the lessons are single-turn, half are multi-turn with the image in either position: the
+/// formats used later for the student's fine-tuning and inference.
 private func studentInput(
   _ lesson: Lesson, _ index: UInt64, _ encoder: LessonEncoder
 ) -> TrainingInput {
@@ -226,7 +228,7 @@ extension TrainingProgress {
   var line: String {
     let minutes = Int((secondsLeft / 60).rounded(.up))
     return "\(course): step \(step) of \(stepsTotal), loss \(rounded(loss, 3)), "
-      + "\(rounded(samplesPerSecond, 1)) pictures/s, \(minutes) min left"
+      + "\(rounded(samplesPerSecond, 1)) images/s, \(minutes) min left"
   }
 }
 

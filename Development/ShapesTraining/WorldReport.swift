@@ -10,7 +10,7 @@ public struct WorldReport: Sendable {
   /// The teacher as judge of actual answers with different oracle scores.
   public var judging: JudgeCheck
   public var asking: AskingResult
-  /// The student at several stages of a training like a run's.
+  /// The student at several stages of training, as in a run.
   public var students: [WorldScore]
 
   /// As text, a line for each dimension.

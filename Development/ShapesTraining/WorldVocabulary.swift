@@ -2,13 +2,13 @@ public import Distillation
 public import Formats
 import Shapes
 
-/// The prompts that the models learn to read; they never learn to state a preference.
+/// The prompts that the models are trained on; the preference prompt is not among them.
 public let worldPromptRoles = PromptRole.allCases.filter { $0 != .preference }
 
-/// Control tokens, with the lowest ids in this order.
+/// Special tokens, with the lowest ids in this order.
 private let specialTokens = ["<pad>", "<unk>", "<s>", "</s>", "<image>"]
 
-/// The control token that stands for the image.
+/// The special token that represents the image.
 let imageTokenName = "<image>"
 
 /// A word-level tokenizer for the words of the world and of the prompts, and the scores.

@@ -57,7 +57,7 @@ extension Simulator {
     for job in acknowledged.sorted() {
       switch store[job]?.state {
       case .done, .quarantined, .discarded: continue
-      // What a worker computed that was found to compute wrongly is not kept.
+      // The results of a worker that was found to be faulty are discarded.
       case .open, .leased:
         if store[job]?.unconfirmed.isEmpty == true,
           store.distrusted.isDisjoint(with: store[job]?.givenTo ?? [])
@@ -116,7 +116,8 @@ extension Simulator {
       violations.append(.learnedNothing(.pretraining))
     }
     let fineTuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }
-    for iteration in fineTuned.sorted() where store.losses[TrainingID(iteration: iteration)] == nil {
+    for iteration in fineTuned.sorted() where store.losses[TrainingID(iteration: iteration)] == nil
+    {
       violations.append(.learnedNothing(.fineTuning(iteration: iteration)))
     }
     let assessments = Dictionary(grouping: store.assessments, by: \.iteration)

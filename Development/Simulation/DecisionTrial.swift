@@ -1,3 +1,4 @@
+import ChatTemplates
 public import CoordinatorCore
 import Distillation
 import Domain
@@ -22,7 +23,7 @@ public struct DecisionTrial {
   /// The share of the first worker's results that are wrong.
   private let wrongShare: Double
   private var random: SeededRandom
-  /// Set when the first worker is found to compute wrongly: the number of results that it gave.
+  /// Set when the first faulty worker is detected: the number of results that it returned.
   public private(set) var resultsUntilFound: Int?
   private var resultsOfFirst = 0
 

@@ -38,9 +38,9 @@ public struct FaultSet: OptionSet, Hashable, Sendable {
 
   /// One more worker takes part that has a valid key and lies.
   public static let hostile = FaultSet(rawValue: 4096)
-  /// One worker computes wrongly. For even seeds it does so now and then, and every result has to
-  /// be confirmed; for odd ones half of each. Not in `all`: the other faults may leave two workers,
-  /// which cannot settle who is right.
+  /// One worker silently corrupts results. For even seeds it does so occasionally, and every result
+  /// is verified; for odd seeds half are corrupt and half are verified. Not in `all`: the other
+  /// faults may leave only two workers, which cannot break a tie.
   public static let wrongResults = FaultSet(rawValue: 1 << 16)
 
   /// How many workers a history has. It takes two to find out that a third one is wrong.
@@ -89,7 +89,7 @@ enum FaultAction: Hashable, Sendable {
   case cut(from: Machine, to: Machine, bothWays: Bool, Duration)
   case slowDisk(Duration)
   case drain(worker: Int)
-  /// The hostile worker sends messages, and goes on doing so.
+  /// The hostile worker starts sending messages, and keeps doing so.
   case forge
   /// All faults end.
   case heal
@@ -112,7 +112,7 @@ struct FaultPlan: Sendable {
   var healAt: Duration
   /// The worker that lies, if there is one: the last.
   var hostile: Int?
-  /// This worker computes wrongly, once in so many results.
+  /// The faulty worker, which corrupts one in `every` results.
   var faultyWorker: (number: Int, every: Int)?
 
   /// - Parameter workers: the honest ones.

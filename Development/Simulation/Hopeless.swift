@@ -2,10 +2,10 @@ import CoordinatorCore
 import Domain
 import ExchangePlan
 
-/// A task that no worker can complete, in some of the simulated worlds. The run has to give up with
+/// A task that no worker can complete, in some of the simulated worlds. The run must abort with
 /// this reason.
 enum Hopeless: Hashable, Sendable {
-  /// One sample of a training shows an image that cannot be read.
+  /// One training sample has an unreadable image.
   case sample(TrainingID, step: Int, rank: Int)
   case notFinite(TrainingID, step: Int)
   case noSamples(TrainingID)
@@ -49,8 +49,8 @@ extension World {
   /// Why no worker can do a job.
   func failure(of request: GenerationRequest) -> JobFailure? { failure(with: request.model) }
 
-  /// Whether a training has ended because no worker can use its model. Jobs end the run before,
-  /// unless a worker that lies has ended them.
+  /// Whether a training run has ended because no worker can use its model. Normally jobs end the
+  /// run earlier, unless a lying worker has completed them.
   func explains(_ failure: RunFailure) -> Bool {
     guard case .model(_, let reason) = hopeless, case .training(_, _, let failures) = failure
     else { return false }
@@ -73,12 +73,12 @@ extension RunFailure {
   /// The part of the reason that is the same in every history.
   var cause: String {
     switch self {
-    // The step is left out, because rollbacks can change it.
+    // The step is omitted, because rollbacks can change it.
     case .training(let training, _, _): "\(training) cannot be computed"
     case .notFinite(let training, let step, _): "\(training) step \(step) is not finite"
     case .model(let model, _, _): "model \(model)"
-    case .badRecords(let phase, _, _, _, _): "too much was given up while \(phase)"
-    case .noUsableResults(let phase, _, _, _): "nothing came of \(phase)"
+    case .badRecords(let phase, _, _, _, _): "too much was quarantined while \(phase)"
+    case .noUsableResults(let phase, _, _, _): "no usable results from \(phase)"
     case .noSamples(let training): "\(training) has no samples"
     }
   }

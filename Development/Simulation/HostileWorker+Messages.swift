@@ -191,7 +191,7 @@ extension Simulator {
     return vote
   }
 
-  /// A message to another worker. What only this one can know is left out.
+  /// A message to another worker, without the data that only this worker can know.
   private func peerMessage(
     _ worker: SimulatedWorker, _ hostile: inout HostileWorker
   ) -> (PeerMessage, WorkerID) {

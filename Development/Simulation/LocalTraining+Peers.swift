@@ -3,7 +3,7 @@ import Domain
 import ExchangePlan
 import WorkerCore
 
-// Messages between the members of a training.
+// Messages between the members of a training run.
 
 extension Simulator {
   func tellPeer(_ parts: [PeerPart], _ peer: WorkerID, _ worker: SimulatedWorker) {
@@ -20,7 +20,8 @@ extension Simulator {
 
   /// Sends lost messages again, because an open connection loses nothing in reality.
   func exchangeAgain(attempt: UInt64, _ worker: SimulatedWorker) {
-    guard let local = worker.training, local.attemptSeen == attempt, local.member?.plan != nil else {
+    guard let local = worker.training, local.attemptSeen == attempt, local.member?.plan != nil
+    else {
       return
     }
     let lost = local.lost

@@ -3,7 +3,7 @@ import Domain
 import ExchangePlan
 import WorkerCore
 
-// Loading and saving the state of a training, and exporting the student.
+// Loading and saving the state of a training run, and exporting the student.
 
 extension Simulator {
   func momentsLoaded(shard: Int, attempt: UInt64, _ worker: SimulatedWorker) {

@@ -3,7 +3,7 @@ import Domain
 import ExchangePlan
 import WorkerCore
 
-/// One worker's copy of a training.
+/// One worker's copy of a training run.
 struct LocalTraining {
   var plan: TrainingPlan
   /// Nil while model, samples or state are being fetched.
@@ -17,11 +17,11 @@ struct LocalTraining {
   var isFetching = false
   var failure: (reason: JobFailure, tries: Int)?
   var attemptSeen: UInt64 = 0
-  /// Its vote in the open epoch, sent again if the coordinator repeats the plan.
+  /// Its vote in the open attempt, sent again if the coordinator repeats the plan.
   var vote: StepVote?
-  /// Checksums of the gradients that it computed in the open epoch, by rank.
+  /// Checksums of the gradients that it computed in the open attempt, by rank.
   var checks: [Int: UInt64] = [:]
-  /// What it sent in the open epoch and the network lost, by receiver.
+  /// Its messages of the open attempt that the network lost, by receiver.
   var lost: [WorkerID: [PeerPart]] = [:]
   /// Messages of peers about a step that this worker has not been told about yet.
   var early: [(message: PeerMessage, from: WorkerID)] = []
@@ -59,7 +59,7 @@ struct LocalTraining {
 let simulatedGrid = VectorGrid(
   count: parameterCount, shards: shardCount(of: parameterCount), cellMax: parameterCount)
 
-// The simulated worker's part in a training. All decisions are made by `ExchangeStateMachine`,
+// The simulated worker's part in a training run. All decisions are made by `ExchangeStateMachine`,
 // which real workers use, too.
 
 extension Simulator {
@@ -135,7 +135,8 @@ extension Simulator {
 
   func open(_ plan: StepPlan, _ worker: SimulatedWorker) {
     guard let local = worker.training, local.plan.training == plan.training,
-      local.member != nil, plan.attempt >= local.attemptSeen, local.plan.isCurrent(attempt: plan.attempt)
+      local.member != nil, plan.attempt >= local.attemptSeen,
+      local.plan.isCurrent(attempt: plan.attempt)
     else { return }
     if plan.attempt == local.attemptSeen {
       if let vote = local.vote { say(.vote(vote), worker) }

@@ -1,8 +1,8 @@
 import CoordinatorCore
 import Domain
 
-/// Checks which workers take part in training steps: no two that cannot reach each other, and
-/// whoever is left out for being slow is slow.
+/// Checks the membership of training steps: all members can reach each other, and a worker that is
+/// excluded as slow really is slow.
 ///
 /// Keeps its own record of the broken links that workers report.
 struct MembershipChecker {

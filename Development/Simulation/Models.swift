@@ -76,7 +76,7 @@ func falsified(_ outcome: JobOutcome, _ assignment: Assignment, every: Int) -> J
 }
 
 extension Simulator {
-  /// Whether the worker computes the gradient of a virtual rank wrongly.
+  /// Whether the worker corrupts the gradient of a virtual rank.
   func falsifies(
     _ worker: SimulatedWorker, _ training: TrainingID, _ plan: StepPlan, _ rank: Int
   ) -> Bool {

@@ -12,7 +12,7 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   /// The store forgets on a restart which worker has leased which job.
   case forgetLeases
   /// The store forgets on a restart which epochs were used.
-  case forgetAttempt
+  case forgetStepAttempt
   /// The store forgets on a restart how often jobs were handed out.
   case forgetAttempts
   /// The store records every third step as the following one.
@@ -41,10 +41,10 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case skipSpool
   /// A worker applies an acknowledgement to all attempts at the job.
   case acknowledgeWholeJobs
-  /// The coordinator treats every failure in a training as a worker's first one and as temporary,
-  /// so it allows retries for ever.
+  /// The coordinator treats every training failure as temporary and as the worker's first, so it
+  /// retries forever.
   case forgetFailures
-  /// The process finds no samples for the second tuning.
+  /// The process finds no samples for the second fine-tuning.
   case loseSamples
   /// The store saves every assessment as unjudged.
   case loseVerdicts

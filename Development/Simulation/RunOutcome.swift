@@ -1,17 +1,18 @@
+import Distillation
 import CoordinatorCore
 import Domain
 
 /// The results of a finished run that must be the same in every history.
 struct RunOutcome: Hashable, Sendable {
   var instructions: [Instruction]
-  /// Sorted. The last reply about an unjudged instruction is left out, because it depends on timing
+  /// Sorted. The last reply about an unjudged instruction is omitted, because timing determines
   /// which order is judged last.
   var assessments: [RestoredRun.AssessedInstruction]
   var proposals: [RestoredRun.Proposal]
   var losses: [TrainingID: [Double]]
   var weights: [TrainingID: Digest]
   var evaluations: Set<EvaluationScore>
-  /// Purposes of the jobs that were set aside.
+  /// Purposes of the quarantined jobs.
   var quarantined: Set<JobKind>
   var completion: Completion?
 
@@ -28,7 +29,7 @@ struct RunOutcome: Hashable, Sendable {
     evaluations = Set(store.evaluations)
     quarantined = Set(
       store.jobs.filter { $0.state == .quarantined }.map(\.job.purpose).filter { purpose in
-        // How many judgements were set aside may depend on timing; the result does not.
+        // The number of quarantined judgements may depend on timing; the result does not.
         if case .judgement = purpose { false } else { true }
       })
     self.completion = completion

@@ -103,7 +103,7 @@ extension FaultPlan {
     for (worker, factor) in slowness.enumerated() where factor > 1 {
       words.append("w\(worker) computes \(Int((factor * 10).rounded())) tenths as long")
     }
-    if let faultyWorker { words.append("w\(faultyWorker.number) computes wrongly") }
+    if let faultyWorker { words.append("w\(faultyWorker.number) is faulty") }
     for (worker, count) in failures.enumerated() where count > 0 {
       words.append("w\(worker) fails \(count == .max ? "for ever" : "\(count) times")")
     }

@@ -39,8 +39,8 @@ public func simulate(
   simulate(seed: seed, faults: faults, bug: bug, fingerprinted: fingerprinted) { $0 }
 }
 
-/// Histories of stage 1 alone with a single fault: in its second step, one of three workers is
-/// killed for good just before a chosen event.
+/// Histories of projector pretraining only, with a single fault: in the second step, one of three
+/// workers is killed permanently just before a chosen event.
 struct KilledSteps {
   private let seed: UInt64
   private var world: World
@@ -112,7 +112,7 @@ func simulate(
     expectedLosses: isAllConfirmed ? expected.losses : nil,
     weightsAfter: undisturbed.weightsAfter, fingerprinted: fingerprinted)
   simulator.run()
-  // What a student has learned before the worker was found stays.
+  // Training that finished before the faulty worker was detected is not undone.
   let isSame = isAllConfirmed || !simulator.store.mayBeCorrupted
   var violations = undisturbed.violations + simulator.violations
   if violations.isEmpty {

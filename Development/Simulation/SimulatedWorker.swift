@@ -17,7 +17,7 @@ enum WorkerTimer: Hashable, Sendable {
   case fetched(token: Int)
   /// The gradients of its virtual ranks are computed.
   case computed(TrainingID, attempt: UInt64, [ReductionInstruction])
-  /// Lost messages of the epoch are sent again.
+  /// Lost messages of the attempt are sent again.
   case exchange(attempt: UInt64)
   case momentsLoaded(shard: Int, attempt: UInt64)
   case shardSaved(TrainingID, step: Int, shard: Int, weights: [Float], moments: [Float])
@@ -51,7 +51,7 @@ final class SimulatedWorker {
   var token = 0
   var fetches = 0
   var training: LocalTraining?
-  /// Failures in trainings since the process started.
+  /// Training failures since the process started.
   var tries = 0
   /// The other workers of the training, to which links are tested.
   var peers: (of: TrainingID, workers: [WorkerID])?

@@ -12,9 +12,9 @@ public struct SimulationCounts: Hashable, Sendable {
   public var linesBroken = 0
   /// Times that a worker found another one unreachable.
   public var linksBroken = 0
-  /// Members of a training that were left out because they slowed it down.
+  /// Workers that were excluded from a training run because they slowed it down.
   public var membersSlow = 0
-  /// Workers that were given up because their connection had ended.
+  /// Workers that were dropped because their connection had ended.
   public var disconnected = 0
   public var restartsNoticed = 0
   public var failures = 0
@@ -26,7 +26,7 @@ public struct SimulationCounts: Hashable, Sendable {
   public var stuck = 0
   public var stepsAborted = 0
   public var stepTimeouts = 0
-  /// Rollbacks of a training to an older state.
+  /// Rollbacks of a training run to an older state.
   public var stepsBack = 0
   /// Checkpoints that workers loaded.
   public var statesLoaded = 0
@@ -37,9 +37,9 @@ public struct SimulationCounts: Hashable, Sendable {
   public var changesSent = 0
   /// Members that were told to continue from a state that they do not have; must be 0.
   public var membersFailed = 0
-  /// Failures of workers in a training.
+  /// Worker failures during training.
   public var trainingFailures = 0
-  /// Workers that were found to compute wrongly.
+  /// Workers that were found to be faulty.
   public var faultyWorkers = 0
   /// Runs that gave up.
   public var gaveUp = 0

@@ -1,8 +1,9 @@
+import Distillation
 import CoordinatorCore
 import Domain
 import WorkerCore
 
-/// A message between two members of a training.
+/// A message between two members of a training run.
 struct PeerMessage: Hashable, Sendable {
   var training: TrainingID
   var attempt: UInt64
@@ -80,7 +81,7 @@ final class Simulator {
   var dealtWith: Set<FinishedResult> = []
   var events = 0
   var counts = SimulationCounts()
-  /// Kills a worker before the event with this number in the second step of stage 1.
+  /// Kills a worker before the event with this number in the second step of projector pretraining.
   struct Kill {
     var worker: Int
     var boundary: Int
@@ -92,7 +93,7 @@ final class Simulator {
   let expectedLosses: [TrainingID: [Double]]?
   /// The weights' checksum after each step; in the run without faults they are collected.
   var weightsAfter: [TrainingID: [Int: UInt64]]
-  /// The first member with other weights. The history goes on, to show what comes of it.
+  /// The first member whose weights diverged. The history continues, to show the consequences.
   var stray: Violation?
 
   struct FinishedResult: Hashable {
@@ -245,7 +246,7 @@ final class Simulator {
       guard workers[number].isRunning else { return }
       endConnection(of: workers[number])
       counts.linesBroken += 1
-      // The worker reconnects by itself, before or after the coordinator gives it up.
+      // The worker reconnects by itself, before or after the coordinator drops it.
       schedule(.reconnected, for: workers[number], after: .milliseconds(20 + random.below(2000)))
     case .start(let number): start(workers[number])
     case .stall(.coordinator, let duration):
@@ -270,8 +271,8 @@ final class Simulator {
     worker.stop()
   }
 
-  /// Messages that are not delayed arrive before the end of the connection. If the link is cut, the
-  /// coordinator does not learn of the end.
+  /// Messages that are not delayed arrive before the connection ends. If the link is partitioned,
+  /// the coordinator is not notified.
   private func endConnection(of worker: SimulatedWorker) {
     guard network.isOpen(from: .worker(worker.number), to: .coordinator, at: now) else { return }
     queue.schedule(

@@ -1,6 +1,6 @@
 import Domain
 
-// Results that another worker has to confirm, and workers that compute wrongly.
+// Results that another worker has to confirm, and faulty workers.
 
 extension StoreModel {
   mutating func keepUnconfirmed(_ report: JobReport, from worker: WorkerID) {

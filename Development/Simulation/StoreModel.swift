@@ -45,9 +45,9 @@ struct StoreModel {
   private(set) var kernelSets: [(worker: String, kernelSet: String)] = []
   /// Second results that were compared with the accepted ones.
   var twins = 0
-  /// Names of workers that computed wrongly.
+  /// Names of the faulty workers.
   var distrusted: Set<String> = []
-  /// Whether a student had learned before a worker was found to compute wrongly, or none was found.
+  /// Whether a student was trained before a faulty worker was detected, or none was detected.
   var mayBeCorrupted = true
   private(set) var violations: [Violation] = []
   let bug: PlantedBug?
@@ -85,7 +85,7 @@ struct StoreModel {
         lastTotals: nil, export: nil)
     case .attemptOpened(let id, let attempt):
       if let known = trainings[id]?.attempt, known >= attempt {
-        violations.append(.attemptReused(id, attempt: attempt))
+        violations.append(.stepAttemptReused(id, attempt: attempt))
       }
       trainings[id]?.attempt = attempt
     case .rolledBack(let id, let attempt, let toBeginning):
@@ -145,7 +145,7 @@ struct StoreModel {
       proposals: proposals,
       trainings: trainings.keys.sorted().compactMap { trainings[$0] }.map { training in
         var training = training
-        if bug == .forgetAttempt { training.attempt = 0 }
+        if bug == .forgetStepAttempt { training.attempt = 0 }
         training.firstUnconfirmed = unconfirmedSteps[training.plan.training]?.min()
         training.workers = Set(kernelSets.map(\.worker))
         return training
@@ -181,7 +181,8 @@ struct StoreModel {
       (.newInstruction(_, let own), .augmenting(let present)),
       (.evaluation(_, _, _, let own), .evaluating(let present)):
       own == present
-    case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _), (.fineTuning, _):
+    case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _),
+      (.fineTuning, _):
       false
     }
   }
@@ -259,7 +260,7 @@ struct StoreModel {
       losses[id, default: []].append(totals.loss)
       trainings[id]?.stepsCommitted = step + 1
     } else if losses[id]?[step] != totals.loss {
-      // A worker that computed wrongly may have had a part in the first one.
+      // A faulty worker may have contributed to the first one.
       if distrusted.isEmpty { violations.append(.lossDiffers(id, step: step)) }
       losses[id]?[step] = totals.loss
     }

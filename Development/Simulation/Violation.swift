@@ -13,13 +13,13 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case twoLiveLeases(JobID, WorkerID, WorkerID)
   case attemptReused(JobID, attempt: Int)
   case jobNumberReused(JobID)
-  case attemptReused(TrainingID, attempt: UInt64)
+  case stepAttemptReused(TrainingID, attempt: UInt64)
   /// A worker applied a step that was not durable.
   case stateAheadOfCommit(WorkerID, step: Int, committed: Int)
   case stepOutOfOrder(TrainingID, step: Int, committed: Int)
   case lossDiffers(TrainingID, step: Int)
   case weightsDiffer(TrainingID)
-  /// A worker follows a training with other weights than the others.
+  /// A worker's weights differ from those of the other members of a training run.
   case memberDiffers(WorkerID, TrainingID, step: Int)
   /// A result was re-used that the store does not have under this address.
   case reusedUnknown(JobID)
@@ -35,11 +35,11 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case learnedNothing(RunPhase)
   /// A step began with two members of which the first had reported that it cannot reach the second.
   case unreachableMember(WorkerID, WorkerID, step: Int)
-  /// A member was left out of a training as too slow, and no other one computes faster.
+  /// A member was excluded from a training run as too slow, although no other member is faster.
   case quickExcluded(WorkerID)
   /// A number in this worker's message would have ended the coordinator.
   case overflow(WorkerID)
-  /// An honest worker was left out for good.
+  /// An honest worker was excluded permanently.
   case honestExcluded(WorkerID)
 
   public var description: String {
@@ -51,7 +51,8 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
     case .twoLiveLeases(let job, let a, let b): "\(job) is leased to \(a) and to \(b)"
     case .attemptReused(let job, let attempt): "attempt \(attempt) of \(job) was given out twice"
     case .jobNumberReused(let job): "\(job) was created twice"
-    case .attemptReused(let training, let attempt): "epoch \(attempt) of \(training) was opened twice"
+    case .stepAttemptReused(let training, let attempt):
+      "attempt \(attempt) of \(training) was opened twice"
     case .stateAheadOfCommit(let worker, let step, let committed):
       "\(worker) applied \(step) steps, \(committed) are committed"
     case .stepOutOfOrder(let training, let step, let committed):
@@ -68,13 +69,13 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
       "\(id) was judged in one order only in iteration \(iteration)"
     case .reportDiffers(let part): "the report's \(part) differ from the undisturbed run's"
     case .notFinished(let time, let why): "not finished \(time) after the faults: \(why)"
-    case .gaveUpWithoutCause(let failure): "gave up without a cause: \(failure)"
-    case .learnedNothing(let phase): "ended well, and learned nothing while \(phase)"
+    case .gaveUpWithoutCause(let failure): "aborted without a cause: \(failure)"
+    case .learnedNothing(let phase): "succeeded, but trained on nothing while \(phase)"
     case .unreachableMember(let worker, let peer, let step):
       "step \(step) began with \(worker) and \(peer), which cannot reach each other"
-    case .quickExcluded(let worker): "\(worker) was left out as slow, and none computes faster"
+    case .quickExcluded(let worker): "\(worker) was excluded as slow, but no worker is faster"
     case .overflow(let worker): "a number in a message of \(worker) ends the coordinator"
-    case .honestExcluded(let worker): "\(worker) was left out for good, and is honest"
+    case .honestExcluded(let worker): "\(worker) is honest but was excluded permanently"
     }
   }
 }
@@ -84,7 +85,7 @@ extension Violation {
   public enum Kind: String, Hashable, Sendable, CaseIterable {
     case acceptedTwice, acknowledgedLost, finishedLost, duplicateResultMismatch, twoLiveLeases,
       attemptReused
-    case jobNumberReused, attemptReused, stateAheadOfCommit, stepOutOfOrder, lossDiffers
+    case jobNumberReused, stepAttemptReused, stateAheadOfCommit, stepOutOfOrder, lossDiffers
     case weightsDiffer, memberDiffers, reusedUnknown, poolsDifferAfterRestart
     case tooSimilar, judgedInOneOrder
     case reportDiffers, notFinished, gaveUpWithoutCause, learnedNothing
@@ -100,7 +101,7 @@ extension Violation {
     case .twoLiveLeases: .twoLiveLeases
     case .attemptReused: .attemptReused
     case .jobNumberReused: .jobNumberReused
-    case .attemptReused: .attemptReused
+    case .stepAttemptReused: .stepAttemptReused
     case .stateAheadOfCommit: .stateAheadOfCommit
     case .stepOutOfOrder: .stepOutOfOrder
     case .lossDiffers: .lossDiffers
@@ -126,7 +127,9 @@ extension Violation {
 public struct PoolSizes: Hashable, Sendable, CustomStringConvertible {
   public var fineTuning: Int
   public var cache: Int
-  public var description: String { "\(fineTuning) instructions to tune on and \(cache) in the cache" }
+  public var description: String {
+    "\(fineTuning) in the tuning pool, \(cache) in the cache pool"
+  }
 }
 
 /// The parts of a report that must not depend on faults.

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain
@@ -7,7 +8,7 @@ struct World: Sendable {
   var settings: RunSettings
   var input: RunInput
   var pool: [Instruction]
-  /// Caption pairs of stage 1.
+  /// Caption pairs for projector pretraining.
   var captions: Int
   /// A task that no worker can complete.
   var hopeless: Hopeless?

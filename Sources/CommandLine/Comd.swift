@@ -2,23 +2,24 @@ package import ArgumentParser
 import COpenFiles
 import CoordinatorRuntime
 import Foundation
+import Settings
 
 /// The root command. Each subcommand has a file of its own under `Commands`.
 package struct Comd: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "comd",
-    abstract: "Competitive distillation of multimodal language models, on one machine or many.",
+    abstract: "Competitive distillation of vision-language models (VLMs), on one machine or many.",
     discussion: """
-      A student learns from a teacher's answers to questions about pictures. A judge compares the \
-      answers of both, and the teacher writes new questions like those that the student finds \
-      difficult.
+      A small student is fine-tuned on a large teacher's answers to instructions about images. A \
+      judge compares both models' answers, new instructions are generated from those that the \
+      student finds difficult, and the loop repeats.
 
       Example:
         comd init --dir cluster --workers 2
         comd run --config cluster/cluster.yaml --dir runs/first --workers 2
 
-      Exit codes: 0 done; 1 the work failed; 2 wrong usage or settings; 3 the coordinator refuses \
-      this worker; 130 stopped by the user, resumable.
+      Exit codes: 0 success; 1 failure; 2 invalid usage or config; 3 the coordinator rejected \
+      this worker; 130 interrupted (rerun the command to resume).
       """,
     version: "comd " + comdVersion,
     groupedSubcommands: [
@@ -36,7 +37,7 @@ package struct Comd: AsyncParsableCommand {
       CommandGroup(
         name: "Models and data",
         subcommands: [
-          ModelCommand.self, PlanTraining.self, Generate.self, Serve.self, Convert.self,
+          ModelCommand.self, PlanTraining.self, Generate.self, Serve.self,
           Export.self, DataCommand.self, JudgeCommand.self, Batch.self, Evaluate.self,
           ShapesCommand.self,
         ]),
@@ -56,6 +57,7 @@ package func runProgram(_ root: any ParsableCommand.Type) async {
 /// Parses and runs one command line.
 func execute(_ arguments: [String], root: any ParsableCommand.Type = Comd.self) async -> ExitStatus
 {
+  let arguments = root == Comd.self ? Aliases.resolve(arguments) : arguments
   do {
     if let problem = unknownCommand(in: arguments, root: root) { throw problem }
     var command = try root.parseAsRoot(arguments)

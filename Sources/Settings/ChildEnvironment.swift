@@ -1,13 +1,14 @@
 public import Foundation
 
-/// The environment of a process that this one starts: without keys, which would reach what a model
-/// from elsewhere brings along.
+/// The environment for a child process, with API keys removed so that code shipped with a
+/// third-party model cannot read them.
 ///
 /// - Parameters:
-///   - commands: lines for the shell that the process will run. They may need any variable of the
-///     user's, but one that has a key by its name only if they name it. Without commands, the
-///     process is this program, and gets what it and the system's libraries read.
-///   - keys: variables that have keys according to the settings.
+///   - commands: the shell commands that the process will run. They inherit all of the user's
+///     variables, but one whose name suggests a secret only if they mention it. Without commands,
+///     the child is this program, and gets only the variables that it and the system libraries
+///     read.
+///   - keys: variables that hold API keys according to the settings.
 ///   - own: this process's variables.
 public func childEnvironment(
   running commands: [String] = [], keys: Set<String> = [],

@@ -1,3 +1,4 @@
+public import ChatTemplates
 public import Distillation
 public import Domain
 
@@ -13,25 +14,25 @@ public struct ClusterSettings: Hashable, Sendable {
   /// Judge and augmentor, if they are not the teacher.
   public var judge: ModelSettings?
   public var augmentor: ModelSettings?
-  /// The servers of models that are not computed here, by role.
+  /// The OpenAI-compatible endpoints of remote models, by role.
   public var endpoints: [ModelRole: EndpointSettings] = [:]
-  /// The run stops when the servers' tokens have cost this much; nil: never.
+  /// The run stops when the API cost reaches this amount; nil means no limit.
   public var budget: Double?
-  /// The share of the results that a second worker has to confirm, from 0 to 1.
+  /// The fraction of results that a second worker must confirm, from 0 to 1.
   public var verify = 0.01
-  /// What the workers' machines answer and train with; nil: this project's own engine.
+  /// External commands for inference and training; nil uses the built-in engine.
   public var engine: EngineSettings?
   public var data: DataSettings
   public var reading = ReadingSettings()
   public var method: Method
   public var scores = ScoreSource.expected
   public var trainOn = TrainingScope.all
-  public var samples = SampleFormat.questions
+  public var samples = SampleFormat.singleTurn
   public var images = ImageSource.fresh
   public var maxTokens: TokenLimits
-  /// Stage 1; trains the projector unless `trainable` says otherwise.
+  /// Pretraining; trains the projector unless `trainable` says otherwise.
   public var pretrain: TrainingRecipe
-  /// The tuning of every iteration.
+  /// The fine-tuning in every iteration.
   public var finetune: TrainingRecipe
   public var nounPhrases: NounPhraseSource
   /// A folder whose files take the place of the built-in prompts; `loadPrompts` reads it.
@@ -59,7 +60,7 @@ public struct ClusterSettings: Hashable, Sendable {
     self.evaluate = evaluate
   }
 
-  /// The model that is named for a role; nil: the role is the teacher's.
+  /// The model configured for a role; nil if the teacher fills the role.
   public func model(of role: ModelRole) -> ModelSettings? {
     switch role {
     case .teacher: models.teacher
@@ -75,12 +76,13 @@ public struct ClusterSettings: Hashable, Sendable {
     return model(of: role)?.path ?? name(of: .teacher)
   }
 
-  /// Stage 1 as in section 4.1.3: AdamW, batch 16, rate 2e-3, warm-up ratio 0.03.
+  /// Pretraining as in section 4.1.3: AdamW, batch size 16, learning rate 2e-3, warmup ratio 0.03.
   static func pretrainDefault(seed: UInt64) -> TrainingRecipe {
     TrainingRecipe(learningRate: 2e-3, trained: .projector, seed: seed)
   }
 
-  /// Stage 2 as in section 4.1.3: as stage 1 with rate 2e-5; one epoch in each iteration.
+  /// Fine-tuning as in section 4.1.3: like pretraining, with learning rate 2e-5 and `epochs` of 1
+  /// per iteration.
   static func finetuneDefault(seed: UInt64) -> TrainingRecipe {
     TrainingRecipe(learningRate: 2e-5, trained: .projectorAndLanguage, seed: seed)
   }
@@ -117,7 +119,7 @@ public struct Endpoint: Hashable, Sendable {
 }
 
 public struct ModelsSettings: Hashable, Sendable {
-  /// Also judge and augmentor, unless they are named. Has no path if it is behind a server.
+  /// Also the default judge and augmentor. Has no path if it is served by an endpoint.
   public var teacher: ModelSettings
   public var student: ModelSettings
   public init(teacher: ModelSettings, student: ModelSettings) {
@@ -129,11 +131,11 @@ public struct ModelsSettings: Hashable, Sendable {
 public struct ModelSettings: Hashable, Sendable {
   /// A Hugging Face folder or a GGUF file.
   public var path: String
-  /// The conversation template that the model was trained on or, for a student, is tuned on.
+  /// The chat template that the model was trained with or, for a student, is fine-tuned with.
   public var chatTemplate: ChatTemplate
   /// The settings name no template: `chatTemplate` is replaced by the model's own, if it has one.
   public var usesOwnTemplate = true
-  /// The settings name a model at the hub: `path` is replaced by its folder in the cache.
+  /// Set for a model on the Hugging Face Hub: `path` is replaced by its cache folder.
   public var hubName: HubName?
   public var precision = Precision.f32
 
@@ -141,13 +143,13 @@ public struct ModelSettings: Hashable, Sendable {
     usesOwnTemplate ? ChatTemplate.ownName : chatTemplate.name
   }
 
-  /// Without one of its own, a teacher uses the template that LLaVA was tuned on.
+  /// A teacher without its own chat template uses LLaVA's.
   public static func teacher(path: String) -> ModelSettings {
     ModelSettings(path: path, chatTemplate: .vicunaV1)
   }
 
-  /// Without one of its own, a student learns the paper's template: `<STOP>` after each instruction
-  /// and answer.
+  /// A student without its own chat template uses the paper's: `<STOP>` after each instruction and
+  /// answer.
   /// - Source: Li et al. 2024, eq. 3 and figure 3.
   public static func student(path: String) -> ModelSettings {
     ModelSettings(path: path, chatTemplate: .vicunaV1Stop)
@@ -155,7 +157,7 @@ public struct ModelSettings: Hashable, Sendable {
 }
 
 extension ClusterSettings {
-  /// Changes each model that is not behind a server.
+  /// Updates every model that is not served by an endpoint.
   public mutating func updateLocalModels(_ update: (inout ModelSettings, ModelRole) throws -> Void)
     rethrows
   {
@@ -177,46 +179,46 @@ public struct DataSettings: Hashable, Sendable {
   public var instructions: String
   /// The folder of the images that instructions and captions name.
   public var images: String
-  /// Images and captions for stage 1.
+  /// Image-caption pairs for projector pretraining.
   public var captions: String?
-  /// Dialogues in LLaVA's format for stage 1, learnt unchanged, in place of captions.
+  /// Conversations in LLaVA's format, used unchanged for pretraining instead of captions.
   public var conversations: String?
   /// The most instructions or caption pairs to use, chosen by a seeded random sample; nil uses all.
   public var instructionsLimit: Int?
   public var captionsLimit: Int?
-  /// Questions that no student learns and that measure each round; nil: as many as suit the data.
-  public var validation: Int?
+  /// The size of the validation set; nil chooses it from the size of the dataset.
+  public var validationSize: Int?
   public init(instructions: String, images: String) {
     self.instructions = instructions
     self.images = images
   }
 
-  /// How many of so many questions are held out. With fewer than 1,000 none is, unless the settings
-  /// say so: 50 cannot tell one round from the next.
-  public func validation(of questions: Int) -> Int {
-    if let validation { return validation }
+  /// The validation set size for a dataset of `questions` instructions. Below 1,000 the default is
+  /// 0, because 50 examples are too few to distinguish iterations.
+  public func validationSize(of questions: Int) -> Int {
+    if let validationSize { return validationSize }
     return questions < 1_000 ? 0 : min(questions / 20, 500)
   }
 
-  /// Without captions or dialogues, stage 1 is skipped.
+  /// Without captions or conversations, projector pretraining is skipped.
   public var hasPretraining: Bool { captions != nil || conversations != nil }
 }
 
 /// How the files under `data` are read.
 public struct ReadingSettings: Hashable, Sendable {
-  /// The largest share of a file's records that may be unusable, and of a phase's jobs that may
-  /// fail; 10 are always allowed.
+  /// The maximum fraction of a file's records that may be invalid, and of a phase's jobs that may
+  /// fail; up to 10 are always allowed.
   public var badRecords = 0.01
   /// The encoding of files that are neither UTF-8 nor UTF-16.
   public var encoding = TextEncoding.utf8
   /// Additional folders from which images with absolute paths may be read.
   public var imageRoots: [String] = []
-  /// How many questions about each image the teacher writes if there are no instructions yet.
+  /// How many instructions the teacher generates per image if there are none yet.
   public var instructionsPerImage: Int?
   public init() {}
 }
 
-/// The most tokens in a model's reply, for each of its roles.
+/// The maximum number of new tokens in a reply, by role.
 public struct TokenLimits: Hashable, Sendable {
   public var answer = 512
   public var judge = 256
@@ -224,7 +226,7 @@ public struct TokenLimits: Hashable, Sendable {
   public init() {}
 }
 
-/// What finds the noun phrases in captions (section 3.2).
+/// The noun phrase extractor for captions (section 3.2).
 public enum NounPhraseSource: Hashable, Sendable {
   /// This project's own small chunker.
   case builtin
@@ -232,7 +234,7 @@ public enum NounPhraseSource: Hashable, Sendable {
   case spacy(command: String)
 }
 
-/// A set of questions with known answers, asked after stage 1 and after every iteration.
+/// A set of labeled questions, evaluated after pretraining and after every iteration.
 public struct EvaluationSettings: Hashable, Sendable {
   public var name: EvaluationFormat
   public var path: String

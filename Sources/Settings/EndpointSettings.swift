@@ -1,20 +1,20 @@
 import Foundation
 
-/// A model behind a server that speaks OpenAI's chat protocol.
+/// A model served by an OpenAI-compatible endpoint.
 public struct EndpointSettings: Hashable, Sendable {
   /// Like `http://gpu-box:8000/v1`.
   public var url: String
-  /// The model's name there.
+  /// The model name that the endpoint expects.
   public var model: String
   public var key: KeySource?
-  /// Further members of each request, as a JSON object with sorted keys.
+  /// Extra fields for each request body, as a JSON object with sorted keys.
   public var options = "{}"
   public var price: TokenPrice?
-  /// Requests at the same time.
+  /// The maximum number of concurrent requests.
   public var requestsMax = 512
 }
 
-/// Where the key for a server is read from when a run starts. The key itself is in no settings.
+/// Where an API key is read from when a run starts. The settings never contain the key itself.
 public enum KeySource: Hashable, Sendable {
   case environment(String)
   case file(String)
@@ -34,17 +34,17 @@ public enum KeySource: Hashable, Sendable {
     case .file(let path): found = try? String(contentsOfFile: path, encoding: .utf8)
     }
     let key = found?.trimmingCharacters(in: .whitespacesAndNewlines) ?? ""
-    if key.isEmpty { throw KeyError(source: self, what: "has no key") }
-    // It becomes a line of a request's head.
+    if key.isEmpty { throw KeyError(source: self, what: "has no API key") }
+    // The key goes into an HTTP header.
     guard key.utf8.allSatisfy({ (0x20..<0x7f).contains($0) }) else {
-      throw KeyError(source: self, what: "has more than a key: one line of letters and digits")
+      throw KeyError(source: self, what: "must contain only the API key, on one line in ASCII")
     }
     return key
   }
 }
 
 extension ClusterSettings {
-  /// The environment variables that have keys.
+  /// The environment variables that hold API keys.
   public var keyVariables: Set<String> {
     Set(
       endpoints.values.compactMap { endpoint in
@@ -64,7 +64,7 @@ public struct KeyError: Error, CustomStringConvertible {
   }
 }
 
-/// In any currency, for a million tokens.
+/// The price per million tokens, in any currency.
 public struct TokenPrice: Hashable, Sendable {
   public var input: Double
   public var output: Double

@@ -1,11 +1,11 @@
 public import Domain
 import Foundation
 
-/// Commands of a worker's machine that answer and train in place of this project's own engine.
+/// External commands that a worker runs for inference and training instead of the built-in engine.
 public struct EngineSettings: Hashable, Sendable {
-  /// Starts a server with OpenAI's chat protocol for the model `{model}` at the port `{port}`.
+  /// Starts an OpenAI-compatible server for the model `{model}` on the port `{port}`.
   public var serve: String?
-  /// Tunes the model `{model}` on the samples `{data}` and writes the new one to `{out}`.
+  /// Fine-tunes the model `{model}` on the samples `{data}` and writes the result to `{out}`.
   public var train: String?
 
   static let serveNames = ["model", "port"]
@@ -32,23 +32,23 @@ public struct EngineSettings: Hashable, Sendable {
 }
 
 extension ClusterSettings {
-  /// Whether only commands of the workers' machines compute with a role's model. Then it may be of
-  /// any architecture. Stage 1 is always trained by this project's own engine.
+  /// Whether a role's model runs only on external engines, in which case it may have any
+  /// architecture. Projector pretraining always uses the built-in engine.
   public func isExternal(_ role: ModelRole) -> Bool {
     engine?.serve != nil && (role != .student || engine?.train != nil && !data.hasPretraining)
   }
 
-  /// Whose answers nobody can check, as a server does not answer twice in the same way; nil if
-  /// `verify` applies to all.
+  /// A notice listing the roles whose answers cannot be verified, because servers are
+  /// nondeterministic; nil if `verify` applies to all roles.
   public var unverifiable: String? {
     if engine?.serve != nil {
-      return "verify: no answer can be checked, as the workers' own servers (engine) give them"
+      return "verify: answers from an external engine (engine.serve) cannot be checked"
     }
     let roles = ModelRole.allCases.filter { role in
       endpoints[role] != nil || (model(of: role) == nil && endpoints[.teacher] != nil)
     }
     if roles.isEmpty { return nil }
-    return "verify: what servers answer cannot be checked: "
+    return "verify: answers from endpoints cannot be checked: "
       + roles.map(\.rawValue).joined(separator: ", ")
   }
 }
@@ -66,8 +66,8 @@ extension ValueParser<String> {
   fileprivate static func command(with required: [String], of names: [String]) -> ValueParser {
     let places = required.map { "{\($0)}" }
     let allowed =
-      "a command line with \(places.joined(separator: ", ")). These need no quotes; between quotes "
-      + "they can only be part of a word without spaces"
+      "a command line with \(places.joined(separator: ", ")). Placeholders need no quotes; "
+      + "a quoted string that contains one must be a single word"
     return ValueParser(allowed: allowed) { text in
       places.allSatisfy(text.contains) && ShellCommand(text, names: names) != nil ? text : nil
     }

@@ -26,7 +26,7 @@ func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
           texts[role] = text
           continue
         }
-        kind = .unreadable("a text in UTF-8 of at most \(promptBytesMax) bytes is expected")
+        kind = .unreadable("expected UTF-8 text of at most \(promptBytesMax) bytes")
       } else {
         let allowed = PromptRole.allCases.map(\.fileName)
         kind = .unknownPrompt(nearest: nearest(to: name, among: allowed), allowed: allowed)

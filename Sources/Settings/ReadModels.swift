@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Foundation
@@ -27,7 +28,7 @@ func readModels(_ section: Section, _ places: PathResolver) -> NamedModels? {
   let augmentor = model(.augmentor)
   if endpoints[.student] != nil {
     section.note(
-      .conflict("a student is trained here: give its `path`, a Hugging Face folder or a GGUF file"),
+      .conflict("the student cannot be an endpoint: set `path` to a model folder or a GGUF file"),
       "student", line: section.line(of: "student"))
   }
   guard let teacher, let student else { return nil }
@@ -45,8 +46,8 @@ private func readModel(
   let path = hubName?.description ?? places.path(section, "path", required: true) ?? ""
   var model: ModelSettings = role == .student ? .student(path: path) : .teacher(path: path)
   model.hubName = hubName
-  if section.entry("conversation")?.node.scalar?.string != ChatTemplate.ownName,
-    let named = section.value("conversation", .conversation)
+  if section.entry("chat_template")?.node.scalar?.string != ChatTemplate.ownName,
+    let named = section.value("chat_template", .conversation)
   {
     (model.chatTemplate, model.usesOwnTemplate) = (named, false)
   }
@@ -59,12 +60,12 @@ private func readEndpoint(_ section: Section, _ places: PathResolver) -> Endpoin
   let name = section.required("model", .text)
   guard let url, let name else { return nil }
   var endpoint = EndpointSettings(url: url, model: name)
-  if let key = section.value("key", .keySource) {
+  if let key = section.value("api_key", .keySource) {
     endpoint.key = key
     if case .file(let path) = key { endpoint.key = .file(places.resolved(path)) }
   }
-  if let options = section.jsonObject("options") { endpoint.options = options }
-  section.take("requests_max", .integer(1...4096), into: &endpoint.requestsMax)
+  if let options = section.jsonObject("extra_body") { endpoint.options = options }
+  section.take("max_concurrency", .integer(1...4096), into: &endpoint.requestsMax)
   if section.entry("price") != nil {
     endpoint.price = section.section("price") { price in
       let input = price.required("input", .number(0...1e9))
@@ -86,9 +87,9 @@ extension ValueParser<String> {
 }
 
 extension ValueParser<KeySource> {
-  /// A key that stands in the settings itself would reach the run's manifest.
+  /// An API key written into the config would end up in the run's manifest.
   fileprivate static let keySource = ValueParser(
-    allowed: "env:NAME or file:PATH; the key itself must not stand here"
+    allowed: "env:NAME or file:PATH; do not put the API key itself in the config"
   ) { KeySource(written: $0) }
 }
 

@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Foundation
@@ -10,33 +11,33 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   let models = root.section("models", required: true) { readModels($0, places) }
   var reading = ReadingSettings()
   let data = root.section("data", required: true) { section in
-    section.take("bad_records", .number(0...1), into: &reading.badRecords)
+    section.take("max_invalid_fraction", .number(0...1), into: &reading.badRecords)
     section.take("encoding", .oneOf, into: &reading.encoding)
-    reading.imageRoots = places.paths(section, "picture_roots")
-    reading.instructionsPerImage = section.value("questions_each", .integer(1...100))
+    reading.imageRoots = places.paths(section, "image_roots")
+    reading.instructionsPerImage = section.value("instructions_per_image", .integer(1...100))
     return readData(section, places)
   }
   var scores = ScoreSource.expected
   var trainOn = TrainingScope.all
-  var samples = SampleFormat.questions
+  var samples = SampleFormat.singleTurn
   var images = ImageSource.fresh
   let method = root.section("method") { section in
     var method = readMethod(section)
     if section.value("preset", .oneOf) == MethodPreset.paper {
-      (trainOn, samples, images) = (.new, .dialogues, .same)
+      (trainOn, samples, images) = (.new, .multiTurn, .same)
       method.minNewInstructions = method.minNewInstructions ?? 0
     }
     section.take("scores", .oneOf, into: &scores)
-    section.take("taught", .oneOf, into: &trainOn)
+    section.take("train_on", .oneOf, into: &trainOn)
     section.take("samples", .oneOf, into: &samples)
-    section.take("pictures", .oneOf, into: &images)
+    section.take("images", .oneOf, into: &images)
     return method
   }
-  let limits = root.section("tokens_max", readTokenLimits)
+  let limits = root.section("max_new_tokens", readTokenLimits)
   let pretrain = root.section("pretrain") {
     readPretraining($0, defaults: ClusterSettings.pretrainDefault(seed: method.seed))
   }
-  let finetune = root.section("tune") {
+  let finetune = root.section("finetune") {
     readFineTuning($0, defaults: ClusterSettings.finetuneDefault(seed: method.seed))
   }
   let nounPhrases = readNounPhrases(root)
@@ -99,19 +100,19 @@ private func readData(_ section: Section, _ places: PathResolver) -> DataSetting
   let conversations = places.path(section, "conversations")
   if captions != nil, conversations != nil {
     section.note(
-      .conflict("stage 1 learns either captions or conversations; take one of the two out"),
+      .conflict("projector pretraining uses either captions or conversations; remove one"),
       "conversations", line: section.line(of: "conversations"))
   }
-  let instructionsLimit = section.value("instructions_limit", .integer(1...1_000_000_000))
-  let captionsLimit = section.value("captions_limit", .integer(1...1_000_000_000))
-  let validation = section.value("held_out", .integer(0...1_000_000))
+  let instructionsLimit = section.value("max_instructions", .integer(1...1_000_000_000))
+  let captionsLimit = section.value("max_captions", .integer(1...1_000_000_000))
+  let validation = section.value("validation_size", .integer(0...1_000_000))
   guard let instructions, let images else { return nil }
   var data = DataSettings(instructions: instructions, images: images)
   data.captions = captions
   data.conversations = conversations
   data.instructionsLimit = instructionsLimit
   data.captionsLimit = captionsLimit
-  data.validation = validation
+  data.validationSize = validation
   return data
 }
 
@@ -119,14 +120,14 @@ private func readMethod(_ section: Section) -> Method {
   var method = Method()
   section.take("iterations", .integer(0...1_000), into: &method.iterations)
   section.take("threshold", .number(0...10), into: &method.threshold)
-  method.minNewInstructions = section.value("new_questions", .integer(0...10_000_000))
-  section.take("rouge_l_max", .number(above: 0, to: 1), into: &method.rougeLMax)
+  method.minNewInstructions = section.value("min_new_instructions", .integer(0...10_000_000))
+  section.take("max_rouge_l", .number(above: 0, to: 1), into: &method.rougeLMax)
   section.take("temperature", .number(0...10), into: &method.temperature)
   section.take("judge_attempts", .integer(1...100), into: &method.judgeAttempts)
   section.take("seed", .seed, into: &method.seed)
-  section.take("turns_max", .integer(1...1_000), into: &method.turnsMax)
+  section.take("max_turns", .integer(1...1_000), into: &method.turnsMax)
   section.take(
-    "instruction_characters_max", .integer(1...100_000), into: &method.instructionCharactersMax)
+    "max_instruction_chars", .integer(1...100_000), into: &method.instructionCharactersMax)
   return method
 }
 
@@ -140,21 +141,21 @@ private func readTokenLimits(_ section: Section) -> TokenLimits {
 
 private func readTraining(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
   var recipe = defaults
-  section.take("batch", .integer(1...1_000_000), into: &recipe.batch)
+  section.take("batch_size", .integer(1...1_000_000), into: &recipe.batch)
   section.take("learning_rate", .number(above: 0, to: 1), into: &recipe.learningRate)
   section.take("warmup_ratio", .number(0...1), into: &recipe.warmupRatio)
-  section.take("epochs", .integer(1...10_000), into: &recipe.epochs)
+  section.take("num_train_epochs", .integer(1...10_000), into: &recipe.epochs)
   section.take("weight_decay", .number(0...1), into: &recipe.weightDecay)
   section.take("optimizer", .oneOf, into: &recipe.optimizer)
   (recipe.beta1, recipe.beta2) = recipe.optimizer.betas
   if let betas = section.values("betas", count: 2, .number(from: 0, below: 1)) {
     (recipe.beta1, recipe.beta2) = (betas[0], betas[1])
   }
-  section.take("epsilon", .number(above: 0, to: 1), into: &recipe.epsilon)
-  section.take("clip_norm", .number(0...1e6), into: &recipe.maxGradNorm)
+  section.take("adam_epsilon", .number(above: 0, to: 1), into: &recipe.epsilon)
+  section.take("max_grad_norm", .number(0...1e6), into: &recipe.maxGradNorm)
   section.take("trainable", .trained, into: &recipe.trained)
   section.take("virtual_ranks", .integer(1...4_096), into: &recipe.virtualRanks)
-  section.take("checkpoint_every", .integer(1...1_000_000), into: &recipe.checkpointEvery)
+  section.take("save_steps", .integer(1...1_000_000), into: &recipe.checkpointEvery)
   section.take("gradient_checkpointing", .flag, into: &recipe.gradientCheckpointing)
   section.take(
     "optimizer_replicas", .integer(0...64), into: &recipe.optimizerReplicas
@@ -166,7 +167,7 @@ private func readTraining(_ section: Section, defaults: TrainingRecipe) -> Train
 private func readPretraining(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
   let recipe = readTraining(section, defaults: defaults)
   if let entry = section.entry("lora") {
-    let problem = "stage 1 trains the projector alone and has no adapters; put lora under tune"
+    let problem = "projector pretraining does not support LoRA; put lora under finetune"
     section.note(.conflict(problem), "lora", line: entry.line)
   }
   return recipe
@@ -178,8 +179,8 @@ private func readFineTuning(_ section: Section, defaults: TrainingRecipe) -> Tra
   recipe.adapters = section.section("lora", readAdapters)
   if recipe.trained != .projectorAndLanguage {
     let problem =
-      "with lora, projector and adapters are trained: take trainable: projector-and-language,"
-      + " or leave lora out"
+      "LoRA trains the projector and the adapters: set trainable: projector-and-language,"
+      + " or remove lora"
     section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
   }
   return recipe
@@ -187,9 +188,9 @@ private func readFineTuning(_ section: Section, defaults: TrainingRecipe) -> Tra
 
 private func readAdapters(_ section: Section) -> LoRAConfig {
   var adapters = LoRAConfig()
-  section.take("rank", .integer(1...4_096), into: &adapters.rank)
-  section.take("alpha", .number(above: 0, to: 1e5), into: &adapters.alpha)
-  if let words = section.words("targets", of: AdaptedLayer.allCases.map(\.rawValue)) {
+  section.take("r", .integer(1...4_096), into: &adapters.rank)
+  section.take("lora_alpha", .number(above: 0, to: 1e5), into: &adapters.alpha)
+  if let words = section.words("target_modules", of: AdaptedLayer.allCases.map(\.rawValue)) {
     adapters.targets = Set(words.compactMap { AdaptedLayer(rawValue: $0) })
   }
   return adapters
@@ -235,7 +236,7 @@ private func readTiming(_ section: Section) -> TimingSettings {
     ("lease", timing.lease, "two heartbeats", timing.heartbeat * 2),
   ]
   for (key, time, other, least) in order where time < least {
-    let problem = "\(time.written) is less than \(other), \(least.written); take a longer time"
+    let problem = "\(time.written) is less than \(other), \(least.written); increase it"
     section.note(.conflict(problem), key, line: section.line(of: key))
   }
   return timing

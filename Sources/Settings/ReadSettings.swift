@@ -26,7 +26,7 @@ extension ClusterSettings {
       if data.count <= fileBytesMax, let text = String(data: data, encoding: .utf8) {
         return try parse(text, file: file, inputs: inputs)
       }
-      problem = "a text in UTF-8 of at most \(fileBytesMax) bytes is expected"
+      problem = "expected UTF-8 text of at most \(fileBytesMax) bytes"
     } catch let error as SettingsError {
       throw error
     } catch {

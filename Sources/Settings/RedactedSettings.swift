@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Foundation
@@ -5,9 +6,9 @@ import Foundation
 extension ClusterSettings {
   /// These settings as the text of a file that can be given to others.
   ///
-  /// It is written anew from what was read, so it has no comments. What may have a key is left out,
-  /// and named at the top: commands, texts that are sent to a server, and parts of its address.
-  /// Where the coordinator listens is left to the defaults. Paths are absolute.
+  /// It is generated from the parsed values, so it has no comments. Anything that may contain an
+  /// API key is omitted and listed at the top: commands, strings in `extra_body`, and parts of URLs.
+  /// The coordinator's addresses are omitted too. Paths are absolute.
   public var redacted: String {
     var omitted: [String] = []
     if engine?.serve != nil { omitted.append("engine.serve") }
@@ -26,18 +27,19 @@ extension ClusterSettings {
     var lines = ["run: \(run)", "models:"] + models
     lines += ["data: " + dataText, "method: " + methodText]
     lines.append(
-      "tokens_max: "
+      "max_new_tokens: "
         + mapping([
           ("answer", maxTokens.answer), ("judge", maxTokens.judge),
           ("instruction", maxTokens.instruction),
         ]))
-    lines += ["pretrain:", text(of: pretrain), "tune:", text(of: finetune)]
+    lines += ["pretrain:", text(of: pretrain), "finetune:", text(of: finetune)]
     if let adapters = finetune.adapters {
       let targets = adapters.orderedTargets.map(\.rawValue).joined(separator: ", ")
       lines.append(
         "  lora: "
           + mapping([
-            ("rank", adapters.rank), ("alpha", adapters.alpha), ("targets", "[\(targets)]"),
+            ("r", adapters.rank), ("lora_alpha", adapters.alpha),
+            ("target_modules", "[\(targets)]"),
           ]))
     }
     if let prompts { lines.append("prompts: \(quoted(prompts))") }
@@ -47,7 +49,7 @@ extension ClusterSettings {
     lines += evaluations.isEmpty ? [] : ["evaluate:"] + evaluations
     let note =
       omitted.isEmpty
-      ? [] : ["# Left out, because there may be keys in it: " + omitted.joined(separator: ", ")]
+      ? [] : ["# Omitted, because it may contain API keys: " + omitted.joined(separator: ", ")]
     return (note + lines).joined(separator: "\n") + "\n"
   }
 
@@ -56,7 +58,7 @@ extension ClusterSettings {
       return model(of: role).map { model in
         mapping([
           ("path", quoted(model.hubName?.description ?? model.path)),
-          ("conversation", model.chatTemplateName),
+          ("chat_template", model.chatTemplateName),
           ("precision", model.precision.rawValue),
         ])
       }
@@ -65,7 +67,7 @@ extension ClusterSettings {
     let url = endpoint.urlWithoutKeys
     if url != endpoint.url { omitted.append("\(place).endpoint, in part") }
     let options = withoutTexts(endpoint.options)
-    if options != endpoint.options { omitted.append("\(place).options, its texts") }
+    if options != endpoint.options { omitted.append("\(place).extra_body, its strings") }
     let key: String? =
       switch endpoint.key {
       case .environment(let name): quoted("env:" + name)
@@ -73,8 +75,8 @@ extension ClusterSettings {
       case nil: nil
       }
     return mapping([
-      ("endpoint", quoted(url)), ("model", quoted(endpoint.model)), ("key", key),
-      ("options", options == "{}" ? nil : options), ("requests_max", endpoint.requestsMax),
+      ("endpoint", quoted(url)), ("model", quoted(endpoint.model)), ("api_key", key),
+      ("extra_body", options == "{}" ? nil : options), ("max_concurrency", endpoint.requestsMax),
       ("price", endpoint.price.map { "{ input: \($0.input), output: \($0.output) }" }),
     ])
   }
@@ -84,24 +86,25 @@ extension ClusterSettings {
     return mapping([
       ("instructions", quoted(data.instructions)), ("images", quoted(data.images)),
       ("captions", data.captions.map(quoted)), ("conversations", data.conversations.map(quoted)),
-      ("instructions_limit", data.instructionsLimit), ("captions_limit", data.captionsLimit),
-      ("held_out", data.validation), ("questions_each", reading.instructionsPerImage),
-      ("bad_records", reading.badRecords),
+      ("max_instructions", data.instructionsLimit), ("max_captions", data.captionsLimit),
+      ("validation_size", data.validationSize),
+      ("instructions_per_image", reading.instructionsPerImage),
+      ("max_invalid_fraction", reading.badRecords),
       ("encoding", reading.encoding.rawValue),
-      ("picture_roots", roots.isEmpty ? nil : "[\(roots)]"),
+      ("image_roots", roots.isEmpty ? nil : "[\(roots)]"),
     ])
   }
 
   private var methodText: String {
     mapping([
       ("iterations", method.iterations), ("threshold", method.threshold),
-      ("new_questions", method.minNewInstructions), ("rouge_l_max", method.rougeLMax),
+      ("min_new_instructions", method.minNewInstructions), ("max_rouge_l", method.rougeLMax),
       ("temperature", method.temperature),
-      ("scores", scores.rawValue), ("taught", trainOn.rawValue), ("samples", samples.rawValue),
-      ("pictures", images.rawValue), ("judge_attempts", method.judgeAttempts),
+      ("scores", scores.rawValue), ("train_on", trainOn.rawValue), ("samples", samples.rawValue),
+      ("images", images.rawValue), ("judge_attempts", method.judgeAttempts),
       ("seed", method.seed),
-      ("turns_max", method.turnsMax),
-      ("instruction_characters_max", method.instructionCharactersMax),
+      ("max_turns", method.turnsMax),
+      ("max_instruction_chars", method.instructionCharactersMax),
     ])
   }
 

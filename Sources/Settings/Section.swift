@@ -1,3 +1,4 @@
+import ChatTemplates
 import Yams
 
 /// Collects problems while a file is read, so that all of them are reported at once.
@@ -39,7 +40,8 @@ final class Section {
     self.log = log
     self.isStandIn = isStandIn
     entries = mapping.map { key, value in
-      (key.scalar?.string ?? "?", Entry(line: key.mark?.line ?? line, node: value))
+      let name = Aliases.key(key.scalar?.string ?? "?", in: path)
+      return (name, Entry(line: key.mark?.line ?? line, node: value))
     }
   }
 
@@ -112,12 +114,12 @@ final class Section {
     return values.count == count ? values : nil
   }
 
-  /// Reads the list of texts under a key; empty when it is absent or invalid.
+  /// Reads the list of strings under a key; empty when it is absent or invalid.
   func texts(_ key: String) -> [String] {
     guard let entry = entry(key), !entry.node.isEmptyScalar else { return [] }
     guard let items = entry.node.sequence else {
       let given = entry.node.shortText
-      note(.badValue(given: given, allowed: "a list of texts"), key, line: entry.line)
+      note(.badValue(given: given, allowed: "a list of strings"), key, line: entry.line)
       return []
     }
     return items.enumerated().compactMap { index, item in
@@ -148,8 +150,13 @@ final class Section {
     log.note(kind, line: line, key: path(to: key))
   }
 
-  /// Reports every key that nobody asked for.
+  /// Reports unknown keys, and keys that are set under both their name and their alias.
   func close() {
+    var seen: Set<String> = []
+    for (key, entry) in entries where !seen.insert(key).inserted {
+      let problem = "it is set twice, once under its name from comd 1.0; remove one of the two"
+      note(.conflict(problem), key, line: entry.line)
+    }
     for (key, entry) in entries where !asked.contains(key) {
       let kind = SettingsProblem.Kind.unknownKey(
         nearest: nearest(to: key, among: asked), allowed: asked)
@@ -184,7 +191,9 @@ final class Section {
   private func read<Value>(_ node: Node, _ form: ValueParser<Value>, line: Int, key: String)
     -> Value?
   {
-    if let scalar = node.scalar, let value = form.read(scalar.string) { return value }
+    if let text = node.scalar?.string, let value = form.read(Aliases.values[key]?[text] ?? text) {
+      return value
+    }
     log.note(.badValue(given: node.shortText, allowed: form.allowed), line: line, key: key)
     return nil
   }

@@ -1,10 +1,10 @@
 import Yams
 
-/// Every value of a settings file as text, under its dotted key such as `finetune.epochs`; entries of a
-/// list have their numbers, as in `evaluate.0.path`.
+/// Every value of a config file as a string, under its dotted key such as `finetune.batch_size`.
+/// List entries use their index, as in `evaluate.0.path`.
 ///
-/// - Throws: `YamlError` if the text is no YAML.
-/// - Returns: not more than 10,000 values: aliases can make a short text endless.
+/// - Throws: `YamlError` if the text is not valid YAML.
+/// - Returns: at most 10,000 values, because YAML aliases can expand without bound.
 public func settingsByKey(_ text: String) throws -> [String: String] {
   var found: [String: String] = [:]
   var left = 10_000
@@ -12,11 +12,14 @@ public func settingsByKey(_ text: String) throws -> [String: String] {
     left -= 1
     if left < 0 { return }
     if let mapping = node.mapping {
-      for (key, value) in mapping { add(value, path + [key.scalar?.string ?? "?"]) }
+      for (key, value) in mapping {
+        add(value, path + [Aliases.key(key.scalar?.string ?? "?", in: path.joined(separator: "."))])
+      }
     } else if let sequence = node.sequence {
       for (place, value) in sequence.enumerated() { add(value, path + ["\(place)"]) }
     } else {
-      found[path.joined(separator: ".")] = node.scalar?.string
+      let key = path.joined(separator: ".")
+      found[key] = node.scalar.map { Aliases.values[key]?[$0.string] ?? $0.string }
     }
   }
   if let root = try Yams.compose(yaml: text) { add(root, []) }

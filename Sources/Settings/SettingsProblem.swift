@@ -1,6 +1,6 @@
 public import Distillation
 
-/// One thing that is wrong in a settings file.
+/// One error in a config file.
 public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public enum Kind: Hashable, Sendable {
     /// Not YAML; the parser's message.
@@ -28,7 +28,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public var file: String
   /// From 1; 0 for the whole file.
   public var line: Int
-  /// The path of the value, like `finetune.learning_rate` or `evaluate[0].name`; empty for the file.
+  /// The value's key path, like `finetune.learning_rate` or `evaluate[0].name`; empty for the file.
   public var key: String
   public var kind: Kind
 
@@ -46,28 +46,28 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
 
   private var explanation: String {
     switch kind {
-    case .syntax(let problem): "not YAML: \(problem)"
+    case .syntax(let problem): "invalid YAML: \(problem)"
     case .unknownKey(let nearest, let allowed):
       "unknown key" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
         + " allowed here: \(allowed.joined(separator: ", "))"
-    case .duplicateKey: "the key stands here twice; keep one"
-    case .missing(let allowed): "missing; it takes \(allowed)"
-    case .badValue(let given, let allowed): "'\(given)' given; it takes \(allowed)"
+    case .duplicateKey: "duplicate key; keep one"
+    case .missing(let allowed): "missing; expected \(allowed)"
+    case .badValue(let given, let allowed): "invalid value '\(given)'; expected \(allowed)"
     case .unknownWord(let given, let nearest, let allowed):
       "unknown '\(given)'" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
         + " allowed here: \(allowed.joined(separator: ", "))"
     case .conflict(let problem): problem
     case .prompt(let error): "\(error)"
     case .unknownPrompt(let nearest, let allowed):
-      "no prompt has this name" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
-        + " allowed are: \(allowed.joined(separator: ", "))"
+      "unknown prompt name" + (nearest.map { "; did you mean '\($0)'?" } ?? ";")
+        + " allowed here: \(allowed.joined(separator: ", "))"
     case .unreadable(let reason): "cannot be read: \(reason)"
     case .notFound(let path): "there is no file or folder '\(path)'"
     }
   }
 }
 
-/// Everything that is wrong in a settings file, in the order of its lines.
+/// All errors in a config file, in line order.
 public struct SettingsError: Error, Hashable, Sendable, CustomStringConvertible {
   public var problems: [SettingsProblem]
 

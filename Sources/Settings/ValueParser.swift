@@ -8,7 +8,7 @@ struct ValueParser<Value>: Sendable {
 }
 
 extension ValueParser<String> {
-  static let text = ValueParser(allowed: "a text that is not empty") { $0.isEmpty ? nil : $0 }
+  static let text = ValueParser(allowed: "a non-empty string") { $0.isEmpty ? nil : $0 }
 
   /// A name that is safe in file names, tables and addresses.
   static let name = ValueParser(allowed: "1 to 64 letters, digits, '.', '_' or '-', no '.' first") {
@@ -28,7 +28,7 @@ extension ValueParser<String> {
 
 extension ValueParser<Int> {
   static func integer(_ range: ClosedRange<Int>) -> ValueParser {
-    ValueParser(allowed: "a whole number from \(range.lowerBound) to \(range.upperBound)") { text in
+    ValueParser(allowed: "an integer from \(range.lowerBound) to \(range.upperBound)") { text in
       Int(text).flatMap { range.contains($0) ? $0 : nil }
     }
   }
@@ -45,7 +45,7 @@ extension ValueParser<Bool> {
 }
 
 extension ValueParser<UInt64> {
-  static let seed = ValueParser(allowed: "a whole number from 0 to \(UInt64.max)") { UInt64($0) }
+  static let seed = ValueParser(allowed: "an integer from 0 to \(UInt64.max)") { UInt64($0) }
 }
 
 extension ValueParser<Double> {
@@ -88,7 +88,7 @@ private func decimal(_ text: String) -> Double? {
 extension ValueParser<Duration> {
   static func time(_ range: ClosedRange<Duration>) -> ValueParser {
     ValueParser(
-      allowed: "a time from \(range.lowerBound.written) to \(range.upperBound.written),"
+      allowed: "a duration from \(range.lowerBound.written) to \(range.upperBound.written),"
         + " like 250ms, 10s or 2m"
     ) { text in
       Duration(written: text).flatMap { range.contains($0) ? $0 : nil }
@@ -106,14 +106,14 @@ extension ValueParser where Value: CaseIterable & RawRepresentable<String> & Sen
 
 extension ValueParser<Precision> {
   /// The precision of a model that is trained.
-  static let fineTuned = ValueParser(allowed: "f32 or bf16: what is tuned is not in int8") {
+  static let fineTuned = ValueParser(allowed: "f32 or bf16: int8 cannot be fine-tuned") {
     $0 == Precision.int8.rawValue ? nil : Precision(rawValue: $0)
   }
 }
 
 extension ValueParser<Endpoint> {
   static let zeroMQ = ValueParser(
-    allowed: "tcp://HOST:PORT, the port from 0 (any free one) to 65535"
+    allowed: "tcp://HOST:PORT, with a port from 0 (any free port) to 65535"
   ) {
     $0.hasPrefix("tcp://") ? Endpoint(authority: $0.dropFirst("tcp://".count)) : nil
   }
@@ -121,14 +121,14 @@ extension ValueParser<Endpoint> {
 
 extension ValueParser<Endpoint?> {
   static let dashboard = ValueParser(
-    allowed: "HOST:PORT, the port from 0 (any free one) to 65535, or none"
+    allowed: "HOST:PORT, with a port from 0 (any free port) to 65535, or none"
   ) { text in
     text == "none" ? .some(nil) : Endpoint(authority: text[...]).map(Optional.some)
   }
 }
 
 extension ValueParser<Int64?> {
-  static let bytesOrNone = ValueParser(allowed: "bytes from 1MiB, like 512MiB or 4GiB, or none") {
+  static let bytesOrNone = ValueParser(allowed: "a size of 1MiB or more, like 4GiB, or none") {
     text in
     if text == "none" { return .some(nil) }
     return Int64(writtenBytes: text).flatMap { $0 >= 1 << 20 ? .some($0) : nil }

@@ -56,7 +56,7 @@ extension SceneObject {
 
 extension Scene {
   /// The full description of the scene in one line: the kind of scene, the objects in cell order,
-  /// then the pairs. It is the caption in stage 1 and the answer to a request for a description.
+  /// then the pairs. It is the pretraining caption and the answer to a request for a description.
   ///
   /// `the sea : at the top left a big red circle , at the centre right a small green k .`
   public var caption: String {

@@ -33,7 +33,7 @@ extension Scene {
     let byDimension = Dimension.allCases
       .map { dimension in kinds.filter { $0.dimension == dimension } }.filter { !$0.isEmpty }
     var found: [Exercise] = []
-    // Some kinds suit few scenes: give up after five draws per question.
+    // Some kinds suit few scenes: stop after five draws per question.
     for _ in 0..<count * 5 where found.count < count {
       let group = byDimension[random.below(byDimension.count)]
       let kind = group[random.below(group.count)]

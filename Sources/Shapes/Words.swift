@@ -90,7 +90,7 @@ public enum Shape: Int, CaseIterable, Hashable, Sendable {
   }
 }
 
-/// The letters and digits that images show. The letter A is left out: it reads like the article.
+/// The letters and digits that images show. The letter A is omitted: it reads like the article.
 public enum Sign: Int, CaseIterable, Hashable, Sendable {
   case e, h, k, l, t, z, two, three, four, five, seven, nine
 

@@ -11,10 +11,10 @@ public enum WorldFile {
   public static let all = [images, instructions, captions, evaluation]
 }
 
-/// Writes images with questions and captions in the formats that a run reads: LLaVA's JSON for
-/// the instructions (one record per image and task type), image-caption pairs for stage 1, and an
-/// evaluation set with exact answers and the nine dimensions as categories. Every record contains
-/// the code of its scene, for the oracle.
+/// Writes images with questions and captions in the formats that a run reads: LLaVA's JSON for the
+/// instructions (one record per image and task type), image-caption pairs for projector
+/// pretraining, and an evaluation set with exact answers and the nine dimensions as categories.
+/// Every record contains the code of its scene, for the oracle.
 ///
 /// - Parameters:
 ///   - scenes: the number of images with instructions, from `split`.

@@ -43,7 +43,8 @@ struct BenchTests {
     #expect(0 < row.low && row.low <= row.value && row.value <= row.high)
   }
 
-  @Test("of judgements gives them a second, with caches and without", arguments: [true, false])
+  @Test(
+    "of judgements reports their throughput, with and without caches", arguments: [true, false])
   func judge(caches: Bool) async throws {
     let words = [
       "judge", "--model", repository.appending(path: "Models/shapes/teacher").path,
@@ -54,14 +55,14 @@ struct BenchTests {
     #expect(0 < row.low && row.low <= row.value && row.value <= row.high)
   }
 
-  @Test("of the dispatch gives jobs a second")
+  @Test("of the dispatch reports jobs per second")
   func dispatch() async throws {
     let row = try await measure(["dispatch", "--jobs", "300", "--workers", "2"])
     #expect(row.bench == "dispatch" && row.unit == "jobs/s" && row.runs == 3)
     #expect(row.value > 1)
   }
 
-  @Test("of computing tells its share of what this processor can do, and its memory")
+  @Test("of compute reports its fraction of the CPU's peak, and its memory")
   func computing() async throws {
     let student = repository.appending(path: "Models/shapes/student").path
     let folder = try TemporaryFolder()
@@ -88,7 +89,7 @@ struct BenchTests {
     }
   }
 
-  @Test("of pictures is of one thread, whatever is asked for")
+  @Test("of images uses one thread, whatever is requested")
   func image() async throws {
     let images = fixture("Formats") + "/images"
     let row = try await measure(

@@ -5,16 +5,16 @@ import Testing
 /// The program itself, as it was built beside these tests.
 let program = Bundle.main.executableURL?.deletingLastPathComponent().appending(path: "comd")
 
-/// Something done to a process at the moment at which it has said certain things.
+/// An action that runs as soon as a process has logged certain lines.
 ///
-/// It is done by the thread that reads what the process says: a test's own tasks may come much
-/// later on a busy machine, when the process has gone on or has ended.
+/// It runs on the thread that reads the process's output: a test's own tasks may run much
+/// later on a busy machine, when the process has moved on or exited.
 struct Reaction: Sendable {
-  /// Parts of lines that have to come, one after another.
+  /// Substrings that must appear in the log, in this order.
   var texts: [String]
-  /// Is given the id of the process.
+  /// Receives the process id.
   var act: @Sendable (Int32) -> Void
-  /// What is done once this has been done.
+  /// The reaction that follows this one.
   private var next: [Reaction] = []
 
   init(texts: [String], act: @escaping @Sendable (Int32) -> Void) {
@@ -27,7 +27,7 @@ struct Reaction: Sendable {
     return both
   }
 
-  /// Takes one more line in; acts on the one that completes the texts.
+  /// Consumes a line, and runs the action once all substrings have matched.
   fileprivate mutating func see(_ line: String, from process: Int32) {
     guard let text = texts.first, line.contains(text) else { return }
     texts.removeFirst()
@@ -40,10 +40,10 @@ struct Reaction: Sendable {
   }
 }
 
-/// A `comd` process under way; killed when nobody refers to it any more.
+/// A running `comd` process; killed when the last reference is released.
 final class ComdProcess: Sendable {
   let pid: Int32
-  /// Lines of its standard error as they come.
+  /// A stream of its stderr lines.
   private let lines: AsyncStream<String>
   private let passed = Mutex<[String]>([])
   private let ended: AsyncStream<Int32>
@@ -105,7 +105,7 @@ final class ComdProcess: Sendable {
 
   deinit { if running.flag.withLock({ $0 }) { kill(pid, SIGKILL) } }
 
-  /// Goes on when a line of standard error contains a text; false when there is none to the end.
+  /// Waits for a line of stderr that contains `text`; returns false if the output ends first.
   func line(containing text: String) async -> Bool {
     for await line in lines {
       passed.withLock { $0.append(line) }
@@ -122,7 +122,7 @@ final class ComdProcess: Sendable {
     return (-1, "")
   }
 
-  /// Everything that it said on standard error, once it has ended.
+  /// All of its stderr lines, once it has exited.
   func said() async -> [String] {
     for await line in lines { passed.withLock { $0.append(line) } }
     return passed.withLock { $0 }

@@ -17,7 +17,7 @@ private func commands(
 
 @Suite("A command")
 struct CommandTests {
-  @Test("has a help with what it does and an example that names it", arguments: [false, true])
+  @Test("has help with a summary and an example that names it", arguments: [false, true])
   func help(isDevelopment: Bool) {
     let root: any ParsableCommand.Type = isDevelopment ? ComdDev.self : Comd.self
     let all = commands(below: root)
@@ -27,20 +27,20 @@ struct CommandTests {
       let name = ([root._commandName] + path).joined(separator: " ")
       #expect(!command.configuration.abstract.isEmpty, "\(name)")
       #expect(help.contains("Example:"), "\(name)")
-      // `generate` and `convert` stand at two places, under one name in their example.
+      // An example names the command by its last word or by its full path.
       #expect(help.contains("comd \(path.last ?? "")") || help.contains(name), "\(name)")
     }
   }
 
-  @Test("of the manual is there under its name")
+  @Test("in the manual exists under that name")
   func manual() {
     let names = (commands(below: Comd.self) + commands(below: ComdDev.self)).map {
       $0.path.joined(separator: " ")
     }
     let expected = [
       "init", "run", "coordinator", "worker", "status", "explain", "drain", "revoke", "pause",
-      "resume", "backup", "report", "model info", "model generate", "model convert",
-      "model assemble", "generate", "convert", "parity logits", "parity gradients", "parity tokens",
+      "resume", "backup", "report", "replay", "model info", "model convert",
+      "model assemble", "generate", "parity logits", "parity gradients", "parity tokens",
       "parity image", "parity training", "plan", "export",
       "data check", "data captions", "eval", "bench train", "bench prefill", "bench decode",
       "bench vision", "bench judge", "bench allreduce", "bench dispatch", "simulate",
@@ -50,7 +50,7 @@ struct CommandTests {
     for name in expected { #expect(names.contains(name), "\(name)") }
   }
 
-  @Test("prints the tables that a document has of it")
+  @Test("prints the tables that the documentation quotes")
   func documents() throws {
     let document = URL(filePath: #filePath).deletingLastPathComponent()
       .appending(path: "../../docs/training.md")
@@ -65,7 +65,7 @@ struct CommandTests {
     }
   }
 
-  @Test("whose words are wrong ends with exit code 2, help and version with 0")
+  @Test("with invalid arguments exits with 2, help and version with 0")
   func exitCodes() async {
     #expect(await execute(["--help"]) == .done)
     #expect(await execute(["--version"]) == .done)
@@ -75,23 +75,23 @@ struct CommandTests {
       ["statsu"], ["model", "inof"], ["bench"], ["run"], ["run", "--workers", "2"],
       ["init", "--workers", "0"],
       ["worker", "--access", "a", "--threads", "many"],
-      ["simulate"], ["simulate", "--seeds", "1", "--replay", "r"],
-      ["simulate", "--seeds", "1", "--to", "3:40"],
-      ["simulate", "--replay", "r", "--to", "noon"],
+      ["replay"], ["replay", "r", "--seeds", "1"],
+      ["replay", "--to", "3:40"],
+      ["replay", "r", "--to", "noon"],
       ["report", "--no-such"], ["worker", "--access", "a", "--memory", "8 gigs"],
     ] {
       #expect(await execute(wrong) == .usage, "\(wrong)")
     }
   }
 
-  @Test("that fails at its work ends with exit code 1")
+  @Test("that fails exits with 1")
   func failures() async {
     #expect(await execute(["report", "--dir", "/not/there"]) == .failed)
     #expect(await execute(["status", "--dir", "/not/there"]) == .failed)
-    #expect(await execute(["simulate", "--replay", "/not/there"]) == .failed)
+    #expect(await execute(["replay", "/not/there"]) == .failed)
   }
 
-  @Test("with settings that are wrong ends with exit code 2")
+  @Test("with invalid settings exits with 2")
   func settings() async throws {
     let file = FileManager.default.temporaryDirectory.appendingPathComponent(
       "comd-\(UUID().uuidString).yaml")
@@ -101,7 +101,7 @@ struct CommandTests {
     #expect(await execute(["data", "check", "--config", file.path]) == .usage)
   }
 
-  @Test("that is mistyped is told the nearest one")
+  @Test("that is mistyped gets the nearest one as a suggestion")
   func suggestion() {
     #expect(
       unknownCommand(in: ["statsu"], root: Comd.self)?.description.contains(

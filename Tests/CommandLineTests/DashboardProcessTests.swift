@@ -5,9 +5,9 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("The process of a run's page", .timeLimit(.minutes(2)))
+@Suite("The dashboard's process", .timeLimit(.minutes(2)))
 struct DashboardProcessTests {
-  @Test("is started again when it ends, and the log says so")
+  @Test("is restarted when it exits, and the restart is logged")
   func restart() async throws {
     let trial = try Trial(instructions: 4)
     defer { trial.cluster.remove() }
@@ -20,11 +20,11 @@ struct DashboardProcessTests {
     struct Page: Decodable { var process: Int32 }
     let file = URL(filePath: trial.run + "/dashboard.json")
     kill(try JSONDecoder().decode(Page.self, from: Data(contentsOf: file)).process, SIGKILL)
-    #expect(await run.line(containing: "the run's page ended with signal 9; it is started again"))
+    #expect(await run.line(containing: "the dashboard ended with signal 9; it restarts"))
     #expect(await run.line(containing: "watch the run at"))
   }
 
-  @Test("waits longer each time that it ends soon, up to a limit")
+  @Test("backs off longer after each early exit, up to a limit")
   func pauses() {
     var pauses = RestartPauses()
     let soon = (0..<12).map { _ in pauses.next(afterRunning: .seconds(2)) / .seconds(1) }
@@ -41,7 +41,7 @@ struct DashboardProcessTests {
       in: folder.path, filesMax: 60)
     #expect(await page.line(containing: "watch the run at"))
     let known = try String(contentsOfFile: folder.path("dashboard.json"), encoding: .utf8)
-    // Nor does it leave its memory behind.
+    // Core dumps are disabled, too.
     let limits = try String(contentsOfFile: "/proc/\(page.pid)/limits", encoding: .utf8)
     #expect(limits.contains(#/Max core file size +[01] /#))
     let port = try #require(known.firstMatch(of: /localhost:(\d+)/).flatMap { UInt16($0.1) })

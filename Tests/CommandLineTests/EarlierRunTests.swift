@@ -55,8 +55,8 @@ struct EarlierRunTests {
       try RunReport(runFolder: stopped).jobs?.accepted
         == RunReport(runFolder: finished).jobs?.accepted)
     #expect(!resumed.history.phases.contains("answering 1"))
-    #expect(resumed.history.stepCount(of: "tuning 1") > 0)
-    #expect(resumed.history.steps["tuning 1 step 0"] == nil)
+    #expect(resumed.history.stepCount(of: "fine-tuning 1") > 0)
+    #expect(resumed.history.steps["fine-tuning 1 step 0"] == nil)
     withExtendedLifetime(place) {}
   }
 
@@ -64,12 +64,12 @@ struct EarlierRunTests {
   func recorded() async throws {
     let archive = comdVersion.split(separator: ".").prefix(2).joined(separator: ".") + ".tar.gz"
     if Self.archives.contains(archive) { return }
-    let cluster = try TinyCluster(finetune: "epochs: 3,")
+    let cluster = try TinyCluster(finetune: "num_train_epochs: 3,")
     defer { cluster.remove() }
     let words = ["run", "--config", cluster.config, "--workers", "1", "--dir"]
     let finished = try ComdProcess(words + [cluster.folder + "/finished"], in: cluster.folder)
     try #require(await finished.end().status == 0)
-    let stop = Reaction(texts: ["durable: tuning 1 checkpoint"]) { kill($0, SIGTERM) }
+    let stop = Reaction(texts: ["durable: fine-tuning 1 checkpoint"]) { kill($0, SIGTERM) }
     let stopped = try ComdProcess(
       words + [cluster.folder + "/stopped"], in: cluster.folder, log: "trace", reaction: stop)
     try #require(await stopped.end().status == 130)

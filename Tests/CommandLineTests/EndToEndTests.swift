@@ -22,7 +22,7 @@ struct EndToEndTests {
     try ComdProcess(words, in: cluster.folder, log: log, reaction: reaction)
   }
 
-  @Test("runs to its end with a worker killed in the middle, and again it is done at once")
+  @Test("completes although a worker is killed, and a rerun finishes immediately")
   func killedWorker() async throws {
     defer { cluster.remove() }
     let run = run
@@ -39,12 +39,13 @@ struct EndToEndTests {
     let weights = try #require(report.student?.weightsSha256)
     let costs = Dictionary(uniqueKeysWithValues: (report.costs ?? []).map { ($0.phase, $0.models) })
     let fineTuning = try #require(costs["tuning 1"]?["student"])
-    #expect(fineTuning.tokensRead > 0 && fineTuning.trainingSeconds > 0 && fineTuning.exchangeSeconds > 0)
+    #expect(
+      fineTuning.tokensRead > 0 && fineTuning.trainingSeconds > 0 && fineTuning.exchangeSeconds > 0)
     #expect(fineTuning.operations > 0 && fineTuning.peakOperations > 0)
     #expect(costs["answering 1"]?["teacher"]?.tokensWritten ?? 0 > 0)
 
     let again = try start("run", "--config", cluster.config, "--dir", run, "--workers", "2")
-    // Nobody was asked for anything: not a job is new, and not a worker has joined.
+    // No work was done: no job is new, and no worker has joined.
     #expect(!(await again.said().contains { $0.contains("joined") }))
     #expect(await again.end().status == 0)
     let unchanged = try RunReport(runFolder: run)
@@ -54,7 +55,7 @@ struct EndToEndTests {
     #expect(unchanged.workers?.map(\.joined) == report.workers?.map(\.joined))
   }
 
-  @Test("stopped by SIGTERM ends with 130, is explained as not running, and goes on to its end")
+  @Test("stopped by SIGTERM exits with 130, is reported as not running, and resumes to completion")
   func stopped() async throws {
     defer { self.cluster.remove() }
     let cluster = try TinyCluster(instructions: 64, precision: "bf16")
@@ -80,7 +81,7 @@ struct EndToEndTests {
     #expect(Set(before.steps.keys).isDisjoint(with: after.steps.keys))
   }
 
-  @Test("tells its state to who asks while it runs")
+  @Test("reports its status while it runs")
   func status() async throws {
     cluster.remove()
     // Long enough that it still runs when it is asked to stop, however late that is.

@@ -70,7 +70,7 @@ struct EvaluationCommandTests {
     #expect(rows.contains { $0.first == "mine" && $0.last == "33.33" })
   }
 
-  @Test("asks a model for its reply and for the likeliest letter, and each question once")
+  @Test("scores by generated reply and by the most likely letter, and runs each question once")
   func model() async throws {
     let world = repository.appending(path: "Models/shapes/student").path
     let lines = (1...3).map { number in
@@ -78,7 +78,8 @@ struct EvaluationCommandTests {
     }
     let questions = try scratch.file("q.jsonl", lines.joined(separator: "\n"))
     let words = [
-      questions, "--model", world, "--threads", "1", "--max-tokens", "4", "--conversation", "plain",
+      questions, "--model", world, "--threads", "1", "--max-new-tokens", "4",
+      "--chat-template", "plain",
       "--answers", scratch.folder.path,
     ]
     let first = try await scores(words)
@@ -88,7 +89,7 @@ struct EvaluationCommandTests {
     let kept = scratch.folder.path + "/q-student.answers.jsonl"
     let answers = try String(contentsOfFile: kept, encoding: .utf8)
     #expect(answers.split(separator: "\n").count == 3)
-    // The last answer was cut off: it alone is asked again.
+    // The last answer was truncated, so only that one is generated again.
     try Data(answers.dropLast(20).utf8).write(to: URL(filePath: kept))
     #expect(try await scores(words).map(\.accuracy) == first.map(\.accuracy))
     let now = try String(contentsOfFile: kept, encoding: .utf8).split(separator: "\n")

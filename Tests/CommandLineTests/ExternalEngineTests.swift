@@ -7,7 +7,7 @@ import Testing
 
 @testable import CommandLineTool
 
-/// A run whose workers answer by `comd serve` and tune by a script that copies the model.
+/// A run that uses `comd serve` for inference, and a script that copies the model for fine-tuning.
 private func cluster(serving: String) throws -> TinyCluster {
   let trainer = """
     cp "$COMD_DATA" {out}/../../../../../../../samples.jsonl; echo 50%; \
@@ -30,13 +30,14 @@ private func cluster(serving: String) throws -> TinyCluster {
   return cluster
 }
 
-@Suite("A run by commands of the workers' machines", .timeLimit(.minutes(5)))
+@Suite("A run with an external engine and trainer", .timeLimit(.minutes(5)))
 struct ExternalEngineTests {
   @Test("goes through the whole method, and leaves no process behind")
   func wholeRun() async throws {
     let program = try #require(program).path
     let cluster = try cluster(
-      serving: #""\#(program)" serve {model} --port {port} --name {model} --conversation plain"#)
+      serving: #""\#(program)" serve {model} --port {port} --served-model-name {model}"#
+        + " --chat-template plain")
     defer { cluster.remove() }
     let run = cluster.folder + "/run"
     let process = try ComdProcess(
@@ -48,7 +49,7 @@ struct ExternalEngineTests {
     #expect(report.jobs?.lost == 0)
     #expect(report.jobs?.quarantined == 0)
 
-    // What the trainer was given: TRL's form of a dialogue about an image, one for each question.
+    // The trainer's input: one conversation about an image per instruction, in TRL's format.
     let samples = try String(contentsOfFile: cluster.folder + "/samples.jsonl", encoding: .utf8)
       .split(separator: "\n")
     #expect(samples.count == 12)
@@ -59,11 +60,12 @@ struct ExternalEngineTests {
     #expect(try processes(naming: cluster.folder).isEmpty)
   }
 
-  @Test("ends when the trainer fails, and says what it wrote last")
+  @Test("ends when the trainer fails, and reports its last output")
   func failedTrainer() async throws {
     let program = try #require(program).path
     let cluster = try cluster(
-      serving: #""\#(program)" serve {model} --port {port} --name {model} --conversation plain"#)
+      serving: #""\#(program)" serve {model} --port {port} --served-model-name {model}"#
+        + " --chat-template plain")
     defer { cluster.remove() }
     let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
       .replacing("echo 50%;", with: "echo CUDA out of memory; exit 9;")

@@ -10,7 +10,7 @@ import Transformer
 @testable import CommandLineTool
 @testable import DeveloperTool
 
-/// A folder that is gone with its test.
+/// A folder that is removed when its test ends.
 final class Scratch {
   let folder = FileManager.default.temporaryDirectory.appendingPathComponent(
     "comd-\(UUID().uuidString)")
@@ -30,7 +30,7 @@ final class Scratch {
   }
 }
 
-@Suite("What people hand in")
+@Suite("Input supplied")
 struct FileTests {
   let scratch: Scratch
 
@@ -66,7 +66,7 @@ struct FileTests {
     #expect(await execute(["eval", "exact-match", "--predictions", predictions]) == .usage)
   }
 
-  @Test("as conversations must alternate; the picture's place is kept")
+  @Test("as conversations must alternate; the image's position is kept")
   func conversations() throws {
     let file = try scratch.file(
       "c.json",
@@ -96,7 +96,7 @@ struct FileTests {
     #expect(error?.description.contains("record 1") == true)
   }
 
-  @Test("as captions is filtered: those whose every noun phrase is rare are left out")
+  @Test("as captions is filtered: those with only rare noun phrases are skipped")
   func captions() async throws {
     var lines = (1...4).map { "p\($0).jpg,A red dog on the beach \($0)." }
     lines.insert("rare.jpg,A purple cathedral under seven moons.", at: 2)
@@ -123,7 +123,7 @@ struct FileTests {
   }
 }
 
-@Suite("A path that the user names for a result")
+@Suite("An output path")
 struct OutputTests {
   private let scratch: TemporaryFolder
   private let model: String
@@ -151,7 +151,7 @@ struct OutputTests {
     ]
   }
 
-  @Test("keeps the file that it has", arguments: 0..<8)
+  @Test("does not overwrite an existing file", arguments: 0..<8)
   func file(command: Int) async throws {
     let out = try scratch.write("mine", "mine")
     let words = Self.commands(scratch.path("model"), out)[command]
@@ -159,7 +159,7 @@ struct OutputTests {
     #expect(FileManager.default.contents(atPath: out) == Data("mine".utf8))
   }
 
-  @Test("keeps the model that it has, also when that is the source")
+  @Test("does not overwrite an existing model, even if it is the source")
   func folder() async throws {
     for command in Self.commands(scratch.path("model"), scratch.path("model")).prefix(3) {
       #expect(await execute(command) == .usage, "\(command)")
@@ -186,7 +186,7 @@ struct OutputTests {
 
 @Suite("A measurement")
 struct MeasurementTests {
-  @Test("has the middle of its runs as its value")
+  @Test("reports the median of its runs")
   func middle() {
     #expect(median(ofSorted: []) == 0)
     #expect(median(ofSorted: [3]) == 3)
@@ -194,10 +194,10 @@ struct MeasurementTests {
     #expect(median(ofSorted: [1, 2, 4, 9]) == 3)
   }
 
-  @Test("counts the operations of SmolLM2-135M as its parameters say")
+  @Test("counts the operations of SmolLM2-135M from its parameters")
   func operations() {
     let config = BenchShape.smolLM2.config
-    // 2 × (106.2 M in matrices + 28.3 M in the output) for one token, attention left out.
+    // 2 × (106.2 M in matrices + 28.3 M in the output) for one token, without attention.
     let one = config.forwardOperations(length: 1, logits: 1)
     #expect(abs(one / 2 - 134.5e6) < 0.2e6)
     let twice = config.forwardOperations(length: 2, logits: 2)
@@ -214,7 +214,7 @@ struct MeasurementTests {
   }
 }
 
-@Suite("A picture in the terminal")
+@Suite("An image in the terminal")
 struct ImageTests {
   @Test("has two pixels a character and ends its colours on every line")
   func blocks() {

@@ -8,7 +8,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("Questions that the teacher writes", .timeLimit(.minutes(5)))
+@Suite("Instructions that the teacher writes", .timeLimit(.minutes(5)))
 struct FirstInstructionsTests {
   private struct Record: Decodable {
     struct Message: Decodable { var value: String }
@@ -22,10 +22,10 @@ struct FirstInstructionsTests {
     let path = cluster.folder + "/served.yaml"
     let text = """
       models:
-        teacher: { endpoint: "\(server.url)", model: m, requests_max: 1 }
-        student: { path: student, conversation: plain }
+        teacher: { endpoint: "\(server.url)", model: m, max_concurrency: 1 }
+        student: { path: student, chat_template: plain }
       data: { instructions: written.json, images: images }
-      method: { rouge_l_max: 0.85 }
+      method: { max_rouge_l: 0.85 }
       """
     try Data(text.utf8).write(to: URL(filePath: path))
     return try ClusterSettings.load(file: path)
@@ -36,7 +36,7 @@ struct FirstInstructionsTests {
     return try JSONDecoder().decode([Record].self, from: data)
   }
 
-  @Test("are of several kinds, differ from each other, and are asked for once")
+  @Test("are of several kinds, differ from each other, and are requested once")
   func written() async throws {
     let server = try ScriptedServer { number, body in
       // The first request only tries the server. The fifth is the second about its image, in
@@ -58,7 +58,7 @@ struct FirstInstructionsTests {
     #expect(records.first?.conversations.map(\.value) == ["What is on sign 2?"])
   }
 
-  @Test("stay with their pictures when others were added since an interruption")
+  @Test("stay with their images when others were added since an interruption")
   func interrupted() async throws {
     let server = try ScriptedServer { number, _ in
       number == 4
@@ -84,14 +84,15 @@ struct FirstInstructionsTests {
         == ["Is 222222222 to be seen?", "Is 333333333 to be seen?"])
   }
 
-  @Test("are in the settings that a run without settings writes, with the whole path of the key")
+  @Test("are in the config that a run generates from flags, with the key file's absolute path")
   func fromOptions() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     let options = try SettingsFromOptions.parse([
-      "--teacher", "http://localhost:1/v1", "--teacher-model", "m", "--teacher-key", "file:keys/t",
+      "--teacher", "http://localhost:1/v1", "--teacher-model", "m",
+      "--teacher-api-key", "file:keys/t",
       "--student", cluster.folder + "/student", "--images", cluster.folder + "/images",
-      "--questions-each", "2",
+      "--instructions-per-image", "2",
     ])
     let file = try options.write(into: cluster.folder + "/run")
     let settings = try ClusterSettings.load(file: file)
@@ -100,7 +101,7 @@ struct FirstInstructionsTests {
     #expect(settings.endpoints[.teacher]?.key == .file(key))
   }
 
-  @Test("are not waited for where the key is refused or nothing can be used, and say why")
+  @Test("fail fast, with the reason, if the API key is rejected or no reply is usable")
   func refused() async throws {
     let server = try ScriptedServer { number, _ in
       number == 1
@@ -111,7 +112,7 @@ struct FirstInstructionsTests {
     let cluster = try TinyCluster(instructions: 4)
     defer { cluster.remove() }
     let settings = try settings(cluster, server)
-    for reason in ["bad key", "tokens went into thinking"] {
+    for reason in ["bad key", "reasoning used all tokens"] {
       let error = await #expect(throws: CommandError.self) {
         try await FirstInstructions(settings, perImage: 1).write()
       }

@@ -1,3 +1,4 @@
+import ChatTemplates
 import Domain
 import Formats
 import Foundation
@@ -75,9 +76,9 @@ private final class TinyHub: Sendable {
   }
 }
 
-@Suite("A model named as at the hub", .timeLimit(.minutes(10)))
+@Suite("A model given by its Hugging Face Hub id", .timeLimit(.minutes(10)))
 struct HubTests {
-  @Test("is told from a path")
+  @Test("is distinguished from a path")
   func names() {
     #expect(HubName("a/b.c@refs/pr/1") { _ in false }?.revision == "refs/pr/1")
     for path in [
@@ -127,7 +128,7 @@ struct HubTests {
     #expect(awaited == ["model.safetensors of owner/tiny"])
   }
 
-  @Test("goes on where the connection was cut", arguments: [true, false])
+  @Test("resumes after a dropped connection", arguments: [true, false])
   func resumed(knowsRanges: Bool) throws {
     let hub = try TinyHub { head, body in
       guard head.contains(TinyHub.weights) else { return nil }
@@ -148,7 +149,7 @@ struct HubTests {
     #expect(hub.failure() == .damaged(file: file))
   }
 
-  @Test("says whether it is missing, misspelt, without that revision or gated")
+  @Test("reports whether it is missing, misspelt, without that revision or gated")
   func reasons() throws {
     let hub = try TinyHub { head, _ in head.contains("resolve") ? .json("{}", status: 403) : nil }
     #expect(hub.failure("owner/something") == .missing)
@@ -157,7 +158,7 @@ struct HubTests {
     #expect(hub.failure() == .gated(hasToken: true))
   }
 
-  @Test("is not written where the hub says", arguments: [TinyHub.commit, "9e26dfeeb6"])
+  @Test("is not written to a path that the hub chooses", arguments: [TinyHub.commit, "9e26dfeeb6"])
   func hostile(replaced: String) throws {
     let hub = try TinyHub { _, body in
       .json(String(decoding: body, as: UTF8.self).replacing(replaced, with: "../../../x"))
@@ -176,7 +177,7 @@ struct HubTests {
     #expect(other.server.requests.map { $0.contains("secret") } == [false])
   }
 
-  @Test("is announced, fetched after a kill, and tuned in its own form by the first command")
+  @Test("is announced, fetched after a kill, and fine-tuned with its own chat template")
   func firstCommand() async throws {
     let victim = Mutex<Int32?>(nil)
     let hub = try TinyHub { head, body in
@@ -229,7 +230,7 @@ struct HubTests {
     #expect(await third.end().status == 0, "\(saidAgain)")
   }
 
-  @Test("brings the files that only other programs read if these are to run it")
+  @Test("includes the files that only external engines read, if one is to run it")
   func whole() throws {
     let (hub, name) = (try TinyHub(), try #require(HubName("owner/tiny", exists: { _ in false })))
     let paths = try [false, true].map { isWhole in

@@ -39,7 +39,8 @@ extension EarlierRunTests {
     let place = try TemporaryFolder()
     try tar("-xJf", fixture("Runs/\(archive)"), "-C", place.path)
     let recording = try JSONDecoder().decode(
-      Recording.self, from: Data(contentsOf: URL(filePath: place.path("\(scenario)/expected.json"))))
+      Recording.self, from: Data(contentsOf: URL(filePath: place.path("\(scenario)/expected.json")))
+    )
     let server = try ScriptedServer { _, body in
       let seed = seed(of: body)
       return .json(completion("\(1 + seed % 10) \(1 + seed % 7)"))

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("A run whose processes are killed", .timeLimit(.minutes(5)))
 struct KilledProcessTests {
-  @Test("goes on where it was when its coordinator is started again, and repeats nothing")
+  @Test("resumes when its coordinator is restarted, and repeats nothing")
   func coordinator() async throws {
     let trial = try Trial(instructions: 64)
     defer { trial.cluster.remove() }
@@ -17,10 +17,10 @@ struct KilledProcessTests {
     let workers = [try trial.worker("w1", keys: keys), try trial.worker("w2", keys: keys)]
     var history = RunHistory()
     var killedIn: [String] = []
-    // Among jobs, among the steps of a training, and among jobs once more. A coordinator that was
-    // killed late may have left the next of these behind.
+    // During jobs, during training steps, and during jobs again. A coordinator that was killed late
+    // may already have passed the next of these points.
     for (phase, event) in [
-      ("answering 1", "accepted"), ("tuning 1", "tuning 1 checkpoint at step 2"),
+      ("answering 1", "accepted"), ("tuning 1", "fine-tuning 1 checkpoint at step 2"),
       ("assessing 1", "accepted"),
     ] where !history.phases.contains(Substring(phase)) {
       let texts = ["durable: phase \(phase)", event]
@@ -42,7 +42,7 @@ struct KilledProcessTests {
     // killed, at most.
     let report = try RunReport(runFolder: trial.run)
     let steps = try #require(report.iterations.first?.fineTuning?.steps)
-    let missing = steps - history.stepCount(of: "tuning 1")
+    let missing = steps - history.stepCount(of: "fine-tuning 1")
     #expect(missing >= 0 && missing <= killedIn.count, "\(missing) of \(steps)")
     #expect(report.jobs?.lost == 0)
     #expect(try Student(of: trial.run) == expected)
@@ -54,28 +54,28 @@ struct KilledProcessTests {
     #expect(past.happenings.count { $0.what == "a coordinator started" } == killedIn.count + 1)
   }
 
-  /// Takes in what one more coordinator said; what was accepted before it must not be asked for.
+  /// Adds the log of one more coordinator, which must not request jobs accepted before it.
   private func add(_ lines: [String], to history: inout RunHistory) {
     #expect(Set(RunHistory(lines).leased.keys).isDisjoint(with: history.accepted.keys))
     history.add(lines)
   }
 
-  @Test("with one of three workers lost in the middle of tuning makes the same student")
+  @Test("that loses one of three workers during fine-tuning produces the same student")
   func worker() async throws {
     let trial = try Trial(instructions: 64)
     defer { trial.cluster.remove() }
     let expected = try await trial.undisturbed()
     let folder = trial.run
-    // It has had a part in a step that counts.
-    let texts = ["durable: phase tuning 1", "opened for w2", "durable: tuning 1 step"]
+    // The worker has contributed to a committed step.
+    let texts = ["durable: phase tuning 1", "opened for w2", "durable: fine-tuning 1 step"]
     let run = try trial.wholeRun(
       workers: 3, reaction: Reaction(texts: texts) { _ in killWorker("w2", of: folder) })
     #expect(await run.end().status == 0)
     let said = await run.said()
     #expect(said.contains { $0.contains("w2") && $0.contains("ended by signal 9") })
     let lost = try #require(said.firstIndex { $0.contains("w2#") && $0.contains(" left: ") })
-    #expect(said[lost...].contains { $0.contains("durable: tuning 1 gave model") })
-    let fineTuning = RunHistory(said).members.filter { $0.key.hasPrefix("tuning 1") }
+    #expect(said[lost...].contains { $0.contains("durable: fine-tuning 1 gave model") })
+    let fineTuning = RunHistory(said).members.filter { $0.key.hasPrefix("fine-tuning 1") }
     #expect(fineTuning.values.contains { $0.contains("w2") && $0.count > 1 }, "\(fineTuning)")
     #expect(fineTuning.values.contains { !$0.contains("w2") }, "\(fineTuning)")
     #expect(try Student(of: trial.run) == expected)
@@ -84,19 +84,19 @@ struct KilledProcessTests {
     #expect(past.happenings.contains { $0.what.contains("w2#") && $0.what.contains(" left: ") })
   }
 
-  @Test("takes in a worker that comes in the middle of tuning, and makes the same student")
+  @Test("admits a worker that joins during fine-tuning, and produces the same student")
   func joining() async throws {
     // Enough steps for the new one to be let in, whatever else the machine does.
     let trial = try Trial(instructions: 240)
     defer { trial.cluster.remove() }
     let expected = try await trial.undisturbed()
     let late = Shared()
-    // The others stand still until the new one has its model and its samples: there is a training
-    // to join however long that takes.
+    // The others are paused until the new worker has its model and samples, so that training is
+    // still in progress however long that takes.
     let others: @Sendable (Int32) -> Void = { signal in
       for name in ["w1", "w2"] { signalWorker(name, of: trial.run, signal) }
     }
-    let texts = ["durable: phase tuning 1", "tuning 1 step 2 committed"]
+    let texts = ["durable: phase tuning 1", "fine-tuning 1 step 2 committed"]
     let run = try trial.wholeRun(
       workers: 2,
       reaction: Reaction(texts: texts) { _ in
@@ -104,14 +104,14 @@ struct KilledProcessTests {
         late.start {
           try trial.worker(
             "w3", keys: trial.run + "/keys",
-            reaction: Reaction(texts: ["tuning 1: ready at step"]) { _ in others(SIGCONT) })
+            reaction: Reaction(texts: ["fine-tuning 1: ready at step"]) { _ in others(SIGCONT) })
         }
       })
     #expect(await run.end().status == 0)
     let joined = try #require(late.started)
     #expect(await joined.end().status == 0)
     let loaded = await joined.said().compactMap { line in
-      line.firstMatch(of: /fineTuning 1: ready at step (\d+)/).flatMap { Int($0.1) }
+      line.firstMatch(of: /fine-tuning 1: ready at step (\d+)/).flatMap { Int($0.1) }
     }
     // What it began to compute with are the weights of a step in the middle, from the others.
     #expect(loaded.contains { $0 > 2 }, "\(loaded)")
@@ -148,7 +148,7 @@ struct KilledProcessTests {
     #expect(try Student(of: trial.run) == expected)
   }
 
-  @Test("leaves no worker behind, not even one that begins when its starter is gone")
+  @Test("leaves no worker behind, not even one that starts after its parent has exited")
   func orphan() async throws {
     let trial = try Trial(instructions: 12)
     defer { trial.cluster.remove() }
@@ -158,10 +158,10 @@ struct KilledProcessTests {
       "worker", "--access", "\(keys)/workers/w1.access", "--dir", trial.run + "/w1",
       "--exit-with", "\(Int32.max)")
     #expect(await orphan.end().status == 130)
-    #expect(await orphan.said().contains { $0.contains("is gone") })
+    #expect(await orphan.said().contains { $0.contains("parent process has exited") })
   }
 
-  @Test("asked twice to stop ends at once, without waiting for a worker that stands still")
+  @Test("exits immediately on a second stop request, without waiting for a stalled worker")
   func askedTwice() async throws {
     let trial = try Trial(instructions: 12)
     defer { trial.cluster.remove() }
@@ -170,24 +170,24 @@ struct KilledProcessTests {
       signalWorker("w1", of: folder, SIGSTOP)
       kill(run, SIGTERM)
     }
-    let stopping = Reaction(texts: ["finishing what is under way"]) { kill($0, SIGINT) }
+    let stopping = Reaction(texts: ["finishing work in progress"]) { kill($0, SIGINT) }
     let run = try trial.start(
       "run", "--config", trial.cluster.config, "--dir", folder, "--workers", "1",
       reaction: joined.then(stopping))
     #expect(await run.end().status == 130)
     let worker = try #require(try workerProcesses(of: folder)["w1"])
-    // Only a stop that waits sees the worker end; the system ends it when nobody is left to let it
-    // go on.
+    // Only a stop that waits would see the worker exit; the system terminates the worker when no
+    // process is left to continue it.
     #expect(await !run.said().contains { $0.contains("w1") && $0.contains("ended") })
     kill(worker, SIGKILL)
   }
 
-  @Test("stops in order if SIGTERM comes twice in a row, from a supervisor and from its shell")
+  @Test("shuts down gracefully if SIGTERM arrives twice, from a supervisor and from its shell")
   func repeatedSignal() async throws {
     let trial = try Trial(instructions: 12)
     defer { trial.cluster.remove() }
     let joined = Reaction(texts: ["joined"]) { kill($0, SIGTERM) }
-    let stopping = Reaction(texts: ["finishing what is under way"]) { kill($0, SIGTERM) }
+    let stopping = Reaction(texts: ["finishing work in progress"]) { kill($0, SIGTERM) }
     let run = try trial.start(
       "run", "--config", trial.cluster.config, "--dir", trial.run, "--workers", "1",
       reaction: joined.then(stopping))

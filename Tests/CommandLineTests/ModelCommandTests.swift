@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 import Transformer
 
-/// Runs the program and gives what it printed.
+/// Runs the program and returns its output.
 private func comd(_ arguments: [String], in folder: String) async throws -> String {
   let process = try ComdProcess(arguments, in: folder)
   let (status, output) = await process.end()
@@ -34,7 +34,7 @@ private func list(_ values: [Float]) -> String {
 private struct Sight {
   let scene: Scene
   let exercise: Exercise
-  let modelImage: String
+  let image: String
 
   init(_ seed: UInt64, in folder: TemporaryFolder) throws {
     var random = SeededRandom(seed: seed, "sight")
@@ -42,7 +42,7 @@ private struct Sight {
     exercise = try #require(scene.exercises(1, of: [.sceneName], using: &random).first)
     let drawing = Image(
       width: Drawing.side, height: Drawing.side, pixels: scene.drawing().bytes)
-    modelImage = try folder.write("scene.png", drawing.png())
+    image = try folder.write("scene.png", drawing.png())
   }
 }
 
@@ -52,7 +52,7 @@ struct ParityCommandTests {
 
   init() throws { folder = try TemporaryFolder() }
 
-  @Test("precision says how far generation in int8 is from that in f32: not the same, and near")
+  @Test("precision reports a small but nonzero difference between int8 and f32")
   func precision() async throws {
     struct Loss: Decodable {
       var positions: Int
@@ -98,7 +98,7 @@ struct ParityCommandTests {
     #expect(try relativeDifference(found.floats("logits"), golden.floats("logits")) < 1e-4)
   }
 
-  @Test("logits with a picture are those of the model as it is trained")
+  @Test("logits with an image match the training forward pass")
   func logitsWithImage() async throws {
     let (file, out) = (try Sight(3, in: folder).image, folder.path("logits.safetensors"))
     let words = ["--model", world + "/student", "--tokens", "4,7,8", "--image", file, "--out", out]
@@ -131,7 +131,7 @@ struct ParityCommandTests {
     }
   }
 
-  @Test("gradients of a conversation about a picture are those of the tokens that it tells")
+  @Test("gradients of a conversation about an image match those of the token ids it prints")
   func conversation() async throws {
     struct Facts: Decodable {
       var loss: Double
@@ -180,7 +180,7 @@ struct ParityCommandTests {
     }
   }
 
-  @Test("tokens prints the ids of a text, control tokens parsed", arguments: ["llama", "qwen2"])
+  @Test("tokens prints the ids of a text, special tokens parsed", arguments: ["llama", "qwen2"])
   func tokens(_ name: String) async throws {
     let golden = try TensorStore(
       safetensors: "\(transformers)/gguf/\(name)-golden.safetensors")
@@ -192,7 +192,7 @@ struct ParityCommandTests {
     #expect(output == (try list(golden.floats("input_ids"))) + "\n")
   }
 
-  @Test("image writes the pixels that transformers and Pillow make of a picture")
+  @Test("image writes the pixels that transformers and Pillow produce for an image")
   func image() async throws {
     let images = fixture("Formats/images")
     let golden = try TensorStore(safetensors: images + "/processed.safetensors")
@@ -215,7 +215,7 @@ struct ModelCommandTests {
 
   init() throws { folder = try TemporaryFolder() }
 
-  @Test("info tells the sizes of a model")
+  @Test("info reports the sizes of a model")
   func info() async throws {
     struct Facts: Decodable {
       struct Part: Decodable {
@@ -242,7 +242,7 @@ struct ModelCommandTests {
     #expect(facts.layers == 2 && facts.vocabulary == 61 && facts.imageTokens == 17)
     #expect(!facts.hasTokenizer)
     let text = try await comd(["model", "info", path], in: folder.path)
-    #expect(text.contains("vocabulary 61, context 128, 17 embeddings a picture"))
+    #expect(text.contains("vocabulary 61, context 128, 17 tokens per image"))
     #expect(text.contains("tokenizer: none"))
   }
 
@@ -273,7 +273,9 @@ struct ModelCommandTests {
     let config = try String(contentsOfFile: transformers + "/llama/config.json", encoding: .utf8)
     _ = try folder.write("outline/config.json", config)
     let path = folder.path("outline")
-    let words = ["model", "info", path, "--batch", "3", "--context", "70", "--rows", "100"]
+    let words = [
+      "model", "info", path, "--batch-size", "3", "--max-model-len", "70", "--train-tokens", "100",
+    ]
     let facts = try decoded(await comd(words + ["--json"], in: folder.path), Facts.self)
     #expect(facts.generation.batch == 3 && facts.generation.context == 70)
     // 70 positions are two pages of 64.
@@ -284,11 +286,11 @@ struct ModelCommandTests {
     // However many there are, each has the weights, a gradient, and a copy to upload.
     let least = 12 * facts.parameters + facts.training.activationBytes
     #expect(facts.training.workers.allSatisfy { $0.bytesPerWorker > least })
-    #expect(try await comd(words, in: folder.path).contains("MiB a worker"))
-    let lora = ["--train", "lora", "--rank", "5", "--gradient-checkpointing", "--json"]
+    #expect(try await comd(words, in: folder.path).contains("MiB per worker"))
+    let lora = ["--train", "lora", "--lora-rank", "5", "--gradient-checkpointing", "--json"]
     let small = try decoded(await comd(words + lora, in: folder.path), Facts.self).training
-    // In each of 2 blocks A and B of 5 on every side: queries and outputs of 48, keys and values of
-    // 16, three of 44, all beside 36 columns.
+    // A and B of rank 5 in each of 2 blocks: query and output projections of 48, keys and values of
+    // 16, three MLP projections of 44, all with hidden size 36.
     let trained = 2 * 5 * (2 * (36 + 48) + 2 * (36 + 16) + 3 * (36 + 44))
     #expect(small.weightBytes == 4 * (facts.parameters + trained))
     #expect(small.activationBytes < facts.training.activationBytes)
@@ -308,15 +310,14 @@ struct ModelCommandTests {
     let sight = try Sight(4, in: folder)
     let words = [
       "generate", "--model", world + "/teacher", "--image", sight.image, "--prompt",
-      sight.exercise.question.text, "--conversation", "plain",
+      sight.exercise.question.text, "--chat-template", "plain",
     ]
     let text = try await comd(words, in: folder.path)
     #expect(text == sight.exercise.answer.text + "\n")
-    let answer = try decoded(
-      await comd(["model"] + words + ["--json"], in: folder.path), Answer.self)
+    let answer = try decoded(await comd(words + ["--json"], in: folder.path), Answer.self)
     #expect(answer.text + "\n" == text && answer.stop == "stopToken")
     let cut = try decoded(
-      await comd(words + ["--max-tokens", "1", "--json"], in: folder.path), Answer.self)
+      await comd(words + ["--max-new-tokens", "1", "--json"], in: folder.path), Answer.self)
     #expect(cut.stop == "maxTokens" && cut.tokens == Array(answer.tokens.prefix(1)))
     #expect(cut.promptTokens == answer.promptTokens)
   }
@@ -326,7 +327,7 @@ struct ModelCommandTests {
     let source = transformers + "/gguf/qwen2.gguf"
     let model = try Model.load(source)
     let out = folder.path("whole")
-    let output = try await comd(["convert", source, "--out", out], in: folder.path)
+    let output = try await comd(["model", "convert", source, "--out", out], in: folder.path)
     #expect(output == out + "\n")
     let whole = try Model.load(out)
     #expect(whole.config == model.config && whole.tokenizer != nil)
@@ -339,7 +340,7 @@ struct ModelCommandTests {
     #expect(relativeDifference(half, model.parameters.array) < 1 / 256)
   }
 
-  @Test("assemble puts a language model behind a tower, and a projector from the seed between")
+  @Test("assemble joins a vision tower and a language model with a seeded projector")
   func assemble() async throws {
     let seeing = try Model.load(transformers + "/llava-dinov2")
     let tower = try #require(seeing.vlm).tower

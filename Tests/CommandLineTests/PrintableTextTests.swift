@@ -3,7 +3,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("A text from elsewhere")
+@Suite("Untrusted text")
 struct PrintableTextTests {
   @Test(
     "cannot do anything to a terminal, nor change the order of what is beside it",

@@ -3,7 +3,7 @@ import Foundation
 import TestSupport
 import Testing
 
-/// The commands of the README, run as they stand there. The teacher and the student are as small as
+/// The commands of the README, run verbatim. The teacher and the student are as small as
 /// they get, and `$EDITOR` writes settings that name them.
 @Suite("The README", .timeLimit(.minutes(5)))
 struct ReadmeTests {
@@ -20,7 +20,7 @@ struct ReadmeTests {
     }
   }
 
-  /// The tiny cluster's settings with whole paths, for a file in another folder.
+  /// The tiny cluster's settings with absolute paths, for a file in another folder.
   private func writeSettings() throws {
     let text = try String(contentsOfFile: cluster.config, encoding: .utf8)
       .replacing(/(path|instructions|images|captions): ([a-z])/) { match in
@@ -55,7 +55,7 @@ struct ReadmeTests {
     }
   }
 
-  @Test("leads from nothing to a tuned student, command by command")
+  @Test("leads from nothing to a fine-tuned student, command by command")
   func ownData() async throws {
     defer { cluster.remove() }
     try writeSettings()

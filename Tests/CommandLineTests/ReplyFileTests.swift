@@ -5,7 +5,7 @@ import Testing
 
 @Suite("A file of replies")
 struct ReplyFileTests {
-  @Test("loses only the line that was cut off, not the one after it")
+  @Test("loses only the truncated line, not the one after it")
   func truncated() throws {
     let folder = try TemporaryFolder()
     let path = try folder.write("replies", "[1,10]\n[2,")

@@ -89,20 +89,21 @@ struct ReportTests {
     let report = try RunReport(json: Data(json.utf8), path: "report.json")
     #expect(report.evaluationRuns[0].change(nil)?.after == 0.5)
     let text = reportText(report)
-    #expect(text.contains("iteration is 1; its student is saved. It answers 50.0 % of the"))
+    #expect(text.contains("iteration is 1; its student is saved"))
+    #expect(text.contains("teacher is 50.0 % on the validation set"))
     #expect(text.contains("made it worse") == (before > 0.5))
   }
 
-  @Test("counts a question once, however often it is learnt")
+  @Test("counts an instruction once, however often it is trained on")
   func trainedAgain() {
     var report = report
     report.iterations[1] = report.iterations[0]
     report.iterations[1].fineTuning?.instructions = 600
-    report.iterations[1].pools?.fineTuning = 200
-    #expect(summary(of: report)[0].contains("600 questions in 2 iterations; 200 of"))
+    report.iterations[1].pools?.tuning = 200
+    #expect(summary(of: report)[0].contains("600 instructions in 2 iterations; 200 of"))
   }
 
-  @Test("is read as the coordinator writes it, with nothing that it says left out")
+  @Test("is read as the coordinator writes it, with no field omitted")
   func written() throws {
     let file = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
       .appending(path: "Fixtures/Coordinator/report.json")
@@ -121,7 +122,7 @@ struct ReportTests {
     #expect(text.contains("instructions: 1: 1 the picture is missing"))
   }
 
-  @Test("that is no report is refused with the path")
+  @Test("that is invalid is rejected with the path")
   func refused() {
     let error = #expect(throws: CommandError.self) {
       try RunReport(json: Data("{}".utf8), path: "there/report.json")
@@ -146,18 +147,18 @@ struct ReportTests {
     let header = lines.first { $0.hasPrefix("accuracy, shapes ") }
     #expect(header?.contains("teacher  before  after 1  after 2  change") == true)
     #expect(lines.contains { $0.contains("1500 accepted in 1510 attempts") })
-    // Columns stand under each other.
+    // Columns are aligned.
     let rule = lines.first { $0.hasPrefix("---") }
     #expect(rule?.count == first?.count)
   }
 
-  @Test("says in a few sentences what the run did, how good the student is, and what it cost")
+  @Test("summarizes what the run did, how good the student is, and what it cost")
   func sentences() throws {
     #expect(
       summary(of: report) == [
-        "The student was tuned on its teacher's answers to 400 questions in 1 iteration.",
-        "Of the questions of shapes, it answers 62.5 % right; before tuning it was 37.5 %, and its "
-          + "teacher answers 95.0 %.",
+        "The student was fine-tuned on the teacher's answers to 400 instructions in 1 iteration.",
+        "Accuracy on shapes is 62.5 %; before fine-tuning it was 37.5 %, and the "
+          + "teacher scores 95.0 %.",
       ])
     let whole = try RunReport(
       json: Data(
@@ -174,11 +175,11 @@ struct ReportTests {
                       "reply_tokens": 34567, "cost": 1.5}] }
         """.utf8), path: "report.json")
     let sentences = summary(of: whole)
-    #expect(sentences[0].contains("801 questions in 2 iterations; 401 of the questions were writ"))
+    #expect(sentences[0].contains("801 instructions in 2 iterations; 401 of them were generated"))
     #expect(
       sentences[1]
-        == "From start to end it took 1h01m, with 1h51m of computing by one worker and 1,234,567 "
-        + "tokens of models behind servers, which cost 1.50.")
+        == "The run took 1h01m, with 1h51m of compute on one worker and 1,234,567 "
+        + "endpoint tokens, which cost 1.50.")
   }
 
   @Test("has no tag of a question")
@@ -193,7 +194,7 @@ struct ReportTests {
     #expect(change.text == (mayBeChance ? "-10.0 (?)" : "-10.0"))
   }
 
-  @Test("becomes one HTML file that is escaped, balanced and needs nothing from elsewhere")
+  @Test("becomes one HTML file that is escaped, balanced and self-contained")
   func page() throws {
     let page = reportPage(report)
     #expect(page.contains("<h1>demo &lt;1&gt;</h1>"))
@@ -213,7 +214,7 @@ struct ReportTests {
     #expect(!page.contains("nan") && !page.contains("inf"))
   }
 
-  @Test("of a run that has only begun has neither tables nor curves, and is still told")
+  @Test("of a run that has only begun has neither tables nor curves, and is still rendered")
   func empty() throws {
     let report = try RunReport(
       json: Data("{ \"run\": \"x\", \"iterations\": [] }".utf8), path: "report.json")

@@ -2,9 +2,9 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("Runs beside each other")
+@Suite("Compared runs")
 struct RunComparisonTests {
-  @Test("show accuracy by round, what the students differ by, and settings that differ")
+  @Test("show accuracy by iteration, the gap between the students, and settings that differ")
   func text() {
     let comparison = RunComparison(
       runs: ["runs/paper", "runs/all"],
@@ -14,7 +14,7 @@ struct RunComparisonTests {
           gain: [nil, RunComparison.Gain(mean: 0.2, margin: 0.011)])
       ],
       seconds: [60, nil], cost: [nil, nil],
-      settings: [RunComparison.Setting(key: "method.taught", values: ["new", "all"])])
+      settings: [RunComparison.Setting(key: "method.train_on", values: ["new", "all"])])
     #expect(
       comparison.text == """
         accuracy, vqa                 paper          all
@@ -25,13 +25,13 @@ struct RunComparisonTests {
         teacher                      90.0 %       90.0 %
         saved student against paper       –  +20.0 ± 1.1
 
-        cost               paper  all
-        -----------------------------
-        from start to end  1m00s    –
+        cost             paper  all
+        ---------------------------
+        wall-clock time  1m00s    –
 
         settings that differ  paper  all
         --------------------------------
-        method.taught           new  all
+        method.train_on         new  all
         """)
   }
 

@@ -4,7 +4,7 @@ import Testing
 @testable import CommandLineTool
 @testable import CoordinatorRuntime
 
-@Suite("What a run will ask of servers")
+@Suite("The estimate of a run's requests to endpoints")
 struct ServerRequestsTests {
   private func requests(_ method: String) throws -> [String: Int] {
     let settings = try ClusterSettings.parse(
@@ -19,10 +19,10 @@ struct ServerRequestsTests {
       uniqueKeysWithValues: ServerRequests.all(settings, inputs).map { ($0.role, $0.requests) })
   }
 
-  @Test("has the new questions of later rounds, and judgements in both orders")
+  @Test("counts the new instructions of later iterations, and judgements in both orders")
   func later() throws {
     #expect(
-      try requests("iterations: 3, new_questions: 50")
+      try requests("iterations: 3, min_new_instructions: 50")
         == ["teacher": 207, "judge": 2 * (100 + 150 + 200), "augmentor": 100])
     #expect(
       try requests("iterations: 4, scores: agreement") == ["teacher": 407, "augmentor": 300])
@@ -33,6 +33,6 @@ struct ServerRequestsTests {
 
   @Test("can be counted with the largest numbers that the settings allow")
   func large() throws {
-    #expect(try requests("iterations: 1000, new_questions: 10000000").count == 3)
+    #expect(try requests("iterations: 1000, min_new_instructions: 10000000").count == 3)
   }
 }

@@ -28,7 +28,7 @@ private struct PlayedCoordinator {
     ).write(to: folder + "/w1.access")
   }
 
-  /// Says of every blob that there is none: a job whose model cannot be had is over at once.
+  /// Reports every blob as missing, so that a job fails immediately for lack of its model.
   func refuseBlobs() async throws {
     while let event = await bulk.events.next() {
       guard case .message(let incoming) = event,
@@ -47,7 +47,7 @@ private struct PlayedCoordinator {
   func reports(
     welcomedWith onHello: [CoordinatorMessage] = []
   ) async throws -> (reports: [JobReport], from: ConnectionID)? {
-    // What an earlier process has said, and nobody has read, is not this one's.
+    // Unread messages from an earlier process do not belong to this one.
     var present: ConnectionID?
     while let event = await control.events.next() {
       guard case .message(let incoming) = event else { continue }
@@ -109,7 +109,7 @@ struct SpoolProcessTests {
     kill(first.pid, SIGKILL)
     #expect(await first.end().status == -SIGKILL)
 
-    // Told nothing about any job, it knows them from its disk.
+    // No job is assigned to it; it loads the results from its disk.
     let second = try worker()
     let again = try #require(try await played.reports())
     #expect(again.reports == done.reports)
@@ -117,7 +117,7 @@ struct SpoolProcessTests {
     // It is acknowledged in the order of messages: once drained, the spool is empty.
     try played.say(.drain(isRunOver: true), to: again.from)
     #expect(await second.end().status == 0)
-    #expect(await second.said().contains { $0.contains("2 results of before") })
+    #expect(await second.said().contains { $0.contains("2 spooled results") })
 
     let third = try worker()
     let fresh = try #require(
@@ -125,7 +125,7 @@ struct SpoolProcessTests {
     #expect(fresh.reports.map(\.jobAttempt) == [JobAttempt(JobID(9), attempt: 1)])
     kill(third.pid, SIGKILL)
     _ = await third.end()
-    #expect(await !third.said().contains { $0.contains("results of before") })
+    #expect(await !third.said().contains { $0.contains("spooled results") })
     await played.close()
     try await refusing
   }
@@ -133,7 +133,7 @@ struct SpoolProcessTests {
 
 @Suite("A worker that a library or a supervisor aborts", .timeLimit(.minutes(5)))
 struct AbortedProcessTests {
-  @Test("ends then and there, so that another one can be started in its place")
+  @Test("exits immediately, so that a replacement can be started")
   func aborted() async throws {
     let played = try PlayedCoordinator(
       folder: NSTemporaryDirectory() + "played-\(UUID().uuidString)")

@@ -5,7 +5,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("The page of a run's status")
+@Suite("A run's status page")
 struct StatusPageTests {
   private func report(workers: Int, dropped: Int = 0) throws -> StatusReport {
     let worker = """
@@ -27,20 +27,20 @@ struct StatusPageTests {
     return try JSONDecoder().decode(StatusReport.self, from: Data(text.utf8))
   }
 
-  @Test("says how far the phase is, what it waits for, who works, and what happened last")
+  @Test("shows the phase's progress, what it waits for, the workers, and recent events")
   func page() throws {
     let lines = statusPage(try report(workers: 2), rows: .max)
     #expect(lines[0].hasPrefix("run demo: assessing 1 · 75 jobs done, 25 to go"))
     let bar = String(repeating: "█", count: 30) + String(repeating: "░", count: 10)
     #expect(lines[1] == bar + "  75 %")
-    #expect(lines.contains("waits for   20 jobs wait, 5 are with workers"))
-    #expect(lines.contains { $0.hasSuffix("3 taken back, 2 tried twice; all in this phase") })
+    #expect(lines.contains("status      20 jobs wait, 5 are with workers"))
+    #expect(lines.contains { $0.hasSuffix("3 reassigned, 2 speculated (this phase)") })
     #expect(lines.contains { $0.contains("w2") && $0.contains("1m01s") })
-    #expect(lines.contains("tokens      judge: 900 in, 28 out, of 7 requests; cost 0.12"))
+    #expect(lines.contains("tokens      judge: 900 in, 28 out, 7 requests; cost 0.12"))
     #expect(lines.last?.hasSuffix("w3 left") == true)
     #expect(!lines.contains { $0.contains("dropped") })
     let liars = statusPage(try report(workers: 2, dropped: 17), rows: .max)
-    #expect(liars.contains { $0.hasSuffix("dropped  doing") })
+    #expect(liars.contains { $0.hasSuffix("dropped  activity") })
     #expect(liars.contains { $0.hasSuffix(" 17  holds 3 jobs") })
   }
 
@@ -51,7 +51,7 @@ struct StatusPageTests {
     #expect(lines.contains { $0.hasSuffix("more workers") })
   }
 
-  @Test("takes the place of the one before, line by line")
+  @Test("replaces the previous one, line by line")
   func frame() {
     let terminal = Terminal(movesCursor: true, showsColor: false, columns: 30, rows: 10)
     var frame = LiveFrame()

@@ -16,17 +16,17 @@ struct TimeEstimateTests {
 
   @Test("lies between the growth from one trial to the next and the mean of the larger one")
   func range() {
-    // 10 s whatever there is to do, and 1 s for each question.
+    // 10 s of fixed overhead, and 1 s per instruction.
     let estimate = TimeEstimate(
       trials: [trial(10, 20), trial(30, 40)], dialogues: 1_000, questions: 1_000,
       method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
     #expect(estimate.pretraining.from == 1_010)
     #expect(abs(estimate.pretraining.to - 40_000 / 30) < 1e-6)
-    // After the last round 500 questions are judged.
+    // After the last iteration, 500 instructions are judged.
     #expect(estimate.firstIteration.from == 3 * 1_010 + 510 && estimate.all.from == 4 * 1_010 + 510)
   }
 
-  @Test("is what was measured when the trial had all there is")
+  @Test("equals the measured time when the trial used all the data")
   func whole() {
     let estimate = TimeEstimate(
       trials: [trial(8, 5)], dialogues: 8, questions: 8,
@@ -35,7 +35,7 @@ struct TimeEstimateTests {
     #expect(estimate.all == TimeEstimate.Range(from: 25, to: 25))
   }
 
-  @Test("of later rounds depends on how many new questions come")
+  @Test("of later iterations depends on the number of new instructions")
   func rounds() {
     let estimate = TimeEstimate(
       trials: [trial(8, 8)], dialogues: 8, questions: 8,
@@ -44,7 +44,7 @@ struct TimeEstimateTests {
     #expect(estimate.all == TimeEstimate.Range(from: 40 + 2 * 8, to: 40 + (24 + 16) + (24 + 24)))
   }
 
-  @Test("of later rounds counts the questions that are learnt again")
+  @Test("of later iterations counts the instructions that are trained on again")
   func trainedAgain() {
     func all(_ trainOn: TrainingScope) -> TimeEstimate.Range {
       TimeEstimate(
@@ -52,11 +52,11 @@ struct TimeEstimateTests {
         method: Method(iterations: 3, minNewInstructions: 0), trainOn: trainOn
       ).all
     }
-    // At least the pool in both rounds; at most what has been added in the first one, too.
+    // At least the pool in both iterations; at most that plus the additions of the first one.
     #expect(all(.all).from == all(.new).from + 2 * 8 && all(.all).to == all(.new).to + 8 + 16)
   }
 
-  @Test("counts the new questions that each round asks for at least")
+  @Test("counts the minimum number of new instructions per iteration")
   func minNewInstructions() {
     func all(_ new: Int?) -> TimeEstimate.Range {
       TimeEstimate(

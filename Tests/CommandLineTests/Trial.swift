@@ -23,14 +23,14 @@ struct Trial: Sendable {
     try ComdProcess(words, in: folder, log: log, reaction: reaction)
   }
 
-  /// The coordinator and `workers` workers, the coordinator saying everything.
+  /// The coordinator and `workers` workers, with full coordinator logs.
   func wholeRun(workers: Int, reaction: Reaction? = nil) throws -> ComdProcess {
     try start(
       "run", "--config", cluster.config, "--dir", run, "--workers", "\(workers)", log: "trace",
       reaction: reaction)
   }
 
-  /// The coordinator alone, saying everything; its workers are started by `worker`.
+  /// The coordinator alone, with full logs; its workers are started by `worker`.
   func coordinator(_ reaction: Reaction? = nil) throws -> ComdProcess {
     try start(
       "coordinator", "--config", cluster.config, "--dir", run, log: "trace", reaction: reaction)
@@ -54,28 +54,28 @@ struct Trial: Sendable {
     return folder + "/keys"
   }
 
-  /// The run's past, gone through again.
+  /// The result of replaying the run's journal.
   func replayed() async throws -> ReplayedPast {
-    let (status, output) = try await start("simulate", "--replay", run, "--json").end()
+    let (status, output) = try await start("replay", run, "--json").end()
     #expect(status == 0)
     let decoder = JSONDecoder()
     decoder.keyDecodingStrategy = .convertFromSnakeCase
     return try decoder.decode(ReplayedPast.self, from: Data(output.utf8))
   }
 
-  /// The same settings in a folder of their own, by one worker that nothing happens to.
+  /// The same settings in a folder of their own, run by one undisturbed worker.
   func undisturbed() async throws -> Student {
     let alone = folder + "/undisturbed"
     let process = try start("run", "--config", cluster.config, "--dir", alone, "--workers", "1")
     #expect(await process.end().status == 0)
-    // A student that has learned nothing would be the same in every run.
+    // An untrained student would be the same in every run.
     let learned = try TinyCluster.tensorsThatDiffer(folder + "/student", alone + "/student")
     #expect(learned.contains { $0.hasPrefix("language_model.") })
     return try Student(of: alone)
   }
 }
 
-/// What is read of `comd simulate --replay --json`.
+/// The fields that are read from `comd replay --json`.
 struct ReplayedPast: Decodable {
   struct Happening: Decodable {
     var what: String

@@ -10,7 +10,7 @@ private let top = URL(filePath: #filePath).deletingLastPathComponent()
 
 @Suite("A run on the embedded world, with the models that are shipped", .timeLimit(.minutes(5)))
 struct WorldRunTests {
-  @Test("judges, tells difficult from easy, asks anew, and learns from what it asked")
+  @Test("judges, separates difficult from easy, augments, and trains on the new instructions")
   func twoIterations() async throws {
     let folder = NSTemporaryDirectory() + "world-run-\(UUID().uuidString)"
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
@@ -38,9 +38,9 @@ struct WorldRunTests {
     let asked = try #require(first.augmentation)
     #expect(asked.asked == judged.judged, "as many as at first")
     #expect(asked.accepted > 0)
-    #expect(first.pools == .init(fineTuning: 24, cache: 24 + asked.accepted))
-    // The tuning pool is replaced, the cache pool keeps everything, and all of it is learnt.
-    #expect(second.pools?.fineTuning == asked.accepted)
+    #expect(first.pools == .init(tuning: 24, cache: 24 + asked.accepted))
+    // The tuning pool is replaced; the cache pool keeps everything, and all of it is trained on.
+    #expect(second.pools?.tuning == asked.accepted)
     #expect(second.fineTuning?.instructions == 24 + asked.accepted)
     #expect(second.assessment?.instructions == 24 + asked.accepted)
     #expect(second.pools?.cache == 24 + asked.accepted)
@@ -68,7 +68,7 @@ struct WorldRunTests {
   private func lookAtPage(of run: String, _ report: RunReport) throws {
     let page = try String(contentsOfFile: run + "/report.html", encoding: .utf8)
     #expect(page.utf8.count < 5_000_000)
-    for words in ["was tuned on its teacher", "Twenty questions", "comd run --config", "seed: 1"] {
+    for words in ["fine-tuned on the teacher", "Random sample", "comd run --config", "seed: 1"] {
       #expect(page.contains(words), "\(words)")
     }
     #expect(page.contains("data:image/png;base64,"))

@@ -6,32 +6,32 @@ let example = """
   coordinator:
     { control: "tcp://0.0.0.0:7700", bulk: "tcp://0.0.0.0:7701", dashboard: "127.0.0.1:7780" }
   models:
-    teacher: { path: models/llava-13b, conversation: vicuna_v1, precision: bf16 }
-    student: { path: models/vicuna-7b-clip, conversation: vicuna_v1, precision: bf16 }
+    teacher: { path: models/llava-13b, chat_template: vicuna_v1, precision: bf16 }
+    student: { path: models/vicuna-7b-clip, chat_template: vicuna_v1, precision: bf16 }
   data:
     instructions: data/llava_instruct_80k.json
     images: data/coco/train2017
     captions: data/blip_captions.json
-  method: { iterations: 4, threshold: 0.33, rouge_l_max: 0.7, temperature: 0.5,
+  method: { iterations: 4, threshold: 0.33, max_rouge_l: 0.7, temperature: 0.5,
             judge_attempts: 3, seed: 1 }
-  pretrain: { batch: 16, learning_rate: 2e-3, warmup_ratio: 0.03, epochs: 1 }
-  tune:     { batch: 16, learning_rate: 2e-5, warmup_ratio: 0.03, epochs: 1,
-              virtual_ranks: 16, checkpoint_every: 50 }
+  pretrain: { batch_size: 16, learning_rate: 2e-3, warmup_ratio: 0.03, num_train_epochs: 1 }
+  finetune: { batch_size: 16, learning_rate: 2e-5, warmup_ratio: 0.03, num_train_epochs: 1,
+              virtual_ranks: 16, save_steps: 50 }
   evaluate: [ { name: scienceqa, path: data/scienceqa } ]
   """
 
-/// The least that a file must say, in lines 1 to 6; what a test adds begins at line 7.
+/// A minimal config file, in lines 1 to 6; a test's additions begin at line 7.
 let least = """
   models:
     teacher: { path: t }
     student: { path: s }
   data:
     instructions: i.json
-    images: pictures
+    images: images
 
   """
 
-/// What is wrong with a text, or nothing.
+/// The problems in a config text, if any.
 func problems(_ text: String, inputs: ClusterSettings.Inputs = .unchecked) -> [SettingsProblem] {
   do throws(SettingsError) {
     _ = try ClusterSettings.parse(text, file: "/there/cluster.yaml", inputs: inputs)
@@ -41,5 +41,5 @@ func problems(_ text: String, inputs: ClusterSettings.Inputs = .unchecked) -> [S
   }
 }
 
-/// What is wrong with what is added to the least file.
+/// The problems in the minimal file with `text` appended.
 func problems(adding text: String) -> [SettingsProblem] { problems(least + text) }

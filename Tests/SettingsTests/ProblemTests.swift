@@ -12,9 +12,10 @@ struct ProblemTests {
     #expect(found.map(\.line) == [10])
     #expect(found.map(\.key) == ["method.threshhold"])
     let known = [
-      "iterations", "threshold", "new_questions", "rouge_l_max", "temperature", "judge_attempts",
-      "seed", "turns_max", "instruction_characters_max", "preset", "scores", "taught", "samples",
-      "pictures",
+      "iterations", "threshold", "min_new_instructions", "max_rouge_l", "temperature",
+      "judge_attempts",
+      "seed", "max_turns", "max_instruction_chars", "preset", "scores", "train_on", "samples",
+      "images",
     ]
     #expect(found.first?.kind == .unknownKey(nearest: "threshold", allowed: known))
     #expect(
@@ -23,7 +24,7 @@ struct ProblemTests {
     )
   }
 
-  @Test("an unknown key like no other lists what is allowed, without a guess")
+  @Test("an unknown key with no similar one lists the allowed keys, without a suggestion")
   func noGuess() {
     let found = problems(adding: "zzzzzzzz: 1\n")
     guard case .unknownKey(nil, let allowed) = found.first?.kind else {
@@ -34,7 +35,7 @@ struct ProblemTests {
     #expect(found.first?.line == 7)
   }
 
-  @Test("a key that stands twice is an error at the line of the mapping's key")
+  @Test("a duplicate key is an error at the line of the mapping's key")
   func duplicate() {
     let found = problems(adding: "run: a\ntiming: {}\nrun: b\n")
     #expect(found.map(\.kind) == [.duplicateKey])
@@ -42,7 +43,7 @@ struct ProblemTests {
     #expect(found.map(\.line) == [7])
   }
 
-  @Test("text that is not YAML has the parser's words and line")
+  @Test("invalid YAML is reported with the parser's message and line")
   func syntax() {
     let found = problems(adding: "method: { seed: 1\nrun: [\n")
     #expect(found.count == 1)
@@ -53,7 +54,7 @@ struct ProblemTests {
     #expect((found.first?.line ?? 0) >= 8)
   }
 
-  @Test("a file that is empty, or a list, is told what it should be")
+  @Test("a file that is empty or a list is reported as not being a mapping")
   func noMapping() {
     for text in ["", "# nothing\n", "- 1\n", "hello\n"] {
       #expect(problems(text).map(\.line) == [1])
@@ -64,7 +65,7 @@ struct ProblemTests {
     }
   }
 
-  @Test("what has no default and is absent is reported once, at its section")
+  @Test("a missing required key is reported once, at its section")
   func missing() {
     #expect(problems("run: a\n").map(\.key) == ["data", "models"])
     let found = problems(
@@ -76,7 +77,7 @@ struct ProblemTests {
   }
 
   @Test(
-    "a value of the wrong form names its line, what was given and what is allowed",
+    "an invalid value is reported with its line, the value and the allowed values",
     arguments: [
       ("run: a b", "run", "a b"),
       ("run: ''", "run", ""),
@@ -96,22 +97,22 @@ struct ProblemTests {
       ("method: { threshold: nan }", "method.threshold", "nan"),
       ("method: { threshold: 0x1 }", "method.threshold", "0x1"),
       ("method: { threshold: inf }", "method.threshold", "inf"),
-      ("method: { rouge_l_max: 0 }", "method.rouge_l_max", "0"),
-      ("method: { rouge_l_max: 1.01 }", "method.rouge_l_max", "1.01"),
+      ("method: { max_rouge_l: 0 }", "method.max_rouge_l", "0"),
+      ("method: { max_rouge_l: 1.01 }", "method.max_rouge_l", "1.01"),
       ("method: { temperature: -0.1 }", "method.temperature", "-0.1"),
       ("method: { judge_attempts: 0 }", "method.judge_attempts", "0"),
       ("method: { seed: -1 }", "method.seed", "-1"),
       ("method: { seed: 18446744073709551616 }", "method.seed", "18446744073709551616"),
-      ("tokens_max: { answer: 0 }", "tokens_max.answer", "0"),
-      ("tune: { batch: 0 }", "tune.batch", "0"),
-      ("tune: { learning_rate: 0 }", "tune.learning_rate", "0"),
+      ("max_new_tokens: { answer: 0 }", "max_new_tokens.answer", "0"),
+      ("finetune: { batch_size: 0 }", "finetune.batch_size", "0"),
+      ("finetune: { learning_rate: 0 }", "finetune.learning_rate", "0"),
       ("pretrain: { warmup_ratio: 3 }", "pretrain.warmup_ratio", "3"),
-      ("tune: { betas: 0.9 }", "tune.betas", "0.9"),
-      ("tune: { betas: [0.9] }", "tune.betas", "a list"),
-      ("tune: { betas: [0.9, 1] }", "tune.betas[1]", "1"),
-      ("tune: { trainable: language }", "tune.trainable", "language"),
-      ("tune: { virtual_ranks: 5000 }", "tune.virtual_ranks", "5000"),
-      ("tune: { trainable: '' }", "tune.trainable", ""),
+      ("finetune: { betas: 0.9 }", "finetune.betas", "0.9"),
+      ("finetune: { betas: [0.9] }", "finetune.betas", "a list"),
+      ("finetune: { betas: [0.9, 1] }", "finetune.betas[1]", "1"),
+      ("finetune: { trainable: language }", "finetune.trainable", "language"),
+      ("finetune: { virtual_ranks: 5000 }", "finetune.virtual_ranks", "5000"),
+      ("finetune: { trainable: '' }", "finetune.trainable", ""),
       ("noun_phrases: spacy", "noun_phrases", "spacy"),
       ("timing: { heartbeat: 1 }", "timing.heartbeat", "1"),
       ("timing: { heartbeat: 1x }", "timing.heartbeat", "1x"),
@@ -134,11 +135,11 @@ struct ProblemTests {
   }
 
   @Test(
-    "a password or a key is not taken from the settings themselves, as the run's files have them",
+    "a literal password or API key is rejected, because the run's files contain the settings",
     arguments: [
       (#"endpoint: "https://me:pw@host/v1""#, "models.teacher.endpoint"),
-      (#"endpoint: "https://host/v1", key: sk-123"#, "models.teacher.key"),
-      (#"endpoint: "https://host/v1", key: env:KEY"#, nil),
+      (#"endpoint: "https://host/v1", api_key: sk-123"#, "models.teacher.api_key"),
+      (#"endpoint: "https://host/v1", api_key: env:KEY"#, nil),
     ] as [(String, String?)])
   func secrets(members: String, key: String?) {
     let found = problems(
@@ -151,7 +152,7 @@ struct ProblemTests {
     #expect(found.map(\.key) == [key].compactMap(\.self))
   }
 
-  @Test("two values that do not go together are reported at the second")
+  @Test("two conflicting values are reported at the second")
   func conflicts() {
     let ports = problems(
       adding: """
@@ -173,7 +174,7 @@ struct ProblemTests {
     #expect(times.map(\.key) == ["timing.suspect_after", "timing.gone_after"])
   }
 
-  @Test("is a student in int8, for it is tuned; a teacher may be")
+  @Test("is a student in int8, because it is fine-tuned; a teacher may be in int8")
   func int8() {
     let found = problems(
       """
@@ -186,18 +187,20 @@ struct ProblemTests {
     #expect(found.first.map { "\($0)".contains("f32 or bf16") } == true)
   }
 
-  @Test("adapters are refused in stage 1, beside other parts, and for layers that no block has")
+  @Test("LoRA is rejected in pretraining, with other trainable parts, and for unknown modules")
   func adapters() {
-    let pretraining = problems(adding: "pretrain:\n  lora: { rank: 4 }\n")
+    let pretraining = problems(adding: "pretrain:\n  lora: { r: 4 }\n")
     #expect(pretraining.map(\.key) == ["pretrain.lora"] && pretraining.map(\.line) == [8])
-    #expect(pretraining.first?.description.contains("put lora under tune") == true)
+    #expect(pretraining.first?.description.contains("put lora under finetune") == true)
     for trained in ["all", "projector"] {
-      let both = problems(adding: "tune:\n  lora: {}\n  trainable: \(trained)\n")
-      #expect(both.map(\.key) == ["tune.trainable"] && both.map(\.line) == [9])
+      let both = problems(adding: "finetune:\n  lora: {}\n  trainable: \(trained)\n")
+      #expect(both.map(\.key) == ["finetune.trainable"] && both.map(\.line) == [9])
     }
-    #expect(problems(adding: "tune: { lora: {}, trainable: projector-and-language }").isEmpty)
-    let unknown = problems(adding: "tune:\n  lora:\n    targets: [q_proj, gate_prj, zzz]\n")
-    #expect(unknown.map(\.key) == ["tune.lora.targets[1]", "tune.lora.targets[2]"])
+    #expect(problems(adding: "finetune: { lora: {}, trainable: projector-and-language }").isEmpty)
+    let unknown = problems(
+      adding: "finetune:\n  lora:\n    target_modules: [q_proj, gate_prj, zzz]\n")
+    #expect(
+      unknown.map(\.key) == ["finetune.lora.target_modules[1]", "finetune.lora.target_modules[2]"])
     let allowed = AdaptedLayer.allCases.map(\.rawValue)
     #expect(
       unknown.map(\.kind) == [
@@ -206,34 +209,36 @@ struct ProblemTests {
       ])
     #expect(unknown.first?.description.contains("did you mean 'gate_proj'?") == true)
     for (lora, key) in [
-      ("{ rank: 0 }", "rank"), ("{ alpha: 0 }", "alpha"), ("{ targets: [] }", "targets"),
-      ("{ targets: q_proj }", "targets"), ("{ ranks: 1 }", "ranks"),
+      ("{ r: 0 }", "r"), ("{ lora_alpha: 0 }", "lora_alpha"),
+      ("{ target_modules: [] }", "target_modules"),
+      ("{ target_modules: q_proj }", "target_modules"), ("{ ranks: 1 }", "ranks"),
     ] {
-      #expect(problems(adding: "tune: { lora: \(lora) }").map(\.key) == ["tune.lora.\(key)"])
+      #expect(
+        problems(adding: "finetune: { lora: \(lora) }").map(\.key) == ["finetune.lora.\(key)"])
     }
   }
 
-  @Test("is never alone: all of them are told at once, by line")
+  @Test("is reported together with all others, sorted by line")
   func all() {
     let found = problems(
       """
       rum: a
       models:
         teacher: { paht: t }
-        student: { path: s, precision: f16, conversation: vicuna }
+        student: { path: s, precision: f16, chat_template: vicuna }
       data: 3
-      tune: { bach: 2, epochs: none }
+      finetune: { bach_size: 2, num_train_epochs: none }
       """)
     #expect(found.map(\.line) == [1, 3, 3, 4, 4, 5, 6, 6])
     #expect(
       found.map(\.key) == [
         "rum", "models.teacher.paht", "models.teacher.path",
-        "models.student.chatTemplate", "models.student.precision", "data", "tune.bach",
-        "tune.epochs",
+        "models.student.chat_template", "models.student.precision", "data", "finetune.bach_size",
+        "finetune.num_train_epochs",
       ])
   }
 
-  @Test("an input that is not there is reported only when inputs must exist")
+  @Test("a missing input is reported only when inputs must exist")
   func inputs() {
     let found = problems(least, inputs: .mustExist)
     #expect(found.map(\.line) == [2, 3, 5, 6])
@@ -241,7 +246,7 @@ struct ProblemTests {
     #expect(problems(least).isEmpty)
   }
 
-  @Test("a settings file that is not there, or is no text, is named")
+  @Test("a settings file that is missing or is not text is reported by name")
   func noFile() throws {
     #expect(throws: SettingsError.self) { try ClusterSettings.load(file: "/not/there.yaml") }
     let folder = try TemporaryFolder()

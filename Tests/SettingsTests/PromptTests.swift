@@ -18,19 +18,19 @@ struct PromptTests {
     return try settings.loadPrompts()
   }
 
-  @Test("replaces the texts for which it has a file, and leaves the others")
+  @Test("overrides the prompts for which it has a file, and keeps the others")
   func replaces() throws {
     let prompts = try load(["system.txt": "Be brief.\n", "README.md": "words"])
     #expect(prompts.system == "Be brief.")
     #expect(prompts.judge == (try PromptSet().judge))
   }
 
-  @Test("with an empty system.txt gives models no system text")
+  @Test("with an empty system.txt gives models no system prompt")
   func emptyFile() throws {
     #expect(try load(["system.txt": ""]).system == "")
   }
 
-  @Test("with a file that is no prompt's names the nearest one")
+  @Test("with an unknown file name suggests the nearest one")
   func unknownFile() {
     let error = #expect(throws: SettingsError.self) { try load(["judeg.txt": "x"]) }
     #expect(error?.problems.map(\.file) == [folder.path("judeg.txt")])
@@ -40,7 +40,7 @@ struct PromptTests {
     }
   }
 
-  @Test("with a judge that is not told the answers is refused")
+  @Test("with a judge prompt that lacks the answers is rejected")
   func incomplete() {
     let error = #expect(throws: SettingsError.self) { try load(["judge.txt": "Judge {question}"]) }
     #expect(error?.problems.map(\.kind) == [.prompt(.missing(.firstAnswer, .judge))])

@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Foundation
@@ -7,7 +8,7 @@ import Testing
 
 @Suite("A settings file")
 struct ReadingTests {
-  @Test("as in the manual is read whole")
+  @Test("from the manual is read completely")
   func manual() throws {
     let settings = try ClusterSettings.parse(example, file: "/there/cluster.yaml")
     #expect(settings.run == "demo")
@@ -24,7 +25,7 @@ struct ReadingTests {
     #expect(settings.evaluate.map(\.path) == ["/there/data/scienceqa"])
   }
 
-  @Test("that says the least has the paper's defaults")
+  @Test("that is minimal has the paper's defaults")
   func defaults() throws {
     let settings = try ClusterSettings.parse(least, file: "/there/cluster.yaml")
     #expect(settings.method.iterations == 4)
@@ -45,25 +46,25 @@ struct ReadingTests {
     #expect(settings.models.student.chatTemplate == .vicunaV1Stop)
   }
 
-  @Test("gives every key its value")
+  @Test("can set every key")
   func everyKey() throws {
     let settings = try ClusterSettings.parse(
       least + """
           captions: /abs/c.json
-          instructions_limit: 64
-          captions_limit: 256
-          questions_each: 7
+          max_instructions: 64
+          max_captions: 256
+          instructions_per_image: 7
         run: r-1
         coordinator: { control: "tcp://[::1]:0", bulk: "tcp://h:2", dashboard: none }
-        method: { iterations: 0, threshold: 1, rouge_l_max: 1, temperature: 0,
-                  judge_attempts: 1, seed: 18446744073709551615, turns_max: 3,
-                  instruction_characters_max: 99, taught: new, samples: dialogues,
-                  pictures: same }
-        tokens_max: { answer: 1, judge: 2, instruction: 3 }
-        tune: { batch: 2, learning_rate: 1.5e-3, warmup_ratio: 0, epochs: 3,
-                weight_decay: 0.1, betas: [0.8, 0.98], epsilon: 1e-6, clip_norm: 0, trainable: all,
-                virtual_ranks: 4, checkpoint_every: 7, gradient_checkpointing: true,
-                optimizer_replicas: 1, gradient_dtype: bf16 }
+        method: { iterations: 0, threshold: 1, max_rouge_l: 1, temperature: 0,
+                  judge_attempts: 1, seed: 18446744073709551615, max_turns: 3,
+                  max_instruction_chars: 99, train_on: new, samples: multi-turn,
+                  images: same }
+        max_new_tokens: { answer: 1, judge: 2, instruction: 3 }
+        finetune: { batch_size: 2, learning_rate: 1.5e-3, warmup_ratio: 0, num_train_epochs: 3,
+                    weight_decay: 0.1, betas: [0.8, 0.98], adam_epsilon: 1e-6, max_grad_norm: 0,
+                    trainable: all, virtual_ranks: 4, save_steps: 7, gradient_checkpointing: true,
+                    optimizer_replicas: 1, gradient_dtype: bf16 }
         noun_phrases: { spacy: "python3 np.py" }
         prompts: ../words
         timing: { heartbeat: 250ms, suspect_after: 500ms, gone_after: 1.5s,
@@ -85,7 +86,7 @@ struct ReadingTests {
           iterations: 0, threshold: 1, rougeLMax: 1, temperature: 0, judgeAttempts: 1, seed: .max,
           turnsMax: 3, instructionCharactersMax: 99))
     #expect(settings.trainOn == .new)
-    #expect(settings.samples == .dialogues)
+    #expect(settings.samples == .multiTurn)
     #expect(settings.images == .same)
     #expect(settings.finetune.seed == .max)
     #expect(settings.maxTokens.answer == 1)
@@ -111,7 +112,7 @@ struct ReadingTests {
     #expect(settings.evaluate.map(\.temperature) == [0.1, 0.25])
   }
 
-  @Test("has one word for all that the paper does otherwise")
+  @Test("has a preset for all differences from the paper")
   func preset() throws {
     func method(_ keys: String) throws -> ClusterSettings {
       try ClusterSettings.parse(
@@ -122,9 +123,9 @@ struct ReadingTests {
         """, file: "/there/cluster.yaml")
     }
     let paper = try method("preset: paper")
-    #expect((paper.trainOn, paper.samples, paper.images) == (.new, .dialogues, .same))
+    #expect((paper.trainOn, paper.samples, paper.images) == (.new, .multiTurn, .same))
     #expect(paper.method.minNewInstructions == 0)
-    let mixed = try method("pictures: fresh, new_questions: 7, preset: paper")
+    let mixed = try method("images: fresh, min_new_instructions: 7, preset: paper")
     #expect((mixed.trainOn, mixed.images, mixed.method.minNewInstructions) == (.new, .fresh, 7))
     #expect(try method("preset: standard") == method(""))
   }
@@ -141,8 +142,8 @@ struct ReadingTests {
     data.captions = "/there/data/captions.json"
     #expect(settings == ClusterSettings(run: "trial", models: models, data: data))
 
-    // Every key that is known at all stands in the text, set or shown.
-    for section in ["", "coordinator", "method", "tokens_max", "tune", "timing"] {
+    // Every known key appears in the text, set or commented out.
+    for section in ["", "coordinator", "method", "max_new_tokens", "finetune", "timing"] {
       let invalidMessage = section.isEmpty ? "qqqqqq: 1\n" : "\(section): { qqqqqq: 1 }\n"
       guard case .unknownKey(_, let allowed) = problems(adding: invalidMessage).first?.kind else {
         Issue.record("an unknown key in '\(section)' is not reported")
@@ -151,32 +152,34 @@ struct ReadingTests {
       for key in allowed { #expect(text.contains("\(key):"), "\(section).\(key)") }
     }
     for key in [
-      "lora", "rank", "alpha", "targets", "instructions_limit", "captions_limit", "name", "path",
-      "limit", "spacy", "bad_records", "encoding", "picture_roots",
+      "lora", "r", "lora_alpha", "target_modules", "max_instructions", "max_captions", "name",
+      "path",
+      "limit", "spacy", "max_invalid_fraction", "encoding", "image_roots",
     ] {
       #expect(text.contains("\(key):"), "\(key)")
     }
   }
 
-  @Test("names adapters by rank, alpha and targets, each of which has a default")
+  @Test("configures LoRA with r, lora_alpha and target_modules, each with a default")
   func adapters() throws {
     func read(_ lora: String) throws -> LoRAConfig? {
-      try ClusterSettings.parse(least + "tune: { lora: \(lora) }\n", file: "/c.yaml").finetune.adapters
+      try ClusterSettings.parse(least + "finetune: { lora: \(lora) }\n", file: "/c.yaml").finetune
+        .adapters
     }
     #expect(try ClusterSettings.parse(least, file: "/c.yaml").finetune.adapters == nil)
     #expect(try read("{}") == LoRAConfig(rank: 16, alpha: 32))
     #expect(try read("{}")?.targets == Set(AdaptedLayer.allCases))
     #expect(
-      try read("{ rank: 4, alpha: 0.5, targets: [down_proj, q_proj] }")
+      try read("{ r: 4, lora_alpha: 0.5, target_modules: [down_proj, q_proj] }")
         == LoRAConfig(rank: 4, alpha: 0.5, targets: [.query, .down]))
-    // What the template shows can be set by taking its marks away.
+    // The template's example works once it is uncommented.
     let text = ClusterSettings.template().replacing("  # lora:", with: "  lora:")
-      .replacing("  #         targets:", with: "          targets:")
+      .replacing("  #         target_modules:", with: "          target_modules:")
     let settings = try ClusterSettings.parse(text, file: "/c.yaml")
     #expect(settings.finetune.adapters == LoRAConfig() && settings.pretrain.adapters == nil)
   }
 
-  @Test("is read from its folder, wherever the process stands")
+  @Test("has paths relative to its folder, not to the working directory")
   func relativePaths() throws {
     let folder = try TemporaryFolder()
     let settings = try ClusterSettings.load(file: folder.write("cluster.yaml", least))

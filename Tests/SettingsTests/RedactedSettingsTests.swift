@@ -4,7 +4,7 @@ import Settings
 import TestSupport
 import Testing
 
-@Suite("Settings that are given to others")
+@Suite("Redacted settings")
 struct RedactedSettingsTests {
   private func read(_ text: String) throws -> ClusterSettings {
     try ClusterSettings.parse(text, file: "/there/cluster.yaml")
@@ -13,17 +13,18 @@ struct RedactedSettingsTests {
   private static let all = """
     run: all
     models:
-      teacher: { endpoint: "http://gpu:8000/v1", model: "a: \\"b\\"", key: env:KEY, requests_max: 7,
-                 options: { top_k: 3, deep: { flag: true } }, price: { input: 1.5, output: 2 } }
-      student: { path: "s #1", conversation: chatml, precision: bf16 }
+      teacher: { endpoint: "http://gpu:8000/v1", model: "a: \\"b\\"", api_key: env:KEY,
+                 max_concurrency: 7, extra_body: { top_k: 3, deep: { flag: true } },
+                 price: { input: 1.5, output: 2 } }
+      student: { path: "s #1", chat_template: chatml, precision: bf16 }
       judge: { path: j }
-    data: { instructions: i.json, images: p, conversations: c.json, instructions_limit: 5,
-            captions_limit: 6, questions_each: 4, bad_records: 0.5, encoding: latin-1,
-            picture_roots: [/a, "/b, c"] }
+    data: { instructions: i.json, images: p, conversations: c.json, max_instructions: 5,
+            max_captions: 6, instructions_per_image: 4, max_invalid_fraction: 0.5,
+            encoding: latin-1, image_roots: [/a, "/b, c"] }
     method: { iterations: 2, threshold: 0.25, scores: preference, seed: 18446744073709551615 }
-    tokens_max: { answer: 1, judge: 2, instruction: 3 }
+    max_new_tokens: { answer: 1, judge: 2, instruction: 3 }
     pretrain: { optimizer: lion, trainable: all }
-    tune: { learning_rate: 1e-7, lora: { rank: 4, alpha: 8, targets: [q_proj] } }
+    finetune: { learning_rate: 1e-7, lora: { r: 4, lora_alpha: 8, target_modules: [q_proj] } }
     prompts: prompts
     budget: 2.5
     verify: 5 %
@@ -32,7 +33,7 @@ struct RedactedSettingsTests {
     """
 
   @Test(
-    "are the same for a run as those that were read",
+    "are equivalent to the original settings",
     arguments: [all, example, least, "real-small.yaml", "real-text.yaml", "shapes/cluster.yaml"])
   func same(text: String) throws {
     var settings =
@@ -44,15 +45,17 @@ struct RedactedSettingsTests {
     #expect(try read(settings.redacted) == settings)
   }
 
-  @Test("have nothing that may be a key, and name what is left out")
+  @Test("contain no possible secret, and list what is omitted")
   func secrets() throws {
     let shared = try read(
       """
       # SECRET
       run: x # SECRET
       models:
-        teacher: { endpoint: "https://h/SECRET-0123456789/v1?k=SECRET", model: m, key: env:KEY,
-                   options: { user: SECRET, n: [SECRET], top_p: 0.5, deep: { api_key: SECRET } } }
+        teacher: { endpoint: "https://h/SECRET-0123456789/v1?k=SECRET", model: m,
+                   api_key: env:KEY,
+                   extra_body: { user: SECRET, n: [SECRET], top_p: 0.5,
+                                 deep: { api_key: SECRET } } }
         student: { path: s }
       data: { instructions: i, images: p }
       noun_phrases: { spacy: "SECRET" }
@@ -65,11 +68,11 @@ struct RedactedSettingsTests {
     let first = shared.prefix { $0 != "\n" }
     for name in [
       "engine.serve", "engine.train", "noun_phrases.spacy", "models.teacher.endpoint",
-      "models.teacher.options",
+      "models.teacher.extra_body",
     ] {
       #expect(first.contains(name), "\(name)")
     }
-    // It can be run once more, without these.
+    // The redacted settings still parse, without these entries.
     let again = try read(shared)
     #expect(again.endpoints[.teacher]?.url == "https://h/KEY/v1")
     #expect(again.endpoints[.teacher]?.options == #"{"deep":{},"top_p":0.5}"#)

@@ -2,7 +2,7 @@ import Foundation
 import Settings
 import Testing
 
-@Suite("A command with names in braces")
+@Suite("A command with placeholders")
 struct ShellCommandTests {
   /// Characters that have a meaning for a shell, between quotes or not.
   private let path = #"/a  b/$(echo x)`echo y`'"\*;{}.gguf"#
@@ -24,7 +24,7 @@ struct ShellCommandTests {
   }
 
   @Test(
-    "gives a value to the program as it is, wherever people put quotes",
+    "passes a value to the program verbatim, however it is quoted",
     arguments: [
       ("{model}", ["@"]), (#""{model}""#, ["@"]), ("'{model}'", ["@"]),
       ("--x={model}/y", ["--x=@/y"]),
@@ -38,7 +38,7 @@ struct ShellCommandTests {
   }
 
   @Test(
-    "is refused when it is read if a path would be read as code",
+    "is rejected at parse time if a path would be interpreted as code",
     arguments: [
       "sh -c 'exec serve {model} --port {port}'", #"sh -c "serve {model}; echo {port}""#,
       #"serve "$(realpath {model})" {port}"#, "serve {port} # it's {model}",
@@ -52,7 +52,7 @@ struct ShellCommandTests {
   }
 }
 
-@Suite("The environment of a process that is started")
+@Suite("The environment of a child process")
 struct ChildEnvironmentTests {
   private let own = [
     "PATH": "/bin", "LC_ALL": "C", "COMD_LOG": "info", "CUDA_VISIBLE_DEVICES": "1", "MINE": "x",
@@ -60,12 +60,12 @@ struct ChildEnvironmentTests {
     "PGPASSWORD": "pw", "WANDB_API_KEY": "w", "COMD_TOKEN": "t",
   ]
 
-  @Test("has for this program what that reads")
+  @Test("has, for comd itself, only the variables that it reads")
   func program() {
     #expect(childEnvironment(from: own).keys.sorted() == ["COMD_LOG", "LC_ALL", "PATH"])
   }
 
-  @Test("has for a command of the user all but keys, except those that it names")
+  @Test("has, for a user's command, everything but the secrets that it does not name")
   func command() {
     let found = childEnvironment(
       running: ["serve {model}", "WANDB_API_KEY=$WANDB_API_KEY train"], keys: ["GATEWAY"], from: own

@@ -5,7 +5,7 @@ import Settings
 import TestSupport
 import Testing
 
-@Suite("An example that is shipped")
+@Suite("A shipped example")
 struct ShippedExamplesTests {
   @Test(
     "has settings and prompts that can be read",
@@ -15,7 +15,7 @@ struct ShippedExamplesTests {
     let settings = try ClusterSettings.load(file: file.path, inputs: .unchecked)
     let prompts = try settings.loadPrompts()
     let isWorld = settings.run == "shapes"
-    // One has the prompts that are built in, and one no images.
+    // One uses the built-in prompts, and one has no images.
     let hasOwnPrompts = settings.run != "real-small"
     #expect((prompts != (try PromptSet(replacing: [:]))) == hasOwnPrompts)
     #expect((settings.data.captions != nil) == (settings.run != "real-text"))
@@ -36,7 +36,7 @@ struct ShippedExamplesTests {
     #expect(settings.isExternal(.student) == (settings.engine?.train != nil))
   }
 
-  @Test("at the top is what `comd init` writes")
+  @Test("in the repository's root is what `comd init` writes")
   func template() throws {
     let file = repository.appending(path: "cluster.yaml")
     let wanted = ClusterSettings.template()
@@ -45,7 +45,7 @@ struct ShippedExamplesTests {
       "write it anew: comd init --dir NEW, then its cluster.yaml")
   }
 
-  @Test("is among those that are read here")
+  @Test("is covered by these tests")
   func all() throws {
     let examples = repository.appending(path: "Examples").path
     let names = try FileManager.default.subpathsOfDirectory(atPath: examples)

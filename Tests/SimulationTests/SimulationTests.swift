@@ -6,7 +6,7 @@ import Testing
 
 @Suite("A simulated history")
 struct SimulationTests {
-  @Test("keeps every promise under all faults, in a hundred seeds that reach all there is to test")
+  @Test("keeps every invariant under all faults, in 100 seeds that cover every kind of event")
   func allFaults() {
     var reached = SimulationCounts()
     for seed: UInt64 in 1...100 {
@@ -21,7 +21,7 @@ struct SimulationTests {
   }
 
   @Test(
-    "keeps every promise beside a worker that has a valid key and lies, with other faults or none",
+    "keeps every invariant with a lying worker that has a valid key, with or without other faults",
     arguments: [.hostile, [.all, .hostile]] as [FaultSet])
   func hostileWorker(faults: FaultSet) {
     var forged = 0
@@ -33,7 +33,7 @@ struct SimulationTests {
     #expect(forged > 1000)
   }
 
-  @Test("keeps every promise under each fault alone", arguments: FaultSet.named.map(\.name))
+  @Test("keeps every invariant under each fault alone", arguments: FaultSet.named.map(\.name))
   func singleFaults(name: String) throws {
     let faults = try #require(FaultSet(names: name))
     for seed: UInt64 in 1001...1005 {
@@ -44,7 +44,7 @@ struct SimulationTests {
 
   /// One worker is very slow, and the other crashes with the same jobs until they have no attempts.
   @Test(
-    "sets no question aside for one that crashes the same worker again and again",
+    "quarantines no instruction just because the same worker crashes repeatedly",
     arguments: [1_204_997, 1_206_006, 1_210_130] as [UInt64])
   func crashesBesideSlowWorker(seed: UInt64) {
     #expect(simulate(seed: seed, faults: .all).violations == [])
@@ -56,7 +56,7 @@ struct SimulationTests {
     #expect(simulate(seed: 1_217_430, faults: .all).violations == [])
   }
 
-  @Test("drops a gradient that a very slow worker finishes in the next training")
+  @Test("drops a gradient that a very slow worker finishes in the next training run")
   func lateGradient() {
     #expect(simulate(seed: 1_216_205, faults: .all).violations == [])
   }
@@ -70,11 +70,11 @@ struct SimulationTests {
     #expect(outcome.violations.isEmpty, "\(report(outcome))")
   }
 
-  /// The number is that of today's decisions: a change of `Domain`, `Distillation` or
-  /// `CoordinatorCore` that is meant to decide otherwise changes it, and so do a new
-  /// `protocolVersion`, other names of a message's fields and other words for a failure. Otherwise
-  /// something depends on more than the seed: on the order of a `Set`, say.
-  @Test("is the same every time it is run, in this process and in any other")
+  /// The number is the fingerprint of the current decisions. It changes with any intended change to
+  /// the decisions of `Domain`, `Distillation` or `CoordinatorCore`, with `protocolVersion`, with
+  /// the names of message fields, and with the wording of failures. Any other change means that
+  /// something is nondeterministic, such as the order of a `Set`.
+  @Test("is deterministic, within a process and across processes")
   func replay() {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
@@ -95,15 +95,15 @@ struct SimulationTests {
 
 @Suite("A training step of three workers")
 struct KilledStepTests {
-  /// In seeds 3 and 5 stage 1 has several steps.
+  /// With seeds 3 and 5, projector pretraining has several steps.
   @Test(
-    "goes on from memory, to the same bits, wherever in it one of them is killed",
+    "continues from memory with bit-identical results, whenever one of them is killed",
     arguments: [(3, .f32), (5, .f32), (3, .bf16)] as [(UInt64, FloatFormat)], 0..<3)
   func everyBoundary(training: (seed: UInt64, gradientFormat: FloatFormat), worker: Int) {
     killEverywhere(seed: training.seed, training.gradientFormat, worker)
   }
 
-  @Test("and so where members add up for others", arguments: FloatFormat.allCases, 0..<3)
+  @Test("does so too when members sum for others", arguments: FloatFormat.allCases, 0..<3)
   func relayed(gradientFormat: FloatFormat, worker: Int) {
     let ranks = rankOwners(virtualRanks: 8, paces: [1, 1, 1])
     let plan = ReductionPlan(rankOwners: ranks, shardOwners: [0, 1, 2], members: 3)
@@ -112,11 +112,11 @@ struct KilledStepTests {
   }
 
   /// The others have no rank then, but keep shards.
-  @Test("and so where one of them computes almost everything", arguments: 0..<3, 0..<3)
+  @Test("does so too when one of them computes almost everything", arguments: 0..<3, 0..<3)
   func uneven(quick: Int, worker: Int) {
     for gradientFormat in FloatFormat.allCases {
       let slowness = (0..<3).map { $0 == quick ? 1.0 : 12.0 }
-      // There is less to be said than where all compute.
+      // There are fewer messages than when all workers compute.
       killEverywhere(seed: 5, gradientFormat, worker, slowness: slowness, least: 38)
     }
   }
@@ -133,7 +133,7 @@ struct KilledStepTests {
       #expect(outcome.violations.isEmpty, "boundary \(boundary): \(report(outcome))")
       #expect(outcome.counts.stepsBack == 0, "boundary \(boundary)")
       #expect(outcome.counts.membersFailed == 0, "boundary \(boundary)")
-      // Whatever a step waits for comes, or its loss is noticed.
+      // Every message that a step waits for arrives, or its loss is detected.
       #expect(outcome.counts.stepTimeouts == 0, "boundary \(boundary)")
       fenced += outcome.counts.stepsAborted
     }
@@ -144,7 +144,7 @@ struct KilledStepTests {
   }
 }
 
-/// What a planted mistake is found by, and within how many seeds.
+/// The invariant that detects a planted bug, and the seeds to try.
 struct Hunt: CustomTestStringConvertible, Sendable {
   var bug: PlantedBug
   var kind: Violation.Kind
@@ -162,7 +162,7 @@ struct Hunt: CustomTestStringConvertible, Sendable {
 
 @Suite("A planted bug")
 struct PlantedBugTests {
-  @Test("is found by the promise that it breaks", arguments: hunts)
+  @Test("is found by the invariant that it violates", arguments: hunts)
   func found(hunt: Hunt) throws {
     let finding = hunt.seeds.lazy
       .map { simulate(seed: $0, faults: hunt.faults, bug: hunt.bug) }
@@ -172,8 +172,8 @@ struct PlantedBugTests {
     print("\(hunt.testDescription): seed \(outcome.seed)")
   }
 
-  /// What it takes: one kill of the coordinator, at the wrong moment.
-  @Test("is shown with the few faults that it takes, out of all that there were")
+  /// One kill of the coordinator at the wrong moment is enough.
+  @Test("is shrunk to the few faults that trigger it")
   func shrunk() throws {
     let seed = try #require(
       (1...200 as ClosedRange<UInt64>).first { seed in
@@ -190,23 +190,23 @@ struct PlantedBugTests {
     #expect(shrink(seed: seed, faults: .all) == nil)
   }
 
-  @Test("of every kind is hunted, and every promise is broken by one")
+  @Test("of every kind is hunted, and every invariant is violated by one")
   func complete() {
     #expect(Set(hunts.map(\.bug)) == Set(PlantedBug.allCases))
     #expect(Set(hunts.map(\.kind)) == Set(Violation.Kind.allCases))
   }
 }
 
-/// Where a range begins later than at 1, the first seeds take their time and do not show the bug.
+/// Where a range starts after 1, the earlier seeds are slow and do not trigger the bug.
 private let hunts: [Hunt] = [
   Hunt(.sendBeforeSync, by: .stateAheadOfCommit),
-  // Others are broken more often, and end the history: the seeds leave those out.
+  // Other invariants are violated more often and end the history, so these seeds avoid them.
   Hunt(.sendBeforeSync, by: .acknowledgedLost, seeds: 81...90),
   Hunt(.ignoreAttempts, by: .acknowledgedLost, seeds: 175...400),
   Hunt(.acceptTwins, by: .acceptedTwice, seeds: 45...200),
   Hunt(.coarseAddress, by: .lossDiffers),
   Hunt(.forgetLeases, by: .twoLiveLeases),
-  Hunt(.forgetAttempt, by: .attemptReused),
+  Hunt(.forgetStepAttempt, by: .stepAttemptReused),
   Hunt(.forgetAttempts, by: .attemptReused),
   Hunt(.forgetIterations, by: .poolsDifferAfterRestart, seeds: 50...200),
   Hunt(.repeatWords, by: .tooSimilar),

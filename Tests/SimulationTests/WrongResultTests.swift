@@ -3,9 +3,9 @@ import Testing
 
 @testable import Simulation
 
-@Suite("A worker that computes wrongly")
+@Suite("A faulty worker")
 struct WrongResultTests {
-  @Test("is named where every result is confirmed, and the run has the student that it has without")
+  @Test("is identified when every result is verified, and does not change the student")
   func allConfirmed() {
     var named = 0
     let seeds: ClosedRange<UInt64> = 1...100
@@ -35,7 +35,7 @@ struct WrongResultTests {
     #expect((1_000...5_000).contains(mean))
   }
 
-  @Test("costs, where none is there, the share that is confirmed")
+  @Test("costs only the verified fraction of results when there is none")
   func cost() {
     var done: [Int] = []
     for share in [0, 0.01] {

@@ -13,7 +13,7 @@ struct BenchAllReduce: AsyncParsableCommand {
     abstract: "All-reduce: sum an f32 vector over worker processes.",
     discussion: """
       Each process has a vector and receives the sum of all, computed and sent in the same way as \
-      the gradients of a training. All processes start a run together, and it takes as long as the \
+      training gradients. All processes start a run together, and it takes as long as the \
       slowest; every sum is checked.
 
       To measure a network, start the members by hand on its machines, each with --join and its \
@@ -30,7 +30,7 @@ struct BenchAllReduce: AsyncParsableCommand {
   var bytes = Bytes(20 << 20)
   @Option(help: "Worker processes.")
   var workers = 2
-  @Flag(help: "Without encryption.")
+  @Flag(help: "Disable encryption.")
   var plain = false
   @Option(help: "The number format that is sent: f32 or bf16.")
   var gradientDtype = FloatFormat.f32
@@ -46,7 +46,7 @@ struct BenchAllReduce: AsyncParsableCommand {
     try require("--workers", workers, in: 1...64)
     try require("--bytes", bytes.count, in: 4...(8 << 30))
     if (join == nil) != (member == nil) {
-      throw ValidationError("--join and --member go together.")
+      throw ValidationError("--join and --member must be given together.")
     }
     if let member { try require("--member", member, in: 0...(workers - 1)) }
     if listen != nil, join != nil { throw ValidationError("Give either --listen or --join.") }
@@ -168,7 +168,7 @@ private struct SumCoordinator {
       if case .checked(let isExact) = word { isExact } else { nil }
     }
     if exact.contains(false) {
-      throw CommandError.failed("round \(round): the sum of a member is wrong")
+      throw CommandError.failed("round \(round): a member computed a wrong sum")
     }
     return seconds.max() ?? 0
   }

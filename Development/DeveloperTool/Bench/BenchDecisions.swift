@@ -9,7 +9,7 @@ struct BenchDecisions: ParsableCommand {
     abstract: "CPU time per job and memory per instruction of the coordinator's decisions.",
     discussion: """
       Runs the coordinator's real state machine with simulated workers, each of which does two \
-      jobs a second, without sockets and disk. An instruction takes four jobs: two answers, and \
+      jobs per second, without sockets or disk. An instruction takes four jobs: two answers, and \
       two judgements of them. Memory is the peak, less what the process used before.
 
       Example:
@@ -63,7 +63,7 @@ struct BenchDecisions: ParsableCommand {
     if facts.json { return try printJSON(row) }
     printFact(
       "decisions: \(workers) workers, \(instructions) instructions: "
-        + "\(short(row.microsecondsPerJob)) µs a job, \(bytes) bytes an instruction, "
+        + "\(short(row.microsecondsPerJob)) µs per job, \(bytes) bytes per instruction, "
         + "\(short(row.beginSeconds)) s to the first jobs")
   }
 }

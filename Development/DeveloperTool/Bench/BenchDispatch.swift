@@ -8,11 +8,11 @@ import Transport
 struct BenchDispatch: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dispatch",
-    abstract: "How many jobs a second the coordinator can hand out and store durably.",
+    abstract: "The coordinator's throughput: jobs dispatched and durably stored per second.",
     discussion: """
       Runs a coordinator with its real sockets, keys and store, and worker processes that answer \
       every job at once. Measures from the creation of the first job to the commit of the last \
-      result. With --rate, the workers answer that many jobs a second in total, and the time from \
+      result. With --rate, workers answer that many jobs per second in total, and the time from \
       a worker's report to the job that replaces it is measured: the 99th percentile, in \
       milliseconds.
 
@@ -21,15 +21,15 @@ struct BenchDispatch: AsyncParsableCommand {
         comd-dev bench dispatch --jobs 20000 --workers 8 --rate 1000
       """)
 
-  @Option(help: "Jobs to hand out.")
+  @Option(help: "Jobs to dispatch.")
   var jobs = 20_000
   @Option(help: "Worker processes.")
   var workers = 8
-  @Option(help: "Jobs that all workers together answer a second (default: as many as possible).")
+  @Option(help: "Jobs completed per second by all workers together (default: as many as possible).")
   var rate: Int?
   @Flag(help: "Do not record the journal of decisions that a run records.")
   var withoutJournal = false
-  @Option(help: "How often a second the run's status is asked for meanwhile; a page does it once.")
+  @Option(help: "Status requests per second during the measurement; a dashboard makes one.")
   var statuses = 0
   @Option(help: .hidden)
   var memberAccess: String?

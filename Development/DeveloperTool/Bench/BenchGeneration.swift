@@ -7,16 +7,16 @@ import Transformer
 struct BenchPrefill: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "prefill",
-    abstract: "Reading a prompt, in tokens a second.",
+    abstract: "Prefill throughput, in tokens per second.",
     discussion: """
       Example:
         comd-dev bench prefill --model smollm2.gguf --length 512
       """)
 
   @OptionGroup var model: ModelOptions
-  @Option(help: "Tokens of the prompt.")
+  @Option(help: "Prompt length in tokens.")
   var length = 512
-  @Option(help: "A picture before them; the rate still counts these tokens only.")
+  @Option(help: "An image before the prompt; the rate still counts only the text tokens.")
   var image: String?
   @OptionGroup var options: BenchOptions
 
@@ -46,9 +46,9 @@ struct BenchPrefill: ParsableCommand {
 struct BenchDecode: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "decode",
-    abstract: "Answering requests in one batch, in generated tokens a second.",
+    abstract: "Batched decode throughput, in generated tokens per second.",
     discussion: """
-      The time includes reading the prompts; the rate without it is shown, too.
+      The time includes prefill; the rate without it is shown, too.
 
       Example:
         comd-dev bench decode --model smollm2.gguf --requests 32 --prompt 128 --generate 48
@@ -57,7 +57,7 @@ struct BenchDecode: ParsableCommand {
   @OptionGroup var model: ModelOptions
   @Option(help: "Requests in the batch.")
   var requests = 32
-  @Option(help: "Tokens of each prompt.")
+  @Option(help: "Length of each prompt in tokens.")
   var prompt = 128
   @Option(help: "Tokens to generate for each request.")
   var generate = 48

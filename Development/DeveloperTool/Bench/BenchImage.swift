@@ -6,7 +6,7 @@ import Foundation
 struct BenchImage: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "image",
-    abstract: "JPEG and PNG files to CLIP's pixel values on one thread, in pictures a second.",
+    abstract: "Preprocess JPEG and PNG files for CLIP on one thread, in images per second.",
     discussion: """
       Files are read beforehand. Decoding, resizing, cropping and normalising are measured.
 
@@ -14,11 +14,11 @@ struct BenchImage: ParsableCommand {
         comd-dev bench image --images flickr8k/images --count 200 --side 336
       """)
 
-  @Option(help: "A folder of pictures.")
+  @Option(help: "A folder of images.")
   var images: String
-  @Option(help: "Maximum number of pictures, in the order of their names.")
+  @Option(help: "Maximum number of images, in name order.")
   var count = 200
-  @Option(help: "Edge of the square that is cropped from the middle, in pixels.")
+  @Option(help: "Side length of the center crop, in pixels.")
   var side = 336
   @OptionGroup var options: BenchOptions
 
@@ -32,7 +32,7 @@ struct BenchImage: ParsableCommand {
     let names = try FileManager.default.contentsOfDirectory(atPath: images)
       .filter { [".jpg", ".jpeg", ".png"].contains(where: $0.lowercased().hasSuffix) }
       .sorted().prefix(count)
-    guard !names.isEmpty else { throw CommandError.usage("--images: \(images) holds no pictures") }
+    guard !names.isEmpty else { throw CommandError.usage("--images: \(images) contains no images") }
     let files = try names.map { ($0, try bytes(of: images + "/" + $0)) }
     let processor = ImageProcessor(
       resize: .shortestEdge(side), crop: ImageProcessor.Size(height: side, width: side))

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CommandLineTool
 import ArgumentParser
 import Distillation
@@ -9,11 +10,11 @@ import Transformer
 struct BenchJudge: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "judge",
-    abstract: "Judgements in both orders end to end, in judgements a second.",
+    abstract: "Judgements in both orders end to end, in judgements per second.",
     discussion: """
       Each instruction is judged twice, with its two answers in either order, using the default \
-      prompts. All instructions are about one picture. The two judgements have picture and \
-      question in common; with --no-caches, each computes everything itself.
+      prompts. All instructions are about one image. The two judgements share the image and \
+      the instruction; with --no-caches, each computes everything itself.
 
       Example:
         comd-dev bench judge --model llava/ --image cat.jpg --instructions 64
@@ -21,7 +22,7 @@ struct BenchJudge: ParsableCommand {
       """)
 
   @OptionGroup var model: ModelOptions
-  @Option(help: "A picture, JPEG or PNG (default: none).")
+  @Option(help: "An image, JPEG or PNG (default: none).")
   var image: String?
   @Option(help: "Instructions, each judged twice.")
   var instructions = 64
@@ -29,9 +30,9 @@ struct BenchJudge: ParsableCommand {
   var words = 40
   @Option(help: "Tokens that the judge generates.")
   var generate = 8
-  @Option(help: "Judgements that are computed together.")
+  @Option(help: "Judgements per batch.")
   var batch = 32
-  @Flag(help: "Do not cache the features of pictures and the prefixes of prompts.")
+  @Flag(help: "Do not cache image features and prompt prefixes.")
   var noCaches = false
   @OptionGroup var options: BenchOptions
 
@@ -58,8 +59,8 @@ struct BenchJudge: ParsableCommand {
       cost = generator.cost
     }
     log(
-      "comd: \(cost.tokensCached) of \(cost.tokensRead) tokens of prompts were cached, "
-        + "and \(cost.imagesCached) of \(cost.images) pictures")
+      "comd: \(cost.tokensCached) of \(cost.tokensRead) prompt tokens were cached, "
+        + "and \(cost.imagesCached) of \(cost.images) images")
   }
 
   private func requests(_ loaded: Model) throws -> [GenerationInput] {

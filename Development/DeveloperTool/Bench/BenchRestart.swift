@@ -36,7 +36,7 @@ struct BenchRestart: AsyncParsableCommand {
 
   func run() async throws {
     if let memberAccess, let assigned {
-      // A worker without an assignment came too late: the trial had ended with another's.
+      // A worker without an assignment was too late: another worker's assignment ended the trial.
       guard let at = try await BenchWorker(AccessFile(reading: memberAccess)).firstAssignment()
       else { return }
       try Data("\(at.timeIntervalSince1970)".utf8).write(

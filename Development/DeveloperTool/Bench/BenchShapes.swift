@@ -33,5 +33,5 @@ func benchTokens(_ count: Int, vocabulary: Int, seed: Int) -> [Int32] {
 
 /// The image, if there is one. It has no key, so that its features are computed each time.
 func benchImages(_ file: String?, _ model: Model) throws -> [ModelImage] {
-  try file.map { [ModelImage(load: try image($0, for: model).image.load)] } ?? []
+  try file.map { [ModelImage(load: try modelImage($0, for: model).image.load)] } ?? []
 }

@@ -8,7 +8,7 @@ import Transformer
 struct BenchTrain: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "train",
-    abstract: "Forward and backward pass of a model with random weights, in tokens a second.",
+    abstract: "Forward and backward pass of a model with random weights, in tokens per second.",
     discussion: """
       Example:
         comd-dev bench train --shape smollm2-135m --batch 2 --length 512
@@ -16,17 +16,17 @@ struct BenchTrain: ParsableCommand {
 
   @Option(help: "The shape of the model.")
   var shape = BenchShape.smolLM2
-  @Option(help: "A model in place of the shape; its tower is frozen.")
+  @Option(help: "A model to use instead of the shape; its vision tower is frozen.")
   var model: String?
-  @Option(help: "A picture before each sequence; the rate still counts the sequence's tokens only.")
+  @Option(help: "An image before each sequence; the rate still counts the sequence's tokens only.")
   var image: String?
-  @Option(help: "Train adapters of this rank for --model.")
+  @Option(help: "Train LoRA adapters of this rank for --model.")
   var lora: Int?
   @Option(help: "Sequences in a step.")
   var batch = 2
   @Option(help: "Tokens in a sequence.")
   var length = 512
-  @Flag(help: "Keep only the input of each layer, and compute the rest again in the backward pass.")
+  @Flag(help: "Store only each layer's input, and recompute activations in the backward pass.")
   var gradientCheckpointing = false
   @OptionGroup var options: BenchOptions
 
@@ -57,7 +57,7 @@ struct BenchTrain: ParsableCommand {
           .map { TrainingSegment(.token($0), trained: true) })
     }
     let tokens = Double(batch * length)
-    // The usual count: two for each parameter forward and four backward, without attention.
+    // The usual count: two FLOPs per parameter forward and four backward, without attention.
     let operations = image == nil && lora == nil ? 6 * Double(gradient.count) * tokens : 0
     try measure("train", unit: "tok/s", amount: tokens, operations: operations, options) {
       _ = try trainer.gradient(of: samples, into: gradient)

@@ -7,9 +7,9 @@ import Transformer
 struct BenchVision: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "vision",
-    abstract: "Pictures through tower, projector and language model, in pictures a second.",
+    abstract: "Images through vision tower, projector and language model, in images per second.",
     discussion: """
-      Each picture is a prompt of its own. With --tower, the weights are random and the language \
+      Each image is a separate prompt. With --tower, the weights are random and the language \
       model is tiny, so that the time is that of the tower.
 
       Example:
@@ -21,17 +21,17 @@ struct BenchVision: ParsableCommand {
   var model: String?
   @Option(help: "A vision tower's folder; only its config.json is read.")
   var tower: String?
-  @Option(help: "Edge of a picture in pixels, with --tower (default: the tower's own size).")
+  @Option(help: "Image side length in pixels, with --tower (default: the tower's own size).")
   var side: Int?
-  @Option(help: "Pictures in a run.")
+  @Option(help: "Images per run.")
   var batch = 8
   @OptionGroup var options: BenchOptions
 
   func validate() throws {
     guard (model == nil) != (tower == nil) else {
-      throw ValidationError("Either --model or --tower is wanted.")
+      throw ValidationError("Give either --model or --tower.")
     }
-    if side != nil && tower == nil { throw ValidationError("--side goes with --tower.") }
+    if side != nil && tower == nil { throw ValidationError("--side requires --tower.") }
     try require("--batch", batch, in: 1...1_024)
     if let model { try requireFile("--model", model) }
     if let tower { try requireFile("--tower", tower) }
@@ -45,7 +45,7 @@ struct BenchVision: ParsableCommand {
       try tower.map { try lone(tower: $0, side: side).with(matmul: matmulFormat) }
       ?? Model.load(model ?? "", for: .generation(options.computing.precision, on: compute))
     guard let vlm = loaded.vlm else {
-      throw CommandError.usage("--model: \(model ?? "") cannot see")
+      throw CommandError.usage("--model: \(model ?? "") has no vision tower")
     }
     let edge = Int(Double(vlm.imageTokenCount).squareRoot()) * vlm.tower.patchSize
     let requests = (0..<batch).map { index in
@@ -70,7 +70,7 @@ struct BenchVision: ParsableCommand {
 /// A tower with this folder's sizes and random weights, with a language model of one narrow layer.
 private func lone(tower folder: String, side: Int?) throws -> Model {
   guard case .vision(let vision) = try ModelConfig(folder: folder) else {
-    throw CommandError.usage("--tower: \(folder) is no vision tower")
+    throw CommandError.usage("--tower: \(folder) is not a vision tower")
   }
   let patches = (side ?? vision.imageSize) / vision.patchSize
   guard patches > 0 else {

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CommandLineTool
 import ArgumentParser
 import Datasets
@@ -43,9 +44,9 @@ struct ParityGradients: ParsableCommand {
   var tokens: NumberList?
   @Option(help: "For each token, 1 if it counts for the loss, else 0.")
   var mask: NumberList?
-  @Option(help: "A picture, JPEG or PNG.")
+  @Option(help: "An image, JPEG or PNG.")
   var image: String?
-  @Option(help: "The conversation template (default: the model's own).")
+  @Option(help: "The chat template (default: the model's own).")
   var conversation: String?
   @Option(help: "Which parts get a gradient.")
   var train = Trained.all
@@ -77,7 +78,7 @@ struct ParityGradients: ParsableCommand {
     let found = try loaded.gradients(
       of: samples, trained: train.parts, on: try computing.compute())
     guard found.tokens > 0 else {
-      throw CommandError.usage("no token is to be learned: mask all 0")
+      throw CommandError.usage("no token counts toward the loss: the mask is all 0")
     }
     try writeTensors(
       [("loss", [], [Float(found.loss)])]
@@ -85,7 +86,8 @@ struct ParityGradients: ParsableCommand {
     if facts.json {
       try printJSON(
         Facts(
-          loss: found.loss, tokens: samples.map { $0.prefix.map { id(of: $0.segment, in: loaded) } },
+          loss: found.loss,
+          tokens: samples.map { $0.prefix.map { id(of: $0.segment, in: loaded) } },
           mask: samples.map { $0.prefix.map { $0.trained ? 1 : 0 } }))
     } else {
       printFact("loss \(found.loss)")

@@ -10,7 +10,7 @@ struct ParityLogits: ParsableCommand {
     commandName: "logits",
     abstract: "The logits of every position: tensor logits (T, vocabulary) in f32.",
     discussion: """
-      The config's image token marks the picture's position in --tokens, once or once per patch.
+      The config's image token marks the image's position in --tokens, once or once per patch.
 
       Example:
         comd-dev parity logits --model models/smollm2 --tokens 1,2,3 --out logits.safetensors
@@ -19,7 +19,7 @@ struct ParityLogits: ParsableCommand {
   @OptionGroup var model: ModelOptions
   @Option(help: "Token ids.")
   var tokens: NumberList
-  @Option(help: "A picture, JPEG or PNG.")
+  @Option(help: "An image, JPEG or PNG.")
   var image: String?
   @Option(help: "The file to write.")
   var out: String
@@ -34,7 +34,8 @@ struct ParityLogits: ParsableCommand {
   func run() throws {
     let (loaded, compute) = try computing.generating(model)
     let sample = try loaded.trainingInput(
-      tokens: tokens.numbers, images: try image.map { [try modelImage($0, for: loaded).image] } ?? [])
+      tokens: tokens.numbers,
+      images: try image.map { [try modelImage($0, for: loaded).image] } ?? [])
     let logits = try loaded.logits(of: sample, on: compute)
     let columns = loaded.text.vocabularySize
     let shape = [logits.count / columns, columns]

@@ -24,18 +24,18 @@ struct ParityPrecision: ParsableCommand {
   @OptionGroup var model: ModelOptions
   @Option(help: "The text, of at least two tokens.")
   var text: String
-  @Option(help: "A picture before the text.")
+  @Option(help: "An image before the text.")
   var image: String?
   @Option(help: "The precision to compare with f32: bf16 or int8.")
   var precision = Precision.int8
-  @Option(help: "Threads that compute.")
+  @Option(help: "Number of compute threads.")
   var threads = availableProcessors()
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
     try require("--threads", threads, in: 1...256)
     if let image { try requireFile("--image", image) }
-    if precision == .f32 { throw ValidationError("--precision: f32 is compared with f32") }
+    if precision == .f32 { throw ValidationError("--precision: use bf16 or int8, not f32") }
   }
 
   func run() throws {
@@ -47,7 +47,7 @@ struct ParityPrecision: ParsableCommand {
     }
     let tokens = tokenizer.encodeWithSpecialTokens(text)
     guard tokens.count > 1 else {
-      throw CommandError.usage("--text: \(tokens.count) tokens; two at least are needed")
+      throw CommandError.usage("--text: \(tokens.count) tokens; at least two are needed")
     }
     let loss = try PrecisionLoss(
       of: tokens, image: try image.map { try modelImage($0, for: exact).image }, exact: exact,
@@ -55,10 +55,10 @@ struct ParityPrecision: ParsableCommand {
     if facts.json { return try printJSON(loss) }
     printFact(
       """
-      \(precision.rawValue) beside f32 at \(loss.positions) places
-      divergence of the next token: mean \(nats(loss.divergenceMean)), most \
+      \(precision.rawValue) against f32 at \(loss.positions) positions
+      divergence of the next token: mean \(nats(loss.divergenceMean)), maximum \
       \(nats(loss.divergenceMax)) nats
-      the same likeliest token: \(String(format: "%.1f", 100 * loss.sameChoice)) %
+      top-1 agreement: \(String(format: "%.1f", 100 * loss.sameChoice)) %
       perplexity of the text: \(String(format: "%.3f", loss.perplexity)) in f32, \
       \(String(format: "%.3f", loss.perplexityThere)) in \(precision.rawValue)
       """)

@@ -7,7 +7,7 @@ import Transformer
 struct ParityTokens: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "tokens",
-    abstract: "The token ids of a text, including control tokens.",
+    abstract: "The token ids of a text, including special tokens.",
     discussion: """
       Example:
         comd-dev parity tokens --model models/smollm2 --text "Hello, world"
@@ -36,14 +36,14 @@ struct ParityImage: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "image",
     abstract:
-      "A picture as the model's tower reads it: pixel_values (3, H, W), or (tiles, 3, H, W).",
+      "An image preprocessed for the vision tower: pixel_values (3, H, W), or (tiles, 3, H, W).",
     discussion: """
       Example:
         comd-dev parity image --model models/llava-7b --image cat.jpg --out pixels.safetensors
       """)
 
   @OptionGroup var model: ModelOptions
-  @Option(help: "A picture, JPEG or PNG.")
+  @Option(help: "An image, JPEG or PNG.")
   var image: String
   @Option(help: "The file to write.")
   var out: String

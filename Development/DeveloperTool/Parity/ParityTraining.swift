@@ -11,19 +11,19 @@ import WorkerRuntime
 struct ParityTraining: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "training",
-    abstract: "What a training of a run computes, step by step, as JSON Lines.",
+    abstract: "The inputs and losses of each step of a training run, as JSON Lines.",
     discussion: """
       The first line is the recipe. Each other line is a step: its samples as token ids, with the \
       mask of the tokens that count for the loss, its learning rate, and the loss in the run, if \
       the run has reached the step. A step's loss is the mean over all tokens that count.
 
       Example:
-        comd-dev parity training --dir runs/tune --model models/smollm2 --iteration 0 > steps.jsonl
+        comd-dev parity training --dir runs/mine --model models/smollm2 --iteration 0 > steps.jsonl
       """)
 
   @Option(help: "The run's folder.")
   var dir: String
-  @Option(help: "0 for stage 1, otherwise the iteration whose tuning is listed.")
+  @Option(help: "0 for projector pretraining, otherwise the iteration whose fine-tuning is listed.")
   var iteration = 0
   @OptionGroup var model: ModelOptions
 
@@ -33,6 +33,12 @@ struct ParityTraining: ParsableCommand {
     var epsilon: Double
     var weightDecay: Double
     var maxGradNorm: Double
+
+    /// Renamed members are encoded under their names from 1.0.
+    private enum CodingKeys: String, CodingKey {
+      case steps, betas, epsilon, weightDecay
+      case maxGradNorm = "clipNorm"
+    }
   }
   private struct Step: Encodable {
     struct Sample: Encodable {

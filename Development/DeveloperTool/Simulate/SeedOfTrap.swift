@@ -12,8 +12,8 @@ func noteSeed(_ seed: UInt64) {
   pthread_setspecific(seedKey, UnsafeRawPointer(bitPattern: UInt(seed)))
 }
 
-/// An overflow or a failed precondition in a state machine ends the process, so its seed has to be
-/// told before.
+/// An overflow or a failed precondition in a state machine crashes the process, so the seed is
+/// printed first.
 func tellSeedOfTrap() {
   _ = seedKey
   for trap in [SIGILL, SIGTRAP] {

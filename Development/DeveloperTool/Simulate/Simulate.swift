@@ -9,8 +9,8 @@ struct Simulate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Test the cluster's decisions under simulated faults.",
     discussion: """
-      Every simulated history follows from its seed. If a history breaks one of the cluster's \
-      promises, the seed and the command that replays it are printed. Replaying a single seed \
+      Each simulated history is determined by its seed. If a history violates one of the cluster's \
+      invariants, the seed and the command that replays it are printed. Replaying a single seed \
       reduces its faults to those that cause the failure, and shows the last events.
 
       Example:
@@ -19,7 +19,7 @@ struct Simulate: AsyncParsableCommand {
 
   @Option(help: "Seeds to simulate: A..B, both included.")
   var seeds: SeedRange
-  @Option(help: "all, none, or a list with commas: \(faultNames).")
+  @Option(help: "all, none, or a comma-separated list: \(faultNames).")
   var faults = "all"
   @Option(help: "A bug to plant, to check that it is found: \(bugNames).")
   var planted: String?
@@ -33,7 +33,7 @@ struct Simulate: AsyncParsableCommand {
   func validate() throws {
     try require("--threads", threads, in: 1...256)
     if FaultSet(names: faults) == nil {
-      throw ValidationError("--faults takes all, none, or names out of: \(Self.faultNames).")
+      throw ValidationError("--faults takes all, none, or names from: \(Self.faultNames).")
     }
     if let planted, PlantedBug(rawValue: planted) == nil {
       throw ValidationError("--planted takes one of: \(Self.bugNames).")

@@ -1,3 +1,4 @@
+@testable import HTTPClient
 import Distillation
 import Domain
 import Foundation
@@ -5,8 +6,8 @@ import Foundation
 @testable import ChatServer
 @testable import Endpoints
 
-/// Any bytes are a question of the chat protocol, or a `ChatProblem`; and the same bytes as a server's
-/// reply to each kind of question.
+/// Any input parses as an OpenAI-compatible chat request or yields a `ChatProblem`. The same bytes
+/// are also parsed as a server's reply to each kind of request.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let data = Data(bytes: start, count: count)

@@ -1,6 +1,6 @@
 import Formats
 
-/// Any bytes are a GGUF file with everything that it announces, or a `FormatError`.
+/// Any input is a GGUF file with all the contents that it declares, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))

@@ -1,12 +1,12 @@
 @testable import HTTP
 
-/// Any bytes are requests, or a problem: the same ones in whatever pieces they arrive. What is kept of
-/// them never exceeds the limits.
+/// Any input parses as requests or yields an error, regardless of how it is split into chunks. The
+/// buffered data never exceeds the limits.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))
   let whole = requests(in: bytes, chunks: [max(1, count)])
-  precondition(whole == requests(in: bytes, chunks: [1, 7, 300]), "other requests in other pieces")
+  precondition(whole == requests(in: bytes, chunks: [1, 7, 300]), "chunking changed the requests")
   return 0
 }
 

@@ -1,6 +1,6 @@
 import Formats
 
-/// Any bytes are a JPEG or PNG that becomes pixel values, or a `FormatError`.
+/// Any input decodes as a JPEG or PNG into pixel values, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))
@@ -9,7 +9,7 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   var tiling = processor
   tiling.resolutions = [(8, 16), (24, 8), (16, 16)].map { .init(height: $0.0, width: $0.1) }
   do throws(FormatError) {
-    // Small images only: the limit is tested elsewhere, and time belongs to many inputs.
+    // Small images only: the limit is tested elsewhere, and time is better spent on more inputs.
     let image = try Image.decode(bytes, name: "input", limit: 1 << 16)
     let values = try processor.pixelValues(of: image, name: "input")
     precondition(values.values.count == 3 * 8 * 8, "pixel values of another size")

@@ -1,6 +1,6 @@
 import Journal
 
-/// Any bytes are records of a journal, or an error.
+/// Any input parses as journal records, or yields an error.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   var decoder = RecordDecoder()

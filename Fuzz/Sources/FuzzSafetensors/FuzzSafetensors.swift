@@ -1,6 +1,6 @@
 import Formats
 
-/// Any bytes are a safetensors file whose tensors can all be read, or a `FormatError`.
+/// Any input is a safetensors file whose tensors can all be read, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))

@@ -1,7 +1,7 @@
 import Formats
 
-/// Any bytes are a tokenizer that can encode, decode and save, or a `FormatError`; and the same
-/// bytes as model and preprocessor configuration.
+/// Any input is a tokenizer that can encode, decode and save, or yields a `FormatError`. The same
+/// bytes are also parsed as a model config and a preprocessor config.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))

@@ -1,7 +1,7 @@
 import WireFormat
 
-/// Any bytes are a message of some kind, or an error: for every decoder that a network or a disk can
-/// reach. What one of them takes, it takes again from its own encoding.
+/// Any input is a message or yields an error, for every decoder that reads from the network or the
+/// disk. An accepted message also decodes from its own encoding.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))

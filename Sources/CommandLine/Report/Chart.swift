@@ -4,11 +4,11 @@ import Foundation
 struct ChartLine {
   var name: String
   var points: [(x: Double, y: Double)]
-  /// How far a confidence interval reaches from each point; empty without intervals.
+  /// The half-width of each point's confidence interval; empty if there are no intervals.
   var margins: [Double] = []
 }
 
-/// Lines over iterations as inline SVG; colours come from the page's classes `s0`, `s1`, ….
+/// Lines over iterations as inline SVG; colors come from the page's classes `s0`, `s1`, ….
 ///
 /// - Parameters:
 ///   - top: the upper end of the y axis; nil for a round number above all values.
@@ -32,7 +32,7 @@ func lineChart(
       (x(point.x), frame.y(point.y, upper: upper))
     }
     let path = places.map { String(format: "%.1f,%.1f", $0.0, $0.1) }.joined(separator: " ")
-    // There are eight colours.
+    // There are eight colors.
     let dashes = index < 8 ? "" : " stroke-dasharray=\"6 4\""
     body += "<polyline class=\"line s\(index % 8)\"\(dashes) points=\"\(path)\"/>"
     for (place, point) in zip(places, line.points) {
@@ -122,9 +122,9 @@ private func roundedUp(_ value: Double) -> Double {
   return [1, 2, 2.5, 5, 10].map { $0 * power }.first { $0 >= value * (1 - 1e-9) } ?? 10 * power
 }
 
-/// Escapes a text for use between tags and in quoted attributes.
+/// Escapes a string for HTML content and quoted attributes.
 func escaped(_ text: String) -> String {
-  // A `Character` may begin with another sign and have a `<` in it.
+  // Iterate over scalars: a `Character` can contain a `<` after another scalar.
   var result = String.UnicodeScalarView()
   for scalar in text.unicodeScalars {
     switch scalar {

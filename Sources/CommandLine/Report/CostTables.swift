@@ -2,7 +2,7 @@ import Domain
 import Foundation
 import Store
 
-/// Where a run's time went: the work of each model in each kind of phase, over all iterations.
+/// A run's token and time breakdown by model and kind of phase, summed over all iterations.
 struct CostTables {
   private struct Phase {
     var name: String
@@ -14,7 +14,7 @@ struct CostTables {
 
   init(_ costs: [RunReport.PhaseCost]) {
     for cost in costs {
-      let name = String(cost.phase.prefix { $0 != " " })
+      let name = String(phaseTitle(cost.phase).prefix { $0 != " " })
       let place = phases.firstIndex { $0.name == name } ?? phases.count
       if place == phases.count { phases.append(Phase(name: name)) }
       phases[place].workerSeconds += cost.workerSeconds
@@ -22,7 +22,7 @@ struct CostTables {
     }
   }
 
-  /// What the models have read and written, and how much of it they found in caches.
+  /// Input tokens, output tokens and images, with their cache hit rates.
   var tokens: Table {
     func share(_ part: Int, of whole: Int) -> String { shareText(Double(part), of: Double(whole)) }
     let rows = rows { _, cost, _ in
@@ -31,10 +31,12 @@ struct CostTables {
         "\(cost.tokensWritten)", "\(cost.images)", share(cost.imagesCached, of: cost.images),
       ]
     }
-    return (["phase", "model", "tokens read", "cached", "written", "pictures", "cached"], rows)
+    return (
+      ["phase", "model", "input tokens", "cached", "output tokens", "images", "cached"], rows
+    )
   }
 
-  /// Seconds of all workers together. A phase's waiting stands in its last row.
+  /// Seconds summed over all workers. A phase's waiting time is in its last row.
   var seconds: Table {
     let rows = rows { phase, cost, isLast in
       let waiting = phase.models.values.reduce(phase.workerSeconds) { $0 - $1.seconds }
@@ -56,7 +58,7 @@ struct CostTables {
 
   private func rows(_ cells: (Phase, WorkCost, _ isLast: Bool) -> [String]) -> [[String]] {
     phases.flatMap { phase in
-      // The student answers before the judge reads.
+      // Sorted in execution order: the student before the judge.
       let models = phase.models.sorted { $0.key > $1.key }
       return models.map { role, cost in
         [phase.name, role] + cells(phase, cost, role == models.last?.key)

@@ -4,8 +4,8 @@ import Domain
 import Foundation
 import Store
 
-/// The examples of a report: where the student's answers changed most, the hardest questions of the
-/// last judged iteration, and some drawn from all of it. Empty if nothing was judged.
+/// The example sections of a report: the student answers that changed most, the hardest
+/// instructions of the last judged iteration, and a random sample of it. Empty without judgments.
 func exampleSections(_ run: RunExamples) throws -> String {
   let store = try run.store
   guard let iterations = try store.judgedIterations() else { return "" }
@@ -35,13 +35,13 @@ func exampleSections(_ run: RunExamples) throws -> String {
       return article(newest, answers: answers, run)
     }
   }
-  return try section("Answers that got much worse", changed(isWorse: true))
-    + section("Answers that got much better", changed(isWorse: false))
+  return try section("Largest regressions", changed(isWorse: true))
+    + section("Largest improvements", changed(isWorse: false))
     + section(
-      "The hardest questions of iteration \(last)",
+      "Hardest instructions in iteration \(last)",
       hardest.examples.map { article($0, answers: answers($0), run) })
     + section(
-      "Twenty questions of iteration \(last), drawn at random",
+      "Random sample of instructions from iteration \(last)",
       drawn.map { article($0, answers: answers($0), run) })
 }
 
@@ -49,19 +49,19 @@ private func section(_ title: String, _ articles: [String]) -> String {
   if articles.isEmpty { return "" }
   return """
     <h2>\(escaped(title))</h2>
-    <p>Scores are from \(scoreScale.lowerBound) to \(scoreScale.upperBound): \
-    with the teacher's answer read first / with the student's.</p>
+    <p>Judge scores range from \(scoreScale.lowerBound) to \(scoreScale.upperBound) and are shown \
+    for both orders: teacher's answer first / student's answer first.</p>
     \(articles.joined(separator: "\n"))
     """
 }
 
 private func article(_ example: JudgedExample, answers: [String], _ run: RunExamples) -> String {
   let images = example.images.compactMap { digest -> String? in
-    // An image may have been moved away since.
+    // The image file may have been moved since the run.
     guard let bytes = try? run.image(digest.hex, edge: 240) else { return nil }
     let type = bytes.starts(with: [0xff]) ? "jpeg" : "png"
     return """
-      <img alt="picture of question \(example.id)" \
+      <img alt="image for instruction \(example.id)" \
       src="data:image/\(type);base64,\(Data(bytes).base64EncodedString())">
       """
   }

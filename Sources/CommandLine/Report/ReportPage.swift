@@ -2,12 +2,12 @@ import Store
 import CoordinatorRuntime
 import Foundation
 
-/// A run's report as a single HTML file that needs no other files: what the run did and cost,
-/// curves, tables, examples with images, and how to run it again.
+/// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
+/// and instructions for reproducing the run.
 ///
 /// - Parameters:
 ///   - examples: `exampleSections` of the run.
-///   - manifest: nil if only the report is there.
+///   - manifest: nil if the run has no manifest.
 func reportPage(
   _ report: RunReport, examples: String = "", manifest: RunManifest? = nil
 ) -> String {
@@ -23,10 +23,10 @@ func reportPage(
   \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
   \(examples)
   \(htmlTable("Iterations", iterationTable(report)))
-  \(htmlTable("What the models read and wrote", CostTables(report.costs ?? []).tokens))
-  \(htmlTable("Where the time went", CostTables(report.costs ?? []).seconds))
+  \(htmlTable("Tokens and images", CostTables(report.costs ?? []).tokens))
+  \(htmlTable("Time breakdown", CostTables(report.costs ?? []).seconds))
   \(htmlTable("Workers", workerTable(report.workers ?? [])))
-  \(htmlTable("Models behind servers", tokenTable(report.tokens ?? [])))
+  \(htmlTable("Endpoint usage", tokenTable(report.tokens ?? [])))
   <h2>Versions</h2>
   \(facts(report, manifest))
   \(manifest?.settings.map(instructionsToRepeat) ?? "")
@@ -43,7 +43,7 @@ private let pageStart = """
   """
 private let titleEnd = ": report</title>"
 
-/// Whether a file is a page that `reportPage` made: it may be replaced.
+/// Whether `reportPage` generated this file, in which case it is safe to overwrite.
 func isReportPage(_ path: String) -> Bool {
   guard let file = FileHandle(forReadingAtPath: path),
     let start = try? file.read(upToCount: 4_096)
@@ -54,9 +54,9 @@ func isReportPage(_ path: String) -> Bool {
 
 private func instructionsToRepeat(_ settings: String) -> String {
   """
-  <h2>To run it again</h2>
-  <p>Save these settings as <code>cluster.yaml</code>. The paths are those of the machine on which
-  it ran.</p>
+  <h2>Reproduce this run</h2>
+  <p>Save these settings as <code>cluster.yaml</code>. Paths refer to the machine of the original
+  run.</p>
   <pre>comd run --config cluster.yaml --dir runs/again</pre>
   <details><summary>Settings</summary>
   <pre>\(escaped(settings))</pre></details>
@@ -68,14 +68,14 @@ private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
   if let version = report.version { facts.append(("version", version)) }
   if let kernelSet = report.kernelSet { facts.append(("kernels", kernelSet)) }
   if let digest = report.configSha256 { facts.append(("settings", digest)) }
-  if let stage = pretrainingText(report) { facts.append(("stage 1", stage)) }
+  if let stage = pretrainingText(report) { facts.append(("projector pretraining", stage)) }
   if let jobs = report.jobs { facts.append(("jobs", jobsText(jobs))) }
   if let manifest {
-    facts += [("teacher", manifest.teacher), ("student before tuning", manifest.student)]
+    facts += [("teacher", manifest.teacher), ("base student", manifest.student)]
   }
   if let student = report.student {
-    facts.append(("tuned student", student.path))
-    if let weights = student.weightsSha256 { facts.append(("its weights", weights)) }
+    facts.append(("fine-tuned student", student.path))
+    if let weights = student.weightsSha256 { facts.append(("weights SHA-256", weights)) }
   }
   let rows = facts.map { "<dt>\(escaped($0.0))</dt><dd>\(escaped($0.1))</dd>" }
   return "<dl>\(rows.joined())</dl>"
@@ -114,24 +114,25 @@ private func charts(_ report: RunReport) -> [String] {
   }
   return [
     lineChart(
-      "Right answers after each iteration, with 95 % intervals", [student] + teacher, top: 1,
+      "Accuracy by iteration, with 95 % confidence intervals", [student] + teacher, top: 1,
       tick: percentTick),
-    lineChart("Right answers by kind of question", categories, top: 1, tick: percentTick),
+    lineChart("Accuracy by category", categories, top: 1, tick: percentTick),
     lineChart(
-      "Loss of tuning",
+      "Fine-tuning loss",
       [
-        curve("first step") { $0.fineTuning?.lossFirst }, curve("last step") { $0.fineTuning?.lossLast },
+        curve("first step") { $0.fineTuning?.lossFirst },
+        curve("last step") { $0.fineTuning?.lossLast },
       ], tick: countTick),
     barChart(
-      "Questions by how the judge found them", labels: labels,
-      names: ["difficult", "easy", "no scores"],
+      "Instructions by difficulty", labels: labels,
+      names: ["difficult", "easy", "unparsed"],
       values: iterations.map { iteration in
         let found = iteration.assessment
         return [found?.difficult, found?.easy, found?.unparsed].map { Double($0 ?? 0) }
       }, tick: countTick),
     barChart(
-      "New questions that were written", labels: labels,
-      names: ["accepted", "too similar", "empty", "wrong form"],
+      "Generated instructions", labels: labels,
+      names: ["accepted", "too similar", "empty", "malformed"],
       values: iterations.map { iteration in
         let found = iteration.augmentation
         return [
@@ -139,17 +140,18 @@ private func charts(_ report: RunReport) -> [String] {
         ].map { Double($0 ?? 0) }
       }, tick: countTick),
     barChart(
-      "Questions", labels: labels, names: ["learned in this iteration", "all so far"],
-      values: iterations.map { [$0.pools?.fineTuning, $0.pools?.cache].map { Double($0 ?? 0) } },
+      "Pool sizes", labels: labels, names: ["tuning pool (this iteration)", "cache pool (total)"],
+      values: iterations.map { [$0.pools?.tuning, $0.pools?.cache].map { Double($0 ?? 0) } },
       tick: countTick),
   ].filter { !$0.isEmpty }
 }
 
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let rows = accuracyRows(evaluationRun)
-  let title = "Right answers by kind of question" + (evaluationRun.name.map { ", \($0)" } ?? "")
+  let title = "Accuracy by category" + (evaluationRun.name.map { ", \($0)" } ?? "")
   return htmlTable(title, (["kind"] + accuracyHeader(evaluationRun), rows))
-    + (rows.joined().contains { $0.hasSuffix("(?)") } ? "<p>(?): this may be chance.</p>" : "")
+    + (rows.joined().contains { $0.hasSuffix("(?)") }
+      ? "<p>(?): not statistically significant.</p>" : "")
 }
 
 private func htmlTable(_ title: String, _ table: Table) -> String {
@@ -164,8 +166,7 @@ private func htmlTable(_ title: String, _ table: Table) -> String {
     """
 }
 
-/// The colours of lines and bars are those of Okabe & Ito 2008, which colour-blind people can
-/// distinguish.
+/// Lines and bars use the colorblind-safe palette of Okabe & Ito 2008.
 private let styleSheet = """
   :root { --back: #fff; --text: #1b1f24; --faint: #6b7280; --rule: #d8dde3; }
   @media (prefers-color-scheme: dark) {

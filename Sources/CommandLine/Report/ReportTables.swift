@@ -11,7 +11,7 @@ func reportText(_ report: RunReport) -> String {
   func add(_ table: Table) {
     if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
   }
-  if let stage = pretrainingText(report) { parts.append("stage 1: " + stage) }
+  if let stage = pretrainingText(report) { parts.append("projector pretraining: " + stage) }
   add(iterationTable(report))
   if let truncated = truncatedText(report) { parts.append(truncated) }
   if let judge = judgeText(report) { parts.append(judge) }
@@ -26,9 +26,11 @@ func reportText(_ report: RunReport) -> String {
   }
   add(tokenTable(report.tokens ?? []))
   if let skipped = report.skipped, !skipped.isEmpty {
-    let lines = skipped.map { "  \($0.phase): \($0.count): \(reasonsText($0.reasons))" }
+    let lines = skipped.map {
+      "  \(phaseTitle($0.phase)): \($0.count): \(reasonsText($0.reasons))"
+    }
     parts.append(
-      "left out; report.json names the first ones\n" + lines.joined(separator: "\n"))
+      "skipped (report.json lists the first few):\n" + lines.joined(separator: "\n"))
   }
   if let validation = validationText(report) { parts.append(validation) }
   if let student = report.student {
@@ -38,7 +40,7 @@ func reportText(_ report: RunReport) -> String {
   return parts.joined(separator: "\n\n")
 }
 
-/// What both the text and the page of a report show.
+/// A table for both the text and the HTML report.
 typealias Table = (header: [String], rows: [[String]])
 
 func pretrainingText(_ report: RunReport) -> String? {
@@ -55,13 +57,13 @@ func tokenTable(_ tokens: [ServerTokens]) -> Table {
       used.cost.map { String(format: "%.2f", $0) } ?? "–",
     ]
   }
-  return (["role", "model", "requests", "tokens in", "tokens out", "cost"], rows)
+  return (["role", "model", "requests", "input tokens", "output tokens", "cost"], rows)
 }
 
 func iterationTable(_ report: RunReport) -> Table {
   let header = [
-    "iteration", "learned", "steps", "loss", "accuracy", "judged", "unparsed", "consistent",
-    "difficult", "easy", "asked", "new", "cache",
+    "iteration", "trained on", "steps", "loss", "accuracy", "judged", "unparsed", "consistent",
+    "difficult", "easy", "requested", "new", "cache",
   ]
   let rows = report.iterations.map { iteration in
     let (fineTuning, assessment) = (iteration.fineTuning, iteration.assessment)
@@ -78,19 +80,21 @@ func iterationTable(_ report: RunReport) -> Table {
   return (header, rows)
 }
 
-/// How many of the teacher's answers were longer than allowed; nil if none was.
+/// How many teacher answers were truncated; nil if none was.
 func truncatedText(_ report: RunReport) -> String? {
   let counts = report.iterations.compactMap { iteration in
     iteration.fineTuning.flatMap { fineTuning in
-      fineTuning.answersTruncated.map { "\($0) of \(fineTuning.instructions) in iteration \(iteration.index)" }
+      fineTuning.answersTruncated.map {
+        "\($0) of \(fineTuning.instructions) in iteration \(iteration.index)"
+      }
     }
   }
   if counts.isEmpty { return nil }
-  return "teacher's answers that were cut off (tokens_max.answer), so that the student does not "
-    + "learn where they end: " + counts.joined(separator: ", ")
+  return "teacher answers truncated at max_new_tokens.answer, and trained on without an "
+    + "end-of-turn token: " + counts.joined(separator: ", ")
 }
 
-/// How well the judge did on questions to which the instruction file has the right answer.
+/// The judge's accuracy on instructions that have a reference answer in the instruction file.
 func judgeText(_ report: RunReport) -> String? {
   let tried = report.iterations.compactMap { iteration in
     iteration.assessment.flatMap { found in
@@ -99,7 +103,7 @@ func judgeText(_ report: RunReport) -> String? {
   }
   if tried.isEmpty { return nil }
   let shares = tried.map { "\(percent($1)) of \($2) after iteration \($0)" }
-  return "the judge found the right answer better, where one of the two was right: "
+  return "judge accuracy on pairs with exactly one correct answer: "
     + shares.joined(separator: ", ")
 }
 
@@ -107,10 +111,11 @@ private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let rows = accuracyRows(evaluationRun)
   return textTable(
     ["accuracy" + (evaluationRun.name.map { ", \($0)" } ?? "")] + accuracyHeader(evaluationRun),
-    rows) + (rows.joined().contains { $0.hasSuffix("(?)") } ? "\n(?): this may be chance" : "")
+    rows)
+    + (rows.joined().contains { $0.hasSuffix("(?)") } ? "\n(?): not statistically significant" : "")
 }
 
-/// The names of the columns behind the category.
+/// The headers of the columns after the category.
 func accuracyHeader(_ evaluationRun: RunReport.EvaluationRun) -> [String] {
   accuracyColumns(evaluationRun).map(\.name) + (evaluationRun.change(nil) == nil ? [] : ["change"])
 }
@@ -126,16 +131,16 @@ func accuracyRows(_ evaluationRun: RunReport.EvaluationRun) -> [[String]] {
     [category] + evaluations.map { percent($0.byCategory?[category]) } + change(category)
   } + [
     ["all"] + evaluations.map { percent($0.accuracy) } + change(nil),
-    ["95 % interval: ±"] + evaluations.map { percent($0.margin) } + (hasChange ? [""] : []),
+    ["95 % CI: ±"] + evaluations.map { percent($0.margin) } + (hasChange ? [""] : []),
   ]
 }
 
-/// The columns of the accuracy table: first the baselines, then the student after each round.
+/// The columns of the accuracy table: first the baselines, then the student per iteration.
 func accuracyColumns(
   _ evaluationRun: RunReport.EvaluationRun
 ) -> [(name: String, evaluation: RunReport.Evaluation)] {
   evaluationRun.baselines.map {
-    (name: $0.subject == "student-blind" ? "no pictures" : $0.subject ?? "–", evaluation: $0)
+    (name: $0.subject == "student-blind" ? "no images" : $0.subject ?? "–", evaluation: $0)
   }
     + evaluationRun.student.map { iteration, evaluation in
       (name: iteration == 0 ? "before" : "after \(iteration)", evaluation: evaluation)
@@ -144,7 +149,7 @@ func accuracyColumns(
 
 func workerTable(_ workers: [RunReport.Worker]) -> Table {
   (
-    ["worker", "jobs", "busy", "joined", "left", "because"],
+    ["worker", "jobs", "busy", "joined", "left", "reason"],
     workers.map { worker in
       [
         worker.name, "\(worker.jobs)", percent(worker.busy), timeText(worker.joined),
@@ -157,7 +162,7 @@ func workerTable(_ workers: [RunReport.Worker]) -> Table {
 /// In UTC, like `2026-01-31T12:00:00Z`.
 func timeText(_ time: Date?) -> String { time?.formatted(.iso8601) ?? "–" }
 
-/// The reasons why records were left out, the most frequent first.
+/// The reasons why records were skipped, the most frequent first.
 func reasonsText(_ reasons: [String: Int]) -> String {
   reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.value) \($0.key)" }
     .joined(separator: ", ")
@@ -166,20 +171,20 @@ func reasonsText(_ reasons: [String: Int]) -> String {
 /// How many jobs there were, and how they ended.
 func jobsText(_ jobs: RunReport.Jobs) -> String {
   "\(jobs.accepted) accepted in \(jobs.attempts) attempts, "
-    + "\(jobs.reused ?? 0) answered by known results, \(jobs.reassigned) reassigned, "
+    + "\(jobs.reused ?? 0) cache hits, \(jobs.reassigned) reassigned, "
     + "\(jobs.duplicatesCompared) results checked (\(jobs.duplicatesDiffering) differing), "
-    + "\(jobs.stepsConfirmed ?? 0) training steps computed twice, "
-    + "\(jobs.quarantined) set aside, \(jobs.lost) lost"
+    + "\(jobs.stepsConfirmed ?? 0) training steps verified by recomputation, "
+    + "\(jobs.quarantined) quarantined, \(jobs.lost) lost"
 }
 
-/// A table as text, without the line break at its end.
+/// A table as text, without a trailing newline.
 func textTable(_ header: [String], _ rows: [[String]]) -> String {
   String(renderTable([header] + rows.map { $0.map(\.printableLine) }).dropLast())
 }
 
 func number(_ value: Int?) -> String { value.map { "\($0)" } ?? "–" }
 
-/// A share 0…1 in percent, with one decimal.
+/// A fraction 0…1 in percent, with one decimal.
 func percent(_ share: Double?) -> String {
   share.map { String(format: "%.1f %%", $0 * 100) } ?? "–"
 }

@@ -6,19 +6,19 @@ import Evaluation
 import Foundation
 import Settings
 
-/// Runs beside each other: how good their students are, what they cost, how their settings differ.
+/// A side-by-side comparison of runs: student accuracy, cost, and differences in settings.
 /// Each list has an entry for each run.
 struct RunComparison: Encodable, Equatable {
   struct EvaluationSet: Encodable, Equatable {
     var name: String?
-    /// The shares of the student's right answers: before the first round, then after each.
+    /// The student's accuracy before the first iteration, then after each.
     var student: [[Double]]
     var teacher: [Double?]
-    /// How much better the saved student is than the first run's, on the same questions.
+    /// The saved student's accuracy gain over the first run's, on the same questions.
     var gain: [Gain?]
   }
 
-  /// A difference of two shares of right answers, with half the width of its 95 % interval.
+  /// A difference in accuracy, with the half-width of its 95 % confidence interval.
   struct Gain: Encodable, Equatable {
     var mean: Double
     var margin: Double
@@ -31,17 +31,17 @@ struct RunComparison: Encodable, Equatable {
 
   var runs: [String]
   var evaluationSets: [EvaluationSet]
-  /// Seconds from the start to the end, for runs that are finished.
+  /// Wall-clock time in seconds, for finished runs.
   var seconds: [Double?]
-  /// What models behind servers cost, where their prices are known.
+  /// The cost of endpoint usage, where prices are configured.
   var cost: [Double?]
-  /// Those that differ.
+  /// The settings that differ between the runs.
   var settings: [Setting]
 }
 
 extension RunComparison {
   /// - Parameter folders: at least one.
-  /// - Throws: `CommandError` where a folder has no report.
+  /// - Throws: `CommandError` if a folder has no report.
   init(of folders: [String]) throws {
     let reports = try folders.map { try RunReport(runFolder: $0) }
     runs = folders
@@ -90,10 +90,10 @@ extension RunComparison {
       }
       return textTable(["accuracy" + (set.name.map { ", \($0)" } ?? "")] + names, rows)
     }
-    var costs = [["from start to end"] + seconds.map { $0.map(clock) ?? "–" }]
+    var costs = [["wall-clock time"] + seconds.map { $0.map(clock) ?? "–" }]
     if cost.contains(where: { $0 != nil }) {
       costs.append(
-        ["models behind servers"] + cost.map { $0.map { String(format: "%.2f", $0) } ?? "–" })
+        ["endpoints"] + cost.map { $0.map { String(format: "%.2f", $0) } ?? "–" })
     }
     parts.append(textTable(["cost"] + names, costs))
     if !settings.isEmpty {
@@ -106,7 +106,7 @@ extension RunComparison {
   }
 }
 
-/// The part of each path that tells it from the others.
+/// The part of each path that distinguishes it from the others.
 func shortNames(of paths: [String]) -> [String] {
   var parts = paths.map { $0.split(separator: "/", omittingEmptySubsequences: true) }
   while parts.allSatisfy({ $0.count > 1 }), Set(parts.map(\.first)).count == 1 {
@@ -123,7 +123,7 @@ extension RunComparison.Gain {
   fileprivate var text: String { String(format: "%+.1f ± %.1f", 100 * mean, 100 * margin) }
 }
 
-/// How the answers of the student that the run has saved were graded; nil if that is not known.
+/// The per-question scores of the run's saved student; nil if unavailable.
 private func savedCredits(
   of report: RunReport, in folder: String, set: String
 ) -> EvaluationCredits? {

@@ -15,15 +15,15 @@ extension RunReport.Evaluation {
   }
 }
 
-/// Two shares of right answers to the same questions.
+/// Two accuracies on the same questions.
 struct ScoreChange {
   var before: Double
   var after: Double
   /// The number of questions, if it is known.
   var items: Int?
 
-  /// Whether the change is within two standard errors of the difference of two shares. This is
-  /// cautious: as the questions are the same, chance makes less of a difference.
+  /// Whether the change is within two standard errors of the difference of two proportions. This
+  /// is conservative: both evaluations use the same questions, which reduces the variance.
   var mayBeChance: Bool {
     guard let items, items > 0 else { return false }
     let mean = (before + after) / 2
@@ -45,7 +45,7 @@ extension RunReport {
     let path = URL(fileURLWithPath: runFolder).appendingPathComponent("report.json").path
     guard let data = FileManager.default.contents(atPath: path) else {
       throw CommandError.failed(
-        "there is no \(path): the run has not reached its first report, or this is no run's folder")
+        "\(path) not found: the run has not written a report yet, or this is not a run folder")
     }
     try self.init(json: data, path: path)
     // The run may have been moved or copied since its report was written.
@@ -56,20 +56,20 @@ extension RunReport {
     do {
       self = try RunReport.decoder().decode(RunReport.self, from: json)
     } catch {
-      throw CommandError.failed("\(path) is no report of a run: \(error)")
+      throw CommandError.failed("\(path) is not a valid run report: \(error)")
     }
     let counts = (costs ?? []).flatMap(\.models.values).flatMap { cost in
       WorkCost.counts.map { cost[keyPath: $0] }
     }
     if let wrong = counts.first(where: { !WorkCost.countRange.contains($0) }) {
-      throw CommandError.failed("\(path) is damaged: `costs` has the count \(wrong)")
+      throw CommandError.failed("\(path) is corrupt: `costs` has the invalid count \(wrong)")
     }
   }
 
   /// The results of one evaluation set.
   struct EvaluationRun {
     var name: String?
-    /// The results of the student: after stage 1 (0) and after each iteration.
+    /// The student's results after projector pretraining (0) and after each iteration.
     var student: [(iteration: Int, evaluation: Evaluation)]
     /// The results of subjects that are evaluated once: the teacher, the student without images.
     var baselines: [Evaluation]
@@ -81,7 +81,7 @@ extension RunReport {
       (student.first { $0.iteration == savedIteration } ?? student.last)?.evaluation
     }
 
-    /// How much more of a category's questions the saved student answers right than at first; nil
+    /// The change in a category's accuracy from the first evaluation to the saved student; nil
     /// with a single evaluation.
     ///
     /// - Parameter category: nil for all questions.
@@ -98,7 +98,7 @@ extension RunReport {
         items: category.map { last.itemsByCategory?[$0] } ?? last.items)
     }
 
-    /// Every category that any evaluation names, sorted.
+    /// The categories of all evaluations, sorted.
     var categories: [String] {
       let all = student.map(\.evaluation) + baselines
       return Set(all.flatMap { $0.byCategory?.keys.map(\.self) ?? [] }).sorted()

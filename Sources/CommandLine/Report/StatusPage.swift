@@ -4,11 +4,11 @@ import CoordinatorRuntime
 import Foundation
 
 extension StatusReport {
-  /// What a run shows of itself while it goes on: some lines on a terminal, elsewhere one.
+  /// The live progress display: several lines on a terminal, otherwise a single line.
   var screenText: String {
     let terminal = Terminal.current()
     guard terminal.movesCursor, preparing == nil else { return progressText }
-    // The log above it has the events.
+    // Events are already in the log above.
     return statusPage(self, rows: min(terminal.rows, 20), hasEvents: false).joined(separator: "\n")
   }
 }
@@ -18,7 +18,7 @@ extension StatusReport {
 ///
 /// - Parameter rows: the height of the page; workers that do not fit are only counted.
 func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [String] {
-  // What a worker says it does must not look like another line of the page.
+  // Sanitized, so that text reported by a worker cannot inject lines.
   statusLines(status, rows: rows, hasEvents: hasEvents).map(\.printableLine)
 }
 
@@ -27,25 +27,25 @@ private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> 
   if let bar = bar(of: status) { lines.append(bar) }
   if let eta = status.runEtaSeconds, eta >= 1 {
     let end = Date().addingTimeInterval(eta).timeIntervalSince1970
-    lines.append("ends        in about \(clock(eta)), at \(timeOfDay(end).prefix(5))")
+    lines.append("ETA         in about \(clock(eta)), at \(timeOfDay(end).prefix(5))")
   }
-  lines.append("waits for   \(status.waitingFor)")
+  lines.append("status      \(status.waitingFor)")
   lines.append(
     "pools       tuning \(status.tuningPool), cache \(status.cachePool); "
       + "judged \(status.judged), difficult \(status.difficult)")
   let jobs = status.jobs
   lines.append(
-    "jobs        \(jobs.waiting) waiting, \(jobs.leased) at work, \(jobs.done) done, "
-      + "\(jobs.quarantined) set aside; \(jobs.reassigned) taken back, "
-      + "\(jobs.speculated) tried twice; all in this phase")
+    "jobs        \(jobs.waiting) queued, \(jobs.leased) leased, \(jobs.done) done, "
+      + "\(jobs.quarantined) quarantined; \(jobs.reassigned) reassigned, "
+      + "\(jobs.speculated) speculated (this phase)")
   for server in status.servers ?? [] where rows > 16 {
     lines.append(
-      "tokens      \(server.role): \(server.promptTokens) in, \(server.replyTokens) out, of "
+      "tokens      \(server.role): \(server.promptTokens) in, \(server.replyTokens) out, "
         + "\(server.requests) requests"
         + (server.cost.map { "; cost \(String(format: "%.2f", $0))" } ?? ""))
   }
   if let training = status.training {
-    lines.append("training    \(training.name): \(training.doing)")
+    lines.append("training    \(phaseTitle(training.name)): \(training.doing)")
   }
   if let end = status.journalEnd { lines.append("journal     ended: \(end)") }
   let happened = !hasEvents ? [] : status.recent.map { "\(timeOfDay($0.at))  \($0.what)" }
@@ -54,7 +54,7 @@ private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> 
   lines += workerLines(status.workers, rows: tableRows)
   let left = rows == .max ? Int.max : rows - lines.count - 3
   if happened.isEmpty || left < 1 { return lines }
-  return lines + ["", "lately"] + happened.suffix(left).map { "  \($0)" }
+  return lines + ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
 }
 
 /// The progress of the phase.
@@ -77,7 +77,7 @@ private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String
   let shown = workers.count <= rows ? workers.count : rows - 1
   let noneDropped = workers.allSatisfy { $0.dropped == 0 }
   let table = textTable(
-    ["worker", "health", "threads", "accepted", "busy", "last heard"]
+    ["worker", "health", "threads", "accepted", "busy", "last seen"]
       + (noneDropped ? [] : ["dropped"]),
     workers.prefix(shown).map { worker in
       [
@@ -85,8 +85,8 @@ private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String
         clock(worker.busySeconds), clock(worker.silentSeconds),
       ] + (noneDropped ? [] : ["\(worker.dropped)"])
     })
-  // Sentences read badly in a column that is aligned to the right.
-  let doing = ["doing", ""] + workers.map { $0.doing ?? "holds \($0.holding) jobs" }
+  // Appended separately, because table columns are right-aligned.
+  let doing = ["activity", ""] + workers.map { $0.doing ?? "holds \($0.holding) jobs" }
   var lines = [""] + zip(table.split(separator: "\n"), doing).map { "\($0)  \($1)" }
   if shown < workers.count { lines.append("and \(workers.count - shown) more workers") }
   return lines

@@ -86,7 +86,7 @@ package func require<Number: Comparable>(
   }
 }
 
-/// Checks that an option names a new or empty file, or a device, so that nothing is lost.
+/// Checks that an option names a new or empty file, or a device, so that nothing is overwritten.
 package func requireNew(_ option: String, file path: String) throws {
   var status = stat()
   guard stat(path, &status) == 0 else { return }
@@ -94,8 +94,8 @@ package func requireNew(_ option: String, file path: String) throws {
   if type == S_IFDIR || type == S_IFREG && status.st_size > 0 { throw taken(option, path) }
 }
 
-/// Checks that a folder has none of the files that will be written there, nor others that would be
-/// taken for a part of them.
+/// Checks that a folder contains none of the files to be written, and no others that could be
+/// mistaken for part of the output.
 func requireNew(_ option: String, folder path: String, _ isWritten: (String) -> Bool) throws {
   let files = FileManager.default
   if !files.fileExists(atPath: path) { return }
@@ -103,15 +103,14 @@ func requireNew(_ option: String, folder path: String, _ isWritten: (String) -> 
   if let name = names.sorted().first(where: isWritten) { throw taken(option, path + "/" + name) }
 }
 
-/// The files of a Hugging Face model: those that are written, and what `transformers` reads beside
-/// them.
+/// Whether a file belongs to a Hugging Face model: comd writes it, or `transformers` reads it.
 func isModelFile(_ name: String) -> Bool {
   [".json", ".safetensors", ".jinja", ".bin", ".model"].contains { name.hasSuffix($0) }
 }
 
 private func taken(_ option: String, _ path: String) -> ValidationError {
   ValidationError(
-    "\(option): '\(path)' is there already and would be replaced: remove it, or name another.")
+    "\(option): '\(path)' already exists and would be overwritten: remove it or use another path.")
 }
 
 /// Checks that the file or folder named by an option exists.

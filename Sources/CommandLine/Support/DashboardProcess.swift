@@ -4,8 +4,8 @@ import Logging
 import Settings
 import Locks
 
-/// Does a run's work while another process shows it to browsers, so that no request, however large
-/// or malicious, disturbs the run. If there can be no page, the run goes on without one.
+/// Runs the work while a separate process serves the dashboard, so that no request, however large
+/// or malicious, can disturb the run. If the dashboard cannot start, the run continues without it.
 func withDashboard<Result: Sendable>(
   at endpoint: Endpoint?, runFolder: String, _ work: () async throws -> Result
 ) async throws -> Result {
@@ -15,16 +15,16 @@ func withDashboard<Result: Sendable>(
   return try await work()
 }
 
-/// Runs `comd dashboard` until it is cancelled. However that ends, it is started again.
+/// Runs `comd dashboard` until canceled, and restarts it whenever it exits.
 private func keepDashboard(at endpoint: Endpoint, runFolder: String) async throws {
-  // After each start it has the same to say.
+  // It prints the same lines after every restart.
   let told = Mutex<Set<String>>([])
   @Sendable func isNew(_ line: String) -> Bool {
     told.withLock { $0.count < 1000 && $0.insert(line).inserted }
   }
   var pauses = RestartPauses()
   while true {
-    // Written by this process, or they would get into what it redraws on the terminal.
+    // This process relays the output, which would otherwise garble its progress display.
     let messages = Pipe()
     messages.fileHandleForReading.readabilityHandler = { handle in
       let text = String(decoding: handle.availableData, as: UTF8.self)
@@ -43,18 +43,18 @@ private func keepDashboard(at endpoint: Endpoint, runFolder: String) async throw
         ],
         environment: childEnvironment(), errors: messages)
     } catch {
-      return log("comd: there is no page of the run: \(error)", .warning)
+      return log("comd: the dashboard is unavailable: \(error)", .warning)
     }
     let exit = await withTaskCancellationHandler(operation: page.wait) { page.end() }
     // Ctrl-C ends it with the run.
     if Task.isCancelled || exit.isSignal && [SIGINT, SIGTERM].contains(exit.status) { return }
-    let line = "comd: the run's page ended with \(exit); it is started again whenever it ends"
+    let line = "comd: the dashboard ended with \(exit); it restarts automatically"
     if isNew(line) { log(line, .warning) }
     try await Task.sleep(for: pauses.next(afterRunning: .now - start))
   }
 }
 
-/// How long to wait before a process is started again: twice as long each time that it ends soon.
+/// Exponential backoff for restarts: the delay doubles each time the process exits early.
 struct RestartPauses {
   private var next = Self.first
   private static let (first, last) = (Duration.seconds(1), Duration.seconds(300))

@@ -11,16 +11,16 @@ enum ExitStatus: Int32 {
   case done = 0
   /// The work failed; standard error says what, where and what to do.
   case failed = 1
-  /// Wrong usage or settings.
+  /// Invalid usage or settings.
   case usage = 2
-  /// The coordinator refuses this worker: starting it again changes nothing.
+  /// The coordinator rejected this worker; restarting it will not help.
   case refused = 3
-  /// `comd status`: the run's coordinator does not run, because the run is finished, because it was
-  /// stopped, or because it could not go on or its process ended unexpectedly.
+  /// `comd status`: no coordinator is running, because the run finished, was stopped, or aborted or
+  /// crashed.
   case runFinished = 4
   case runStopped = 5
   case runCrashed = 6
-  /// Stopped by the user; the same command continues.
+  /// Stopped by the user; rerunning the command resumes.
   case stopped = 130
 }
 

@@ -1,3 +1,4 @@
+import ChatTemplates
 import ArgumentParser
 import CoordinatorRuntime
 import Datasets
@@ -10,20 +11,20 @@ import BlobStore
 import Logging
 import Settings
 
-/// Questions about images for which nobody has written any: the teacher does.
+/// Has the teacher generate the initial instructions for images that have none.
 ///
-/// Each image gets questions of the kinds that `tasks.txt` of the prompts describes, in turn. Of
-/// two that are nearly the same, the first one stays, as in augmentation. Replies are kept as they
-/// come, so that an interrupted run goes on. An image that cannot be read gets no question.
+/// The instructions for each image cycle through the task types in the prompts' `tasks.txt`. Of two
+/// near-duplicates, the first is kept, as in augmentation. Replies are saved incrementally, so an
+/// interrupted run can resume. Unreadable images are skipped.
 struct FirstInstructions {
-  /// Which of the questions about an image.
+  /// Identifies one instruction of one image.
   private struct Place: Hashable, Codable {
     var image: FileName
     /// From 0.
     var turn: Int
   }
 
-  /// A reply in the file of those that have come.
+  /// One saved reply.
   private struct Reply: Codable {
     var place: Place
     var type: String
@@ -48,7 +49,7 @@ struct FirstInstructions {
   private let perImage: Int
   private let repliesFile: String
 
-  /// - Parameter settings: name the teacher, the images' folder, and the file to write.
+  /// - Parameter settings: specify the teacher, the image folder and the output file.
   init(_ settings: ClusterSettings, perImage: Int) throws {
     self.settings = settings
     self.perImage = perImage
@@ -63,9 +64,9 @@ struct FirstInstructions {
     let places = images.flatMap { image in (0..<perImage).map { Place(image: image, turn: $0) } }
     let asked = places.filter { file.replies[$0] == nil }
     let paths = Dictionary(images.map { (digest($0), path($0)) }, uniquingKeysWith: { $1 })
-    let progress = Progress("the teacher writes questions", unit: "questions", total: places.count)
+    let progress = Progress("generating instructions", unit: "instructions", total: places.count)
     var done = places.count - asked.count
-    // Such questions are asked again by the next attempt.
+    // These requests are retried on the next attempt.
     var refusals: [String] = []
     try await ask(asked.enumerated().map(question), { try readImage(paths[$0] ?? "") }) {
       number, answer in
@@ -83,7 +84,7 @@ struct FirstInstructions {
     try? FileManager.default.removeItem(atPath: repliesFile)
   }
 
-  /// Writes as many questions as the teacher will, to check everything else before a run.
+  /// Writes placeholder instructions in the same number, to check everything else before a run.
   func writeExamples() throws {
     let records = try imageNames().flatMap { image in
       (1...perImage).map { number in
@@ -130,7 +131,7 @@ struct FirstInstructions {
     let client = try endpoint.client { try image($0).bytes }
     switch await client.check() {
     case .denied(let reason), .refused(let reason, _):
-      throw CommandError.failed("the teacher's server gives no answers: \(reason)")
+      throw CommandError.failed("the teacher's endpoint returned no answers: \(reason)")
     case .answer, .unusable, .busy, .trouble, .away: break
     }
     let watch = Task { try await tellTroubles(of: client) }
@@ -146,7 +147,7 @@ struct FirstInstructions {
         guard let (number, outcome) = try await group.next() else { break }
         switch outcome {
         case .success(let result) where result.stop.isTruncated:
-          try told(number, .failure(.server("one was cut off: raise tokens_max.instruction")))
+          try told(number, .failure(.server("truncated: raise max_new_tokens.instruction")))
         case .success(let result): try told(number, .success(result.text))
         case .failure(let failure): try told(number, .failure(.server("\(failure)")))
         }
@@ -154,7 +155,7 @@ struct FirstInstructions {
     }
   }
 
-  /// Says why no answers come, each reason once.
+  /// Logs each distinct reason for failed requests once.
   private func tellTroubles(of client: ChatClient) async throws {
     var last: String?
     while true {
@@ -170,7 +171,7 @@ struct FirstInstructions {
   func imageNames() throws -> [FileName] {
     let folder = settings.data.images
     let names = FileManager.default.enumerator(atPath: folder)?.compactMap { $0 as? String } ?? []
-    // macOS puts files such as `._a.jpg` beside images, which are none.
+    // Skip the metadata files that macOS puts next to images, such as `._a.jpg`.
     let images = names.filter { name in
       let file = URL(filePath: name)
       return ["jpg", "jpeg", "png", "webp"].contains(file.pathExtension.lowercased())
@@ -200,20 +201,20 @@ struct FirstInstructions {
       }
     }
     if records.isEmpty {
-      // Other replies may come with other settings.
+      // A retry with different settings may produce different replies.
       try? FileManager.default.removeItem(atPath: repliesFile)
       let why =
         refusals.first ?? replies.values.first.map { "one of its replies: \($0.text.prefix(200))" }
       throw CommandError.failed(
-        "the teacher wrote no question that can be used" + (why.map { "; \($0)" } ?? ""))
+        "the teacher generated no usable instruction" + (why.map { "; \($0)" } ?? ""))
     }
     for refusal in refusals.prefix(Self.refusalsShown) {
-      log("comd: some questions were not written: \(refusal)", .warning)
+      log("comd: some instructions were not generated: \(refusal)", .warning)
     }
     if refusals.count > Self.refusalsShown {
       log("comd: and \(refusals.count - Self.refusalsShown) more reasons", .warning)
     }
-    log("comd: \(records.count) questions about \(images.count) pictures")
+    log("comd: \(records.count) instructions for \(images.count) images")
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     try encoder.encode(records).write(
@@ -221,7 +222,7 @@ struct FirstInstructions {
   }
 }
 
-/// Reads an image, and decodes it once: a damaged one would only make its server fail.
+/// Reads an image and test-decodes it: a corrupt one would only make the endpoint fail.
 private func readImage(_ path: String) throws -> LocalImage {
   let bytes = [UInt8](try Data(contentsOf: URL(filePath: path)))
   _ = try Image.decode(bytes, name: path)

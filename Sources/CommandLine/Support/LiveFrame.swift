@@ -5,7 +5,7 @@ struct LiveFrame {
   private var height = 0
 
   /// The output that replaces the lines shown before. The cursor moves up to the first of them;
-  /// what does not fit on the terminal is cut off, and everything after and below is cleared.
+  /// lines are truncated to fit the terminal, and everything after and below is cleared.
   mutating func text(_ lines: [String], on terminal: Terminal) -> String {
     let lines = lines.prefix(max(1, terminal.rows - 1))
     let start = height > 0 ? "\u{1b}[\(height)A\r" : "\r"
@@ -14,7 +14,7 @@ struct LiveFrame {
     return start + lines.map { $0.printableLine.prefix(width) + "\u{1b}[K\n" }.joined() + "\u{1b}[J"
   }
 
-  /// Leaves the place to other lines.
+  /// Erases the frame to make room for other output.
   mutating func clear() {
     if height > 0 { show([], on: .current()) }
   }

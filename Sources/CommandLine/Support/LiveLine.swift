@@ -48,8 +48,8 @@ final class LiveLine: Sendable {
     }
   }
 
-  /// Writes a line that stays. Several lines of progress stay below it, a single one comes again
-  /// when there is news.
+  /// Writes a permanent line. Multi-line progress is redrawn below it; single-line progress
+  /// reappears at its next update.
   func write(_ line: String) {
     state.withLock { state in
       state.frame.clear()
@@ -66,7 +66,7 @@ final class LiveLine: Sendable {
     }
   }
 
-  /// Writes a last line that stays; the next work shows its progress anew.
+  /// Writes a final, permanent line; the next task starts a new progress display.
   func finish(_ line: String) {
     write(logLine(line))
     state.withLock { $0.shownAt = nil }

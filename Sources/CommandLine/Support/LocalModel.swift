@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Formats
@@ -6,14 +7,14 @@ import Kernels
 import PromptEncoding
 import Transformer
 
-/// A question to a model on this machine.
+/// A request to a local model.
 struct LocalRequest {
   var prompt: Domain.Prompt
   var form = ReplyForm.text
   var maxTokens = 1
   var temperature = 0.0
   var seed: UInt64 = 0
-  /// An answer that is cut off counts as none.
+  /// Whether a truncated answer counts as no answer.
   var needsEnd = false
 
   func request(to model: Digest) -> GenerationRequest {
@@ -22,40 +23,40 @@ struct LocalRequest {
   }
 }
 
-/// The file of an image that a question shows.
+/// An image file in a prompt.
 struct LocalImage {
   /// For messages.
   var name: String
   var bytes: [UInt8]
 }
 
-/// Why a question got no answer; others can still be asked.
+/// Why a request got no answer; other requests are unaffected.
 enum Unanswered: Error, CustomStringConvertible {
   case tooLong
-  /// The model says more than it may.
+  /// The output reached the token limit.
   case truncated
   /// The image's file and what is wrong with it.
   case image(String)
-  /// What a model's server said.
+  /// An error message from the model's endpoint.
   case server(String)
 
   var description: String {
     switch self {
-    case .tooLong: "it is longer than the model's context"
-    case .truncated: "its answer is longer than `tokens_max` allows"
+    case .tooLong: "the prompt is longer than the model's context"
+    case .truncated: "the answer is longer than `max_new_tokens` allows"
     case .image(let problem), .server(let problem): problem
     }
   }
 }
 
-/// A model on this machine, for commands that ask it many questions without a run.
+/// A local model, for commands that do batch inference without a run.
 final class LocalModel {
   let template: ChatTemplate
   private let model: Model
   private let reader: PromptEncoder
   private let generator: Generator
 
-  /// - Parameter conversation: the template's name; nil for the model's own.
+  /// - Parameter conversation: the chat template's name; nil for the model's own.
   init(_ path: String, conversation name: String?, _ options: ComputeOptions) throws {
     let precision = options.precision
     let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
@@ -70,11 +71,11 @@ final class LocalModel {
 
   var seesImages: Bool { model.imageToken != nil && model.imageProcessor != nil }
 
-  /// Asks all questions, as many at a time as fit into memory.
+  /// Runs all requests, in batches as large as memory allows.
   ///
   /// - Parameters:
   ///   - image: reads an image that a prompt shows.
-  ///   - told: receives each answer as it arrives, with the index of its question.
+  ///   - told: receives each answer as it arrives, with the index of its request.
   func ask(
     _ questions: [LocalRequest], image: @escaping @Sendable (Digest) throws -> LocalImage,
     told: (_ place: Int, _ answer: Result<String, Unanswered>) throws -> Void

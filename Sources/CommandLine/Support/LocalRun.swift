@@ -25,10 +25,10 @@ struct LocalRun: Sendable {
   func run(
     log: Logger, onProgress: @escaping @Sendable (StatusReport) -> Void
   ) async throws -> RunEnd {
-    if let control = KeyRing.knownSpecialToken(folder: keysFolder), !control.contains("//127.0.0.1:") {
+    if let control = KeyRing.knownControl(folder: keysFolder), !control.contains("//127.0.0.1:") {
       throw CommandError.usage(
         "\(keysFolder) has the keys of a cluster whose coordinator is at \(control), and "
-          + "`comd run` would change them: name another --dir")
+          + "`comd run` would change them: use another --dir")
     }
     var settings = settings
     await useLocalPorts(&settings)
@@ -87,7 +87,7 @@ private func useLocalPorts(_ settings: inout ClusterSettings) async {
     guard
       let probe = try? MessageServer(endpoint: endpoint.zeroMQ, security: .plainForBenchmarks)
     else {
-      log("comd: port \(port) is taken, using another")
+      log("comd: port \(port) is in use, using another")
       return Endpoint(host: "127.0.0.1", port: 0)
     }
     await probe.close()

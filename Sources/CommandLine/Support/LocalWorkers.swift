@@ -21,7 +21,7 @@ final class LocalWorkers: Sendable {
   private let running = Mutex<[String: ChildProcess]>([:])
   private let exits = AsyncStream<(name: String, exit: ChildProcess.Exit)>.makeStream()
 
-  /// - Parameter options: of `comd worker`, as far as all have the same.
+  /// - Parameter options: the `comd worker` options that all workers share.
   init(runFolder: String, options: [String], environment: [String: String]) {
     (self.runFolder, self.options, self.environment) = (runFolder, options, environment)
   }
@@ -44,11 +44,11 @@ final class LocalWorkers: Sendable {
       if left > 0 { continue }
       if restarts == Self.restartsMax {
         throw CommandError.failed(
-          "all workers are gone for the \(restarts + 1)th time; see \(folder(name))/log.txt; when"
-            + " the cause is mended, the same command goes on where the run stood")
+          "all workers have exited \(restarts + 1) times; see \(folder(name))/log.txt, fix the"
+            + " cause and rerun the same command to resume")
       }
       try await Task.sleep(for: Self.restartAfter)
-      log("comd: starting \(name) again")
+      log("comd: restarting \(name)")
       try start(name)
       restarts += 1
     }

@@ -50,7 +50,7 @@ struct LogObject: Codable {
   /// In ISO 8601, in UTC.
   var time = Date.now.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
   var level: String
-  /// Who says it: `coordinator`, `worker`, or `comd` for the command itself.
+  /// The source: `coordinator`, `worker`, or `comd` for the command itself.
   var label: String
   var message: String
   var metadata: [String: String] = [:]
@@ -58,9 +58,9 @@ struct LogObject: Codable {
   var line: String { (try? jsonLine(self)) ?? message }
 }
 
-/// What a command itself says, as standard error has it.
+/// Formats a command's own message for standard error.
 func logLine(_ text: String, _ level: Logger.Level = .info) -> String {
-  // Lines that may come from a server or a file must not look like others of the log.
+  // Text from a server or a file must not be able to forge log lines.
   if !logsJSON { return text.hasPrefix("comd: ") ? text.replacing("\n", with: "\n  ") : text }
   let message = String(text.trimmingPrefix("comd: "))
   return LogObject(level: level.rawValue, label: "comd", message: message).line

@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Formats
@@ -7,7 +8,7 @@ import Settings
 import Store
 import Transformer
 
-// Wherever a model is named, a folder, a GGUF file or a name at the hub may stand.
+// A model can be given as a folder, a GGUF file or a Hugging Face Hub ID.
 
 private let hub = ModelHub(environment: ProcessInfo.processInfo.environment)
 
@@ -15,19 +16,19 @@ func hubName(_ model: String) -> HubName? {
   HubName(model) { FileManager.default.fileExists(atPath: $0) }
 }
 
-/// Checks that an option names a file or folder that exists, or has the form of a name at the hub.
+/// Checks that an option is an existing file or folder, or a well-formed Hub ID.
 package func requireModel(_ option: String, _ model: String) throws {
   if hubName(model) == nil { try requireFile(option, model) }
 }
 
-/// The path of a model. One of the hub is fetched first, unless it is in the cache.
-/// - Parameter weights: false: only its configuration and its tokenizer are needed.
+/// The local path of a model. A Hub model is downloaded first, unless it is cached.
+/// - Parameter weights: false if only the config and the tokenizer are needed.
 package func modelPath(_ model: String, weights: Bool = true) throws -> String {
   guard let name = hubName(model) else { return model }
   let snapshot = try hub.snapshot(of: name)
   try snapshot.fetch(weights: false, onWait: announceWait)
   if weights {
-    // No gigabytes are fetched of an architecture that is not supported.
+    // Avoid downloading gigabytes of weights for an unsupported architecture.
     _ = try ModelConfig(folder: snapshot.folder)
     try download(snapshot)
   }
@@ -35,7 +36,7 @@ package func modelPath(_ model: String, weights: Bool = true) throws -> String {
 }
 
 private func announceWait(for file: String) {
-  log("comd: another process is fetching \(file); waiting until it has done so, or ends")
+  log("comd: another process is fetching \(file); waiting for it to finish")
 }
 
 private func download(_ snapshot: HubSnapshot) throws {
@@ -51,10 +52,10 @@ private func download(_ snapshot: HubSnapshot) throws {
 }
 
 extension ClusterSettings {
-  /// The settings with folders in place of names at the hub, and with the models' conversation
-  /// templates. Before weights are fetched, it says what the run will take.
+  /// The settings with Hub IDs resolved to local folders and the models' chat templates filled in.
+  /// Logs the run's estimated cost before downloading weights.
   ///
-  /// - Parameter runFolder: a run keeps the commits that it began with, wherever the names point.
+  /// - Parameter runFolder: a run stays pinned to the Hub commits that it started with.
   func withModels(of runFolder: String? = nil) throws -> ClusterSettings {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
@@ -92,9 +93,9 @@ extension ModelSettings {
     guard let tokenizer = files?.tokenizer ?? (try? Tokenizer(folder: path)),
       let config = files?.config ?? (try? ModelConfig(folder: path))
     else { return }
-    conversation =
+    chatTemplate =
       usesOwnTemplate
-      ? try ownChatTemplate(tokenizer, config, of: path, otherwise: conversation)
-      : conversation.bound(to: tokenizer)
+      ? try ownChatTemplate(tokenizer, config, of: path, otherwise: chatTemplate)
+      : chatTemplate.bound(to: tokenizer)
   }
 }

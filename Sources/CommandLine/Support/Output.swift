@@ -10,7 +10,7 @@ func printAnswer(_ text: String) {
   printExactly(isShown ? text.printable : text)
 }
 
-/// Only for texts that cannot do anything to a terminal but what this program wants.
+/// Only for text that is known to contain no untrusted terminal control sequences.
 func printExactly(_ text: String) {
   liveLine.clear()
   // Ignore errors: there may be no reader any more (a closed pipe).

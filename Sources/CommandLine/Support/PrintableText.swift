@@ -1,13 +1,13 @@
 import Foundation
 
-/// Texts for people, as a terminal can show them.
+/// Sanitizes text for display in a terminal.
 ///
-/// Questions, names of images, and what workers and servers say may have control characters that
-/// clear the screen, rename its window, or make a line look like another one. So they are replaced
-/// where texts leave this program: in `printFact` and `LiveLine`. Data for programs stays exact: a
-/// model's answer in `printAnswer`, unless a terminal shows it, and JSON, where they are escaped.
+/// Instructions, image names, and messages from workers and servers may contain control characters
+/// that clear the screen, rename the window, or spoof another line. They are replaced on output, in
+/// `printFact` and `LiveLine`. Machine-readable output stays exact: a model's answer in
+/// `printAnswer` (unless it goes to a terminal), and JSON, where they are escaped.
 extension String {
-  /// The text with `�` in place of what is no character to be shown. Line breaks and tabs stay.
+  /// The text with unprintable characters replaced by `�`. Line breaks and tabs are kept.
   var printable: String {
     if !unicodeScalars.contains(where: \.isControl) { return self }
     var shown = String.UnicodeScalarView()

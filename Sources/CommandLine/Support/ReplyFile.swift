@@ -2,8 +2,8 @@ import Executors
 import Foundation
 import BlobStore
 
-/// A model's replies in a JSON Lines file. Each is written as it arrives, so that the same command
-/// goes on after an interruption.
+/// A model's replies in a JSON Lines file. Each is appended on arrival, so an interrupted command
+/// can resume.
 struct ReplyFile<Key: Hashable, Reply: Codable> {
   let path: String
   private(set) var replies: [Key: Reply] = [:]
@@ -17,7 +17,7 @@ struct ReplyFile<Key: Hashable, Reply: Codable> {
     let newline = UInt8(ascii: "\n")
     let saved = FileManager.default.contents(atPath: path) ?? Data()
     for line in saved.split(separator: newline) {
-      // The last line may have been cut off.
+      // The last line may be truncated.
       if let reply = try? JSONDecoder().decode(Reply.self, from: line) {
         replies[key(reply)] = reply
       }

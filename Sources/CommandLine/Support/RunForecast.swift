@@ -7,8 +7,8 @@ import Settings
 import Transformer
 import WorkerRuntime
 
-/// What a run will take, from the configurations of its models alone: a count of operations for
-/// questions and images of a usual size. `comd data check` measures, but needs the weights.
+/// Estimates a run's memory and time from the model configs alone, by counting FLOPs for typical
+/// instructions and images. `comd data check` measures instead, but needs the weights.
 ///
 /// - Returns: sentences for the user.
 func runForecast(_ settings: ClusterSettings) throws -> [String] {
@@ -24,11 +24,12 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
   let counts = settings.method.instructionsByIteration(first: images * each)
   var operations = 0.0
   for questions in counts {
-    // With its backward pass, a decoder takes three times as long; with adapters, twice.
+    // With the backward pass, a decoder takes three times as long; with LoRA, twice.
     let epoch = student.operations(
       images, tokens: questions * turn, passes: settings.finetune.adapters == nil ? 3 : 2)
     operations +=
-      Double(settings.finetune.epochs) * epoch + student.operations(images, tokens: questions * turn)
+      Double(settings.finetune.epochs) * epoch
+      + student.operations(images, tokens: questions * turn)
     operations += teacher?.operations(3 * images, tokens: 2 * questions * (turn + judgement)) ?? 0
   }
   // Whole runs reach about half of the processor's peak.
@@ -40,17 +41,17 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
   var lines = [
     "each worker will need up to \(short(Double(bytes) / 0x1p30)) GiB of memory",
     (settings.questionsToWrite == nil ? "for example, " : "")
-      + "\(counts.count) rounds on \(images) pictures with \(each) questions each take this "
-      + "machine roughly \(short(hours)) hours; `comd data check` measures it",
+      + "\(counts.count) iterations on \(images) images with \(each) instructions each take "
+      + "roughly \(short(hours)) hours on this machine; `comd data check` measures it",
   ]
   if student.tiles > 1 {
     lines.append(
-      "the student sees a photograph as \(student.tiles) tiles; "
-        + "`comd convert --image-side` makes one that sees fewer, and is quicker")
+      "the student splits a photo into \(student.tiles) tiles; "
+        + "`comd model convert --image-side` makes a faster one that uses fewer")
   } else if case .area = try ModelOutline(settings.models.student.path).imageProcessor?.resize {
     lines.append(
-      "that is for pictures of 640 × 480 pixels, and larger ones take much longer; "
-        + "`comd convert --image-side` makes a student that scales them down")
+      "this assumes images of 640 × 480 pixels; larger ones take much longer; "
+        + "`comd model convert --image-side` makes a student that scales them down")
   }
   return lines
 }

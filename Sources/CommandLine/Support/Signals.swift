@@ -2,11 +2,11 @@ import Dispatch
 import Executors
 import Foundation
 
-/// Runs work that is cancelled by the first SIGINT or SIGTERM. The second one ends the process at
-/// once with exit code 130. A SIGTERM in the first two seconds is no second one: some supervisors
-/// signal a whole process group, and a shell in it passes the signal on.
+/// Runs work that the first SIGINT or SIGTERM cancels. A second signal exits immediately with code
+/// 130. A SIGTERM within two seconds of the first signal does not count: some supervisors signal a
+/// whole process group, and a shell in it forwards the signal.
 ///
-/// - Parameter leaving: what to do after the first signal before the work is cancelled.
+/// - Parameter leaving: runs after the first signal, before the work is canceled.
 /// - Returns: the result of the work, even if it ends after a cancellation.
 package func untilStopped<Result: Sendable>(
   leaving: @escaping @Sendable () async -> Void = {},
@@ -19,7 +19,7 @@ package func untilStopped<Result: Sendable>(
     await first.wait()
     // The work has ended by itself.
     if Task.isCancelled { return }
-    log("comd: finishing what is under way; the same signal again stops at once")
+    log("comd: finishing work in progress; send the signal again to stop immediately")
     await leaving()
   }
 }
@@ -45,8 +45,8 @@ func leaveNoMemoryBehind() {
   }
 }
 
-/// Raises `first` at the first signal. The handlers run outside the shared thread pool, so also
-/// when work fills all its threads.
+/// Raises `first` at the first signal. The handlers do not use the shared thread pool, so they run
+/// even when it is saturated.
 private func watchSignals(raising first: Signal) -> [any DispatchSourceSignal] {
   let queue = DispatchQueue(label: "signals")
   var start: ContinuousClock.Instant?

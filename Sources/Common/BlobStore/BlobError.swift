@@ -1,20 +1,19 @@
 public import Domain
 import Foundation
 
-/// Why a blob or a file beside it cannot be read or stored. The cause is the environment, not a bug
-/// in the program.
+/// An error reading or storing a blob or a related file. Caused by the environment, not by a bug.
 public enum BlobError: Error, Hashable, Sendable {
   case missing(Digest)
   /// The bytes on the disk do not match the blob's digest; the file was renamed to `.corrupt`.
   case corrupt(Digest, path: String)
   /// The received bytes do not match the digest.
   case mismatch(expected: Digest, found: Digest)
-  /// A received piece does not match the blob's piece list.
-  case chunk(Digest, index: Int)
+  /// A received chunk does not match the blob's chunk list.
+  case corruptChunk(Digest, index: Int)
   /// A chunk that runs beyond the announced size, or an end before it.
   case chunk(Digest, bytes: Int, received: Int64, size: Int64)
   case tooLarge(Digest, bytes: Int64, limit: Int64)
-  /// What the user has there would be replaced.
+  /// The operation would overwrite a user's file.
   case taken(path: String)
   case diskFull(path: String)
   case io(path: String, reason: String)
@@ -23,20 +22,20 @@ public enum BlobError: Error, Hashable, Sendable {
 extension BlobError: CustomStringConvertible {
   public var description: String {
     switch self {
-    case .missing(let digest): "blob \(digest) is not here"
+    case .missing(let digest): "blob \(digest) is missing"
     case .corrupt(let digest, let path):
-      "blob \(digest) is damaged on disk; it was set aside as \(path).corrupt: check that disk"
+      "blob \(digest) is corrupt on disk and was moved to \(path).corrupt: check that disk"
     case .mismatch(let expected, let found):
-      "\(found) arrived where \(expected) was expected: send it again"
-    case .chunk(let digest, let index):
-      "blob \(digest): other bytes arrived than those of its piece \(index)"
+      "hash mismatch: expected \(expected), received \(found); send it again"
+    case .corruptChunk(let digest, let index):
+      "blob \(digest): chunk \(index) does not match its hash"
     case .chunk(let digest, let bytes, let received, let size):
-      "blob \(digest): \(bytes) bytes more, \(received) of \(size) are here"
+      "blob \(digest): size mismatch: got \(bytes) more bytes after \(received) of \(size)"
     case .tooLarge(let digest, let bytes, let limit):
       "blob \(digest): \(bytes) bytes, and at most \(limit) are allowed"
     case .taken(let path):
-      "\(path) is there already, and comd would replace it: move it away, or name another folder"
-    case .diskFull(let path): "\(path): no space left on the device; make room and start again"
+      "\(path) already exists and would be overwritten: move it away, or use another folder"
+    case .diskFull(let path): "\(path): no space left on the device; free some space and rerun"
     case .io(let path, let reason): "\(path): \(reason)"
     }
   }

@@ -1,7 +1,7 @@
 public import Domain
 import Foundation
 
-/// Files named by the SHA-256 of their content: images, models, data sets, checkpoints.
+/// Content-addressed files, named by their SHA-256: images, models, datasets, checkpoints.
 ///
 /// A blob is stored as `<path>/ab/ab12…`. It is written to a temporary file, made durable and then
 /// renamed, so an existing name always has complete content. Only one process at a time may write
@@ -49,7 +49,7 @@ public struct BlobFolder: Sendable {
     return found.sorted { ($0.used, $0.blob) < ($1.used, $1.blob) }.map { ($0.blob, $0.size) }
   }
 
-  /// Records on the disk that a blob is used now; does nothing when the blob is absent.
+  /// Updates a blob's last-used time on disk; does nothing if the blob is absent.
   public func touch(_ digest: Digest) { utimensat(AT_FDCWD, path(digest), nil, 0) }
 
   public func path(_ digest: Digest) -> String {
@@ -148,7 +148,7 @@ public struct BlobFolder: Sendable {
     }
   }
 
-  /// Starts or resumes receiving a blob whose pieces arrive in any order.
+  /// Starts or resumes receiving a blob whose chunks arrive in any order.
   public func receive(_ digest: Digest, in chunks: ChunkList) throws(BlobError) -> PartialBlob {
     let temporary = "\(temporary)/\(digest.hex)\(PartialBlob.suffix)"
     return try naming(temporary) {
@@ -167,8 +167,8 @@ public struct BlobFolder: Sendable {
 
   /// Creates a folder with a model's files.
   ///
-  /// - Throws: `BlobError.taken` when `files` are wanted and another file is in the place of one.
-  ///   A folder of `references` is replaced unless it has all files in the right sizes.
+  /// - Throws: `BlobError.taken` if the layout is `files` and a different file is in the way. A
+  ///   folder of `references` is replaced unless it has all files in the right sizes.
   public func materialize(
     _ manifest: ModelManifest, at folder: String, as layout: Layout = .files
   ) throws(BlobError) {
@@ -197,7 +197,7 @@ public struct BlobFolder: Sendable {
     }
   }
 
-  /// Adds a model's missing files to a folder that may have files of the user, too.
+  /// Adds a model's missing files to a folder that may also contain the user's files.
   private func complete(_ folder: String, with manifest: ModelManifest) throws {
     let missing = try manifest.files.filter { file in
       let target = folder + "/" + file.path
@@ -210,7 +210,7 @@ public struct BlobFolder: Sendable {
       let target = folder + "/" + file.path
       try makeFolder((target as NSString).deletingLastPathComponent)
       if link(path(file.sha256), target) == 0 { continue }
-      // Under another name at first: a copy that was broken off would look like the user's file.
+      // Copy to a temporary name first: an interrupted copy would look like a user's file.
       let copy = "\(target).\(UUID().uuidString)"
       try FileManager.default.copyItem(atPath: path(file.sha256), toPath: copy)
       guard rename(copy, target) == 0 else { throw posixError(target) }

@@ -1,7 +1,7 @@
 public import Domain
 import Foundation
 
-/// The list of blobs that make up a training's checkpoint. It is itself a blob, written after all
+/// The list of blobs that make up a training checkpoint. It is itself a blob, written after all
 /// blobs that it lists are stored.
 ///
 /// The order of samples and the position in it follow from the seed and the step.
@@ -14,12 +14,12 @@ public struct CheckpointManifest: Hashable, Sendable, Codable {
   }
 
   private var format = "comd-checkpoint-1"
-  /// 0 for stage 1, else the iteration.
+  /// 0 for projector pretraining, otherwise the iteration.
   public var training: Int
   public var step: Int
   /// The seed for the order of samples.
   public var seed: UInt64
-  /// The student as it was before the training.
+  /// The student at the start of this training run.
   public var model: Digest
   /// In the order of the vector.
   public var shards: [Shard]
@@ -37,13 +37,13 @@ public struct CheckpointManifest: Hashable, Sendable, Codable {
     do {
       self = try JSONDecoder().decode(CheckpointManifest.self, from: Data(bytes))
     } catch {
-      throw .notAManifest(reason: "of a checkpoint: \(error)")
+      throw .notAManifest(reason: "invalid checkpoint: \(error)")
     }
     guard format == "comd-checkpoint-1" else {
-      throw .notAManifest(reason: "of a checkpoint: its format is \(format)")
+      throw .notAManifest(reason: "unsupported checkpoint format \(format)")
     }
     guard ClosedRange.iterations.contains(training), ClosedRange.steps.contains(step) else {
-      throw .notAManifest(reason: "of a checkpoint: step \(step) of training \(training)")
+      throw .notAManifest(reason: "invalid checkpoint: step \(step) of training run \(training)")
     }
   }
 

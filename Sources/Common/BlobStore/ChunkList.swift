@@ -2,17 +2,17 @@ import Dispatch
 public import Domain
 import Locks
 
-/// Bytes in each piece of a blob; the last piece may be shorter. Files are also read and written in
+/// Bytes in each chunk of a blob; the last chunk may be shorter. Files are also read and written in
 /// blocks of this size.
 public let chunkBytes = 1 << 20
 
-/// The SHA-256 of each piece of a blob, so that a corrupt piece is detected when it arrives and its
-/// sender is known.
+/// The SHA-256 of each chunk of a blob, so that a corrupt chunk is detected on arrival and traced
+/// to its sender.
 ///
-/// A blob of one piece needs no list: its name is the digest of that piece.
+/// A single-chunk blob needs no list: its name is the digest of that chunk.
 public struct ChunkList: Hashable, Sendable {
   public let size: Int64
-  /// At least one: an empty blob has one empty piece.
+  /// At least one: an empty blob has one empty chunk.
   public let digests: [Digest]
 
   public var count: Int { digests.count }
@@ -21,9 +21,9 @@ public struct ChunkList: Hashable, Sendable {
     max(1, Int((size + Int64(chunkBytes) - 1) / Int64(chunkBytes)))
   }
 
-  /// The list for a blob of one piece.
+  /// The list for a single-chunk blob.
   public init(only blob: Digest, size: Int64) {
-    precondition(ChunkList.count(ofSize: size) == 1, "a blob of one piece expected")
+    precondition(ChunkList.count(ofSize: size) == 1, "expected a single-chunk blob")
     self.size = size
     digests = [blob]
   }
@@ -40,8 +40,8 @@ public struct ChunkList: Hashable, Sendable {
 
   public var bytes: [UInt8] { digests.flatMap(\.bytes) }
 
-  /// Reads a file once; one thread hashes the whole and another one the pieces.
-  /// - Returns: the list, and the digest of the whole.
+  /// Reads a file once; one thread hashes the whole file and another hashes the chunks.
+  /// - Returns: the list, and the digest of the whole file.
   public static func reading(_ path: String) throws(BlobError) -> (chunks: ChunkList, blob: Digest)
   {
     let whole = Mutex(IncrementalHash())
@@ -59,12 +59,12 @@ public struct ChunkList: Hashable, Sendable {
     let blob = whole.withLock { $0.finish() }
     if size == 0 { return (ChunkList(only: blob, size: 0), blob) }
     guard let list = ChunkList(size: size, bytes: digests.withLock { $0 }) else {
-      throw .io(path: path, reason: "it changed while it was read")
+      throw .io(path: path, reason: "the file changed while being read")
     }
     return (list, blob)
   }
 
-  /// Where a piece begins, and its length.
+  /// The offset and length of a chunk.
   public func range(_ chunk: Int) -> (offset: Int64, length: Int) {
     let offset = Int64(chunk) * Int64(chunkBytes)
     return (offset, Int(min(Int64(chunkBytes), size - offset)))

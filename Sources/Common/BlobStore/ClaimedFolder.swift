@@ -1,20 +1,20 @@
 import Foundation
 
-/// Makes fixed names in a folder the program's own, which it may replace and delete from then on.
+/// Reserves fixed file names in a folder, so that the program may later overwrite and delete them.
 ///
-/// Users name folders that they use for other things, too. The marker is made before everything
-/// else, and only where none of the other names exists. So wherever the marker is, the program
-/// made the rest, even if it was killed in between. The folder's other files are never touched.
+/// The folder may also contain the user's files, which are never touched. The marker is created
+/// first, and only if none of the reserved names exists. So if the marker is present, the program
+/// created the reserved files, even if it was killed partway.
 ///
-/// From then on, all files that this process makes are readable by their owner alone, even where
-/// the folder is open to others.
+/// After this call, every file that the process creates is readable only by its owner, even in a
+/// shared folder.
 ///
 /// - Parameters:
-///   - folder: created if it does not exist, readable by its owner alone.
+///   - folder: created if it does not exist, readable only by its owner.
 ///   - marker: the name of a file, which is created empty.
 ///   - names: everything else that the program writes in the folder. Empty folders may be there:
-///     they can be the places of other disks.
-/// - Throws: `BlobError.taken` for a name that the user has.
+///     they can be mount points.
+/// - Throws: `BlobError.taken` if one of the names is already in use.
 public func claim(_ folder: String, marker: String, names: [String]) throws(BlobError) {
   umask(0o077)
   try naming(folder) {
@@ -28,7 +28,7 @@ public func claim(_ folder: String, marker: String, names: [String]) throws(Blob
       if isThere(path) { return }
       throw error
     }
-    // The folder was made for this, maybe by `mkdir`: what comes into it is for nobody else.
+    // The folder is dedicated to us, perhaps created by `mkdir`: keep its contents private.
     if isEmptyFolder(folder) { chmod(folder, 0o700) }
     let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard descriptor >= 0 || errno == EEXIST else { throw posixError(path) }

@@ -14,7 +14,7 @@ struct TemporaryFile: ~Copyable {
     handle = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
   }
 
-  /// Continues an existing file at its end.
+  /// Opens an existing file for appending.
   init(extending path: String) throws {
     let handle = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
     try handle.seekToEnd()
@@ -60,11 +60,11 @@ func synchronizeFolder(_ path: String) throws {
   guard fsync(descriptor) == 0 else { throw posixError(path) }
 }
 
-/// Creates a folder for data, and its missing parents, durably. Nobody but their owner can read
-/// them: they hold questions, images, answers and keys.
+/// Durably creates a data folder and its missing parents. Only the owner can read them, because
+/// they hold instructions, images, answers and keys.
 public func makeFolder(_ path: String) throws {
   if FileManager.default.fileExists(atPath: path) { return }
-  // `deletingLastPathComponent` ends the process if a name of one letter stands alone.
+  // `deletingLastPathComponent` crashes on a path that is a single letter.
   let parent = String(path.reversed().drop { $0 == "/" }.drop { $0 != "/" }.reversed())
   if !parent.isEmpty { try makeFolder(parent) }
   guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw posixError(path) }
@@ -77,7 +77,7 @@ func posixError(_ path: String) -> any Error {
   return BlobError.io(path: path, reason: String(cString: strerror(code)))
 }
 
-/// Calls `body` with each piece of the file, in order.
+/// Calls `body` with each chunk of the file, in order.
 func forEachChunk(of path: String, _ body: ([UInt8]) throws -> Void) throws {
   let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
   defer { try? handle.close() }

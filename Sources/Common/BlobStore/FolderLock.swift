@@ -27,7 +27,7 @@ public final class FolderLock: Sendable {
     let before = FileManager.default.contents(atPath: path) ?? Data()
     guard before.allSatisfy({ $0 == UInt8(ascii: "\n") || (0x30...0x39).contains($0) }) else {
       close(descriptor)
-      throw .io(path: path, reason: "is there already, and would be replaced: move it away")
+      throw .io(path: path, reason: "already exists and would be overwritten: move it away")
     }
     let words = Array("\(getpid())\n".utf8)
     guard ftruncate(descriptor, 0) == 0, write(descriptor, words, words.count) == words.count else {

@@ -12,7 +12,7 @@ public enum ManifestError: Error, Hashable, Sendable {
 extension ManifestError: CustomStringConvertible {
   public var description: String {
     switch self {
-    case .notAManifest(let reason): "not a model's manifest: \(reason)"
+    case .notAManifest(let reason): "invalid manifest: \(reason)"
     case .line(let number, let reason): "manifest, line \(number): \(reason)"
     case .path(let path, let reason): "manifest: \(path): \(reason)"
     case .unreadable(let path, let reason): "\(path): \(reason)"
@@ -53,7 +53,7 @@ public struct ModelManifest: Hashable, Sendable {
     for (index, file) in sorted.enumerated() {
       try ModelManifest.check(file)
       if index > 0, sorted[index - 1].path == file.path {
-        throw .path(file.path, reason: "is named twice")
+        throw .path(file.path, reason: "is listed twice")
       }
     }
     self.files = sorted
@@ -63,7 +63,7 @@ public struct ModelManifest: Hashable, Sendable {
   private static func check(_ file: File) throws(ManifestError) {
     let parts = file.path.split(separator: "/", omittingEmptySubsequences: false)
     if parts.contains(where: { $0.isEmpty || $0 == "." || $0 == ".." }) {
-      throw .path(file.path, reason: "is not a plain path below the model's folder")
+      throw .path(file.path, reason: "is not a plain path inside the model folder")
     }
     if file.path.unicodeScalars.contains(where: { $0.value < 32 || $0.value == 127 }) {
       throw .path(file.path, reason: "has control characters")
@@ -83,7 +83,7 @@ public struct ModelManifest: Hashable, Sendable {
     }
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
     guard lines.first == ModelManifest.header[...], lines.last?.isEmpty == true, lines.count > 1
-    else { throw .notAManifest(reason: "it is not framed as \(ModelManifest.header)") }
+    else { throw .notAManifest(reason: "not in the format \(ModelManifest.header)") }
     lines.removeLast()
     guard lines.count - 1 <= ModelManifest.filesMax else {
       throw .notAManifest(reason: "more than \(ModelManifest.filesMax) files")

@@ -5,11 +5,10 @@ import Locks
 /// `SEEK_DATA` of Linux's `lseek`, which Swift does not import.
 private let seekData: Int32 = 3
 
-/// A blob whose pieces arrive in any order. Each is checked against the piece list, and can be read
-/// while others are still missing.
+/// A blob whose chunks arrive in any order. Each is verified against the chunk list, and can be
+/// read while others are still missing.
 ///
-/// The pieces are stored in a temporary file. After a restart, the valid ones need not be received
-/// again.
+/// Chunks are stored in a temporary file, so valid ones are not downloaded again after a restart.
 public final class PartialBlob: Sendable {
   static let suffix = ".part"
 
@@ -42,12 +41,12 @@ public final class PartialBlob: Sendable {
 
   public var here: ChunkSet { present.withLock { $0.copy } }
 
-  /// Stores a piece.
-  /// - Throws: `BlobError.chunk` when the bytes do not match the piece list.
+  /// Stores a chunk.
+  /// - Throws: `BlobError.chunk` when the bytes do not match the chunk list.
   public func put(_ bytes: [UInt8], as chunk: Int) throws(BlobError) {
     let (offset, length) = chunks.range(chunk)
     guard bytes.count == length, Digest(hashing: bytes) == chunks.digests[chunk] else {
-      throw .chunk(digest, index: chunk)
+      throw .corruptChunk(digest, index: chunk)
     }
     try naming(temporary) {
       try transfer(length) { done in
@@ -59,7 +58,7 @@ public final class PartialBlob: Sendable {
     present.withLock { $0.insert(chunk) }
   }
 
-  /// Reads within one piece, at most to its end; nil when that piece is missing.
+  /// Reads within one chunk, at most to its end; nil if that chunk is missing.
   public func read(offset: Int64, length: Int) throws(BlobError) -> [UInt8]? {
     guard offset >= 0, offset < chunks.size, length > 0 else { return nil }
     let chunk = Int(offset / Int64(chunkBytes))
@@ -71,7 +70,7 @@ public final class PartialBlob: Sendable {
   }
 
   /// Stores the complete blob durably under its name.
-  /// - Precondition: all pieces are present.
+  /// - Precondition: all chunks are present.
   public func publish() throws(BlobError) {
     precondition(here.isWhole, "a whole blob expected")
     try naming(final) {
@@ -103,12 +102,12 @@ public final class PartialBlob: Sendable {
       guard count >= 0 else { throw posixError(temporary) }
       // The file has the size of the whole blob, so it ends early only if another process truncated
       // it.
-      guard count > 0 else { throw BlobError.io(path: temporary, reason: "it has become shorter") }
+      guard count > 0 else { throw BlobError.io(path: temporary, reason: "file was truncated") }
       done += count
     }
   }
 
-  /// Whether any part of a piece was written: a new file is a single hole.
+  /// Whether any part of a chunk was written: a new file is a single hole.
   private func isWritten(_ chunk: Int) -> Bool {
     let (offset, length) = chunks.range(chunk)
     // A file system without support for holes reports everything as data.

@@ -4,11 +4,11 @@ import Locks
 
 /// The blobs that workers have uploaded and nothing in the run refers to yet.
 ///
-/// Each worker has a folder of its own, `<blobs>/uploads/<worker>`, so that whatever it sends can
-/// harm no upload of another, even of the same blob. `take` moves a blob to the run's own.
+/// Each worker has its own folder, `<blobs>/uploads/<worker>`, so it cannot corrupt another
+/// worker's upload, even of the same blob. `take` moves a blob into the run's blob store.
 public final class Uploads: Sendable {
   private let blobs: BlobFolder
-  /// Held while files are moved or removed, so that a set of blobs is taken whole or not at all.
+  /// Held while files are moved or removed, so that a set of blobs is taken atomically.
   private let lock = Mutex(())
 
   /// Disk space that uploads leave for the rest of the run, such as its database.
@@ -24,7 +24,7 @@ public final class Uploads: Sendable {
     folder(worker) + "/" + blob.hex
   }
 
-  /// Where a blob is, if it is one of the run's or this worker has uploaded it.
+  /// The path of a blob that is in the run's store or was uploaded by this worker.
   private func path(_ blob: Digest, _ worker: String) -> String? {
     [blobs.path(blob), place(blob, worker)].first { fileSize($0) != nil }
   }
@@ -44,7 +44,9 @@ public final class Uploads: Sendable {
     return try naming(folder) {
       try makeFolder(folder)
       let temporary = final + PartialBlob.suffix
-      try lock.withLock { _ in try makeRoom(for: size, in: folder, within: bytesMax, keep: temporary) }
+      try lock.withLock { _ in
+        try makeRoom(for: size, in: folder, within: bytesMax, keep: temporary)
+      }
       let missing = size - (fileSize(temporary) ?? 0)
       var system = statvfs()
       guard statvfs(folder, &system) == 0 else { throw posixError(folder) }
@@ -73,7 +75,7 @@ public final class Uploads: Sendable {
     }
   }
 
-  /// Moves blobs that this worker has uploaded to the run's own, unless they are there already.
+  /// Moves this worker's uploaded blobs into the run's store, unless they are already there.
   ///
   /// - Parameter bytesMax: limit for the blobs together.
   /// - Throws: `BlobError.missing` or `.tooLarge`; then none is moved.
@@ -99,7 +101,7 @@ public final class Uploads: Sendable {
     }
   }
 
-  /// Moves a model: its manifest, and the files that this names.
+  /// Moves a model: its manifest and the files listed in it.
   public func take(model: Digest, from worker: String) throws(BlobError) {
     guard let path = path(model, worker), let size = fileSize(path) else { throw .missing(model) }
     guard size <= Self.manifestBytesMax else {
@@ -117,7 +119,7 @@ public final class Uploads: Sendable {
     try take(manifest.files.map(\.sha256) + [model], from: worker)
   }
 
-  /// Removes all that nothing refers to, at the end of a run.
+  /// Removes all unreferenced uploads at the end of a run.
   public func removeAll() { try? FileManager.default.removeItem(atPath: "\(blobs.path)/uploads") }
 }
 
@@ -149,12 +151,12 @@ public final class BlobWriter {
     }
   }
 
-  /// Hashes the next piece of what was on the disk at the start.
-  /// - Returns: whether there is more; call it until then.
+  /// Hashes the next chunk of the partial file found on disk.
+  /// - Returns: whether more remains; call repeatedly until false.
   public func resume() throws(BlobError) -> Bool {
     guard received < kept, let path = file?.path else { return false }
     let chunk = try readFile(path, offset: received, length: chunkBytes)
-    if chunk.isEmpty { throw .io(path: path, reason: "it has become shorter") }
+    if chunk.isEmpty { throw .io(path: path, reason: "file was truncated") }
     hash.update(chunk)
     received += Int64(chunk.count)
     return received < kept

@@ -25,7 +25,7 @@ public enum Assessment: Hashable, Sendable {
 /// Why a proposed instruction was not admitted to the pools.
 public enum ProposalRejection: Error, Hashable, Sendable {
   case empty
-  /// Not in the requested form: several lines, no letter or digit, too long, cut off, no choices.
+  /// Malformed: several lines, no letter or digit, too long, truncated, or without choices.
   case form(String)
   /// ROUGE-L F-measure at or above the limit with an instruction of the same image.
   case tooSimilar(to: InstructionID, rougeL: Double)

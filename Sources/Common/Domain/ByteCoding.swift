@@ -45,7 +45,7 @@ public struct ByteWriter {
   public mutating func text(_ text: String) { block(Array(text.utf8)) }
 }
 
-/// Reads what `ByteWriter` wrote, and trusts nothing.
+/// Reads and validates the output of `ByteWriter`.
 public struct ByteReader {
   private let bytes: [UInt8]
   private var place = 0
@@ -56,7 +56,7 @@ public struct ByteReader {
   public var isAtEnd: Bool { place == end }
 
   public mutating func byte() throws(MalformedBytes) -> UInt8 {
-    guard place < end else { throw MalformedBytes("it ends too early") }
+    guard place < end else { throw MalformedBytes("the data ends too early") }
     defer { place += 1 }
     return bytes[place]
   }
@@ -102,7 +102,7 @@ public struct ByteReader {
   }
 
   public mutating func raw(_ count: Int) throws(MalformedBytes) -> [UInt8] {
-    guard count >= 0, count <= end - place else { throw MalformedBytes("it ends too early") }
+    guard count >= 0, count <= end - place else { throw MalformedBytes("the data ends too early") }
     defer { place += count }
     return Array(bytes[place..<place + count])
   }
@@ -115,7 +115,7 @@ public struct ByteReader {
 
   mutating func text(bytes count: Int) throws(MalformedBytes) -> String {
     guard let text = String(validating: try raw(count), as: UTF8.self) else {
-      throw MalformedBytes("a text is not UTF-8")
+      throw MalformedBytes("a string is not UTF-8")
     }
     return text
   }
@@ -124,14 +124,14 @@ public struct ByteReader {
     Digest(words: try (bigEndian(8), bigEndian(8), bigEndian(8), bigEndian(8)))
   }
 
-  /// An unsigned number of so many bytes.
+  /// An unsigned integer of `count` bytes.
   public mutating func bigEndian(_ count: Int) throws(MalformedBytes) -> UInt64 {
     var word: UInt64 = 0
     for _ in 0..<count { word = word << 8 | UInt64(try byte()) }
     return word
   }
 
-  /// Skips these bytes if they come next, and says whether they did.
+  /// Skips these bytes if they come next, and returns whether they did.
   public mutating func skip(_ expected: some Collection<UInt8>) -> Bool {
     guard bytes[place...].starts(with: expected) else { return false }
     place += expected.count

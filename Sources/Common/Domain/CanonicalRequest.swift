@@ -28,7 +28,7 @@ extension GenerationRequest {
     return writer.bytes
   }
 
-  /// - Throws: `MalformedBytes` for all that `canonicalBytes` cannot be.
+  /// - Throws: `MalformedBytes` if the bytes are not the canonical encoding of a request.
   public init(canonicalBytes bytes: [UInt8]) throws {
     var reader = ByteReader(bytes)
     func list<Value>(_ read: () throws -> Value) throws -> [Value] {
@@ -50,7 +50,7 @@ extension GenerationRequest {
     case (18, let lead)?: form = .preference(lead: lead)
     default: break
     }
-    guard canonicalBytes == bytes else { throw MalformedBytes("it is no request") }
+    guard canonicalBytes == bytes else { throw MalformedBytes("not a canonical request") }
   }
 }
 
@@ -82,7 +82,7 @@ extension ByteReader {
     switch try field() {
     case (0, let text): return .text(text)
     case (1, let name): return .special(name)
-    case (let kind, _): throw MalformedBytes("a part is of the unknown kind \(kind)")
+    case (let kind, _): throw MalformedBytes("a prompt part has unknown kind \(kind)")
     }
   }
 

@@ -1,12 +1,12 @@
-/// The stages of a run, in order. Iterations count from 1; evaluation 0 follows stage 1.
+/// The phases of a run, in order. Iterations count from 1; evaluation 0 follows pretraining.
 public enum RunPhase: Hashable, Sendable {
-  /// Models and data are read and put into the store.
+  /// Models and data are loaded into the store.
   case preparing
-  /// Stage 1: the projector learns on filtered captions.
+  /// The projector is pretrained on filtered captions.
   case pretraining
   /// The teacher answers the tuning pool.
   case answering(iteration: Int)
-  /// The student learns the answers.
+  /// The student is fine-tuned on the teacher's answers.
   case fineTuning(iteration: Int)
   /// The student (and once the teacher) answers the evaluation sets.
   case evaluating(iteration: Int)
@@ -30,7 +30,7 @@ public enum Change: Hashable, Sendable {
   case leased(JobID, attempt: Int, to: WorkerID)
   /// The accepted report of a job; there is only one for each job.
   case accepted(JobReport, from: WorkerID)
-  /// A result that counts only when another worker has the same; the job stays open.
+  /// A result that counts only once another worker reproduces it; the job stays open.
   case unconfirmed(JobReport, from: WorkerID)
   /// The job needed no worker, because a result for its content address was already known.
   case reused(JobID, address: Digest)
@@ -39,19 +39,19 @@ public enum Change: Hashable, Sendable {
   /// A further result arrived for a finished job. If it differs from the accepted one, both are
   /// kept.
   case duplicate(JobReport, from: WorkerID, equal: Bool)
-  /// The job failed on too many workers and is set aside.
+  /// The job failed on too many workers and is quarantined.
   case quarantined(JobID)
   case assessed(InstructionID, iteration: Int, Assessment)
   case proposed(from: InstructionID, iteration: Int, ProposalOutcome)
   case trainingPlanned(TrainingPlan)
-  /// An epoch was used; the next one must be higher, even after a crash.
+  /// An attempt number was used; the next one must be higher, even after a crash.
   case attemptOpened(TrainingID, attempt: UInt64)
-  /// The training starts again from its checkpoint, or from its beginning: then its checkpoints are
-  /// void, too. States of workers from before this epoch are void.
+  /// Training restarts from its checkpoint, or from the beginning, which also invalidates its
+  /// checkpoints. Worker state from before this attempt is invalid.
   case rolledBack(TrainingID, attempt: UInt64, toBeginning: Bool)
-  /// If a step was computed again, the commit with the highest epoch counts.
+  /// If a step was recomputed, the commit with the highest attempt number counts.
   case stepCommitted(TrainingID, step: Int, StepTotals)
-  /// What the members have spent on an attempt at a step that all of them have voted on.
+  /// The members' total cost for an attempt at a step, once all of them have voted.
   case stepCost(TrainingID, attempt: UInt64, WorkCost)
   /// Two members have computed each gradient of this committed step, with the same result.
   case stepConfirmed(TrainingID, step: Int)
@@ -65,14 +65,17 @@ public enum Change: Hashable, Sendable {
   case workerLeft(WorkerID, reason: String)
   /// The compute time of a worker so far.
   case workerBusy(WorkerID, milliseconds: Int64)
-  /// The worker computes wrongly and is revoked. Its results that no other worker has confirmed
-  /// are discarded. If there are any, the run goes back to the end of its last finished training,
-  /// so that nothing that follows from them is left.
+  /// The worker is faulty (silent data corruption) and is revoked. Its unconfirmed results are
+  /// discarded. If there are any, the run rolls back to the end of its last finished training run,
+  /// so that nothing derived from them remains.
   case distrusted(worker: String)
 }
 
 extension RunPhase {
-  /// As status, log and report name it.
+  /// The name for people, in logs and messages.
+  public var title: String { phaseTitle(name) }
+
+  /// The stable name, in JSON, metrics and the database.
   public var name: String {
     switch self {
     case .preparing: "preparing"
@@ -86,11 +89,12 @@ extension RunPhase {
     }
   }
 
-  /// The first phase after the last training that is over; nil where no answer has been used since.
+  /// The first phase after the last finished training run; nil if no answer has been used since.
   public var afterLastTraining: RunPhase? {
     switch self {
     case .preparing, .pretraining, .finished: nil
-    case .answering(let iteration), .fineTuning(let iteration): .evaluating(iteration: iteration - 1)
+    case .answering(let iteration), .fineTuning(let iteration):
+      .evaluating(iteration: iteration - 1)
     case .evaluating(let iteration), .assessing(let iteration), .augmenting(let iteration):
       .evaluating(iteration: iteration)
     }
@@ -132,7 +136,7 @@ public struct CategoryScore: Hashable, Codable, Sendable {
   }
 }
 
-/// A job without a result, as the store knows it after a restart.
+/// An unfinished job, restored from the store after a restart.
 public struct RestoredJob: Hashable, Sendable {
   public enum State: Hashable, Sendable {
     case open
@@ -176,7 +180,7 @@ public struct EndedJob: Hashable, Sendable {
   public var id: JobID
   public var purpose: JobKind
   public var text: String
-  /// The text ended because no more tokens were allowed.
+  /// The output was truncated at the token limit.
   public var isTruncated: Bool
   public init(id: JobID, purpose: JobKind, text: String, isTruncated: Bool = false) {
     self.id = id
@@ -202,10 +206,10 @@ public struct AcceptedResult: Hashable, Sendable {
   }
 }
 
-/// A training as the store knows it after a restart.
+/// A training run, restored from the store after a restart.
 public struct RestoredTraining: Hashable, Sendable {
   public var plan: TrainingPlan
-  /// The highest epoch ever opened.
+  /// The highest attempt number ever opened.
   public var attempt: UInt64
   public var stepsCommitted: Int
   /// Steps committed since the last rollback, with those before its checkpoint; nil: all.
@@ -217,8 +221,8 @@ public struct RestoredTraining: Hashable, Sendable {
   public var firstUnconfirmed: Int?
   /// Names of the workers that may have computed it: all that had joined the run.
   public var workers: Set<String> = []
-  /// The run has gone back to before this training. It will be planned again, and its next epoch
-  /// must be higher than `attempt`.
+  /// The run has rolled back to before this training run. It will be planned again, and its next
+  /// attempt number must be higher than `attempt`.
   public var isVoid = false
   public init(
     plan: TrainingPlan, attempt: UInt64, stepsCommitted: Int, lastTotals: StepTotals?,
@@ -332,4 +336,9 @@ extension RunPhase {
     default: return nil
     }
   }
+}
+
+/// `RunPhase.title` of the phase with this `name`.
+public func phaseTitle(_ name: String) -> String {
+  name.hasPrefix("tuning") ? "fine-" + name : name
 }

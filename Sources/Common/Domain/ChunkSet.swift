@@ -1,13 +1,13 @@
-/// A set of pieces of one blob, or of shards of one vector.
+/// A set of chunks of one blob, or of shards of one vector.
 public struct ChunkSet: Hashable, Sendable {
-  /// How many pieces the blob or vector has in all.
+  /// The total number of chunks in the blob or vector.
   public let chunkCount: Int
   /// How many of them are in the set.
   public private(set) var count: Int
   private var words: [UInt64]
 
   public init(none chunkCount: Int) {
-    precondition(chunkCount >= 0, "a number of pieces expected")
+    precondition(chunkCount >= 0, "the chunk count must not be negative")
     self.chunkCount = chunkCount
     count = 0
     words = Array(repeating: 0, count: (chunkCount + 63) / 64)
@@ -21,7 +21,7 @@ public struct ChunkSet: Hashable, Sendable {
     count = chunkCount
   }
 
-  /// Decodes the wire format: one bit per piece, lowest bit first. Nil when the bytes do not fit
+  /// Decodes the wire format: one bit per chunk, lowest bit first. Nil when the bytes do not fit
   /// `chunkCount`.
   public init?(_ bytes: [UInt8], of chunkCount: Int) {
     self.init(none: chunkCount)
@@ -54,6 +54,6 @@ public struct ChunkSet: Hashable, Sendable {
     count += 1
   }
 
-  /// The pieces in the set, in order.
+  /// The chunks in the set, in order.
   public var members: [Int] { (0..<chunkCount).filter(contains) }
 }

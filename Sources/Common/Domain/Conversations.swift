@@ -1,4 +1,4 @@
-/// A kind of task, as LLaVA names its three: conversation, detail, complex. Others are allowed.
+/// A task type. LLaVA defines conversation, detail and complex; others are allowed.
 public struct TaskType: Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
   public var name: String
   public init(_ name: String) { self.name = name }
@@ -17,10 +17,10 @@ public enum Lineage: Hashable, Sendable {
   case augmented(from: InstructionID, iteration: Int)
 }
 
-/// One element of the pools: a question about an image, without an answer (eq. 4).
+/// An item of the pools: an instruction about an image, without an answer (eq. 4).
 public struct Instruction: Hashable, Sendable {
   public var id: InstructionID
-  /// The image that it is about, or several in their order; none for a question about a text.
+  /// The instruction's images, in order; empty for a text-only instruction.
   public var images: [Digest]
   public var text: String
   public var task: TaskType
@@ -37,11 +37,11 @@ public struct Instruction: Hashable, Sendable {
   }
 }
 
-/// One turn of a dialogue: `(Q_t, A_t)` of eq. 1.
+/// One turn of a conversation: `(Q_t, A_t)` of eq. 1.
 public struct Turn: Hashable, Sendable {
   public var question: String
   public var answer: String
-  /// The answer does not end where its text ends: its author was stopped there.
+  /// The answer was truncated: generation stopped before its natural end.
   public var isTruncated: Bool
   public init(question: String, answer: String, isTruncated: Bool = false) {
     self.question = question
@@ -53,7 +53,7 @@ public struct Turn: Hashable, Sendable {
 /// Whether the images stand before or after the first question: the two forms of eq. 2.
 public enum ImagePlacement: Hashable, Sendable { case beforeQuestion, afterQuestion }
 
-/// A dialogue about an image, single- or multi-turn in one form: `(V_i, C_i)` of eq. 1.
+/// A single- or multi-turn conversation about an image: `(V_i, C_i)` of eq. 1.
 public struct Conversation: Hashable, Sendable {
   /// In the order in which they are shown.
   public var images: [Digest]
@@ -66,7 +66,7 @@ public struct Conversation: Hashable, Sendable {
   }
 }
 
-/// An image with the sentence that describes it: training data for stage 1.
+/// An image and its caption: training data for projector pretraining.
 public struct CaptionPair: Hashable, Sendable {
   public var image: Digest
   public var caption: String

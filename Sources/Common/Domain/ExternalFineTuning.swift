@@ -1,15 +1,15 @@
-/// A tuning that a worker has a command of its machine do, as one job.
+/// A fine-tuning run that a worker delegates to an external trainer, as a single job.
 ///
-/// The job's prompt has these values, and its result is the digest of the new student in hex.
+/// The job's prompt encodes these values, and its result is the new student's digest in hex.
 public struct ExternalFineTuning: Hashable, Sendable {
-  /// The student as it was before.
+  /// The student before fine-tuning.
   public var student: Digest
   /// A blob: the encoded `[TrainingSample]` in the template `messages`.
   public var samples: Digest
-  /// What the command may refer to, by name: the settings of `finetune`.
+  /// The `finetune` settings, which the command may refer to by name.
   public var options: [String: String]
 
-  /// Stands in place of a model in such jobs.
+  /// The placeholder model digest of such jobs.
   public static let model = Digest(
     words: (0x636f_6d64_2d74_756e, 0x696e_6700_0000_0000, 0, 0))
 

@@ -1,17 +1,23 @@
 // Number formats, adapters and stop reasons, which the engine uses without importing `Domain`.
 @_exported public import ModelTypes
 
-/// A part of a model's prompt. Text never becomes control tokens, whatever it contains.
+/// A segment of a prompt. Text is never tokenized into special tokens, whatever it contains.
 public enum PromptPart: Hashable, Codable, Sendable {
-  /// Text as a person wrote it: tokenised with control tokens switched off.
+  /// Plain text, tokenized with special tokens disabled.
   case text(String)
-  /// One control token by its name in the vocabulary, like `<|im_end|>` or `</s>`.
+  /// One special token by its name in the vocabulary, like `<|im_end|>` or `</s>`.
   case special(String)
   /// The image, by its digest.
   case image(Digest)
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case text, image
+    case special = "control"
+  }
 }
 
-/// All that a model reads before it answers.
+/// The complete input of a generation request.
 public struct Prompt: Hashable, Sendable {
   public var parts: [PromptPart]
   public init(_ parts: [PromptPart]) { self.parts = parts }
@@ -28,14 +34,14 @@ public struct Prompt: Hashable, Sendable {
   }
 }
 
-/// How tokens are drawn. Temperature 0 is greedy.
+/// Sampling parameters. Temperature 0 is greedy.
 public struct Sampling: Hashable, Sendable {
   public var temperature: Double
   /// Nucleus: the smallest set of tokens whose probability reaches this; 1 keeps all.
   public var topP: Double
   public var maxTokens: Int
   public var seed: UInt64
-  /// Control tokens that end the answer, beside the model's own end of sequence.
+  /// Special tokens that stop generation, in addition to the model's EOS token.
   public var stops: [String]
 
   public init(
@@ -49,7 +55,7 @@ public struct Sampling: Hashable, Sendable {
   }
 }
 
-/// A model and its precision: jobs are computed together only if both are equal.
+/// A model and its precision: jobs are batched together only if both are equal.
 public struct ServedModel: Hashable, Sendable {
   public var digest: Digest
   public var precision: Precision
@@ -81,7 +87,7 @@ public struct GenerationRequest: Hashable, Sendable {
   public var served: ServedModel { ServedModel(model, precision) }
 }
 
-/// What a model answered.
+/// The output of a generation request.
 public struct GenerationResult: Hashable, Sendable {
   public var text: String
   public var tokens: [Int32]

@@ -1,4 +1,4 @@
-/// A model at the Hugging Face hub: `OWNER/NAME`, or `OWNER/NAME@REVISION`.
+/// A model on the Hugging Face Hub: `OWNER/NAME`, or `OWNER/NAME@REVISION`.
 public struct HubName: Hashable, Sendable, CustomStringConvertible {
   public let owner: String
   public let name: String
@@ -20,7 +20,7 @@ public struct HubName: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Whether the text is safe as a part of an address, and as the name of a file.
+  /// Whether the string is safe as a URL component and as a file name.
   public static func isPlain(_ text: some StringProtocol) -> Bool {
     (1...128).contains(text.count) && text.first != "."
       && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }

@@ -51,13 +51,15 @@ public struct InstructionID: Hashable, Comparable, Sendable, CustomStringConvert
   public var description: String { "instruction \(number)" }
 }
 
-/// A training of the run: 0 is stage 1, the projector's; n ≥ 1 is the tuning of iteration n.
+/// Identifies a training run: 0 is projector pretraining; n ≥ 1 is the fine-tuning of iteration n.
 public struct TrainingID: Hashable, Comparable, Sendable, CustomStringConvertible {
   public var iteration: Int
   public init(iteration: Int) { self.iteration = iteration }
   public static let pretraining = TrainingID(iteration: 0)
   public static func < (a: TrainingID, b: TrainingID) -> Bool { a.iteration < b.iteration }
+  /// The stable name used in JSON and in the database. Use `description` for display.
+  public var name: String { iteration == 0 ? "pretraining" : "tuning \(iteration)" }
   public var description: String {
-    iteration == 0 ? "pretraining" : "tuning \(iteration)"
+    iteration == 0 ? "pretraining" : "fine-tuning \(iteration)"
   }
 }

@@ -3,7 +3,7 @@ public enum PresentationOrder: Int, Hashable, Sendable, CaseIterable {
   case teacherFirst, studentFirst
 }
 
-/// What a job is for. All but the last are generations; they differ in model and prompt only.
+/// The purpose of a job. All but the last are generation jobs, differing only in model and prompt.
 public enum JobKind: Hashable, Sendable {
   case teacherAnswer(InstructionID)
   case studentAnswer(InstructionID, iteration: Int)
@@ -13,13 +13,13 @@ public enum JobKind: Hashable, Sendable {
   case newInstruction(from: InstructionID, iteration: Int)
   /// Item `item` (from 0) of the evaluation set `set` (its place in the settings).
   case evaluation(EvaluationSubject, set: Int, item: Int, iteration: Int)
-  /// Tunes the student by a command of the worker's machine; see `ExternalFineTuning`.
+  /// Fine-tunes the student with an external trainer; see `ExternalFineTuning`.
   case fineTuning(iteration: Int)
 
-  /// Whether it tunes the student by a command, which may take hours.
+  /// Whether the job runs an external trainer, which may take hours.
   public var isFineTuning: Bool { if case .fineTuning = self { true } else { false } }
 
-  /// The question that it is about; nil for evaluation and tuning.
+  /// The job's instruction; nil for evaluation and fine-tuning.
   public var question: InstructionID? {
     switch self {
     case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
@@ -41,7 +41,7 @@ public enum JobKind: Hashable, Sendable {
   }
 }
 
-/// What a model does in the method. Judge and augmentor are the teacher unless they are named.
+/// A model's role in the method. Judge and augmentor default to the teacher.
 public enum ModelRole: String, Hashable, Codable, Sendable, CaseIterable {
   case teacher, judge, augmentor, student
 }
@@ -85,8 +85,8 @@ public struct Assignment: Hashable, Sendable {
   }
 }
 
-/// Why a worker could not do a job, or take part in a training. The cause is the environment, not a
-/// bug in the program.
+/// Why a worker could not run a job or join a training run. Caused by the environment, not by a
+/// bug.
 public enum JobFailure: Hashable, Sendable, CustomStringConvertible {
   /// A model or image could not be fetched: its digest and the reason.
   case blobUnavailable(Digest, String)
@@ -96,7 +96,7 @@ public enum JobFailure: Hashable, Sendable, CustomStringConvertible {
   case outOfMemory(String)
   /// A fault of this machine, such as its disk or its network.
   case machineFault(String)
-  /// The model's server refuses this request, or gives no answer to it that can be used.
+  /// The endpoint rejected this request or returned no usable response.
   case requestRefused(String)
 
   /// Whether another machine, or the same one later, may succeed. The other failures would occur on
@@ -110,10 +110,10 @@ public enum JobFailure: Hashable, Sendable, CustomStringConvertible {
 
   public var description: String {
     switch self {
-    case .blobUnavailable(let digest, let reason): "blob \(digest) could not be had: \(reason)"
-    case .imageUnreadable(let digest, let reason): "picture \(digest) is unreadable: \(reason)"
+    case .blobUnavailable(let digest, let reason): "blob \(digest) is unavailable: \(reason)"
+    case .imageUnreadable(let digest, let reason): "image \(digest) is unreadable: \(reason)"
     case .modelUnusable(let digest, let reason): "model \(digest) is unusable: \(reason)"
-    case .promptTooLong(let tokens, let limit): "the prompt has \(tokens) tokens, \(limit) fit"
+    case .promptTooLong(let tokens, let limit): "the prompt has \(tokens) tokens (max \(limit))"
     case .outOfMemory(let reason): "out of memory: \(reason)"
     case .machineFault(let reason), .requestRefused(let reason): reason
     }
@@ -132,7 +132,7 @@ public struct JobReport: Hashable, Sendable {
   public var attempt: Int
   public var address: Digest
   public var outcome: JobOutcome
-  /// Nil if a server or a command has done the work.
+  /// Nil if an endpoint or an external command did the work.
   public var cost: WorkCost?
 
   /// Identifies this report in the coordinator's acknowledgement.

@@ -2,19 +2,19 @@
 public struct WorkerHello: Hashable, Sendable {
   public var protocolVersion: Int
   public var worker: WorkerID
-  /// That compute; 1 if it only asks a server.
+  /// Compute threads; 1 if the worker only calls an endpoint.
   public var threads: Int
   public var memoryBytes: Int64
-  /// Names the CPU features and libraries on which the bits of its results depend; `none` if it
-  /// computes nothing itself. Begins with `externalAnswers` if a server on its machine answers.
+  /// Identifies the CPU features and libraries that determine its results bit for bit; `none` if it
+  /// does no computation itself. Starts with `externalAnswers` if it uses an external engine.
   public var kernelSet: String
   /// Where peers reach its mesh, and the mesh's public key (Z85).
   public var peerEndpoint: String
   public var peerPublicKey: String
-  /// Models whose files are all in its cache; `ExternalFineTuning.model` if it can tune by a command.
+  /// Fully cached models, plus `ExternalFineTuning.model` if it has an external trainer.
   public var models: [Digest]
-  /// Models that it does not compute but asks a server for. Then it takes jobs of these models
-  /// only, and no part in trainings.
+  /// Models that it serves through an endpoint. If there are any, it accepts only jobs for these
+  /// models and does not train.
   public var served: [Digest]
 
   public init(
@@ -33,8 +33,8 @@ public struct WorkerHello: Hashable, Sendable {
   }
 }
 
-/// The beginning of the kernel set of a worker that has a server of its machine answer, by
-/// `engine.serve`. Answers to the same question may differ then.
+/// The `kernelSet` prefix of a worker that runs inference on an external engine (`engine.serve`).
+/// Its results may be nondeterministic.
 public let externalAnswers = "server+"
 
 /// Shows that a worker is alive, and what it is working on.
@@ -48,8 +48,7 @@ public struct Heartbeat: Hashable, Sendable {
   public var busyMilliseconds: Int64
   public var training: TrainingID?
   public var trainingStatus: TrainingStatus?
-  /// What people should know of its work: that a model is being loaded, why it is slow. Empty if
-  /// there is nothing to say.
+  /// A status message for the user, such as a model being loaded or why it is slow; may be empty.
   public var activity: String
 
   public init(
@@ -102,7 +101,7 @@ public enum WorkerMessage: Hashable, Sendable {
   /// A shard of the state after `step` steps has been uploaded.
   case shardSaved(TrainingID, step: Int, SavedShard)
   case exported(TrainingExport)
-  /// All workers of the training that it cannot connect to; it can connect to the others.
+  /// All training peers that it cannot connect to; the others are reachable.
   case unreachable(TrainingID, [UnreachablePeer])
   /// The worker wants to leave, and asks to be drained.
   case leaving
@@ -123,7 +122,7 @@ public enum Refusal: Hashable, Sendable {
 public struct Welcome: Hashable, Sendable {
   public var run: String
   public var heartbeatEvery: Duration
-  /// Jobs that a worker may hold at most.
+  /// The maximum number of jobs that a worker may hold.
   public var heldJobsMax: Int
   public init(run: String, heartbeatEvery: Duration, heldJobsMax: Int) {
     self.run = run
@@ -146,10 +145,9 @@ public enum CoordinatorMessage: Hashable, Sendable {
   /// These jobs are no longer wanted.
   case cancel([JobID])
   case prepareTraining(TrainingPlan)
-  /// These workers may become members of the same steps: test now and then whether they can be
-  /// reached.
+  /// These workers may join the same steps: periodically test whether they are reachable.
   case testLinks(TrainingID, [StepMember])
-  /// Begin this step. Ignore everything from older epochs; all earlier steps are committed.
+  /// Begin this step. Ignore everything from older attempts; all earlier steps are committed.
   case openStep(StepPlan)
   /// The step is durable: apply it. Then, when `isSaved`, upload the shards that you own.
   case commitStep(TrainingID, step: Int, StepTotals, isSaved: Bool)
@@ -163,5 +161,5 @@ public enum CoordinatorMessage: Hashable, Sendable {
 /// The version of the wire protocol; raised with every change that an older peer would misread.
 public let protocolVersion = 13
 
-/// The most workers that the coordinator names as sources of one blob.
+/// The maximum number of workers that the coordinator lists as sources of one blob.
 public let blobSourcesMax = 4

@@ -1,11 +1,11 @@
-// What numbers from outside may be: in messages, in a run's files, in settings. A number beyond its
-// range is refused where it is read.
+// Valid ranges of untrusted numbers in messages, run files and settings. An out-of-range number is
+// rejected when it is read.
 //
-// Each range is far wider than what occurs, and narrow enough that an `Int64` holds the sum over
-// all ranks, workers and jobs of a run, and the products that are computed from them.
+// Each range is far wider than real values, yet narrow enough that sums over all ranks, workers and
+// jobs of a run, and the multiplications done with them, fit in an `Int64`.
 
 extension ClosedRange<Int> {
-  /// Iterations of a run. A run has one training for each, and one before them.
+  /// Iterations of a run. Each has one training run, and pretraining precedes them.
   public static var iterations: Self { 0...1_000_000 }
   /// Jobs and instructions, which are numbered from 1.
   public static var ordinals: Self { 1...1 << 48 }
@@ -19,17 +19,17 @@ extension ClosedRange<Int> {
   public static var epochs: Self { 1...1 << 14 }
   /// Parts of a batch.
   public static var virtualRanks: Self { 1...1 << 16 }
-  /// Steps of a training: the most epochs of the most samples.
+  /// Steps of a training run: maximum epochs times maximum samples.
   public static var steps: Self { 0...1 << 46 }
   /// Elements of a trained vector.
   public static var elements: Self { 0...1 << 40 }
   /// Tokens of a prompt, or of a step.
   public static var tokens: Self { 0...1 << 40 }
-  /// Sizes of files, places in them, a machine's memory: 256 TiB.
+  /// File sizes, file offsets and memory sizes: 256 TiB.
   public static var bytes: Self { 0...1 << 48 }
   /// Time that a worker has computed: 8,900 years.
   public static var milliseconds: Self { 0...1 << 48 }
-  /// Numbers that their sender raises by one each time: of heartbeats, of a training's plans.
+  /// Sequence numbers of heartbeats and of step plans.
   public static var counters: Self { 0...1 << 48 }
 }
 

@@ -1,4 +1,4 @@
-/// What models write around their thoughts. The beginning is nil where it is a common word.
+/// Delimiters that models put around their reasoning. `begin` is nil if it is a common word.
 private let marks: [(begin: String?, end: String)] = [
   ("<think>", "</think>"), ("<thinking>", "</thinking>"), ("<thought>", "</thought>"),
   ("<reasoning>", "</reasoning>"), ("<seed:think>", "</seed:think>"), ("[THINK]", "[/THINK]"),
@@ -6,33 +6,33 @@ private let marks: [(begin: String?, end: String)] = [
   ("<|begin_of_thought|>", "<|end_of_thought|>"), ("<|inner_prefix|>", "<|inner_suffix|>"),
   ("<|channel>thought", "<channel|>"), ("<unused94>thought", "<unused95>"),
   ("<|channel|>analysis", "<|channel|>final<|message|>"),
-  // The same from servers that leave out control tokens.
+  // The same, from servers that strip special tokens.
   (nil, "assistantfinal"),
   ("Here is my thought process:", "Here is my response:"),
 ]
 
-/// What some models write around the answer that follows their thoughts.
+/// Delimiters that some models put around the final answer.
 private let frames = [
   ("<answer>", "</answer>"), ("<response>", "</response>"),
   ("<|START_RESPONSE|>", "<|END_RESPONSE|>"),
   ("<|begin_of_solution|>", "<|end_of_solution|>"),
 ]
 
-/// Control tokens within answers.
+/// Special tokens that occur inside answers.
 private let leftovers = ["<|begin_of_box|>", "<|end_of_box|>", "<|return|>"]
 
-/// The control tokens that `withoutReasoning` looks for, by name.
+/// The special tokens that `withoutReasoning` looks for, by name.
 public let reasoningTokens: [String] =
   marks.flatMap { [$0.begin, $0.end] }.compactMap(\.self) + frames.flatMap { [$0, $1] } + leftovers
   + ["<|channel|>", "<|message|>", "<|channel>", "<unused94>"]
 
-/// A model's answer without what it thought before: that is no part of what it means to say.
+/// Strips the reasoning from a model's reply.
 ///
-/// The answer is what follows the last end of thoughts, as in the models' own templates. Thoughts
-/// may lack their beginning, because some templates write it into the prompt.
+/// The answer is the text after the last closing delimiter, as in the models' chat templates. The
+/// opening delimiter may be missing, because some templates put it in the prompt.
 ///
-/// - Returns: nil if the thoughts have no end, so that there is no answer. A text without thoughts
-///   is returned as it is.
+/// - Returns: nil if the reasoning is unterminated, so that there is no answer. A reply without
+///   reasoning is returned unchanged.
 public func withoutReasoning(_ reply: String) -> String? {
   var answer = reply[...]
   func begins(with text: String?) -> Bool {

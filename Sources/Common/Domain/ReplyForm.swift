@@ -1,6 +1,6 @@
-/// What a model may reply. All forms except free text use constrained decoding: texts that the form
-/// does not allow have probability 0, and the reply is computed from the probabilities of the
-/// others. Such a reply can always be parsed, and nothing in it is sampled.
+/// The output format of a reply. All formats except free text use constrained decoding: disallowed
+/// strings have probability 0, and the reply is computed from the probabilities of the allowed
+/// ones. Such a reply always parses and involves no sampling.
 public enum ReplyForm: Hashable, Sendable {
   /// Free text, sampled token by token.
   case text
@@ -8,14 +8,14 @@ public enum ReplyForm: Hashable, Sendable {
   /// reply contains the expected value of each at the request's temperature, with two decimals:
   /// `7.43 2.08`.
   ///
-  /// `lead` is the text directly before the scores, as the conversation template begins an answer.
+  /// `lead` is the text directly before the scores: the chat template's answer prefix.
   case scores(lead: String)
   /// `1` or `2`, for the better of two answers. The reply has the format of `scores`, so that it
   /// can be used in the same places: an answer's score is 1 + 9p, where p is the probability that
   /// it is the better one.
   case preference(lead: String)
-  /// One of these texts, at least one of which is required. The reply is the likeliest; the first
-  /// one wins a tie.
+  /// One of these strings; the list must not be empty. The reply is the most likely one; the first
+  /// wins a tie.
   case choice([String], lead: String)
 }
 
@@ -46,7 +46,7 @@ extension ReplyForm {
   /// - Parameter probabilities: in the order of `allowedTexts`, with the sum 1.
   public func reply(_ probabilities: [Double]) -> String {
     switch self {
-    case .text: preconditionFailure("free text is not weighed")
+    case .text: preconditionFailure("free text has no candidate probabilities")
     case .scores:
       precondition(probabilities.count == scoreScale.count * scoreScale.count)
       var (first, second) = (0.0, 0.0)

@@ -1,4 +1,4 @@
-/// What a role's server has counted over a whole run, for its report and its status.
+/// The token usage reported by a role's endpoint over a whole run, for the report and status.
 public struct ServerTokens: Codable, Hashable, Sendable {
   public var role: String
   /// The model's name and its server; in reports only.

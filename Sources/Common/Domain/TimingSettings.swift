@@ -8,7 +8,7 @@ public struct TimingSettings: Hashable, Sendable {
   public var goneAfter = Duration.milliseconds(2500)
   /// How long a job stays assigned to a worker whose heartbeats do not list it.
   public var lease = Duration.seconds(12)
-  /// How long the first step of a training may take.
+  /// The timeout for the first step of a training run.
   public var firstStep = Duration.seconds(300)
   public init() {}
 }

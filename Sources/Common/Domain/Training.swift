@@ -1,14 +1,14 @@
-/// Which weights a training changes; all others are frozen and cost no backward pass.
+/// Which weights are trainable; all others are frozen and need no backward pass.
 public enum TrainedPart: Int, Hashable, Codable, Sendable, CaseIterable {
   case projector, projectorAndLanguage, all
 }
 
-/// The recipe of one training: stage 1 or the tuning of an iteration.
+/// The hyperparameters of one training run: projector pretraining or an iteration's fine-tuning.
 public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// Samples in a global batch, over all virtual ranks.
   public var batch: Int
   public var learningRate: Double
-  /// Share of the steps over which the rate rises from 0; then it falls along a cosine.
+  /// The fraction of steps over which the learning rate warms up from 0; cosine decay follows.
   public var warmupRatio: Double
   public var epochs: Int
   public var weightDecay: Double
@@ -31,8 +31,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// The format of gradients sent between workers. With bf16 the resulting weights differ from
   /// those with f32, but are the same for any number of workers and any failures.
   public var gradientFormat: FloatFormat = .f32
-  /// The adapters that are trained in place of the language model's weights; nil trains the
-  /// weights.
+  /// LoRA adapters to train instead of the language model's weights; nil trains the weights.
   public var adapters: LoRAConfig?
   public var seed: UInt64
   /// f32 or bf16.
@@ -41,7 +40,8 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public init(
     batch: Int = 16, learningRate: Double, warmupRatio: Double = 0.03, epochs: Int = 1,
     weightDecay: Double = 0, beta1: Double = 0.9, beta2: Double = 0.999, epsilon: Double = 1e-8,
-    maxGradNorm: Double = 1, trained: TrainedPart, virtualRanks: Int = 16, checkpointEvery: Int = 50,
+    maxGradNorm: Double = 1, trained: TrainedPart, virtualRanks: Int = 16,
+    checkpointEvery: Int = 50,
     seed: UInt64, precision: Precision = .f32
   ) {
     self.batch = batch
@@ -62,12 +62,20 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
 
   /// Optimizer steps over `samples` samples: the last batch of an epoch may be smaller.
   public func steps(samples: Int) -> Int { epochs * ((samples + batch - 1) / batch) }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case batch, learningRate, warmupRatio, epochs, weightDecay, beta1, beta2, epsilon, trained
+    case optimizer, virtualRanks, checkpointEvery, optimizerReplicas, gradientCheckpointing
+    case gradientFormat, adapters, seed, precision
+    case maxGradNorm = "clipNorm"
+  }
 }
 
-/// What a worker must know to take part in a training.
+/// Everything that a worker needs to join a training run.
 public struct TrainingPlan: Hashable, Sendable {
   public var training: TrainingID
-  /// The student as it was before this training.
+  /// The student at the start of this training run.
   public var model: Digest
   /// A blob: the encoded `[TrainingSample]`.
   public var dataset: Digest
@@ -75,8 +83,8 @@ public struct TrainingPlan: Hashable, Sendable {
   public var stepsTotal: Int
   /// The newest durable state, from which the training resumes if its workers have lost theirs.
   public var checkpoint: TrainingCheckpoint?
-  /// Rises whenever the training rolls back to the checkpoint (or, without one, to the beginning).
-  /// A worker that began under a lower one starts again from there.
+  /// Incremented whenever training rolls back to the checkpoint (or, without one, to the
+  /// beginning). A worker that started under a lower value restarts from there.
   public var rollbackGeneration: UInt64 = 0
 
   public init(
@@ -91,8 +99,8 @@ public struct TrainingPlan: Hashable, Sendable {
     self.checkpoint = checkpoint
   }
 
-  /// Whether a step's epoch is newer than the last rollback: delayed plans and commits from before
-  /// it may still arrive.
+  /// Whether an attempt is newer than the last rollback: delayed plans and commits from before it
+  /// may still arrive.
   public func isCurrent(attempt: UInt64) -> Bool { attempt > rollbackGeneration }
 
   /// Committed steps in the state that is available without another worker.
@@ -169,7 +177,7 @@ public struct StepTotals: Hashable, Sendable {
   public var tokens: Int64
   /// The sum of squares of the summed gradient, which is not divided by `tokens`.
   public var sumOfSquares: Double
-  /// The attempt that was committed. Members may have sums of others, which are void.
+  /// The committed attempt. Members may hold sums from other attempts, which are invalid.
   public var attempt: UInt64
   public init(loss: Double, tokens: Int64, sumOfSquares: Double, attempt: UInt64) {
     self.loss = loss
@@ -181,17 +189,17 @@ public struct StepTotals: Hashable, Sendable {
   public var isFinite: Bool { loss.isFinite && sumOfSquares.isFinite }
 }
 
-/// The state from which a training can begin when no worker has a newer one.
+/// The state that training starts from when no worker has a newer one.
 public enum TrainingBase: Hashable, Sendable {
-  /// The student as it was before the training, with moments of 0.
+  /// The student at the start of the training run, with zero moments.
   case beginning
   case checkpoint(TrainingCheckpoint)
 }
 
-/// One attempt at one optimizer step. Every message of the step carries the epoch.
+/// One attempt at one optimizer step. Every message of the step carries the attempt number.
 public struct StepPlan: Hashable, Sendable {
   public var training: TrainingID
-  /// Rises with every plan; messages from older epochs are dropped.
+  /// Increases with every plan; messages from older attempts are dropped.
   public var attempt: UInt64
   /// From 0: the number of steps committed before this one.
   public var step: Int
@@ -206,7 +214,7 @@ public struct StepPlan: Hashable, Sendable {
   public var before: StepTotals?
   /// Where replicas get missing moments; nil means from the shard's owner.
   public var base: TrainingBase?
-  /// Members forget the gradients and sums that they have from earlier attempts at this step.
+  /// Members discard the gradients and sums from earlier attempts at this step.
   public var isComputedAnew = false
 
   public init(
@@ -238,8 +246,8 @@ public struct ShardSum: Hashable, Sendable {
   }
 }
 
-/// A checksum of the gradient that a member has computed for a virtual rank, with its loss. It is
-/// the same on every machine, unless one computes wrongly.
+/// A checksum of the gradient and loss that a member computed for a virtual rank. It is identical
+/// on every machine, barring silent data corruption.
 public struct RankCheck: Hashable, Sendable {
   public var rank: Int
   public var check: UInt64
@@ -292,12 +300,12 @@ public enum TrainingStatus: Hashable, Sendable {
   /// Still fetching model, data or state.
   case preparing
   case following(TrainingProgress)
-  /// The worker could not take part. `tries` counts its process's failures in all trainings, so a
-  /// higher number means a new failure.
+  /// The worker could not take part. `tries` counts its process's failures across all training
+  /// runs, so a higher number means a new failure.
   case failed(JobFailure, tries: Int)
 }
 
-/// The part of a training's state that a worker has.
+/// The part of the training state that a worker holds.
 public struct TrainingProgress: Hashable, Sendable {
   /// The number in the plan under which the worker began.
   public var rollbackGeneration: UInt64

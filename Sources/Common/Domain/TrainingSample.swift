@@ -1,4 +1,4 @@
-/// A part of a training sample, and whether the model learns to produce it.
+/// A segment of a training sample, with its loss mask.
 public struct TrainingPart: Hashable, Sendable {
   public var part: PromptPart
   /// True if it counts towards the loss: answers and the `<STOP>` after them.
@@ -9,20 +9,20 @@ public struct TrainingPart: Hashable, Sendable {
   }
 }
 
-/// One conversation as the student reads it (eq. 2), with its loss mask (eq. 3), or several that
-/// begin alike.
+/// One conversation as the student's input (eq. 2) with its loss mask (eq. 3), or several
+/// conversations with a shared prefix.
 public struct TrainingSample: Hashable, Sendable {
-  /// What all conversations begin with; the whole of a single one.
+  /// The shared prefix; the whole conversation if there is only one.
   public var parts: [TrainingPart]
-  /// How each of them goes on, without seeing the others: questions that are asked one by one about
-  /// one image, which is read once.
+  /// The continuations, which do not attend to each other: independent single-turn instructions
+  /// about one image, which is encoded once.
   public var branches: [[TrainingPart]]
   public init(_ parts: [TrainingPart], branches: [[TrainingPart]] = []) {
     self.parts = parts
     self.branches = branches
   }
 
-  /// What the model reads: the common beginning once.
+  /// The model's input, with the shared prefix included once.
   public var allParts: [TrainingPart] { parts + branches.joined() }
 
   /// Each conversation as a whole.

@@ -1,7 +1,7 @@
 import Dispatch
 public import Foundation
 
-/// A process that this one has started.
+/// A child process.
 public final class ChildProcess: Sendable {
   public struct Exit: Hashable, Sendable, CustomStringConvertible {
     /// The exit code, or the number of the signal.

@@ -1,7 +1,7 @@
 import Foundation
 
-/// Number of processors that this process can keep busy: those that it may run on, and no more than
-/// the limit of its control group, as containers and services have it.
+/// The number of CPUs available to this process: those in its affinity mask, capped by the cgroup
+/// limit that containers and services set.
 public func availableProcessors() -> Int {
   let groups = (try? String(contentsOfFile: "/proc/self/cgroup", encoding: .utf8)) ?? ""
   let status = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""

@@ -1,5 +1,5 @@
-/// Runs all at once. The first that ends decides, by its result or its error; the others are
-/// cancelled and waited for.
+/// Runs all closures concurrently and returns the result or error of the first to finish. The
+/// others are cancelled and awaited.
 public func race<Result: Sendable>(_ all: (@Sendable () async throws -> Result)...) async throws
   -> Result
 {

@@ -1,6 +1,6 @@
 import Dispatch
 
-/// Runs an actor or a task on a thread outside Swift's cooperative pool.
+/// Runs an actor or a task on a thread that is not in Swift's cooperative pool.
 ///
 /// For blocking work, such as fsync or seconds of computing without a suspension, which would delay
 /// the heartbeats if it ran in the shared pool. Also for work that must not wait for a free thread

@@ -11,7 +11,7 @@ public final class ThreadSignal: Sendable {
 
   public init() {
     var ends: [Int32] = [-1, -1]
-    precondition(pipe(&ends) == 0, "no descriptor is left for a thread's bell")
+    precondition(pipe(&ends) == 0, "out of file descriptors for a ThreadSignal")
     (out, into) = (ends[0], ends[1])
     for end in ends {
       _ = fcntl(end, F_SETFD, FD_CLOEXEC)
@@ -33,7 +33,7 @@ public final class ThreadSignal: Sendable {
     wait(for: time, beside: &none)
   }
 
-  /// Returns also when something is found for one of `others`, as `poll` writes it there.
+  /// Also returns when `poll` reports an event on one of `others`, which it updates.
   public func wait(for time: Duration?, beside others: inout [pollfd]) {
     others.append(pollfd(fd: out, events: Int16(POLLIN), revents: 0))
     let milliseconds = time.map { Int32(clamping: Int(($0 / .milliseconds(1)).rounded(.up))) }

@@ -61,7 +61,7 @@ public struct JSONParser {
       return .object(members)
     }
     while true {
-      guard visible() == UInt8(ascii: "\"") else { throw expected("a field's name in quotes") }
+      guard visible() == UInt8(ascii: "\"") else { throw expected("a quoted field name") }
       let name = try text()
       guard visible() == UInt8(ascii: ":") else { throw expected("a colon") }
       position += 1
@@ -127,7 +127,7 @@ public struct JSONParser {
         try escape()
         start = position
       case 0..<0x20 where isStrict: throw expected("no bare control characters in a string")
-      case 0: throw expected("no NUL in a text")
+      case 0: throw expected("no NUL in a string")
       default: position += 1
       }
     }
@@ -165,7 +165,7 @@ public struct JSONParser {
     }
     guard code != 0 || isStrict, let letter = Unicode.Scalar(code) else {
       position = start
-      throw expected(code == 0 ? "no NUL in a text" : "a whole letter, not one half of an emoji")
+      throw expected(code == 0 ? "no NUL in a string" : "a complete surrogate pair")
     }
     return letter
   }

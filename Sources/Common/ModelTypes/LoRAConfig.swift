@@ -9,10 +9,10 @@ public enum AdaptedLayer: String, Hashable, Codable, Sendable, CaseIterable {
   case down = "down_proj"
 }
 
-/// Low-rank adapters (LoRA), which are trained in place of the language model's weights.
+/// LoRA adapters, which are trained instead of the language model's weights.
 ///
 /// Each target with a weight W (out, in) gets the matrices A (rank, in) and B (out, rank) and
-/// computes `x·Wᵀ + (alpha / rank)·(x·Aᵀ)·Bᵀ`. After the training, W becomes
+/// computes `x·Wᵀ + (alpha / rank)·(x·Aᵀ)·Bᵀ`. After training, the adapters are merged: W becomes
 /// `W + (alpha / rank)·B·A`.
 /// - Source: Hu et al. 2021, "LoRA: Low-Rank Adaptation of Large Language Models".
 public struct LoRAConfig: Hashable, Codable, Sendable {

@@ -1,4 +1,4 @@
-/// The optimizers that a training can choose. The raw value is the word in `cluster.yaml`.
+/// The available optimizers. The raw value is the name in `cluster.yaml`.
 public enum OptimizerKind: String, Hashable, Codable, Sendable, CaseIterable {
   /// - Source: Loshchilov & Hutter 2019, "Decoupled Weight Decay Regularization".
   case adamw

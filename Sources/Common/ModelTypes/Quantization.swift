@@ -1,8 +1,8 @@
 /// How a quantised matrix stores its weights: weight = scale · code, or scale · code + offset. A
 /// block of adjacent weights in a row shares a scale and an offset.
 ///
-/// The products are exact in f32 and the sum is rounded once, so the weights are those of ggml and
-/// of its `gguf` package, bit for bit.
+/// The multiplications are exact in f32 and the sum is rounded once, so the weights are
+/// bit-identical to those of ggml and its `gguf` package.
 public struct QuantizationFormat: Hashable, Sendable {
   /// With 4, 5 or 6 bits, codes are 0…2^bits−1; in formats without offsets, 2^(bits−1) is
   /// subtracted from the code. With 8 bits, codes are −128…127 in two's complement.
@@ -53,7 +53,7 @@ public struct QuantizedRow: Sendable {
   /// - Precondition: `columns` is a multiple of the block size, or of the super-block size if the
   ///   format has super-blocks.
   public init(_ format: QuantizationFormat, columns: Int) {
-    precondition(columns % format.weightsPerScale == 0, "\(columns) columns are no whole blocks")
+    precondition(columns % format.weightsPerScale == 0, "\(columns) columns are not whole blocks")
     self.format = format
     codes = Array(repeating: 0, count: columns)
     scales = Array(repeating: 0, count: columns / format.weightsPerScale)

@@ -6,6 +6,6 @@ public enum StopReason: Int, Hashable, Sendable, CaseIterable {
   /// The next token would be beyond the model's last position.
   case contextFull
 
-  /// The model had more to say.
+  /// Whether generation ended before a stop token.
   public var isTruncated: Bool { self != .stopToken }
 }

@@ -1,8 +1,8 @@
-/// What some work has cost: a request, a training step, or all those of a phase.
+/// The compute cost of a request, a training step or a whole phase.
 ///
-/// Times are seconds of a worker with all its threads. Requests that run in one batch share the
-/// time of a pass by their rows. Unlike a result, a cost depends on the machine and on other
-/// requests.
+/// Times are wall-clock seconds of a worker using all its threads. Requests in one batch share the
+/// time of a forward pass in proportion to their tokens. Unlike a result, a cost depends on the
+/// machine and on other requests.
 public struct WorkCost: Hashable, Codable, Sendable {
   /// Positions of prompts or samples, including those of images.
   public var tokensRead = 0
@@ -13,9 +13,9 @@ public struct WorkCost: Hashable, Codable, Sendable {
   public var images = 0
   /// Of these, how many did not go through the vision tower.
   public var imagesCached = 0
-  /// The decoder's layers, for rows of prompts.
+  /// Time in the decoder layers for prompt tokens.
   public var prefillSeconds = 0.0
-  /// The decoder's layers, for rows of answers.
+  /// Time in the decoder layers for generated tokens.
   public var decodeSeconds = 0.0
   /// Computing logits, and sampling from them.
   public var headSeconds = 0.0
@@ -26,9 +26,9 @@ public struct WorkCost: Hashable, Codable, Sendable {
   /// The rest of training steps: summing and sending gradients, waiting for those of others, and
   /// updating the weights.
   public var exchangeSeconds = 0.0
-  /// Of matrix products, two for each multiply-add.
+  /// Matmul FLOPs, two per multiply-add.
   public var operations = 0.0
-  /// What the processors could have done in all this time at their peak rate.
+  /// The FLOPs that the CPUs could have done in the same time at peak throughput.
   public var peakOperations = 0.0
 
   public static var counts: [WritableKeyPath<WorkCost, Int>] {
@@ -42,7 +42,7 @@ public struct WorkCost: Hashable, Codable, Sendable {
     ]
   }
 
-  /// The limits of these fields. Sums stop there, as workers may report anything within them.
+  /// The limits of these fields. Sums saturate, since workers may report any value within them.
   public static let countRange = 0...1 << 48
   public static let amountRange = 0...1e30
 
@@ -59,5 +59,13 @@ public struct WorkCost: Hashable, Codable, Sendable {
     for field in amounts {
       sum[keyPath: field] = min(sum[keyPath: field] + more[keyPath: field], amountRange.upperBound)
     }
+  }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case tokensRead, tokensCached, tokensWritten, prefillSeconds, decodeSeconds, headSeconds
+    case towerSeconds, trainingSeconds, exchangeSeconds, operations, peakOperations
+    case images = "pictures"
+    case imagesCached = "picturesCached"
   }
 }

@@ -12,7 +12,7 @@ public enum AdminCommand: Hashable, Codable, Sendable {
   case resume
   case drain(worker: String)
   case revoke(worker: String)
-  /// Lets a worker in again that was revoked because it computed wrongly.
+  /// Readmits a worker that was revoked as faulty.
   case admit(worker: String)
   /// Stops the coordinator as SIGTERM does; the run can be resumed later.
   case stop
@@ -32,12 +32,12 @@ enum AdminReply: Codable, Sendable {
   case failed(String)
 }
 
-/// The state of a run whose coordinator does not run.
+/// The state of a run whose coordinator is not running.
 public enum OfflineState: Hashable, Sendable {
   case finished, stopped
-  /// It could not go on, for the reason given.
+  /// The run failed, for the reason given.
   case failed(String)
-  /// Its process has ended without a word: it was killed, or the machine went down.
+  /// The process exited without recording a reason: it was killed, or the machine went down.
   case crashed
   case missing
 
@@ -63,7 +63,7 @@ extension OfflineState {
   }
 }
 
-/// Why an operator got no answer.
+/// Why an admin request failed.
 public enum AdminError: Error, CustomStringConvertible {
   case notRunning(folder: String, OfflineState)
   case noAnswer(endpoint: String)
@@ -74,15 +74,14 @@ public enum AdminError: Error, CustomStringConvertible {
     case .notRunning(let folder, .finished):
       "the run in \(folder) is finished: `comd report --dir \(folder)`"
     case .notRunning(let folder, .stopped):
-      "the run in \(folder) was stopped; the command that started it resumes it"
+      "the run in \(folder) was stopped; rerun the same command to resume"
     case .notRunning(let folder, .failed(let reason)):
-      "the run in \(folder) could not go on: \(reason)\nAfter that is mended, the command that "
-        + "started it resumes it."
+      "the run in \(folder) failed: \(reason)\nFix the error above and rerun the command to resume."
     case .notRunning(let folder, .crashed):
-      "the coordinator of \(folder) ended unexpectedly; the command that started it resumes the run"
+      "the coordinator of \(folder) ended unexpectedly; rerun the same command to resume"
     case .notRunning(let folder, .missing): "there is no run in \(folder)"
     case .noAnswer(let endpoint):
-      "the coordinator at \(endpoint) does not answer; is its process still there?"
+      "the coordinator at \(endpoint) is not responding; check that its process is running"
     case .failed(let reason): reason
     }
   }
@@ -112,7 +111,7 @@ public final class AdminClient: Sendable {
     return report
   }
 
-  /// Explains why something waits. `subject`: a job's number, a worker's name, or nil for the run.
+  /// Explains what `subject` is waiting for: a job's number, a worker's name, or nil for the run.
   public func explain(_ subject: String?) async throws -> [String] {
     guard case .explanation(let lines) = try await ask(.explain(subject)) else {
       throw AdminError.noAnswer(endpoint: endpoint)
@@ -126,7 +125,7 @@ public final class AdminClient: Sendable {
 
   private func ask(_ request: AdminRequest) async throws -> AdminReply {
     let frame = Frame([UInt8](try JSONEncoder().encode(request)))
-    // A new connection for every request is good enough: operators rarely ask.
+    // One connection per request is good enough: admin requests are rare.
     let client = try MessageClient(
       endpoint: endpoint,
       security: .curve(access.keys, serverKey: access.coordinatorPublicKey))
@@ -135,7 +134,7 @@ public final class AdminClient: Sendable {
       reply = try await answer(to: frame, over: client)
     } catch {
       await client.close()
-      // Says what has become of the run, if its coordinator has ended meanwhile.
+      // If the coordinator has exited meanwhile, report the run's offline state.
       if case AdminError.noAnswer = error { _ = try AdminClient(runFolder: folder.path) }
       throw error
     }
@@ -171,14 +170,16 @@ public final class AdminClient: Sendable {
 }
 
 extension ExplanationSubject {
-  /// Parses an operator's words: `17` and `job 17` mean a job, `question 17` a question, `w2` and
-  /// `worker w2` a worker; `phase`, `run` and no words mean the run.
+  /// Parses the subject: `17` or `job 17`; `instruction 17` (or `question 17`, as in 1.0); `w2` or
+  /// `worker w2`; and `phase`, `run` or nothing for the run itself.
   init(words: String?) {
     let words = words?.trimmingCharacters(in: .whitespaces) ?? ""
     let isJob = words.allSatisfy(\.isNumber) || words.lowercased().hasPrefix("job")
     if ["", "phase", "run"].contains(words) {
       self = .phase
-    } else if words.hasPrefix("question "), let number = Int64(words.dropFirst("question ".count)) {
+    } else if ["instruction ", "question "].contains(where: { words.hasPrefix($0) }),
+      let number = Int64(words.drop { $0 != " " }.dropFirst())
+    {
       self = .question(InstructionID(number))
     } else if isJob, let number = Int64(words.drop { !$0.isNumber }) {
       self = .job(JobID(number))

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Datasets
 import Distillation
@@ -11,7 +12,7 @@ import Settings
 package import Store
 
 /// Prepares the run, then performs the state machine's requests one by one until the run is over.
-/// Has its own thread, because hashing data sets and writing reports blocks on the disk.
+/// Has its own thread, because hashing datasets and writing reports blocks on the disk.
 actor BackgroundTasks {
   private let executor = ThreadExecutor(label: "background")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -76,7 +77,7 @@ actor BackgroundTasks {
     try report.write()
     for await request in requests {
       switch request {
-      case .lookUp, .recall, .startAgain: preconditionFailure("the loop answers these itself")
+      case .lookUp, .recall, .startAgain: preconditionFailure("ClusterLoop handles these requests")
       case .buildDataset(let training):
         try report.write()
         try await loop.handle(inputs.dataset(training))
@@ -114,7 +115,7 @@ actor BackgroundTasks {
     log.log(
       level: level,
       """
-      these files are not what they were when the run began: \
+      these files have changed since the run started: \
       \(changed.prefix(10).joined(separator: ", "))
       """)
   }
@@ -126,7 +127,7 @@ actor BackgroundTasks {
   /// Writes every iteration's student to its own folder, and the best one, or the last, also to
   /// `student`.
   ///
-  /// - Throws: `BlobError.taken` where the user has put other files.
+  /// - Throws: `BlobError.taken` if a target folder contains the user's files.
   private func saveStudents(best: TrainingExport?) throws {
     let template = try store.chatTemplate().map { text in
       ModelManifest.File(
@@ -148,10 +149,9 @@ actor BackgroundTasks {
 }
 
 extension RunStore {
-  /// The chat template that asks the student as it was asked in its tuning; nil if a command of the
-  /// user tunes it.
+  /// The chat template that the student was fine-tuned with; nil with an external trainer.
   package func chatTemplate() throws -> String? { try fact(Fact.chatTemplate) }
 }
 
-/// Why the run cannot go on, with the names of files.
+/// The error that aborts the run, with digests replaced by file names.
 private struct NamedFailure: Error, CustomStringConvertible { var description: String }

@@ -7,8 +7,8 @@ import Logging
 import WireFormat
 import Transport
 
-/// Serves blobs to workers over the bulk socket, names other workers that have them, and receives
-/// the blobs that workers produce. Runs on its own thread, because it blocks on the disk.
+/// Serves blobs to workers over the bulk socket, points them to peers that have a copy, and
+/// receives uploads. Runs on its own thread, because it blocks on the disk.
 actor BlobServer {
   private let executor = ThreadExecutor(label: "blob server")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -65,7 +65,7 @@ actor BlobServer {
     case offer(IncomingUploads.Offer)
   }
 
-  /// - Parameter uploadBytesMax: limit for what a worker has uploaded and nothing refers to yet.
+  /// - Parameter uploadBytesMax: the limit on a worker's uploads that are not yet referenced.
   init(
     server: MessageServer, blobs: BlobFolder, uploads: Uploads,
     uploadBytesMax: @escaping @Sendable () -> Int64, fileDigests: FileDigestCache,
@@ -112,7 +112,7 @@ actor BlobServer {
       let request = try? decodeBulkRequest(
         head.bytes, payloadBytes: incoming.frames.count > 1 ? incoming.frames[1].count : 0)
     else {
-      await onComplaint("a bulk request of \(incoming.peer) that cannot be read", incoming.peer)
+      await onComplaint("a malformed bulk request from \(incoming.peer)", incoming.peer)
       return
     }
     switch request {
@@ -130,7 +130,7 @@ actor BlobServer {
         let reply = try uploads.arrived(
           incoming.frames.count > 1 ? incoming.frames[1].bytes : [], at: offset, request: number,
           from: incoming.peer, on: connection)
-        // Queued, so that the pieces are asked for in order.
+        // Queued, so that the chunks are requested in order.
         if let reply { enqueue(.reply(reply), on: connection) }
       } catch {
         enqueue(.reply(refusal(error, of: blob, number, from: incoming.peer)), on: connection)
@@ -147,7 +147,7 @@ actor BlobServer {
       tracker.disproved(blob, of: source)
       // `onComplaint` limits the log lines per name, so endless complaints cannot fill the log.
       await onComplaint(
-        "\(incoming.peer) says that \(source) sent it piece \(chunk) of blob \(blob) broken", source
+        "\(incoming.peer) reports a corrupt chunk \(chunk) of blob \(blob) from \(source)", source
       )
     case .survey: break
     }
@@ -165,11 +165,11 @@ actor BlobServer {
   private func enqueue(_ item: Item, on connection: ConnectionID) {
     if !queues.put(item, on: connection) {
       log.warning(
-        "too many bulk requests at once; one is dropped", metadata: ["from": "\(connection)"])
+        "the bulk request queue is full; dropped a request", metadata: ["from": "\(connection)"])
     }
   }
 
-  /// What was received before a restart is read again piece by piece, between other work.
+  /// Data received before a restart is reread chunk by chunk, interleaved with other work.
   private func begin(_ offer: IncomingUploads.Offer) async -> [BulkReply] {
     do {
       guard let writer = try uploads.begin(offer) else {
@@ -186,7 +186,7 @@ actor BlobServer {
     _ error: BlobError, of blob: Digest, _ request: UInt64, from worker: String
   ) -> BulkReply {
     if refused.insert(worker).inserted {
-      log.warning("an upload of \(worker) is refused: \(error)")
+      log.warning("refused an upload from \(worker): \(error)")
     }
     return .refused(request: request, blob: blob, BulkRefusal(error))
   }
@@ -209,18 +209,18 @@ actor BlobServer {
           [Frame(encode(reply))] + (payload.map { [Frame($0)] } ?? []), to: connection)
       }
     } catch {
-      log.debug("a bulk reply could not be sent: \(error)", metadata: ["to": "\(connection)"])
+      log.debug("failed to send a bulk reply: \(error)", metadata: ["to": "\(connection)"])
     }
   }
 
-  // MARK: - Where a blob is
+  // MARK: - Locating blobs
 
   private func place(of blob: Digest) -> (path: String, size: Int64)? {
     if let size = blobs.size(blob) { return (blobs.path(blob), size) }
     return fileDigests.file(of: blob)
   }
 
-  /// Names the peers that have a blob. A small blob that few have asked for is sent itself.
+  /// Lists the peers that have a blob. A small, rarely requested blob is sent directly instead.
   private func found(_ query: BlobRequest) async -> Answer {
     let blob = query.blob
     guard let (path, size) = place(of: blob) else { return query.refused(.unknownBlob) }
@@ -243,8 +243,8 @@ actor BlobServer {
     }
   }
 
-  /// Names peers as sources. First tells these peers to admit the new peer, which may also have
-  /// pieces that they lack.
+  /// Lists peers as sources. First tells them to admit the new peer, which may have chunks that
+  /// they lack.
   private func sources(_ names: [String], for query: BlobRequest, size: Int64) -> BulkReply {
     let guest = peers[query.name]?.source
     let named = guest == nil ? [] : names.compactMap { peers[$0] }

@@ -6,7 +6,8 @@ import Foundation
 import Logging
 import Settings
 
-/// Reads stage 1's captions, selected by the noun-phrase filter (the paper, section 3.2).
+/// Reads the captions for projector pretraining and applies the noun-phrase filter (the paper,
+/// section 3.2).
 struct CaptionReader {
   let settings: ClusterSettings
   let reader: RecordReader
@@ -31,14 +32,14 @@ struct CaptionReader {
     }
     _ = try reader.forEach(of: file, chosen, skipping: &skipped, place: place) {
       record, images, _ in
-      guard let image = images.first else { preconditionFailure("a caption names its picture") }
+      guard let image = images.first else { preconditionFailure("a caption has an image") }
       pairs.append((CaptionPair(image: image, caption: record.caption), place(record)))
     }
     try reader.fileDigests.save()
     return (pairs, number + 1)
   }
 
-  /// Indices of the captions that stage 1 trains on, counting only those that can be read.
+  /// Indices of the captions selected for pretraining, counting only valid records.
   private func choose(from file: String) throws -> Set<Int> {
     var filter = CaptionFilter()
     let isEnglish = try addPhrases(of: file, to: &filter)
@@ -47,8 +48,8 @@ struct CaptionReader {
     let selection = filter.select(seed: seed, limit: limit)
     log.info(
       """
-      noun phrases by \(tool): \(selection.phrases), of which \(selection.phrasesKept) are in 3 \
-      captions or more
+      noun phrases by \(tool): \(selection.phrases), of which \(selection.phrasesKept) occur in at \
+      least 3 captions
       """)
     let isForeign = settings.nounPhrases == .builtin && !isEnglish
     guard selection.isUsable, !isForeign else {
@@ -58,16 +59,16 @@ struct CaptionReader {
       let reason =
         isForeign
         ? CaptionLanguage.advice(file)
-        : "only \(selection.captionsCovered) of \(selection.captions) captions have a noun phrase "
-          + "in common with two others"
+        : "only \(selection.captionsCovered) of \(selection.captions) captions share a noun phrase "
+          + "with at least two others"
       log.warning(
-        "\(reason): they are not filtered, \(taken.count) of \(selection.captions) captions taken")
+        "\(reason): not filtered, \(taken.count) of \(selection.captions) captions selected")
       return Set(taken)
     }
     log.info(
       """
-      \(lastPart(of: file)): \(selection.taken.count) of \(selection.captions) captions taken, by \
-      their noun phrases
+      \(lastPart(of: file)): \(selection.taken.count) of \(selection.captions) captions selected \
+      by the noun-phrase filter
       """)
     return Set(selection.taken)
   }

@@ -19,15 +19,15 @@ extension Change {
     case .failed(let report, let worker): "\(report.jobAttempt) failed on \(worker)"
     case .duplicate(let report, let worker, let equal):
       "\(report.jobAttempt) from \(worker) \(equal ? "equals" : "differs from") the accepted one"
-    case .quarantined(let job): "\(job) set aside"
+    case .quarantined(let job): "\(job) quarantined"
     case .assessed(let id, let iteration, _): "\(id) assessed in iteration \(iteration)"
     case .proposed(let id, let iteration, _): "\(id) proposed one in iteration \(iteration)"
     case .trainingPlanned(let plan): "\(plan.training) planned, \(plan.stepsTotal) steps"
-    case .attemptOpened(let training, let attempt): "\(training) epoch \(attempt) opened"
+    case .attemptOpened(let training, let attempt): "\(training) attempt \(attempt) opened"
     case .rolledBack(let training, let attempt, let toBeginning):
-      "\(training) rolled back\(toBeginning ? " to its beginning" : ""), epoch \(attempt) opened"
+      "\(training) rolled back\(toBeginning ? " to its beginning" : ""), attempt \(attempt) opened"
     case .stepCommitted(let training, let step, let totals):
-      "\(training) step \(step) committed, epoch \(totals.attempt)"
+      "\(training) step \(step) committed, attempt \(totals.attempt)"
     case .stepCost(let training, _, let cost): "\(training): \(cost.tokensRead) tokens in the step"
     case .stepConfirmed(let training, let step): "\(training) step \(step) confirmed"
     case .shardSaved(let training, let step, let saved):
@@ -40,7 +40,7 @@ extension Change {
     case .workerJoined(let worker, _): "\(worker) joined"
     case .workerLeft(let worker, let reason): "\(worker) left: \(reason)"
     case .workerBusy(let worker, let milliseconds): "\(worker) busy for \(milliseconds) ms"
-    case .distrusted(let worker): "\(worker) left out, as it computes wrongly"
+    case .distrusted(let worker): "\(worker) excluded as faulty"
     }
   }
 }
@@ -56,12 +56,12 @@ extension Change {
 }
 
 extension StepPlan {
-  /// The step and its epoch, for the log.
-  var words: String { "\(training) step \(step), epoch \(attempt)" }
+  /// The step and its attempt, for the log.
+  var words: String { "\(training) step \(step), attempt \(attempt)" }
 }
 
 extension Effect {
-  /// What the run's history has of it, in the transaction that makes it durable.
+  /// The history event for this effect, stored in the same transaction.
   var history: HistoryEvent? {
     switch self {
     case .persist(.phase(let phase)):

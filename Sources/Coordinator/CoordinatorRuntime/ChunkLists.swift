@@ -3,12 +3,12 @@ import Executors
 import Foundation
 import BlobStore
 
-/// The piece lists of blobs that workers fetch from each other, kept in `RUN/chunks`. Those of the
-/// user's models are made while these are hashed, others at the first request.
+/// The chunk lists of blobs that workers fetch from each other, stored in `RUN/pieces`. Lists for
+/// the user's models are built during hashing, the others on first request.
 ///
 /// Runs on its own thread: reading a model of several gigabytes takes seconds.
 actor ChunkLists {
-  private let executor = ThreadExecutor(label: "piece lists")
+  private let executor = ThreadExecutor(label: "chunk lists")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
   }
@@ -45,7 +45,7 @@ actor ChunkLists {
     return blob
   }
 
-  /// A stored list ends with the digest of its content; a damaged one is made again.
+  /// A stored list ends with the digest of its content; a corrupt list is rebuilt.
   private func read(_ file: String, size: Int64) -> ChunkList? {
     guard let bytes = FileManager.default.contents(atPath: file), bytes.count > 32,
       Digest(bytes: bytes.suffix(32)) == Digest(hashing: bytes.dropLast(32))
@@ -53,7 +53,7 @@ actor ChunkLists {
     return ChunkList(size: size, bytes: Array(bytes.dropLast(32)))
   }
 
-  /// Ignores errors: a list that cannot be stored is made again after a restart.
+  /// Ignores errors: a list that cannot be stored is rebuilt after a restart.
   private static func write(_ list: ChunkList, of blob: Digest, into folder: String) {
     let bytes = list.bytes
     try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

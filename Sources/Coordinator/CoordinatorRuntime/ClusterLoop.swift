@@ -23,7 +23,7 @@ package actor ClusterLoop {
   private let store: RunStore
   private let control: MessageServer
   private let log: Logger
-  /// Puts the names of files in the place of their digests.
+  /// Replaces digests in a message with file names.
   private let nameFiles: @Sendable (String) -> String
   private var start = ContinuousClock.now
   private let sweeper = DispatchQueue(label: "sweeper")
@@ -31,31 +31,31 @@ package actor ClusterLoop {
   private let requests: AsyncStream<Request>.Continuation
   private var recorder: EventRecorder
   private var hasToldJournalEnd = false
-  /// Makes a machine from the store, as at the start of a coordinator.
+  /// Rebuilds the state machine from the store, as at coordinator startup.
   private let restore: (@Sendable () throws -> (RunMachine, EventRecorder))?
   private var input: RunInput?
   private var mustStartAgain = false
-  /// How far the inputs have been read, before there are jobs.
+  /// Progress of input preparation, before there are jobs.
   private let progress: PreparationProgress
 
   private var connections: [WorkerID: ConnectionID] = [:]
   private var workers: [ConnectionID: WorkerID] = [:]
   /// Workers in this process.
   private var inProcess: [WorkerID: @Sendable (CoordinatorMessage) -> Void] = [:]
-  /// Why models' servers give no answers, and which workers computed wrongly, by worker's name.
+  /// Current problems by worker name: unresponsive endpoints and faulty workers.
   private var troubles: [String: String]
-  /// From where each worker connects, and when its last message arrived, by name.
+  /// Each worker's address and the time of its last message, by name.
   private var lastHeard: [String: (worker: WorkerID, address: String, at: Moment)] = [:]
-  /// A worker that was heard this recently on an open connection is at work. Two processes with the
-  /// same access file would otherwise displace each other for ever.
+  /// A worker heard this recently on an open connection counts as active. Otherwise two processes
+  /// with the same access file would displace each other forever.
   private let silenceAtWork: Duration
   /// Number of invalid messages that were dropped, by worker name.
   private var dropped: [String: Int] = [:]
-  /// The latest happenings, for the operator.
+  /// Recent events, for the operator.
   private var recent: [StatusReport.Happening] = []
   private static let recentMax = 12
   private var forecast: RunForecast
-  /// Results in the store when the throughput was last noted, and when that was.
+  /// The number of stored results at the last throughput sample, and its time.
   private var noted: (results: Int, at: Date)?
   private static let throughputEvery = 10.0
 
@@ -110,7 +110,7 @@ package actor ClusterLoop {
     try noteThroughput()
   }
 
-  /// Keeps the number of results that came in, for the run's history.
+  /// Records a throughput sample for the run's history.
   private func noteThroughput() throws {
     let date = Date()
     if let noted, date.timeIntervalSince(noted.at) < Self.throughputEvery { return }
@@ -135,8 +135,8 @@ package actor ClusterLoop {
     try recording { try recorder.commit([], history: [], to: store) }
   }
 
-  /// Does work that stores events. After a failure, the journal must not get those that wait: their
-  /// changes may be missing.
+  /// Runs work that stores events. After a failure, pending events must not reach the journal:
+  /// their changes may be missing.
   private func recording(_ work: () throws -> Void) throws {
     do {
       try work()
@@ -146,7 +146,7 @@ package actor ClusterLoop {
     }
     if let end = recorder.end, !hasToldJournalEnd {
       hasToldJournalEnd = true
-      warn("the journal ends here, the run goes on: \(end)")
+      warn("the journal ends here, the run continues: \(end)")
     }
   }
 
@@ -179,18 +179,18 @@ package actor ClusterLoop {
     return [machine.explain(subject, at: now).description] + troubles
   }
 
-  /// Connects a worker in this process. Its messages come as events.
+  /// Connects an in-process worker. Its messages arrive as events.
   func connect(_ worker: WorkerID, deliver: @escaping @Sendable (CoordinatorMessage) -> Void) {
     inProcess[worker] = deliver
   }
 
-  /// The role in which a model does an open job.
+  /// The model role that an open job needs.
   func role(of job: JobID) -> ModelRole? { machine.role(of: job) }
 
-  /// - Parameter trouble: nil when the server answers again.
+  /// - Parameter trouble: nil when the endpoint has recovered.
   func setTrouble(_ trouble: String?, of name: String) {
     troubles[name] = trouble
-    if let trouble { warn(trouble) } else { log.info("\(name) answers again") }
+    if let trouble { warn(trouble) } else { log.info("\(name) is responding again") }
   }
 
   func admit(_ worker: String) throws {
@@ -203,7 +203,7 @@ package actor ClusterLoop {
     do {
       guard incoming.frames.count == 1 else {
         throw ProtocolError.malformed(
-          message: "\(incoming.frames.count) frames where 1 is expected")
+          message: "expected 1 frame, got \(incoming.frames.count)")
       }
       message = try decodeWorkerMessage(incoming.frames[0].bytes)
     } catch {
@@ -225,7 +225,7 @@ package actor ClusterLoop {
         send(.refused(refusal), on: incoming.connection)
         return []
       }
-      // Only this process asks servers; another worker could take their models' jobs from all.
+      // Only this process calls endpoints; a remote worker could otherwise take all their jobs.
       hello.served = []
       hello.peerEndpoint = passedOn(hello.peerEndpoint, from: incoming.address)
       message = .hello(hello)
@@ -247,8 +247,8 @@ package actor ClusterLoop {
     return decide(.received(message, from: worker))
   }
 
-  /// Moves the blobs that an awaited message refers to to the run's own, so that nothing refers to
-  /// a blob that is not here.
+  /// Moves the blobs that an expected message references into the run's store, so that no reference
+  /// dangles.
   private func takeUploads(
     with message: WorkerMessage, from worker: WorkerID
   ) throws(BlobError) {
@@ -289,7 +289,7 @@ package actor ClusterLoop {
     if changes.contains(where: \.makesStatesOld) { removeOldCheckpoints() }
   }
 
-  /// Goes on from the store's state, as after a restart. Workers keep what they are doing.
+  /// Resumes from the store's state, as after a restart. Workers keep their current work.
   private func startAgain() throws {
     mustStartAgain = false
     guard let restore, let input else { return }
@@ -307,7 +307,7 @@ package actor ClusterLoop {
       do {
         try store.removeOldCheckpoints()
       } catch {
-        log.warning("states of older steps could not be removed: \(error)")
+        log.warning("failed to remove old checkpoints: \(error)")
       }
     }
   }
@@ -343,7 +343,7 @@ package actor ClusterLoop {
       tell(words)
       if case .membersChanged(let training, _, _, _, _, _) = note {
         try store.record([
-          HistoryEvent(kind: HistoryEvent.training, subject: "\(training)", words: words)
+          HistoryEvent(kind: HistoryEvent.training, subject: training.name, words: words)
         ])
       } else if case .quarantined = note {
         let phase = machine.phase.name
@@ -368,17 +368,17 @@ package actor ClusterLoop {
     }
   }
 
-  /// Counts an invalid message of a worker. To keep one worker from filling the log and the list of
-  /// happenings, after the tenth message only powers of two are reported.
+  /// Counts a worker's invalid message. To keep one worker from flooding the log and the recent
+  /// events, only powers of two are reported after the tenth message.
   func drop(_ what: String, of name: String) {
     let count = dropped[name, default: 0] + 1
     dropped[name] = count
     guard count <= 10 || count.nonzeroBitCount == 1 else { return }
-    log.warning("dropped, number \(count): \(what)")
+    log.warning("dropped invalid message \(count): \(what)")
     tell("dropped \(what)" + (count > 1 ? " (\(count) so far)" : ""))
   }
 
-  /// Says something in the log and in `comd status`.
+  /// Reports a warning in the log and in `comd status`.
   func warn(_ what: String) {
     log.warning("\(what)")
     tell(what)
@@ -394,7 +394,7 @@ package actor ClusterLoop {
     do {
       for part in message.parts { try control.send([Frame(encode(part))], to: connection) }
     } catch {
-      log.debug("a message was not sent: \(error)")
+      log.debug("failed to send a message: \(error)")
     }
   }
 }

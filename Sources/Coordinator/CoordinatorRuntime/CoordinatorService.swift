@@ -1,3 +1,4 @@
+import ChatTemplates
 public import CoordinatorCore
 import Domain
 import Executors
@@ -67,7 +68,7 @@ public struct CoordinatorService: Sendable {
     try store.setFact(Fact.config, Digest(hashing: options.configText.utf8).hex)
     if let other = options.resultsFrom {
       let count = try store.importResults(from: other)
-      log.info("\(count) results taken over from \(other)")
+      log.info("imported \(count) results from \(other)")
     }
     let keys = try KeyRing(reading: options.keysFolder)
     let revoked = RevokedWorkers(store: store)
@@ -93,7 +94,7 @@ public struct CoordinatorService: Sendable {
 
     let runSettings = try store.runSettings(settings)
     if settings.verify > 0, let unverifiable = settings.unverifiable { log.info("\(unverifiable)") }
-    // In the store, the revoked workers are part of what a replay needs.
+    // Store the revoked workers: a replay needs them.
     for worker in keys.revoked.subtracting(try revoked.names()).sorted() { try revoked.add(worker) }
     let restore = { @Sendable () throws -> (RunMachine, EventRecorder) in
       let runSettings = try store.runSettings(settings)
@@ -101,7 +102,7 @@ public struct CoordinatorService: Sendable {
       let restored = try store.restore()
       guard restored.isPoolWhole else {
         throw StoreError.corrupt(
-          path: store.folder + "/run.sqlite", reason: "questions are missing")
+          path: store.folder + "/run.sqlite", reason: "instructions are missing")
       }
       let machine = RunMachine(
         settings: runSettings, restored: restored, revoked: revoked,
@@ -196,9 +197,9 @@ public struct CoordinatorService: Sendable {
       store.uploads.removeAll()
       try await background.writeLastReport()
     } else if case .success(.stopped) = result {
-      // The run resumes without it, so a full disk is no reason to fail.
+      // Resuming does not need the report, so a full disk is not fatal.
       do { try await background.writeLastReport() } catch {
-        log.warning("report.json is not up to date: \(error)")
+        log.warning("failed to update report.json: \(error)")
       }
     }
     await loop.finishSweeping()
@@ -249,8 +250,8 @@ extension RunStore {
     return run
   }
 
-  /// The seed that draws the results to be confirmed. No worker is told, or it could compute
-  /// wrongly where nobody looks.
+  /// The seed that samples results for verification. It is secret, or a malicious worker could
+  /// corrupt only the results that are not verified.
   private func verificationSeed() throws -> UInt64 {
     if let seed = try fact(Fact.verificationSeed).flatMap({ UInt64($0) }) { return seed }
     let seed = UInt64.random(in: 0 ... .max)
@@ -258,9 +259,9 @@ extension RunStore {
     return seed
   }
 
-  /// Limit for the blobs that a worker has uploaded and nothing refers to yet: 16 times the
-  /// student's files. A whole training state takes 8 times as much as a student in bf16, an export
-  /// twice. 0 before the student is known, when no worker has anything to upload.
+  /// The limit on a worker's uploads that are not yet referenced: 16 times the student's size. A
+  /// full training state is 8 times the size of a bf16 student, an export twice. 0 until the
+  /// student is known, when no worker has anything to upload.
   var uploadBytesMax: Int64 {
     guard let digest = (try? fact(Fact.model("student")))?.flatMap({ Digest(hex: $0) }),
       let manifest = try? ModelManifest(parsing: blobs.read(digest))
@@ -272,13 +273,13 @@ extension RunStore {
 /// Names of the facts in a run's store.
 enum Fact {
   static let method = "method_sha256"
-  /// The questions of an evaluation set that are asked, by its title.
+  /// The questions in use from an evaluation set, by its title.
   static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
   /// Digest of the blob with the student's `EvaluationCredits`.
   static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
-  /// Digest of the blob with the questions that no student learns.
+  /// Digest of the blob with the validation set.
   static let validation = "held_out"
-  /// Digest of the blob with the digests of the images for new questions.
+  /// Digest of the blob with the digests of the images for new instructions.
   static let freshImages = "fresh_pictures"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
@@ -289,11 +290,11 @@ enum Fact {
   static let paused = "paused"
   static let config = "config_sha256"
   static let verificationSeed = "verification_seed"
-  /// What the servers of models have counted, by role.
+  /// Token usage reported by endpoints, by role.
   static let tokens = "tokens"
-  /// Number of samples that stage 1 trains on.
+  /// Number of pretraining samples.
   static let pairs = "pretraining_pairs"
-  /// Number of the teacher's answers that were cut off, of those that the student learns from.
+  /// Number of truncated teacher answers in the student's training data.
   static func answersTruncated(iteration: Int) -> String { "answers_cut_off_\(iteration)" }
   /// Digest of the blob with the instruction file's short answers.
   static let knownAnswers = "known_answers"

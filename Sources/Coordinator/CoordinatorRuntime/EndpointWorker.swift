@@ -6,8 +6,8 @@ import Foundation
 import Logging
 import Transport
 
-/// Takes jobs like any other worker, and has a server do them. Runs in the coordinator's process,
-/// so that no worker needs the server's key.
+/// Takes jobs like any other worker and sends them to an OpenAI-compatible endpoint. Runs in the
+/// coordinator's process, so that no worker needs the API key.
 actor EndpointWorker {
   private let id: WorkerID
   private let model: Digest
@@ -18,15 +18,14 @@ actor EndpointWorker {
   private let heartbeatEvery: Duration
 
   private var questions: [JobID: Task<Void, Never>] = [:]
-  /// Results that the loop has not taken yet.
+  /// Results not yet reported to the loop.
   private var ended: [(report: JobReport, role: ModelRole, usage: TokenUsage)] = []
   private let endings = Signal()
-  /// Results that the loop has been given, but may not have taken: it drops them while it reads its
-  /// inputs again, because a worker was found to compute wrongly.
+  /// Results reported to the loop but not acknowledged. The loop drops results while it rereads its
+  /// inputs after detecting a faulty worker.
   private var unacknowledged: [JobAttempt: JobReport] = [:]
   private var sequence: UInt64 = 0
-  /// Set when the budget allows nothing more, and there is more to ask: what is under way is
-  /// finished, then the run ends.
+  /// Set when the budget is spent and jobs remain: in-flight requests finish, then the run ends.
   private var budgetEnd: TokenLedger.BudgetEnd?
   private var trouble: String?
 
@@ -46,7 +45,7 @@ actor EndpointWorker {
 
   /// Works until the run is over or the task is cancelled.
   ///
-  /// - Throws: `TokenLedger.BudgetEnd` when the run may cost no more.
+  /// - Throws: `TokenLedger.BudgetEnd` when the budget is spent.
   func run() async throws {
     let (messages, inbox) = AsyncStream.makeStream(of: CoordinatorMessage.self)
     await loop.connect(id) { inbox.yield($0) }
@@ -90,12 +89,12 @@ actor EndpointWorker {
     endings.raise()
   }
 
-  /// Jobs with results that may still have to be handed in.
+  /// Jobs whose results may still have to be reported.
   private var answered: Set<JobID> {
     Set(ended.map(\.report.job) + unacknowledged.keys.map(\.job))
   }
 
-  /// Hands in results as they come, those of a moment together.
+  /// Reports results as they arrive, batching those that arrive together.
   private func report() async throws {
     while !Task.isCancelled {
       await endings.wait()
@@ -118,7 +117,7 @@ actor EndpointWorker {
     while !Task.isCancelled {
       sequence += 1
       let holding = answered.union(questions.keys).sorted()
-      // With the budget spent, one more job would show that the run cannot end without it.
+      // Once the budget is spent, one more job shows that the run cannot finish within it.
       let most = ledger.end == nil ? await client.capacity : 1
       let free = most - holding.count
       try await loop.handle(

@@ -8,7 +8,7 @@ import Store
 /// How each of the student's answers to an evaluation set was graded, so that runs can be compared
 /// question by question.
 package struct EvaluationCredits: Codable, Equatable, Sendable {
-  /// The digest of the questions in their order. Only grades of the same ones can be compared.
+  /// The digest of the ordered questions. Grades are comparable only if the digests match.
   package var questions: Digest
   /// From 0 to 1; nil where only a judge can grade.
   package var credits: [Double?]

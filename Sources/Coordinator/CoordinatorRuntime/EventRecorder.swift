@@ -16,7 +16,7 @@ package struct EventRecorder {
   private let compression = Compression(.compress)
   private var bytesLeft = 0
   private var isStart = true
-  /// Why the journal ends, until the store has been told.
+  /// Why the journal ends, until that has been stored.
   private var unstoredEnd: String?
   private var effects = EffectsHash()
   private var fingerprintedAt = Moment.zero
@@ -48,7 +48,7 @@ package struct EventRecorder {
     }
   }
 
-  /// Whether so much waits that it has to be stored, even without a change.
+  /// Whether enough events are pending that they must be flushed, even without a change.
   var isFull: Bool { encoder?.waitingBytes ?? 0 > 1 << 20 }
 
   mutating func add(_ event: Event, at now: Moment, _ effects: [Effect]) {
@@ -68,13 +68,13 @@ package struct EventRecorder {
     encoder?.add(machine.fingerprint(effects: effects))
   }
 
-  /// Drops the events that wait, and records no more. The next coordinator continues the journal,
+  /// Drops the pending events and stops recording. The next coordinator continues the journal,
   /// unless this one still changes the store.
   mutating func stop(_ reason: String) {
     if encoder.take() != nil { (end, unstoredEnd) = (reason, reason) }
   }
 
-  /// Stores the events that wait, in one transaction with all changes that they have caused.
+  /// Stores the pending events, in one transaction with all changes that they have caused.
   mutating func commit(_ changes: [Change], history: [HistoryEvent], to store: RunStore) throws {
     var batch = try (encoder?.take()).map {
       JournalBatch(isStart: isStart, records: try compression.next($0))

@@ -30,7 +30,7 @@ final class FileDigestCache: Sendable {
   private struct State {
     var byPath: [FileName: Entry] = [:]
     var paths: [Digest: String] = [:]
-    /// Blobs whose file was not what it had been, and until when it is not looked at again.
+    /// Blobs whose file has changed, and the earliest time to check it again.
     var lost: [Digest: ContinuousClock.Instant] = [:]
     var unsaved = false
     var savedAt = ContinuousClock.now
@@ -38,8 +38,8 @@ final class FileDigestCache: Sendable {
 
   /// Larger files are not accepted as images.
   private static let imageBytesMax: Int64 = 512 << 20
-  /// An image's longer edge may be this many times the shorter one. Models resize the shorter edge
-  /// to a given length, which would make a narrower image endless.
+  /// The maximum aspect ratio. Models resize the shorter edge to a fixed length, which would make a
+  /// narrower image enormous.
   private static let aspectMax = 200
 
   private let path: String
@@ -108,7 +108,7 @@ final class FileDigestCache: Sendable {
     guard let status = try? FileStatus(file) else { throw .imageMissing(name) }
     if let known = known(file, status), known.image != nil { return known }
     guard status.size <= Self.imageBytesMax else {
-      throw .imageUnreadable(name, "its file has \(status.size) bytes, too many for a picture")
+      throw .imageUnreadable(name, "the file is too large for an image (\(status.size) bytes)")
     }
     guard let data = FileManager.default.contents(atPath: file) else { throw .imageMissing(name) }
     let entry = decode([UInt8](data), name, changed: status.changed)
@@ -126,7 +126,7 @@ final class FileDigestCache: Sendable {
       entry.image =
         long > Self.aspectMax * short
         ? .unreadable(
-          reason: "it is \(image.width)×\(image.height) pixels, too narrow: crop it")
+          reason: "it is \(image.width)×\(image.height) pixels, too narrow; crop it")
         : .size(width: image.width, height: image.height)
     } catch {
       entry.image = .unreadable(reason: "\(error.problem); \(error.remedy)")
@@ -174,15 +174,15 @@ final class FileDigestCache: Sendable {
     }
     guard let (file, entry) = known else { return nil }
     if entry.digest == digest, isUnchanged(file, entry) { return (file, entry.size) }
-    // It is not read again for every request. Its folder may be away for a moment only.
+    // Do not reread it on every request. Its folder may be only briefly unavailable.
     state.withLock { $0.lost[digest] = .now + .seconds(10) }
     return nil
   }
 
-  /// Where a file with this content was read, whatever has become of it.
+  /// The path from which this content was read, even if the file has since changed.
   func path(of digest: Digest) -> String? { state.withLock { $0.paths[digest] } }
 
-  /// The text with the paths of files in the place of their digests: workers know only these.
+  /// Replaces digests in the text with file paths. Workers identify files only by digest.
   func withNames(_ text: String) -> String {
     let digests = text.matches(of: /\b[0-9a-f]{12}\b/).compactMap { match in
       UInt64(match.output, radix: 16).map { (match.range, $0) }
@@ -221,16 +221,16 @@ final class FileDigestCache: Sendable {
     }
   }
 
-  /// Finds the images again after their folder has moved: those that are no longer where they
-  /// were. Their contents are not read: a worker checks what it receives.
+  /// Updates the paths of missing images after their folder has moved. Their contents are not
+  /// reread: workers verify what they receive.
   ///
-  /// - Parameter folder: where the settings say that the images are now.
+  /// - Parameter folder: the image folder in the current settings.
   func relocate(to folder: String) {
     state.withLock { state in
       let images = state.byPath.filter { file, entry in
         entry.image != nil && (try? FileStatus(file.text)) == nil
       }
-      // Some may have been deleted: any one that is found shows what has changed in the path.
+      // Some may have been deleted: any image that is found reveals how the path has changed.
       let folders = images.keys.sorted().prefix(100).lazy.compactMap { name -> Substring? in
         let file = name.text
         let parts = file.split(separator: "/")
@@ -252,9 +252,8 @@ final class FileDigestCache: Sendable {
     }
   }
 
-  /// Files that have been changed or removed since they were read. Images that could not be read
-  /// are not used, whatever becomes of them. A moved file is not among them once it has been read
-  /// at its new place.
+  /// Files that have been changed or removed since they were read. Ignores unreadable images, which
+  /// are never used, and moved files that have been read at their new path.
   func changedFiles() -> [String] {
     let (entries, paths) = state.withLock { ($0.byPath, $0.paths) }
     return entries.filter { file, entry in
@@ -267,7 +266,7 @@ final class FileDigestCache: Sendable {
     }.keys.sorted().map(\.text)
   }
 
-  /// Whether the file has the content that it had; it is read again if only its date has changed.
+  /// Whether the file's content is unchanged; rehashes it if only its modification time differs.
   private func isUnchanged(_ file: String, _ entry: Entry) -> Bool {
     guard let status = try? FileStatus(file), status.size == entry.size else { return false }
     if status.changed == entry.changed { return true }

@@ -5,8 +5,8 @@ import Transport
 
 /// Fetches the blobs that workers offer, over their own connections.
 ///
-/// A worker uploads one blob at a time: another offer replaces the last one. What has arrived is
-/// kept for the same offer on a new connection.
+/// A worker uploads one blob at a time: a new offer replaces the previous one. A partial upload
+/// resumes if the same offer arrives on a new connection.
 struct IncomingUploads {
   struct Offer: Sendable {
     var blob: Digest
@@ -17,11 +17,11 @@ struct IncomingUploads {
     var request: UInt64
   }
 
-  /// Pieces that a worker is asked for before the first of them arrives.
+  /// The number of chunk requests in flight per upload.
   static let chunksAhead = 8
 
   private let uploads: Uploads
-  /// Limit for what a worker has uploaded and nothing refers to yet.
+  /// The limit on a worker's uploads that are not yet referenced.
   private let bytesMax: @Sendable () -> Int64
   /// By worker.
   private var present: [String: (offer: Offer, writer: BlobWriter)] = [:]
@@ -51,7 +51,7 @@ struct IncomingUploads {
     return writer
   }
 
-  /// - Returns: the first pieces to ask for, or the outcome if all bytes are here already.
+  /// - Returns: the first chunk requests, or the outcome if the blob is already complete.
   mutating func firstReplies(to offer: Offer) throws(BlobError) -> [BulkReply] {
     guard let (latest, writer) = present[offer.worker], latest.request == offer.request,
       latest.connection == offer.connection
@@ -74,7 +74,7 @@ struct IncomingUploads {
     return .wanted(request: offer.request, blob: offer.blob, from: offset)
   }
 
-  /// - Returns: the next piece to ask for, or the outcome; nil for a piece that is not awaited.
+  /// - Returns: the next chunk request, or the outcome; nil for an unexpected chunk.
   mutating func arrived(
     _ bytes: [UInt8], at offset: Int64, request: UInt64, from worker: String,
     on connection: ConnectionID
@@ -98,7 +98,7 @@ extension BulkRefusal {
   init(_ error: BlobError) {
     self =
       switch error {
-      case .mismatch, .chunk, .chunk: .mismatch
+      case .mismatch, .chunk, .corruptChunk: .mismatch
       case .tooLarge(_, _, let limit): .tooLarge(limit: limit)
       case .missing, .corrupt, .taken, .diskFull, .io: .storage("\(error)")
       }

@@ -1,3 +1,4 @@
+import ChatTemplates
 public import CoordinatorCore
 import Datasets
 import Distillation
@@ -14,7 +15,7 @@ import Store
 /// The digests of files are kept in the run's folder, so a run that starts there does not read the
 /// files again.
 public final class InputCheck: Sendable {
-  /// About how many questions and samples are tokenised to measure their length.
+  /// About how many prompts and samples are tokenized to measure their length.
   private static let countedMax = 10_000
 
   private let settings: ClusterSettings
@@ -70,7 +71,7 @@ public final class InputCheck: Sendable {
       guard let named = settings.model(of: role),
         let checked = attempt({ try preparation.model(named, role).0 }) ?? nil
       else { continue }
-      models.append((checked, named.conversation))
+      models.append((checked, named.chatTemplate))
       if role == .student { student = checked }
     }
     let pool = readPool(preparation, models, &report)
@@ -134,7 +135,9 @@ public final class InputCheck: Sendable {
     }
   }
 
-  private func readPretrainingData(_ student: CheckedModel, _ report: inout InputReport) -> [Conversation] {
+  private func readPretrainingData(_ student: CheckedModel, _ report: inout InputReport)
+    -> [Conversation]
+  {
     let builder = SampleBuilder(
       settings: settings, run: run, store: store, student: student, reader: reader,
       folder: folder, log: log)
@@ -156,7 +159,7 @@ public final class InputCheck: Sendable {
     }
   }
 
-  /// An evenly spaced subset, small enough to be tokenised quickly.
+  /// An evenly spaced subset, small enough to be tokenized quickly.
   private func evenSubset<Element>(_ elements: [Element]) -> [Element] {
     let step = max(1, elements.count / Self.countedMax)
     return stride(from: 0, to: elements.count, by: step).map { elements[$0] }
@@ -193,14 +196,14 @@ public final class InputCheck: Sendable {
         }, "conversations.json")
     }
     trial.reading.encoding = .utf8
-    (trial.evaluate, trial.data.validation) = ([], 0)
+    (trial.evaluate, trial.data.validationSize) = ([], 0)
     trial.method.iterations = 1
     return trial
   }
 }
 
-/// A random part of a run's inputs. Questions about one image stay together: they take far less
-/// time than as many about different ones.
+/// A random subset of a run's inputs. Instructions about one image stay together: they are much
+/// faster than the same number about different images.
 public struct TrialInputs: Sendable {
   public static let most = 2_000
 
@@ -239,7 +242,7 @@ private struct TrialRecord: Encodable {
   }
 }
 
-/// The content of a question, to find repeated ones.
+/// The content of an instruction, for finding duplicates.
 private struct QuestionKey: Hashable {
   var images: [Digest]
   var text: String

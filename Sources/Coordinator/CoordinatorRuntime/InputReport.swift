@@ -35,24 +35,35 @@ public struct InputReport: Encodable, Sendable {
     public var steps: Int
   }
 
-  /// Problems that keep the run from beginning.
+  /// Problems that prevent the run from starting.
   public var problems: [String] = []
   public var sources: [Source] = []
   public var questions = 0
-  /// Further questions, which measure the rounds.
+  /// Size of the validation set, which is not part of `questions`.
   public var validation = 0
-  /// Questions with at least one image.
+  /// Instructions with at least one image.
   public var questionsWithImage = 0
-  /// Questions that repeat an earlier one about the same images.
+  /// Instructions that duplicate an earlier one about the same images.
   public var repeatedQuestions = 0
   public var images = 0
   /// Pixels of the longer edge.
   public var imageEdges: Spread?
-  /// Tokens of a question with its images, in the student's context.
+  /// Prompt length in the student's tokens, including image tokens.
   public var questionTokens: Spread?
-  /// Tokens of stage 1's samples.
+  /// Length of the pretraining samples, in tokens.
   public var sampleTokens: Spread?
   public var contextLength: Int?
-  /// Stage 1 and the first iteration's tuning. Later ones depend on the questions' difficulty.
+  /// Pretraining and the first iteration's fine-tuning. Later training runs depend on the
+  /// instructions' difficulty.
   public var trainings: [Training] = []
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case problems, sources, questions, repeatedQuestions, questionTokens, sampleTokens
+    case contextLength, trainings
+    case validation = "heldOut"
+    case questionsWithImage = "questionsWithPicture"
+    case images = "pictures"
+    case imageEdges = "pictureEdges"
+  }
 }

@@ -64,12 +64,12 @@ public struct KeyRing: Sendable {
     } catch let error as KeyRingError {
       throw error
     } catch {
-      throw KeyRingError(path: folder, what: "the keys cannot be made: \(error)")
+      throw KeyRingError(path: folder, what: "cannot create the keys: \(error)")
     }
   }
 
   /// The endpoint of the control socket in the existing access files; nil if there are none.
-  public static func knownSpecialToken(folder: String) -> String? {
+  public static func knownControl(folder: String) -> String? {
     try? AccessFile(reading: folder + "/admin.access").control
   }
 
@@ -89,7 +89,7 @@ public struct KeyRing: Sendable {
         path: folder, what: "the keys belong to another user; run comd as that user")
     } catch {
       throw KeyRingError(
-        path: folder, what: "no keys of a cluster: \(error); `comd init` makes them")
+        path: folder, what: "cannot read the cluster's keys: \(error); run `comd init`")
     }
   }
 
@@ -108,13 +108,13 @@ public struct KeyRing: Sendable {
       let names = allowed.keys.filter { $0 != Self.admin }.sorted()
       throw KeyRingError(
         path: folder,
-        what: "no worker \(worker) has a key here; there are \(names.joined(separator: ", "))")
+        what: "no key for worker \(worker); known workers: \(names.joined(separator: ", "))")
     }
     revoked.insert(worker)
     do {
       try Self.write(revoked.sorted(), to: Self.revokedPath(folder))
     } catch {
-      throw KeyRingError(path: folder, what: "\(worker) cannot be revoked: \(error)")
+      throw KeyRingError(path: folder, what: "cannot revoke \(worker): \(error)")
     }
   }
 

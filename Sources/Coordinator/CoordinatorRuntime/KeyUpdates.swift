@@ -4,7 +4,7 @@ import Logging
 import Transport
 
 /// Applies changes of the cluster's keys to a running coordinator: new workers may connect, and
-/// revoked ones are cut off.
+/// revoked ones are disconnected.
 actor KeyUpdates {
   private let allowList: AllowList
   private let revoked: RevokedWorkers
@@ -14,8 +14,8 @@ actor KeyUpdates {
   private let log: Logger
   private var ring: KeyRing
   private var stamps: [Date?] = []
-  /// Names of the workers that are cut off.
-  private var truncated: Set<String> = []
+  /// Names of the workers that are disconnected.
+  private var disconnected: Set<String> = []
   /// Public keys whose refusal was reported.
   private var reported: Set<String> = []
 
@@ -42,8 +42,8 @@ actor KeyUpdates {
         do {
           try await apply(KeyRing(reading: ring.folder))
         } catch let error as KeyRingError {
-          // The file may be being written.
-          log.warning("the keys were not read again: \(error)")
+          // The file may be partially written.
+          log.warning("failed to reload the keys: \(error)")
         }
       }
       try await disconnectFaultyWorkers()
@@ -57,26 +57,26 @@ actor KeyUpdates {
     try await apply(ring)
   }
 
-  /// Lets a worker in again that was revoked because it computed wrongly.
+  /// Readmits a worker that was revoked as faulty.
   func admit(_ worker: String) async throws {
     try require(worker)
     if ring.revoked.contains(worker) {
       throw AdminError.failed(
-        "the key of \(worker) is revoked in all runs; `comd init` with more workers makes new ones")
+        "the key of \(worker) is revoked in all runs; add workers with `comd init` for new keys")
     }
     try revoked.remove(worker)
     allowList.replace(with: ring.allowList(without: try revoked.names()))
     try await loop.admit(worker)
-    log.info("\(worker) may take part again")
+    log.info("\(worker) is readmitted")
   }
 
-  /// The state machine has left them out, and the store knows their names.
+  /// The state machine has already excluded these workers, and the store has their names.
   private func disconnectFaultyWorkers() async throws {
     let names = try revoked.names()
-    if names == truncated { return }
+    if names == disconnected { return }
     allowList.replace(with: ring.allowList(without: names))
-    for worker in names.subtracting(truncated).sorted() { await blobs.revokePeer(worker) }
-    truncated = names
+    for worker in names.subtracting(disconnected).sorted() { await blobs.revokePeer(worker) }
+    disconnected = names
   }
 
   func require(_ worker: String) throws {
@@ -84,7 +84,7 @@ actor KeyUpdates {
     guard ring.allowed[worker] != nil, worker != KeyRing.admin else {
       let names = ring.allowed.keys.filter { $0 != KeyRing.admin }.sorted()
       throw AdminError.failed(
-        "no worker \(worker) has a key here; there are \(names.joined(separator: ", "))")
+        "no key for worker \(worker); known workers: \(names.joined(separator: ", "))")
     }
   }
 
@@ -104,7 +104,7 @@ actor KeyUpdates {
     if !admitted.isEmpty { log.info("new keys: \(admitted.joined(separator: ", "))") }
   }
 
-  /// A worker may have come a moment before its key was known here.
+  /// A worker may have connected just before its key was loaded.
   private func reportRefusals() async throws {
     let allowed = ring.allowList(without: try revoked.names())
     for key in control.counters.refusedKeys.subtracting(reported).sorted()
@@ -113,7 +113,7 @@ actor KeyUpdates {
       let name = ring.allowed.first { $0.value == key }?.key
       await loop.warn(
         name.map { "\($0) was refused: its key is revoked" }
-          ?? "a worker with the unknown key \(key) was refused; is its access file of this cluster?"
+          ?? "a worker with the unknown key \(key) was refused; check its access file"
       )
     }
   }

@@ -3,12 +3,12 @@ import Domain
 import Evaluation
 import Store
 
-/// Short answers from the instruction file. Models never see them; they show whether the teacher or
-/// the student was right, and so how reliable the judge is.
+/// Short reference answers from the instruction file. They are never in a prompt; they show whether
+/// the teacher or the student was correct, and so measure the judge's accuracy.
 struct KnownAnswers {
   let store: RunStore
 
-  /// - Parameter answers: those in the file; answers too long to be compared are left out.
+  /// - Parameter answers: those in the file; answers too long to be compared are skipped.
   func keep(_ answers: [Instruction: String]) throws {
     let short = answers.filter { expectedAnswer($1, to: $0.text) != nil }
     if short.isEmpty { return }
@@ -17,7 +17,7 @@ struct KnownAnswers {
     try store.setLargeValue(Fact.knownAnswers, byID)
   }
 
-  /// How often the judge preferred the right answer, where exactly one of the two models was right.
+  /// How often the judge preferred the correct answer when exactly one model was correct.
   ///
   /// - Parameter assessed: number of instructions judged so far in this iteration.
   /// - Returns: nil if there are no known answers, or nothing has been judged.
@@ -38,7 +38,7 @@ struct KnownAnswers {
         grade($0, for: expected) == .credit(1)
       }
       if isRight[0] == isRight[1] { continue }
-      // `JudgeCheck` expects the right answer's scores as the teacher's.
+      // `JudgeCheck` expects the correct answer's scores as the teacher's.
       func placed(_ scores: ScorePair) -> ScorePair {
         isRight[0] ? scores : ScorePair(teacher: scores.student, student: scores.teacher)
       }

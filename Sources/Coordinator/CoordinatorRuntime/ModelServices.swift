@@ -6,7 +6,7 @@ import Logging
 public import Settings
 import Store
 
-/// The servers that answer for some of a run's models.
+/// The OpenAI-compatible endpoints that serve some of a run's models.
 struct ModelServices: Sendable {
   struct Service: Sendable {
     /// The first role that the model has, which is also its worker's name.
@@ -18,7 +18,7 @@ struct ModelServices: Sendable {
   var services: [Service] = []
 
   /// - Parameter image: the content of an image's file.
-  /// - Throws: `PreparationError` if a key cannot be read.
+  /// - Throws: `PreparationError` if an API key cannot be read.
   init(
     _ settings: ClusterSettings, image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
@@ -36,32 +36,31 @@ struct ModelServices: Sendable {
     }
   }
 
-  /// Asks each server for one token, before anything else is paid for.
+  /// Requests one token from each endpoint, before anything else is paid for.
   ///
-  /// - Throws: `PreparationError` if a server would answer nothing as long as the settings stay as
-  ///   they are, or tells nothing by which `budget` can be kept. One that does not answer yet may
-  ///   still be starting.
+  /// - Throws: `PreparationError` if an endpoint rejects all requests with these settings, or does
+  ///   not report the usage that `budget` needs. An unresponsive one may still be starting.
   func check(_ settings: ClusterSettings, _ log: Logger) async throws {
     for service in services {
-      let name = "the \(service.role.rawValue)'s server"
+      let name = "the \(service.role.rawValue)'s endpoint"
       switch await firstReply(of: service, log) {
       case .answer(_, let usage, _), .unusable(_, let usage):
         guard usage.uncounted > 0, settings.endpoints[service.role]?.price != nil else { continue }
         let unknown = TokenLedger.BudgetEnd.uncounted(service.role)
         if settings.budget != nil { throw unknown }
-        log.warning("\(name) does not tell how many tokens its replies take: no cost is known")
+        log.warning("\(name) does not report token usage, so its cost is unknown")
       case .busy: continue
       case .trouble(let reason), .away(let reason):
-        log.warning("\(name) gives no answers yet: \(reason)")
+        log.warning("\(name) is not responding yet: \(reason)")
       case .denied(let reason), .refused(let reason, _):
         throw PreparationError.model(path: "models.\(service.role.rawValue)", what: reason)
       }
     }
   }
 
-  /// Shows each server one of the run's images: many are started without the part that sees.
+  /// Sends each endpoint one of the run's images: servers are often started without a vision tower.
   ///
-  /// - Throws: `PreparationError` if a server answers only when there is no image.
+  /// - Throws: `PreparationError` if an endpoint accepts only text.
   func check(showing image: Digest) async throws {
     for service in services {
       let client = service.client
@@ -77,7 +76,7 @@ struct ModelServices: Sendable {
       case .answer, .unusable:
         throw PreparationError.model(
           path: "models.\(service.role.rawValue)",
-          what: "the server answers, but not if it is shown a picture: \(reason)")
+          what: "the endpoint accepts text but fails on requests with an image: \(reason)")
       case .refused, .busy, .trouble, .away, .denied: continue
       }
     }
@@ -86,7 +85,7 @@ struct ModelServices: Sendable {
   private func firstReply(of service: Service, _ log: Logger) async -> ChatReply {
     let notice = Task {
       try await Task.sleep(for: .seconds(5))
-      log.warning("waiting for the first reply of \(service.client.address): is a model loaded?")
+      log.warning("waiting for the first reply from \(service.client.address): is a model loaded?")
     }
     defer { notice.cancel() }
     let reply = await service.client.check(within: .seconds(60))
@@ -100,7 +99,7 @@ struct ModelServices: Sendable {
 
 extension EndpointSettings {
   /// - Parameter image: the content of an image's file.
-  /// - Throws: `KeyError` if the key cannot be read.
+  /// - Throws: `KeyError` if the API key cannot be read.
   public func client(
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws -> ChatClient {
@@ -109,6 +108,6 @@ extension EndpointSettings {
       requestsMax: requestsMax, image: image)
   }
 
-  /// Identifies the model in the addresses of results. A server that has moved changes nothing.
+  /// Identifies the model in result addresses. Independent of the endpoint's URL.
   public var digest: Digest { Digest(hashing: "comd-endpoint-1\n\(model)\n\(options)".utf8) }
 }

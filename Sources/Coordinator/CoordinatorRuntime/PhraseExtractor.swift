@@ -24,7 +24,7 @@ final class PhraseExtractor {
   private let running: Running?
   private var unread = Data()
 
-  /// - Parameter keys: variables that the program does not get.
+  /// - Parameter keys: environment variables that are hidden from the process.
   init(_ source: NounPhraseSource, keys: Set<String> = []) throws {
     guard case .spacy(let command) = source else {
       running = nil
@@ -61,7 +61,7 @@ final class PhraseExtractor {
       guard let phrases = try? JSONDecoder().decode([String].self, from: line) else {
         throw PhraseExtractorError(
           command: running.command,
-          what: "it answered \(String(decoding: line.prefix(80), as: UTF8.self))")
+          what: "invalid output: \(String(decoding: line.prefix(80), as: UTF8.self))")
       }
       return phrases.map { folded($0).trimmingCharacters(in: .whitespaces) }
         .filter { !$0.isEmpty }
@@ -74,7 +74,7 @@ final class PhraseExtractor {
     try? running.input.close()
     let status = running.process.waitBlocking().status
     if status != 0 {
-      throw PhraseExtractorError(command: running.command, what: "it ended with \(status)")
+      throw PhraseExtractorError(command: running.command, what: "it exited with status \(status)")
     }
   }
 
@@ -87,7 +87,7 @@ final class PhraseExtractor {
       }
       let more = running.output.availableData
       if more.isEmpty {
-        throw PhraseExtractorError(command: running.command, what: "it ended too early")
+        throw PhraseExtractorError(command: running.command, what: "it exited early")
       }
       unread.append(more)
     }

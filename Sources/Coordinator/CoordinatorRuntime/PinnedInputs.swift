@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Foundation
@@ -5,11 +6,11 @@ import BlobStore
 import Settings
 import Store
 
-// A run is bound to what it read when it began. Whatever has changed since is named, and the run
-// does not go on until it is as it was: answers to old and new questions would be mixed otherwise.
+// A run pins its inputs when it begins. If any has changed, the run names it and refuses to resume:
+// otherwise answers to old and new instructions would be mixed.
 
 extension RunStore {
-  /// Binds the folder to these settings, and to the contents of the files of questions, captions
+  /// Binds the folder to these settings, and to the contents of the files of instructions, captions
   /// and prompts that they name. All may change until the run begins.
   ///
   /// - Throws: `PreparationError.otherInputs` when the run was begun with others.
@@ -24,7 +25,7 @@ extension RunStore {
     let keys = before.keys.filter { now[$0] != nil && before[$0] != now[$0] }.sorted()
     let names = Dictionary(files.map { ($0.key, "other \($0.name)") }) { $1 }
     let sections = Set(keys.filter { names[$0] == nil }.map { $0.prefix { $0 != "/" } })
-    let other = sections.sorted().joined(separator: ", ")
+    let other = sections.map { Aliases.path(String($0)) }.sorted().joined(separator: ", ")
     let changed =
       (other.isEmpty ? [] : ["other settings under \(other)"]) + keys.compactMap { names[$0] }
     if !changed.isEmpty {
@@ -67,7 +68,7 @@ struct InputFiles {
     paths = endings.isEmpty || names.isEmpty ? [path] : found.sorted().map { path + "/" + $0 }
   }
 
-  /// Nil if a file is not there, as before the teacher has written the questions.
+  /// Nil if a file is missing, as it is before the teacher has written the first instructions.
   fileprivate func digest(_ fileDigests: FileDigestCache) throws -> String? {
     guard paths.allSatisfy({ FileManager.default.fileExists(atPath: $0) }) else { return nil }
     let lines = try paths.map { "\(try fileDigests.digest(ofFile: $0).hex) \(lastPart(of: $0))\n" }
@@ -78,9 +79,9 @@ struct InputFiles {
 extension ClusterSettings {
   fileprivate var inputFiles: [InputFiles] {
     let files = [
-      InputFiles("data.instructions", "questions", data.instructions),
+      InputFiles("data.instructions", "instructions", data.instructions),
       data.captions.map { InputFiles("data.captions", "captions", $0) },
-      data.conversations.map { InputFiles("data.conversations", "dialogues", $0) },
+      data.conversations.map { InputFiles("data.conversations", "conversations", $0) },
       prompts.map { InputFiles("prompts", "prompts", $0, endings: [".txt"]) },
     ]
     return files.compactMap(\.self)
@@ -97,7 +98,8 @@ extension ClusterSettings {
   ///
   /// Files count by name and not by folder, so that a run can move to another machine. That models
   /// are the same is checked by their contents. A new field does not keep older runs from
-  /// resuming. A new default, a renamed case of an enum, or a field that becomes optional does.
+  /// resuming. A new default or a field that becomes optional does; a renamed field or enum case
+  /// needs an entry in `Aliases.pinned`.
   var pinnedDigests: [String: String] {
     var settings = self
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
@@ -119,7 +121,7 @@ extension ClusterSettings {
       "pretrain": pretrain, "tune": finetune, "noun_phrases": nounPhrases,
       "prompts": prompts.map(name) as Any,
       "evaluate": settings.evaluate,
-      // The commands may have to be mended.
+      // The commands themselves may change, so that a broken one can be fixed.
       "engine": [engine?.serve != nil, engine?.train != nil],
     ]
     let values = parts.flatMap { describe($0.value, at: $0.key) }
@@ -134,12 +136,15 @@ private func describe(_ value: Any, at path: String) -> [(path: String, text: St
     return [(path, form.name)]
   }
   let mirror = Mirror(reflecting: value)
-  if mirror.children.isEmpty { return [(path, "\(value)")] }
+  if mirror.children.isEmpty {
+    let text = "\(value)"
+    return [(path, mirror.displayStyle == .enum ? Aliases.pinned[text] ?? text : text)]
+  }
   if mirror.displayStyle == .set || mirror.displayStyle == .dictionary {
     return [(path, "\(mirror.children.map { "\($0.value)" }.sorted())")]
   }
   let children = mirror.children.enumerated().map { ($1.label ?? "\($0)", $1.value) }
-  let inner = children.flatMap { describe($1, at: "\(path)/\($0)") }
+  let inner = children.flatMap { describe($1, at: "\(path)/\(Aliases.pinned[$0] ?? $0)") }
   // Another case of an enum or another length of a list has other paths, which nothing compares.
   return mirror.displayStyle == .struct ? inner : inner + [(path, "\(children.map(\.0))")]
 }

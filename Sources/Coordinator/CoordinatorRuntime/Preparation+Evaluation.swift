@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Datasets
 import Distillation
@@ -13,8 +14,8 @@ import Store
 struct LoadedEvaluationSet {
   var scored: Datasets.EvaluationSet
   var asked: EvaluationQuestions
-  /// The same questions, answered by the likeliest letter; nil unless all have lettered choices.
-  /// This way a model that knows the answer is right even if it would word it unusually.
+  /// The same questions, scored by the most likely option letter; nil unless all are multiple
+  /// choice. This credits a correct answer however the model would have worded it.
   var likelihood: EvaluationQuestions? {
     var set = asked
     set.name += "-likelihood"
@@ -29,19 +30,19 @@ struct LoadedEvaluationSet {
   var skipped: SkippedRecords
 }
 
-/// The questions of an evaluation set that a run asks, as it found them when it began.
+/// The questions of an evaluation set that a run uses, fixed when the run starts.
 ///
-/// Answers are stored by the question's index. If an image is mended or damaged later, no question
-/// may come or go.
+/// Answers are stored by question index, so the list must not change if an image is later fixed or
+/// corrupted.
 private struct KeptQuestions: Codable {
-  /// The place of each in its file, from 0.
+  /// The index of each question in its file, from 0.
   var places: [Int]
   var asked: EvaluationQuestions
 }
 
 extension Preparation {
-  /// A question whose image cannot be read, or that is too long for one of the models, is left
-  /// out for all.
+  /// Skips, for all models, any question whose image is unreadable or that is too long for one of
+  /// them.
   func readEvaluationSet(
     _ evaluation: EvaluationSettings, titled title: String,
     for models: [(CheckedModel, ChatTemplate)]
@@ -84,14 +85,15 @@ extension Preparation {
 
   static let validationTitle = "held-out"
 
-  /// The user's questions that measure the rounds, as the run found them when it began; nil if none
-  /// is held out.
+  /// The validation set, fixed when the run starts; nil if there is none.
   func validationSet(
     _ questions: [InstructionDraft]
   ) throws -> (asked: EvaluationQuestions, scored: Datasets.EvaluationSet)? {
     let asked: EvaluationQuestions
     if try store.phase() != .preparing {
-      guard let kept: EvaluationQuestions = try store.largeValue(Fact.validation) else { return nil }
+      guard let kept: EvaluationQuestions = try store.largeValue(Fact.validation) else {
+        return nil
+      }
       asked = kept
     } else {
       if questions.isEmpty { return nil }
@@ -100,9 +102,9 @@ extension Preparation {
         items: questions.map { EvaluationQuestion(image: $0.images.first, text: $0.text) },
         sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
       try store.setLargeValue(Fact.validation, asked)
-      log.info("\(questions.count) more questions are held out, to measure each round by them")
+      log.info("validation set: \(questions.count) more instructions, evaluated every iteration")
     }
-    // What is expected is not known before the teacher has answered.
+    // The reference answers are unknown until the teacher has answered.
     let items = asked.items.map {
       EvaluationItem(
         name: "", image: $0.image?.hex, question: $0.text, expected: .reference(""), categories: [])

@@ -8,13 +8,13 @@ import Settings
 import Store
 
 extension Preparation {
-  /// A run with more new questions than this asks several about an image.
+  /// With more new instructions than this, images are reused.
   private static let freshImagesMax = 50_000
 
-  /// Images of stage 1 for new questions, in the order in which they are to be used; nil: new
-  /// questions are about the images of old ones.
+  /// Pretraining images for new instructions, in order of use; nil if new instructions reuse the
+  /// images of existing ones.
   ///
-  /// - Parameter evaluationSets: questions whose images are not to be learnt.
+  /// - Parameter evaluationSets: their images must not appear in the training data.
   func freshImages(without evaluationSets: [EvaluationQuestions]) throws -> [Digest]? {
     if try store.phase() != .preparing { return try store.largeValue(Fact.freshImages) }
     guard settings.images == .fresh, settings.data.hasPretraining, settings.method.iterations > 1
@@ -24,12 +24,12 @@ extension Preparation {
       .prefix(Self.freshImagesMax)
     var seen = Set(evaluationSets.flatMap(\.items).compactMap(\.image))
     var images: [Digest] = []
-    progress.begin("reading pictures for new questions", unit: "pictures", total: names.count)
+    progress.begin("reading images for new instructions", unit: "images", total: names.count)
     defer { progress.end() }
     for start in stride(from: 0, to: names.count, by: 1024) {
       let some = Array(names[start..<min(start + 1024, names.count)])
       let found = fileDigests.digests(ofImages: some, in: reader.folder)
-      // Images that cannot be read are named when stage 1 begins.
+      // Unreadable images are reported when pretraining starts.
       images += some.compactMap { try? found[FileName($0)]?.get() }
         .filter { seen.insert($0).inserted }
       progress.add(some.count)

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Datasets
 import Distillation
@@ -17,7 +18,7 @@ struct PreparedRun: Sendable {
   var pool: [Instruction]
   /// With the expected answers, in the order of `input.evaluationSets`.
   var evaluationSets: [Datasets.EvaluationSet]
-  /// Nil if only commands of the workers' machines compute with it.
+  /// Nil if only external engines and trainers load the student.
   var student: CheckedModel?
 }
 
@@ -45,7 +46,7 @@ struct Preparation {
         digests[role] = endpoint.digest
       } else if let named = settings.model(of: role) {
         let (checked, digest) = try model(named, role)
-        if let checked { models.append((checked, named.conversation)) }
+        if let checked { models.append((checked, named.chatTemplate)) }
         if role == .student { student = checked }
         digests[role] = digest
       }
@@ -86,13 +87,13 @@ struct Preparation {
   private func tell(of pool: [Instruction]) {
     let shown = pool.count { !$0.images.isEmpty }
     if shown == 0 {
-      log.warning("none of the \(pool.count) instructions shows a picture")
+      log.warning("none of the \(pool.count) instructions has an image")
     } else {
-      log.info("\(pool.count) instructions, \(shown) of them with a picture")
+      log.info("\(pool.count) instructions, \(shown) of them with an image")
     }
   }
 
-  /// If any question has an image, all models need a vision tower.
+  /// If any prompt has an image, all models need a vision tower.
   func checkVision(
     _ models: [CheckedModel], asked pool: [Instruction], _ evaluationSets: [LoadedEvaluationSet]
   ) throws {
@@ -105,8 +106,8 @@ struct Preparation {
   /// Opens a model, checks its weights once, and stores the manifest of the files that workers need
   /// as a blob.
   ///
-  /// - Returns: the model, and the digest of the manifest. A model that only commands of the
-  ///   workers' machines compute with may be of any kind, and is not opened.
+  /// - Returns: the model, and the digest of the manifest. A model that only external engines and
+  ///   trainers load may have any architecture, and is not opened.
   func model(
     _ model: ModelSettings, _ role: ModelRole
   ) throws -> (CheckedModel?, Digest) {
@@ -153,26 +154,26 @@ struct Preparation {
     try store.setFact(fact, "good")
   }
 
-  /// Questions about images that were changed or removed since the run began cannot be asked any
-  /// more. A few are left out, as damaged ones are when a run begins.
+  /// Instructions whose images were changed or removed since the run started are unusable. A few
+  /// are skipped, like those with corrupt images at the start.
   private func checkImages() throws {
     let changed = fileDigests.changedFiles()
     guard let first = changed.first else { return }
     let total = fileDigests.count
-    let what = "\(changed.count) of \(total) files, which were changed or removed since: \(first)"
+    let what = "\(changed.count) of \(total) files since changed or removed (first: \(first))"
     if changed.count > max(10, Int(settings.reading.badRecords * Double(total))) {
       throw PreparationError.otherInputs(folder: folder.path, changed: [what])
     }
     for file in changed {
       log.warning(
-        "\(file) was changed or removed since the run began: questions about it are left out")
+        "\(file) was changed or removed since the run started; skipping its instructions")
     }
   }
 
   /// The instructions of a file, and the records that cannot be used.
   struct ImportedPool {
     var instructions: [Instruction]
-    /// Those that no student learns.
+    /// The validation set, which no student is trained on.
     var validation: [InstructionDraft]
     /// Short answers from the file.
     var answers: [Instruction: String]
@@ -183,7 +184,7 @@ struct Preparation {
 
   /// The imported pool (eq. 4) without the file's answers, with IDs in the order of the file.
   ///
-  /// - Parameter models: the models to be asked, each with its conversation template.
+  /// - Parameter models: the models that will be prompted, each with its chat template.
   func readPool(for models: [(CheckedModel, ChatTemplate)]) throws -> ImportedPool {
     let file = settings.data.instructions
     var drafts: [InstructionDraft] = []
@@ -216,7 +217,7 @@ struct Preparation {
       drafts = kept.map { drafts[$0] }
       answers = kept.map { answers[$0] }
     }
-    let count = settings.data.validation(of: drafts.count)
+    let count = settings.data.validationSize(of: drafts.count)
     if count > drafts.count / 2, !drafts.isEmpty {
       throw PreparationError.validationSetTooLarge(count, of: drafts.count)
     }
@@ -236,7 +237,7 @@ struct Preparation {
       skipped: skipped)
   }
 
-  /// The problem if a question leaves no space for an answer in a model's context; otherwise nil.
+  /// The problem if a prompt leaves no room for an answer in a model's context; otherwise nil.
   func tooLong(
     _ question: String, _ images: [Digest], for models: [(CheckedModel, ChatTemplate)]
   ) -> DataProblem.Kind? {
@@ -251,8 +252,8 @@ struct Preparation {
 }
 
 extension ClusterSettings {
-  /// Names of the evaluation sets in reports: a table has its file's name; repeats are numbered,
-  /// also that of the questions that are held out.
+  /// Names of the evaluation sets in reports. A table is named after its file. Duplicate names,
+  /// including the validation set's, are numbered.
   var evaluationTitles: [String] {
     var uses = [Preparation.validationTitle: 1]
     return evaluate.map { evaluation in
@@ -272,17 +273,17 @@ extension CheckedModel {
     throw PreparationError.model(
       path: path,
       what: lacksImageProcessor
-        ? "preprocessor_config.json is missing, without which the model cannot see: fetch it"
-        : "the run has pictures, and this model cannot see; `comd model assemble` puts a vision "
-          + "tower and a language model together")
+        ? "preprocessor_config.json is missing, so the model cannot process images; download it"
+        : "the run has images, but this model has no vision tower; `comd model assemble` combines "
+          + "a vision tower with a language model")
   }
 }
 
 /// The name of a file without its folder.
 func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent }
 
-/// The files of a model that this project does not open: without hidden ones, and without weights
-/// in other formats than safetensors if there are such.
+/// The files of a model for an external engine. Omits hidden files and, if there are safetensors,
+/// weights in other formats.
 private func outsideFiles(_ path: String) throws(FormatError) -> [String] {
   let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
   if names.isEmpty {

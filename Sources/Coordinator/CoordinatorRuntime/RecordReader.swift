@@ -44,7 +44,7 @@ struct RecordReader {
             case .success(let digest)?: shown.append(digest)
             case .failure(let kind)?:
               throw DataProblem(file: file, record: place.number, line: place.line, kind)
-            case nil: preconditionFailure("every picture of the batch was looked at")
+            case nil: preconditionFailure("every image of the batch was checked")
             }
           }
           try body(record, shown, &skipped)

@@ -13,12 +13,12 @@ public let comdVersion = "1.0.0"
 package struct RunManifest: Codable, Sendable {
   package var run: String
   package var version: String
-  /// `ClusterSettings.redacted`: a run's folder may be given away, too.
+  /// `ClusterSettings.redacted`, because a run's folder may be shared.
   package var settings: String?
   /// Digests of the models' folders.
   package var teacher: String
   package var student: String
-  /// That of the first worker; nil until there is one.
+  /// The first worker's kernel set; nil until a worker has joined.
   package var kernelSet: String?
 }
 
@@ -78,7 +78,7 @@ struct ReportWriter {
     try write(report, to: folder.report)
   }
 
-  /// The jobs that workers could not do, by phase.
+  /// The quarantined jobs, by phase.
   private func quarantined() throws -> [SkippedRecords] {
     var phases: [SkippedRecords] = []
     let events = try store.events(after: 0, limit: 100_000).map(\.event)
@@ -108,9 +108,9 @@ struct ReportWriter {
 }
 
 extension RunStore {
-  /// The student that a run saves: that of the best round, or else the last.
+  /// The student that a run saves: the best iteration's, or else the last.
   ///
-  /// - Parameter validation: the evaluation set that tells the best round.
+  /// - Parameter validation: the evaluation set that selects the best iteration.
   func savedStudent(validation: Int?) throws -> TrainingExport? {
     let rounds = try evaluations().filter { $0.iteration > 0 }
     let best = validation.flatMap { rounds.bestIteration(on: $0) } ?? .max

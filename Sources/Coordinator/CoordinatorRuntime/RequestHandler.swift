@@ -8,7 +8,7 @@ import Logging
 import WireFormat
 import Store
 
-/// Performs the state machine's long-running requests: data sets, checkpoint manifests and scores.
+/// Performs the state machine's long-running requests: datasets, checkpoint manifests and scores.
 struct RequestHandler: Sendable {
   let samples: SampleBuilder
   let store: RunStore
@@ -26,7 +26,7 @@ struct RequestHandler: Sendable {
     return .manifestWritten(training, checkpoint)
   }
 
-  /// Builds the samples of a training and stores them as a blob.
+  /// Builds the samples of a training run and stores them as a blob.
   func dataset(_ training: TrainingID) throws -> Event {
     let samples = try self.samples.samples(of: training)
     log.info("\(training): \(samples.count) samples")
@@ -40,7 +40,7 @@ struct RequestHandler: Sendable {
     var items = evaluationSets[set].items
     if set == input.validation {
       let teacher = try store.answers(of: .teacher, set: set, iteration: 0)
-      // What the teacher could not answer does not count.
+      // Questions that the teacher could not answer do not count.
       for item in items.indices {
         items[item].expected = teacher[item].map { .like($0) } ?? .reference("")
       }

@@ -5,8 +5,8 @@ import BlobStore
 public import Store
 import Locks
 
-/// What people want to look at in a run: questions, images, answers, scores. Reads the run's
-/// folder beside its coordinator.
+/// Reads a run's instructions, images, answers and scores for display. Works while the coordinator
+/// is running.
 public final class RunExamples: Sendable {
   private struct Sources: Sendable {
     var store: RunStore
@@ -28,7 +28,7 @@ public final class RunExamples: Sendable {
 
   /// An image of the run as a PNG or JPEG file, small enough for a page.
   ///
-  /// - Parameter edge: the most pixels of the longer side, unless the file is small anyway.
+  /// - Parameter edge: the maximum length of the longer side in pixels, unless the file is small.
   public func image(_ hex: String, edge: Int = 480) throws -> [UInt8]? {
     guard let digest = Digest(hex: hex) else { return nil }
     let bytes = try open().files.content(of: digest)
@@ -37,7 +37,7 @@ public final class RunExamples: Sendable {
     return try Image.decode(bytes, name: hex).reduced(toEdge: edge).jpeg()
   }
 
-  /// Opens the run's files when they are first asked for, as a new run has none yet.
+  /// Opens the run's files lazily, because a new run has none yet.
   private func open() throws -> Sources {
     // The list of images is complete when all have been read.
     if let known = sources.withLock({ $0 }), known.files.isWhole { return known }

@@ -23,7 +23,7 @@ struct Presence: Codable, Sendable {
   var pid: Int32
   var control: String
   var keys: String
-  /// Why the run could not go on.
+  /// Why the run failed.
   var failure: String?
 }
 

@@ -16,7 +16,7 @@ public struct RunReplay: Sendable {
   public var ends: Date { max(begins, last.at) }
   private let store: RunStore
   private let last: (batch: Int, start: Int, at: Date)
-  /// Why the run went on without its journal, if it did.
+  /// Why the journal ended before the run, if it did.
   private let earlyEnd: String?
   /// Read before the journal, which may grow meanwhile.
   private let isFinished: Bool
@@ -69,7 +69,7 @@ public struct RunReplay: Sendable {
     let isTruncated = isFinished && replay.machine?.phase != .finished
     let reason = earlyEnd ?? (isTruncated ? "its last batches are missing" : nil)
     replay.difference = reason.map {
-      "the journal ends at \(written(ends)), before the run: \($0)"
+      "the journal ends at \(written(ends)), before the end of the run: \($0)"
     }
     return replay
   }
@@ -95,17 +95,17 @@ public struct ReplayedRun {
   /// When the last event came.
   public var time: Date { present.map { Date(of: $0, moment) } ?? Date(timeIntervalSince1970: 0) }
 
-  /// What `comd status` would have said; nil before the first event.
+  /// What `comd status` would have printed; nil before the first event.
   public var status: StatusReport? {
     var status = machine?.status(at: moment)
     status?.recent = recent
     return status
   }
 
-  /// What `comd explain` would have said.
+  /// What `comd explain` would have printed.
   public func explain(_ words: String?) -> String {
     machine?.explain(ExplanationSubject(words: words), at: moment).description
-      ?? "no coordinator was there yet"
+      ?? "no coordinator had started yet"
   }
 
   /// Nil for records without a time.
@@ -140,7 +140,7 @@ public struct ReplayedRun {
         let difference = mine.difference(fromRun: fingerprint)
       else { return }
       self.difference =
-        "the replay differs from what happened at \(written(time)), after event \(events): "
+        "the replay diverges from the run at \(written(time)), after event \(events): "
         + difference
     }
   }

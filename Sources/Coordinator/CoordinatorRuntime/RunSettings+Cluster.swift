@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain
@@ -22,14 +23,15 @@ extension RunSettings {
       studentTemplate: settings.models.student.chatTemplate,
       teacher: role(settings.maxTokens.answer), student: role(settings.maxTokens.answer),
       judge: role(settings.maxTokens.judge), augmentor: role(settings.maxTokens.instruction),
-      pretrain: settings.pretrain, finetune: settings.finetune, kernelSet: kernelSet, timing: timing)
+      pretrain: settings.pretrain, finetune: settings.finetune, kernelSet: kernelSet, timing: timing
+    )
     teacherPrecision = settings.models.teacher.precision
     studentPrecision = settings.models.student.precision
-    judgeFormat = settings.judge.map { ModelFormat($0.conversation, $0.precision) }
-    augmentorFormat = settings.augmentor.map { ModelFormat($0.conversation, $0.precision) }
+    judgeFormat = settings.judge.map { ModelFormat($0.chatTemplate, $0.precision) }
+    augmentorFormat = settings.augmentor.map { ModelFormat($0.chatTemplate, $0.precision) }
     if settings.engine?.serve != nil {
       hasExternalEngine = true
-      // A server on a GPU answers hundreds of questions at once.
+      // A GPU server handles hundreds of concurrent requests.
       limits.heldJobsMax = 512
       (teacherTemplate, studentTemplate) = (.messages, .messages)
       judgeFormat?.template = .messages

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Datasets
 import Distillation
@@ -8,20 +9,20 @@ import PromptEncoding
 import Settings
 import Store
 
-/// Builds the samples of a training from the user's files or the teacher's answers. Samples that
-/// the student cannot use are left out here, before any worker is involved, so the result does not
-/// depend on the number of workers.
+/// Builds training samples from the user's files or the teacher's answers. Samples that the student
+/// cannot use are skipped here, before any worker is involved, so the result does not depend on the
+/// number of workers.
 struct SampleBuilder: Sendable {
   let settings: ClusterSettings
   let run: RunSettings
   let store: RunStore
-  /// Nil if only commands of the workers' machines compute with it: then nothing is too long.
+  /// Nil if only external engines and trainers load the student; lengths are then not checked.
   let student: CheckedModel?
   let reader: RecordReader
   let folder: RunFolder
   let log: Logger
 
-  /// Candidates for a training's samples, before checking which fit the student's context.
+  /// Candidate training samples, before checking which fit the student's context.
   struct Material {
     var training: TrainingID
     /// Records or answers that were read.
@@ -49,7 +50,7 @@ struct SampleBuilder: Sendable {
     return try samples(from: &material)
   }
 
-  /// The samples that fit the student; what does not is added to the material's skipped records.
+  /// The samples that fit the student's context; the rest are added to the skipped records.
   ///
   /// - Throws: `PreparationError` when too many records cannot be used, none is left, or there are
   ///   images and the student has no vision tower.
@@ -63,7 +64,7 @@ struct SampleBuilder: Sendable {
     let samples = fitting(
       material.candidates, in: isExternal ? .messages : settings.models.student.chatTemplate,
       keepsBeginning: isFirst, &material.skipped)
-    // Long teacher's answers are no fault of the user's files, so any number may be skipped.
+    // Long teacher answers are not the fault of the user's data, so any number may be skipped.
     try material.skipped.finish(
       of: material.total, atMost: isFirst ? settings.reading.badRecords : 1, in: folder, log)
     if samples.isEmpty {
@@ -73,8 +74,8 @@ struct SampleBuilder: Sendable {
     return samples
   }
 
-  /// Workers could not fetch images that were changed or removed since the run began, and one
-  /// such image would end the training.
+  /// Workers cannot fetch images that were changed or removed since the run started, and a single
+  /// such image would abort training.
   private func skipLostImages(of material: inout Material) {
     let files = reader.fileDigests
     var kept: [Candidate] = []
@@ -87,7 +88,7 @@ struct SampleBuilder: Sendable {
         DataProblem(
           file: candidate.file, record: candidate.place?.number, line: candidate.place?.line,
           .imageUnreadable(
-            files.path(of: lost) ?? "\(lost)", "it was changed or removed since the run began")))
+            files.path(of: lost) ?? "\(lost)", "it was changed or removed since the run started")))
     }
     material.candidates = kept
   }
@@ -106,7 +107,7 @@ struct SampleBuilder: Sendable {
     return material
   }
 
-  /// Adds the user's dialogues, unchanged.
+  /// Adds the user's conversations, unchanged.
   private func addConversations(of file: String, to material: inout Material) throws {
     let place = { (record: ConversationRecord) in
       RecordPlace(number: record.number, line: record.line, images: record.images)
@@ -138,33 +139,30 @@ struct SampleBuilder: Sendable {
     }
   }
 
-  /// Adds the questions of this iteration, or of all so far, with the teacher's answers, grouped by
-  /// image (eq. 1).
+  /// Adds the instructions of this iteration, or of all so far, with the teacher's answers, grouped
+  /// by image (eq. 1).
   private func addAnswers(to material: inout Material) throws {
     let iteration = material.training.iteration
-    let first = settings.trainOn == .all ? 1 : iteration
-    let answered = try (first...iteration).flatMap { try store.tuningPool(iteration: $0) }.map {
-      // A worker may have left thoughts in it.
+    let iterations = settings.trainOn.iterations(upTo: iteration)
+    let answered = try iterations.flatMap { try store.tuningPool(iteration: $0) }.map {
+      // A worker may have left reasoning in the answer.
       AnsweredInstruction(
         $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated)
     }
     let source = "the teacher's answers"
-    // Other trainers learn from whole answers only.
-    let isExternal = settings.engine?.train != nil
-    var trainOn: [AnsweredInstruction] = []
+    var accepted: [AnsweredInstruction] = []
     for item in answered {
-      if item.isBlank {
-        material.skipped.add(DataProblem(file: source, .noAnswer(item.instruction.text)))
-      } else if item.isTruncated, isExternal {
-        material.skipped.add(DataProblem(file: source, .answerTruncated(item.instruction.text)))
-      } else {
-        trainOn.append(item)
+      let text = item.instruction.text
+      switch rejection(of: item, keepsTruncated: settings.engine?.train == nil) {
+      case .blank: material.skipped.add(DataProblem(file: source, .noAnswer(text)))
+      case .truncated: material.skipped.add(DataProblem(file: source, .answerTruncated(text)))
+      case nil: accepted.append(item)
       }
     }
-    try tell(ofTruncated: trainOn.count(where: \.isTruncated), of: trainOn.count, in: iteration)
+    try tell(ofTruncated: accepted.count(where: \.isTruncated), of: accepted.count, in: iteration)
     material.total = answered.count
     material.candidates = groupIntoConversations(
-      trainOn, turnsMax: settings.method.turnsMax, iteration: iteration,
+      accepted, turnsMax: settings.method.turnsMax, iteration: iteration,
       seeds: Seeds(run: settings.method.seed)
     ).map { Candidate(conversation: $0, file: source) }
   }
@@ -174,9 +172,9 @@ struct SampleBuilder: Sendable {
     try store.setFact(Fact.answersTruncated(iteration: iteration), "\(count)")
     log.warning(
       """
-      \(count) of the teacher's \(all) answers were cut off after \(settings.maxTokens.answer) \
-      tokens: the student learns their words, but not where such answers end; raise \
-      `tokens_max.answer` for a new run
+      \(count) of the teacher's \(all) answers were truncated at \(settings.maxTokens.answer) \
+      tokens; the student is trained on them without an end-of-sequence token. To avoid this, \
+      raise `max_new_tokens.answer` in a new run
       """)
   }
 
@@ -184,9 +182,8 @@ struct SampleBuilder: Sendable {
 
   /// The samples that fit into the student's context.
   ///
-  /// - Parameter keepsBeginning: for dialogues, whose turns depend on earlier ones: a long dialogue
-  ///   loses its last turns. Otherwise the turns are independent, and a long conversation is split
-  ///   in two.
+  /// - Parameter keepsBeginning: true if turns depend on earlier ones: a long conversation then
+  ///   loses its last turns. Otherwise the turns are independent, and it is split in two.
   private func fitting(
     _ candidates: [Candidate], in template: ChatTemplate, keepsBeginning: Bool,
     _ skipped: inout SkippedRecords
@@ -209,8 +206,8 @@ struct SampleBuilder: Sendable {
     if shortened > 0 {
       log.warning(
         """
-        \(shortened) dialogues are longer than the \(limit) tokens that the \
-        student reads: their last turns are left out
+        \(shortened) conversations exceed the student's context of \(limit) tokens; \
+        their last turns are dropped
         """)
     }
     return samples
@@ -227,7 +224,7 @@ struct SampleBuilder: Sendable {
     of conversation: Conversation, in template: ChatTemplate, keepsBeginning: Bool
   ) -> Parts {
     let sample =
-      keepsBeginning || settings.samples == .dialogues
+      keepsBeginning || settings.samples == .multiTurn
       ? template.trainingSample(conversation, system: run.prompts.system)
       : template.singleTurnSample(conversation, system: run.prompts.system)
     guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }

@@ -4,7 +4,7 @@ import Foundation
 import Logging
 
 extension SkippedRecords {
-  /// The kind of the store's events for abandoned jobs.
+  /// The kind of the store's events for quarantined jobs.
   static let event = "given up"
   /// Further records are counted but not listed.
   static let listedMax = 10_000
@@ -20,7 +20,7 @@ extension SkippedRecords {
         reason: "\(problem.kind)"))
   }
 
-  /// Adds an abandoned job of this phase; `words` are its number and the reason.
+  /// Adds a quarantined job of this phase; `words` are its number and the reason.
   mutating func addJob(_ words: String) {
     count += 1
     reasons["given up by the workers", default: 0] += 1
@@ -31,7 +31,7 @@ extension SkippedRecords {
   ///
   /// - Parameters:
   ///   - total: number of records read, including the skipped ones.
-  ///   - share: the largest fraction that may be skipped; 10 records always may.
+  ///   - share: the maximum fraction to skip; up to 10 records are always allowed.
   /// - Throws: `PreparationError.tooManySkipped`.
   func finish(of total: Int, atMost share: Double, in folder: RunFolder, _ log: Logger) throws {
     let path = folder.skipped(phase)

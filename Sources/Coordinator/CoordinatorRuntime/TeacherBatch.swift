@@ -8,9 +8,9 @@ public import Logging
 public import Settings
 import Store
 
-/// The questions to a teacher behind a server, for a batch service in place of single requests.
+/// Exports the requests to a teacher endpoint for a batch API, and imports the replies.
 ///
-/// No coordinator may run meanwhile. Afterwards the run finds the answers among its results.
+/// No coordinator may run meanwhile. Afterwards the run finds the answers among its cached results.
 public final class TeacherBatch: Sendable {
   private let settings: ClusterSettings
   private let endpoint: EndpointSettings
@@ -19,11 +19,11 @@ public final class TeacherBatch: Sendable {
   private let log: Logger
 
   /// - Parameter runFolder: created if it does not exist.
-  /// - Throws: `PreparationError` if the teacher is not behind a server.
+  /// - Throws: `PreparationError` if the teacher is not an endpoint.
   public init(_ settings: ClusterSettings, runFolder: String, log: Logger) throws {
     guard let endpoint = settings.endpoints[.teacher] else {
       throw PreparationError.model(
-        path: "models.teacher", what: "a batch is for a model behind a server: give its `endpoint`")
+        path: "models.teacher", what: "batch requests need a teacher with an `endpoint`")
     }
     (self.settings, self.endpoint, self.log) = (settings, endpoint, log)
     folder = RunFolder(path: runFolder)
@@ -34,7 +34,7 @@ public final class TeacherBatch: Sendable {
 
   public func close() throws { store.close() }
 
-  /// Writes the questions of the present iteration that have no answer yet, one a line.
+  /// Writes the current iteration's unanswered requests, one per line.
   ///
   /// - Returns: how many there are.
   public func export(to path: String) throws -> Int {
@@ -49,11 +49,11 @@ public final class TeacherBatch: Sendable {
     ).read(begun: try store.phase() != .preparing && digests.isWhole)
     var machine = RunMachine(
       settings: run, restored: try store.restore(), address: { Digest(of: $0) }, at: .zero)
-    // Nothing of what it decides is done: only its questions are wanted.
+    // The state machine's effects are not performed: only its requests are needed.
     _ = machine.handle(.prepared(prepared.input, pool: prepared.pool), at: .zero)
     let asked = machine.teacherRequests
     let known = try store.results(for: asked.map(\.address))
-    // Without sampling, equal questions are the same request.
+    // With greedy decoding, identical prompts are the same request.
     var written: Set<Digest> = []
     let missing = asked.filter { known[$0.address] == nil && written.insert($0.address).inserted }
     _ = FileManager.default.createFile(atPath: path, contents: nil)
@@ -69,14 +69,14 @@ public final class TeacherBatch: Sendable {
     return missing.count
   }
 
-  /// What a file of replies brought.
+  /// The outcome of importing a file of replies.
   public struct Replies: Sendable {
     public var answers = 0
-    /// Why questions have no answer, with the line; they are asked again.
+    /// Why requests failed, with line numbers; these requests are retried.
     public var problems: [String] = []
   }
 
-  /// Keeps the answers in a file of replies. An answer that the run has already stays.
+  /// Stores the answers from a file of replies. Existing answers are kept.
   public func read(_ path: String) throws -> Replies {
     var replies = Replies()
     var answers: [Digest: GenerationResult] = [:]
@@ -84,7 +84,7 @@ public final class TeacherBatch: Sendable {
     for (number, line) in content.split(separator: UInt8(ascii: "\n")).enumerated() {
       switch BatchLines.read(line) {
       case nil:
-        replies.problems.append("line \(number + 1): no reply to a question of `comd batch`")
+        replies.problems.append("line \(number + 1): not a reply to a `comd batch` request")
       case (_, .failure(let reason))?: replies.problems.append("line \(number + 1): \(reason)")
       case (let address, .success(let answer))?: answers[address] = answer
       }

@@ -6,24 +6,23 @@ import Foundation
 import Settings
 import Store
 
-/// What the tokens of all servers have cost, by role; kept in the run's store.
+/// Token usage and cost of all endpoints, by role; kept in the run's store.
 final class TokenLedger: Sendable {
-  /// Why a run may not go on.
+  /// Why the budget stops the run.
   enum BudgetEnd: Error, CustomStringConvertible {
-    /// It has cost as much as it may.
+    /// The budget is spent.
     case spent(Double, of: Double)
-    /// Nobody knows what it costs.
+    /// The cost is unknown, because an endpoint reports no usage.
     case uncounted(ModelRole)
 
     var description: String {
       switch self {
       case .spent(let cost, let budget):
-        "the servers' tokens have cost \(rounded(cost, 2)), and the budget is "
-          + "\(rounded(budget, 2)): to go on, raise `budget` in the settings and give the same "
-          + "command"
+        "API usage has cost \(rounded(cost, 2)), and the budget is \(rounded(budget, 2)): "
+          + "raise `budget` in the config file and rerun the command to resume"
       case .uncounted(let role):
-        "the \(role.rawValue)'s server does not tell how many tokens its replies take (`usage`), "
-          + "so `budget` cannot be kept: take `budget` or this model's `price` out of the settings"
+        "the \(role.rawValue)'s endpoint does not report token usage (`usage`), so `budget` cannot "
+          + "be enforced: remove `budget` or this model's `price` from the config file"
       }
     }
   }
@@ -36,7 +35,7 @@ final class TokenLedger: Sendable {
 
   init(_ settings: ClusterSettings, store: RunStore) throws {
     self.store = store
-    // Judge and augmentor cost what the teacher costs, unless they are models of their own.
+    // The judge and the augmentor have the teacher's price, unless they are separate models.
     prices = ModelRole.allCases.reduce(into: [:]) { prices, role in
       prices[role] = settings.endpoints[settings.model(of: role) == nil ? .teacher : role]?.price
     }
@@ -44,7 +43,7 @@ final class TokenLedger: Sendable {
     counts = Mutex(try store.value(Fact.tokens) ?? [:])
   }
 
-  /// Adds what a server has counted for some answers.
+  /// Adds the usage that an endpoint has reported.
   func add(_ counted: [(role: ModelRole, usage: TokenUsage)]) throws {
     try counts.withLock { usage in
       for (role, its) in counted { usage[role, default: TokenUsage()] += its }
@@ -52,7 +51,7 @@ final class TokenLedger: Sendable {
     }
   }
 
-  /// For the run's status and report; nil if no server was asked.
+  /// For the run's status and report; nil if no endpoint was called.
   var servers: [ServerTokens]? {
     let servers = ModelRole.allCases.compactMap { role in
       usage[role].map { used in
@@ -64,7 +63,7 @@ final class TokenLedger: Sendable {
     return servers.isEmpty ? nil : servers
   }
 
-  /// Nil while the run may go on.
+  /// Nil while the run may continue.
   var end: BudgetEnd? {
     guard let budget else { return nil }
     let uncounted = ModelRole.allCases.first { role in
@@ -75,7 +74,7 @@ final class TokenLedger: Sendable {
     return cost >= budget ? .spent(cost, of: budget) : nil
   }
 
-  /// Nil if the role's model has no price, or its server has counted nothing.
+  /// Nil if the role's model has no price, or its endpoint has reported no usage.
   private func cost(of role: ModelRole) -> Double? {
     guard let price = prices[role], let used = usage[role], !used.isUnknown else { return nil }
     let most = price.cost(promptTokens: used.promptTokensMost, replyTokens: used.replyTokensMost)

@@ -4,13 +4,13 @@ import Domain
 
 /// The status in Prometheus's text format; `Examples/monitoring/metrics.txt` is an example.
 ///
-/// Counters begin at 0 when the coordinator starts, those of servers when the run does.
+/// Counters reset when the coordinator restarts, except endpoint counters, which span the run.
 func metrics(_ status: StatusReport) -> String {
   var text = MetricsText()
   text.addRun(status)
   text.addJobs(status)
   if let training = status.training { text.addTraining(training) }
-  // Models behind servers are among the workers, under the names of their roles.
+  // Endpoints are listed among the workers, named after their roles.
   text.addWorkers(status.workers.filter { ModelRole(rawValue: $0.name) == nil })
   text.addServers(status.servers ?? [])
   return text.text
@@ -21,7 +21,7 @@ private struct MetricsText {
 
   var text = ""
 
-  /// Adds a metric with one sample for each set of labels. Unknown values are left out.
+  /// Adds a metric with one sample for each set of labels. Unknown values are omitted.
   mutating func add(
     _ name: String, _ kind: Kind, _ help: String, _ samples: [(labels: String, value: Double?)]
   ) {
@@ -41,22 +41,22 @@ private struct MetricsText {
     // Such as `answering 1`: the phase and its iteration.
     let phase = status.phase.split(separator: " ")
     add(
-      "run_info", .gauge, "The run and its present phase, as labels.",
+      "run_info", .gauge, "The run and its current phase, as labels.",
       [("run=\"\(status.run)\",phase=\"\(phase.first ?? "")\"", 1)])
     add(
-      "iteration", .gauge, "The present iteration, from 1.",
+      "iteration", .gauge, "Current iteration, starting at 1.",
       phase.count > 1 ? Double(phase[1]) : nil)
-    add("iterations_planned", .gauge, "All iterations of the run.", Double(status.iterations))
+    add("iterations_planned", .gauge, "Planned number of iterations.", Double(status.iterations))
     add("paused", .gauge, "1 if the run is paused.", status.paused ? 1 : 0)
-    add("run_progress_ratio", .gauge, "How much of the run is done, 0 to 1.", status.runProgress)
+    add("run_progress_ratio", .gauge, "Progress of the run, from 0 to 1.", status.runProgress)
     add(
       "run_remaining_seconds", .gauge, "Estimated time to the end of the run.",
       status.runEtaSeconds)
     add(
-      "phase_remaining_seconds", .gauge, "Estimated time to the end of the present phase.",
+      "phase_remaining_seconds", .gauge, "Estimated time to the end of the current phase.",
       status.etaSeconds)
     add(
-      "current_failures", .gauge, "Failures that last, as comd status lists them.",
+      "current_failures", .gauge, "Ongoing failures, as listed by comd status.",
       Double(status.troubles?.count ?? 0))
     add(
       "journal_ended", .gauge, "1 if the run no longer records its events.",
@@ -72,33 +72,33 @@ private struct MetricsText {
   mutating func addJobs(_ status: StatusReport) {
     let jobs = status.jobs
     add(
-      "jobs", .gauge, "Jobs of the present phase; those that were set aside have ended, too.",
+      "jobs", .gauge, "Jobs in the current phase; quarantined jobs count as ended.",
       [
         ("state=\"waiting\"", Double(jobs.waiting)), ("state=\"leased\"", Double(jobs.leased)),
         ("state=\"ended\"", Double(jobs.done)),
       ])
     add(
-      "jobs_per_second", .gauge, "Jobs that end per second, averaged over the latest ones.",
+      "jobs_per_second", .gauge, "Job throughput, averaged over the most recent jobs.",
       status.jobsPerSecond)
     add(
-      "jobs_set_aside_total", .counter, "Jobs without a result, because workers failed at them.",
+      "jobs_set_aside_total", .counter, "Jobs quarantined after repeated failures.",
       Double(jobs.quarantined))
     add(
       "jobs_reassigned_total", .counter,
-      "Jobs that were taken back from a worker that was lost or stuck.", Double(jobs.reassigned))
+      "Jobs reassigned from a lost or stalled worker.", Double(jobs.reassigned))
   }
 
   mutating func addTraining(_ training: StatusReport.Training) {
-    add("training_steps", .gauge, "Steps of the present training.", Double(training.steps))
+    add("training_steps", .gauge, "Completed steps of this training run.", Double(training.steps))
     add(
-      "training_steps_planned", .gauge, "All steps of the present training.",
+      "training_steps_planned", .gauge, "Total steps of this training run.",
       Double(training.stepsTotal))
     add("training_loss", .gauge, "Loss of the last step.", training.loss)
     add(
-      "training_members", .gauge, "Workers in the open step.", Double(training.members.count))
+      "training_members", .gauge, "Workers in the current step.", Double(training.members.count))
   }
 
-  /// Every worker has series of its own, unless there are many.
+  /// Per-worker series are omitted above `workersMax` workers, to limit cardinality.
   mutating func addWorkers(_ workers: [StatusReport.Worker]) {
     add(
       "workers", .gauge, "Connected workers, by health.",
@@ -110,16 +110,16 @@ private struct MetricsText {
       workers.map { ("worker=\"\($0.name)\"", value($0)) }
     }
     add(
-      "worker_jobs_total", .counter, "Jobs that a worker has done since it joined.",
+      "worker_jobs_total", .counter, "Jobs completed by a worker since it joined.",
       each { Double($0.accepted) })
     add(
-      "worker_busy_seconds_total", .counter, "Time that a worker has computed since it joined.",
+      "worker_busy_seconds_total", .counter, "Compute time of a worker since it joined.",
       each { $0.busySeconds })
     add(
-      "worker_speed_ratio", .gauge, "Speed of a worker; that of the median worker is 1.",
+      "worker_speed_ratio", .gauge, "Speed of a worker relative to the median.",
       each { $0.speed })
     add(
-      "worker_invalid_messages_total", .counter, "Invalid messages of a worker that were dropped.",
+      "worker_invalid_messages_total", .counter, "Invalid messages dropped from a worker.",
       each { Double($0.dropped) })
   }
 
@@ -127,10 +127,10 @@ private struct MetricsText {
 
   mutating func addServers(_ servers: [ServerTokens]) {
     add(
-      "server_requests_total", .counter, "Requests to models behind servers.",
+      "server_requests_total", .counter, "Requests to OpenAI-compatible endpoints.",
       servers.map { ("role=\"\($0.role)\"", Double($0.requests)) })
     add(
-      "server_tokens_total", .counter, "Tokens that servers have read (in) and written (out).",
+      "server_tokens_total", .counter, "Input (in) and output (out) tokens of endpoints.",
       servers.flatMap { server in
         [
           ("role=\"\(server.role)\",direction=\"in\"", Double(server.promptTokens)),
@@ -138,7 +138,7 @@ private struct MetricsText {
         ]
       })
     add(
-      "server_cost_total", .counter, "What these tokens have cost, by the settings' prices.",
+      "server_cost_total", .counter, "Cost of endpoint tokens at the configured prices.",
       servers.map { ("role=\"\($0.role)\"", $0.cost) })
   }
 }

@@ -1,18 +1,18 @@
 import Foundation
 
-/// The key with which a run's operator may press the page's buttons, and the page's address. Both
-/// are in a file that only the owner of the run can read.
+/// The key that authorizes dashboard commands, and the dashboard's URL. Both are stored in a file
+/// that only the run's owner can read.
 public struct OperatorKey: Codable, Sendable {
   /// 64 hexadecimal digits; the same for the whole run.
   public private(set) var key: String
-  /// Of the page that is served now, with the key.
+  /// The URL of the running dashboard, including the key.
   public private(set) var address: String?
   /// The process that serves it.
   private var process: Int32?
 
   private static func path(_ runFolder: String) -> String { runFolder + "/dashboard.json" }
 
-  /// Reads the key, or makes one.
+  /// Loads the key, or generates one.
   public init(runFolder: String) throws {
     let known = FileManager.default.contents(atPath: Self.path(runFolder))
       .flatMap { try? JSONDecoder().decode(OperatorKey.self, from: $0) }
@@ -25,7 +25,7 @@ public struct OperatorKey: Codable, Sendable {
     if let process, kill(process, 0) != 0 { (self.process, address) = (nil, nil) }
   }
 
-  /// Notes where the page is served, by this process.
+  /// Records that this process serves the dashboard at `url`.
   mutating func serve(at url: String, runFolder: String) throws {
     address = "\(url)/#key=\(key)"
     process = getpid()
@@ -38,7 +38,7 @@ public struct OperatorKey: Codable, Sendable {
     if !isWritten { throw CocoaError(.fileWriteNoPermission, userInfo: [NSFilePathErrorKey: path]) }
   }
 
-  /// Whether a request's header has this key. Takes the same time wherever the two differ.
+  /// Whether an `Authorization` header has this key. Compares in constant time.
   func admits(_ authorization: String?) -> Bool {
     let (wanted, given) = (Array("Bearer \(key)".utf8), Array((authorization ?? "").utf8))
     guard wanted.count == given.count else { return false }

@@ -1,7 +1,7 @@
 import CPages
 import Foundation
 
-/// The files of the page, by name.
+/// The dashboard's static files, by name.
 let pageFiles: [String: Data] = {
   var files: [String: Data] = [:]
   while let page = unsafe comd_page_at(files.count)?.pointee {
@@ -10,7 +10,7 @@ let pageFiles: [String: Data] = {
   return files
 }()
 
-/// The type by which browsers know a file.
+/// The MIME type of a file.
 func mediaType(of name: String) -> String {
   switch name.split(separator: ".").last {
   case "html": "text/html; charset=utf-8"

@@ -4,10 +4,10 @@ public import CoordinatorCore
 public import CoordinatorRuntime
 import Foundation
 
-/// Where the page gets what it shows, and who does what its buttons ask for.
+/// The dashboard's data source and command handler.
 public struct RunSource: Sendable {
   var status: @Sendable () async throws -> StatusReport
-  /// Why something waits: a job's number, a worker's name, or nil for the run.
+  /// Explains why a subject is waiting: a job ID, a worker name, or nil for the run.
   var explain: @Sendable (String?) async throws -> [String]
   var perform: @Sendable (AdminCommand) async throws -> Void
 
@@ -19,8 +19,8 @@ public struct RunSource: Sendable {
     (self.status, self.explain, self.perform) = (status, explain, perform)
   }
 
-  /// Asks the coordinator of a run on this machine. When there is none, the status is what the
-  /// run's last report says.
+  /// Queries the run's coordinator on this machine. If it is not running, the status comes from
+  /// the run's last report.
   public init(runFolder: String) {
     self.init(
       status: {
@@ -39,7 +39,7 @@ public struct RunSource: Sendable {
   }
 }
 
-/// A status that is asked for at most four times a second, however many pages are open.
+/// A status cache that polls at most four times per second, regardless of the number of clients.
 actor RecentStatus {
   private let source: RunSource
   private var last: (task: Task<StatusReport, any Error>, at: ContinuousClock.Instant)?
@@ -57,7 +57,7 @@ actor RecentStatus {
 }
 
 extension StatusReport {
-  /// What the last report of a run says whose coordinator has ended.
+  /// The status of a run whose coordinator has exited, derived from its last report.
   init(_ report: RunReport, isFinished: Bool, why: String) {
     self.init(run: report.run, isFinished: isFinished, why: why)
     servers = report.tokens
@@ -68,7 +68,7 @@ extension StatusReport {
     }
     guard let last = report.iterations.last else { return }
     iterations = last.index
-    (tuningPool, cachePool) = (last.pools?.fineTuning ?? 0, last.pools?.cache ?? 0)
+    (tuningPool, cachePool) = (last.pools?.tuning ?? 0, last.pools?.cache ?? 0)
     (judged, difficult) = (last.assessment?.judged ?? 0, last.assessment?.difficult ?? 0)
   }
 }

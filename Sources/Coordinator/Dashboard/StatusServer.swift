@@ -5,11 +5,11 @@ public import Settings
 import Store
 import Locks
 
-/// Shows a run to browsers and monitoring: the page, what it shows as JSON, `/metrics` for
-/// Prometheus, and `/healthz`. docs/dashboard.md lists all addresses.
+/// Serves a run's dashboard, its JSON API, `/metrics` for Prometheus, and `/healthz`.
+/// docs/dashboard.md lists all routes.
 ///
-/// On a loopback address, every program of the machine may look. The operator's key is needed to
-/// change something, and for everything where other machines can connect or a proxy asks for them.
+/// On a loopback address, local clients have read access. The operator key is required for
+/// commands, for proxied requests, and for all requests if other machines can connect.
 public final class StatusServer: Sendable {
   private let server: HTTPServer
   private let source: RunSource
@@ -21,11 +21,11 @@ public final class StatusServer: Sendable {
   private let key: OperatorKey
   private let images = Mutex<[String: Data]>([:])
 
-  /// Scaled images that are kept in memory.
+  /// The maximum number of resized images cached in memory.
   private static let imagesMax = 500
   private static let commandBytesMax = 4096
 
-  /// - Parameter runFolder: of the run whose examples are shown.
+  /// - Parameter runFolder: the folder of the run whose examples are served.
   /// - Throws: if the folder cannot be written.
   public init(_ endpoint: Endpoint, runFolder: String, source: RunSource) throws {
     self.source = source
@@ -41,16 +41,16 @@ public final class StatusServer: Sendable {
 
   /// Serves until cancelled.
   ///
-  /// - Parameter onListening: called with the page's address when browsers can connect. It has the
-  ///   operator's key.
-  /// - Throws: if the port is taken, or the host is no IP address.
+  /// - Parameter onListening: called with the dashboard's URL, including the operator key, once
+  ///   the server accepts connections.
+  /// - Throws: if the port is in use, or the host is not an IP address.
   public func run(onListening: @escaping @Sendable (String) -> Void = { _ in }) async throws {
     try await server.run(onListening: { onListening(try noteAddress($0)) }) { [self] in
       await answer($0)
     }
   }
 
-  /// - Returns: the page's address with the operator's key.
+  /// - Returns: the dashboard's URL, including the operator key.
   func noteAddress(_ port: UInt16) throws -> String {
     let name =
       isLocal
@@ -66,20 +66,20 @@ public final class StatusServer: Sendable {
   func answer(_ request: HTTPRequest) async -> HTTPResponse {
     let name = String(request.path.dropFirst())
     if request.method == .get {
-      // They say nothing of the run.
+      // These reveal nothing about the run.
       let page = ["", "examples", "workers", "history"].contains(name) ? "index.html" : name
       if let file = pageFiles[page] { return reply(file, mediaType(of: page)) }
       if name == "healthz" { return await health() }
     }
     let isOperator = key.admits(request["authorization"])
     guard isOperator || (isLocal && request.sender == .thisMachine) else {
-      return problem("the operator's key is needed: `comd dashboard` tells it", 401)
+      return problem("operator key required: `comd dashboard` prints it", 401)
     }
     do {
       switch (request.method, name) {
       case (.post, "command"):
         guard isOperator else {
-          return problem("the operator's key is needed: `comd dashboard` tells it", 401)
+          return problem("operator key required: `comd dashboard` prints it", 401)
         }
         return try await perform(request)
       case (.get, "status.json"): return try json(await recent.status())
@@ -95,8 +95,8 @@ public final class StatusServer: Sendable {
       case (.get, "examples.json"): return try judged(request)
       case (.get, _) where name.hasPrefix("picture/"):
         return try image(String(name.dropFirst("picture/".count)))
-      case (.get, _): return problem("there is no such page", 404)
-      case _: return problem("this can only be read", 405)
+      case (.get, _): return problem("not found", 404)
+      case _: return problem("method not allowed", 405)
       }
     } catch {
       return problem("\(error)", 503)
@@ -108,8 +108,8 @@ public final class StatusServer: Sendable {
       _ = try await recent.status()
       return reply(Data("ok\n".utf8), "text/plain")
     } catch {
-      // Everybody may ask this, so it names nothing of the run.
-      return reply(Data("the coordinator does not answer\n".utf8), "text/plain", 503)
+      // This route is unauthenticated, so it reveals nothing about the run.
+      return reply(Data("the coordinator is not responding\n".utf8), "text/plain", 503)
     }
   }
 
@@ -119,14 +119,14 @@ public final class StatusServer: Sendable {
       var worker: String?
     }
     guard let order = try? JSONDecoder().decode(Order.self, from: request.body) else {
-      return problem("this is no command", 400)
+      return problem("malformed command", 400)
     }
     switch (order.command, order.worker) {
     case ("pause", _): try await source.perform(.pause)
     case ("resume", _): try await source.perform(.resume)
     case ("drain", let worker?): try await source.perform(.drain(worker: worker))
     case ("revoke", let worker?): try await source.perform(.revoke(worker: worker))
-    case _: return problem("there is no such command", 400)
+    case _: return problem("unknown command", 400)
     }
     return try json(["done": true])
   }
@@ -134,10 +134,10 @@ public final class StatusServer: Sendable {
   private struct Judged: Encodable {
     var examples: [JudgedExample]
     var total: Int
-    /// There are more than were counted.
+    /// Whether `total` is only a lower bound.
     var isMore: Bool
     var iteration: Int
-    /// The newest iteration that has any.
+    /// The latest iteration with examples.
     var newest: Int
     var tasks: [String]
   }
@@ -166,13 +166,13 @@ public final class StatusServer: Sendable {
   private func image(_ digest: String) throws -> HTTPResponse {
     let known = images.withLock { $0[digest] }
     guard let bytes = try known ?? examples.image(digest).map({ Data($0) }) else {
-      return problem("there is no such picture", 404)
+      return problem("image not found", 404)
     }
     images.withLock { images in
       if images.count >= Self.imagesMax { images = [:] }
       images[digest] = bytes
     }
-    // Its address names its content.
+    // The URL is content-addressed, so the response never changes.
     return reply(
       bytes, bytes.starts(with: [0xff]) ? "image/jpeg" : "image/png",
       caching: "private, max-age=604800, immutable")

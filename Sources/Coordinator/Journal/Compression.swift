@@ -1,14 +1,14 @@
 import CZlib
 
-/// Compresses or expands one zlib stream, batch by batch. Each batch can be expanded as soon as
-/// those before it are, and may refer to them: so small batches become smaller, too.
+/// Compresses or decompresses one zlib stream, batch by batch. A batch depends only on earlier
+/// ones, and may refer to them, so small batches compress well too.
 @safe
 public final class Compression {
   public enum Direction { case compress, expand }
 
-  /// A batch that expands to more is damaged.
+  /// A batch that decompresses to more is corrupt.
   private static let bytesMax = 1 << 30
-  /// Higher ones take longer, and make heartbeats no smaller.
+  /// Higher levels are slower and do not shrink heartbeats further.
   private static let level: CInt = 4
 
   private let direction: Direction
@@ -47,7 +47,7 @@ public final class Compression {
         }
         // The second means that nothing was left to do.
         guard status == Z_OK || status == Z_BUF_ERROR, result.count < Self.bytesMax else {
-          throw JournalError.malformed("zlib says \(status) after \(result.count) bytes")
+          throw JournalError.malformed("zlib returned \(status) after \(result.count) bytes")
         }
         result += unsafe buffer.dropLast(Int(stream.pointee.avail_out))
       } while unsafe stream.pointee.avail_out == 0

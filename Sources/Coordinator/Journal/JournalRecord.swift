@@ -63,13 +63,13 @@ public enum JournalError: Error, Hashable, Sendable, CustomStringConvertible {
 
   public var description: String {
     switch self {
-    case .notThere(let folder): "\(folder): there is no journal of a run in it"
-    case .malformed(let what): "the journal is damaged, or of another version: \(what)"
+    case .notThere(let folder): "\(folder): no run journal found"
+    case .malformed(let what): "the journal is corrupt or from another version: \(what)"
     case .resultMissing(let job): "the store has no result for \(job)"
-    case .resultDiffers(let job): "the store has another result for \(job) than was reported"
+    case .resultDiffers(let job): "the stored result for \(job) differs from the reported one"
     case .poolMissing(let count): "the store does not have the run's \(count) instructions"
     case .settings(let reason):
-      "the settings at a start are not of this release's form (\(reason)): use the one that "
+      "the recorded settings do not match this release's format (\(reason)); use the release that "
         + "recorded them"
     }
   }

@@ -30,7 +30,7 @@ public struct RecordDecoder {
 
   private mutating func next(_ reader: inout ByteReader) throws -> JournalRecord {
     guard let kind = RecordKind(rawValue: try reader.byte()) else {
-      throw JournalError.malformed("its kind is unknown")
+      throw JournalError.malformed("unknown record kind")
     }
     switch kind {
     case .start: return .start(try start(&reader))
@@ -53,13 +53,13 @@ public struct RecordDecoder {
       throw JournalError.settings("\(error)")
     }
     guard start.settings.isSound, ClosedRange.milliseconds.contains(Int(start.startedAt))
-    else { throw JournalError.settings("a number is out of its range") }
+    else { throw JournalError.settings("a number is out of range") }
     return start
   }
 
   private mutating func event(_ kind: RecordKind, _ reader: inout ByteReader) throws -> Event {
     switch kind {
-    case .start, .fingerprint: throw JournalError.malformed("it is no event")
+    case .start, .fingerprint: throw JournalError.malformed("expected an event")
     case .tick: return .tick
     case .message:
       let worker = try worker(&reader)

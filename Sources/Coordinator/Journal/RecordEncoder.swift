@@ -40,7 +40,7 @@ public struct RecordEncoder {
   }
 
   /// - Parameter effects: what the state machine returned for the event. Results that these effects
-  ///   store are left out of the record.
+  ///   store are omitted from the record.
   public mutating func add(_ event: Event, at now: Moment, _ effects: [Effect]) throws {
     switch event {
     case .prepared(let input, let pool):

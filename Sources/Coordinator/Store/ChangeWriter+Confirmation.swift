@@ -1,6 +1,6 @@
 import Domain
 
-// Results that another worker has to confirm, and workers that compute wrongly.
+// Results that another worker has to confirm, and faulty workers.
 
 extension ChangeWriter {
   /// Keeps a result among the duplicates until the job has its result: `equal` is 2 meanwhile.
@@ -18,7 +18,7 @@ extension ChangeWriter {
       [report.job.number, report.attempt])
   }
 
-  /// Notes which of the unconfirmed results equal the one that counts.
+  /// Marks which of the unconfirmed results equal the accepted one.
   ///
   /// - Parameters:
   ///   - result: its row; nil if none counts, because they differ.
@@ -36,8 +36,8 @@ extension ChangeWriter {
       """, [job.number, result])
   }
 
-  /// Discards the results of a worker that nobody else has confirmed: they keep their rows, under
-  /// no request's address. If there are any, the run goes back to the end of its last training.
+  /// Discards a worker's unconfirmed results: their rows stay, but no request's address matches
+  /// them. If there are any, the run rolls back to the end of its last training run.
   mutating func distrust(_ name: String) throws {
     try db.run(
       """
@@ -65,7 +65,7 @@ extension ChangeWriter {
   /// their addresses.
   private func goBack(to phase: RunPhase) throws {
     let (code, iteration) = phase.numbers
-    // Teacher's answers stay, unless they were discarded or their question goes.
+    // Teacher answers stay, unless they were discarded or their instruction is removed.
     try db.run(
       """
       UPDATE job_states SET state = 4, holder = NULL

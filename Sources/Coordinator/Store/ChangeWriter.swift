@@ -2,7 +2,7 @@ import WireFormat
 import Domain
 import Foundation
 
-/// Writes changes within one transaction. Writing a change twice has no further effect.
+/// Writes changes within one transaction. Writes are idempotent.
 struct ChangeWriter {
   let db: Database
   /// Milliseconds since 1970.
@@ -99,8 +99,8 @@ struct ChangeWriter {
     }
   }
 
-  /// Leaves a training without checkpoints. Their blobs are found under a number that no training
-  /// has, and removed with those of old ones.
+  /// Detaches a training run's checkpoints by moving them to an unused training number. Their blobs
+  /// are then removed with those of old checkpoints.
   func forgetCheckpoints(of training: TrainingID) throws {
     for table in ["checkpoints", "saved_segments"] {
       try db.run(
@@ -173,8 +173,8 @@ struct ChangeWriter {
     try compareUnconfirmed(report.job, result: id, attempt: report.attempt)
   }
 
-  /// Notes that an attempt brought a result, or a failure.
-  /// - Returns: false if its end was known.
+  /// Records an attempt's result or failure.
+  /// - Returns: false if its outcome was already recorded.
   @discardableResult
   func end(_ report: JobReport, reporter: Int64, failure: JobFailure? = nil) throws -> Bool {
     let changed = try db.run(

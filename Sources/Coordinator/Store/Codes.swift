@@ -7,7 +7,7 @@ import Foundation
 enum JobStateCode: Int {
   case open = 0
   case leased, done, quarantined
-  /// What it was for is done again, because a worker computed wrongly.
+  /// The job's work is redone, because a worker was faulty.
   case discarded
 }
 
@@ -136,7 +136,7 @@ extension [Int32] {
 }
 
 extension GenerationResult {
-  /// `stop, prompt_tokens, text, tokens`. A server may name any number of tokens.
+  /// `stop, prompt_tokens, text, tokens`. An endpoint may report any token count.
   var columns: SQLValues {
     [stop.rawValue, UInt64(UInt32(clamping: promptTokens)), text, tokens.littleEndian]
   }

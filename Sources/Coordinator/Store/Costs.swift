@@ -55,7 +55,7 @@ extension Database {
     return phases
   }
 
-  /// How long workers that compute were there in an interval, together.
+  /// Total time that compute workers were connected during an interval.
   private func workerSeconds(from start: Date, to end: Date) throws -> Double {
     try rows(
       """

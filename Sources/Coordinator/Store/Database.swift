@@ -6,11 +6,11 @@ import Locks
 /// the connection, so `RunStore` gives each to one caller at a time.
 @safe final class Database: Sendable {
   let path: String
-  /// SQLite serialises the calls.
+  /// SQLite serializes the calls.
   private nonisolated(unsafe) let connection: OpaquePointer?
   /// Prepared statements that are not running, by their text.
   private let idle = Mutex<[String: Statement]>([:])
-  /// Searches of the run's page have ever new texts.
+  /// Bounded, because dashboard searches keep producing new SQL.
   private static let idleMax = 200
 
   init(_ path: String, isReadOnly: Bool = false) throws {
@@ -74,7 +74,7 @@ import Locks
     try rows(sql, values) { try $0.optionalInteger(0, in: .counters) ?? 0 }.first ?? 0
   }
 
-  /// Commits what `body` writes, or nothing of it.
+  /// Runs `body` in one atomic transaction.
   func transaction<Value>(
     _ begin: String = "BEGIN IMMEDIATE", _ body: () throws -> Value
   ) throws -> Value {
@@ -111,7 +111,7 @@ import Locks
   }
 }
 
-/// `naming` makes a `StoreError` of it.
+/// `naming` converts it to a `StoreError`.
 struct DatabaseError: Error {
   var status: CInt
   var reason: String
@@ -144,7 +144,7 @@ enum StoredValue {
   case blob([UInt8])
 }
 
-/// What can stand for a `?` in a statement.
+/// A value that can be bound to a `?` in a statement.
 protocol SQLValue { var stored: StoredValue { get } }
 typealias SQLValues = [(any SQLValue)?]
 

@@ -1,15 +1,15 @@
 public import Domain
 
-/// A question with both models' answers and how they were judged, for people to look at.
+/// An instruction with both models' answers and the judge's scores, for display.
 public struct JudgedExample: Hashable, Codable, Sendable {
   public var id: Int64
   public var question: String
   public var task: String
   public var images: [Digest]
-  /// The question that this one was written from.
+  /// The instruction that this one was generated from.
   public var parent: String?
   public var parentId: Int64?
-  /// Questions that were written from this one in the same iteration.
+  /// Instructions generated from this one in the same iteration.
   public var written: [String] = []
   public var writtenIds: [Int64] = []
   public var teacher: String?
@@ -20,13 +20,20 @@ public struct JudgedExample: Hashable, Codable, Sendable {
   public var studentFirst: [Double]
   public var difficulty: Double
   public var isDifficult: Bool
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case id, question, task, parent, parentId, written, writtenIds, teacher, student, teacherFirst
+    case studentFirst, difficulty, isDifficult
+    case images = "pictures"
+  }
 }
 
 /// Which judged examples to show, and in which order.
 public struct ExampleChoice: Hashable, Sendable {
   public enum Order: String, Hashable, Sendable, CaseIterable {
     case number, difficulty
-    /// Those first whose scores depend most on which answer was read first.
+    /// Sorted by position bias: how much the scores depend on the order of the answers.
     case disagreement
   }
   public var iteration: Int
@@ -34,15 +41,15 @@ public struct ExampleChoice: Hashable, Sendable {
   public var difficultOnly = false
   /// Only this one.
   public var id: Int64?
-  /// Only questions of this kind.
+  /// Only instructions of this task type.
   public var task: String?
-  /// Part of the question.
+  /// A substring of the instruction.
   public var text = ""
   public var offset = 0
   public var count = 20
-  /// All that are like this are counted, not only `countedMax`.
+  /// Counts all matches, not only up to `countedMax`.
   public var countsAll = false
-  /// To count millions takes longer than to find some.
+  /// Counting millions of matches takes longer than finding the first few.
   public static let countedMax = 10_000
   fileprivate var isSearch: Bool { task != nil || !text.isEmpty }
 
@@ -57,10 +64,10 @@ extension RunStore {
     try read { try $0.examples(choice) }
   }
 
-  /// The questions whose student's answers were judged most differently in two iterations: at least
-  /// one of ten points, in the mean of both orders.
+  /// The instructions whose student scores changed most between two iterations: by at least one
+  /// point of ten, averaged over both orders.
   ///
-  /// - Parameter isWorse: those with lower scores in the later one; else those with higher ones.
+  /// - Parameter isWorse: selects scores that dropped; otherwise scores that rose.
   public func mostChanged(
     from first: Int, to last: Int, isWorse: Bool, count: Int
   ) throws(StoreError) -> [(first: JudgedExample, last: JudgedExample)] {
@@ -82,7 +89,7 @@ extension RunStore {
     }
   }
 
-  /// The kinds of the questions of which the newest ones are.
+  /// The task types of the most recent instructions.
   public func tasks() throws(StoreError) -> [String] {
     try read { db in
       try db.rows(
@@ -97,7 +104,7 @@ extension RunStore {
   /// The first and the newest iteration in which answers were judged; nil: none yet.
   public func judgedIterations() throws(StoreError) -> ClosedRange<Int>? {
     try read { db in
-      // Two questions, as an index answers only one of them at a time.
+      // Two subqueries, because an index serves only one of min and max at a time.
       try db.rows(
         """
         SELECT (SELECT min(iteration) FROM assessments), (SELECT max(iteration) FROM assessments)
@@ -114,7 +121,7 @@ extension Database {
   func examples(
     _ choice: ExampleChoice
   ) throws -> (examples: [JudgedExample], total: Int) {
-    // Every term is one that an index can answer.
+    // Every term can use an index.
     var terms = ["a.iteration = ?", "a.last_text IS NULL"]
     var values: SQLValues = [choice.iteration]
     func require(_ term: String, _ value: (any SQLValue)? = nil) {
@@ -183,8 +190,8 @@ extension Database {
     return (examples, total)
   }
 
-  /// The questions that have all words of a text, or words that begin so; nil if there are many, so
-  /// that looking through the questions in their order soon finds some, and if there are none.
+  /// The instructions that contain all words of a text, as words or prefixes. Nil if there are
+  /// none, or so many that a scan finds some quickly.
   private func questionsWithRareWords(_ text: String) throws -> [Int64]? {
     let words = text.split { !$0.isLetter && !$0.isNumber }.map { "\"\($0)\"" }
     // In some languages no spaces separate the words, so the index has whole sentences.

@@ -2,10 +2,10 @@ public import Foundation
 
 /// An event in the run's history, for reports and people. It is not part of the run's state.
 public struct HistoryEvent: Hashable, Sendable {
-  /// Kinds of events: a phase began; a training's members changed.
+  /// Kinds of events: a phase began; a training run's members changed.
   public static let phase = "phase"
   public static let training = "training"
-  /// A worker was found to compute wrongly; the subject is its name.
+  /// A worker was found to be faulty; the subject is its name.
   public static let faultyWorker = "wrong worker"
 
   public var at: Date

@@ -11,7 +11,7 @@ public struct JournalBatch: Sendable {
 
   public init(isStart: Bool, records: [UInt8]) { (self.isStart, self.records) = (isStart, records) }
 
-  /// What it takes in the database.
+  /// Its size in the database.
   public var bytes: Int { records.count + Self.rowBytes }
   /// The other columns, and what SQLite adds to a row.
   private static let rowBytes = 24

@@ -3,8 +3,8 @@ import Foundation
 import BlobStore
 
 extension RunStore {
-  /// Removes the large checkpoints that no restart needs: all those of finished trainings, and all
-  /// but the newest two of the current one. Does nothing while the run is being copied.
+  /// Removes the large checkpoints that no restart needs: all those of finished training runs, and
+  /// all but the newest two of the current one. Does nothing while the run is being copied.
   public func removeOldCheckpoints() throws(StoreError) {
     let old = try read(oldStates)
     if !old.contains(where: blobs.has) { return }

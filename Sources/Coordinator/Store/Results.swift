@@ -4,7 +4,7 @@ public import Domain
 public struct StoredAnswer: Hashable, Sendable {
   public var instruction: Instruction
   public var answer: String
-  /// It ended because no more tokens were allowed.
+  /// Whether generation stopped at the token limit.
   public var isTruncated: Bool
 }
 
@@ -48,7 +48,7 @@ extension RunStore {
     }
   }
 
-  /// The losses of a training's committed steps, by step.
+  /// The losses of a training run's committed steps, by step.
   public func losses(of training: TrainingID) throws(StoreError) -> [Int: Double] {
     try read { db in
       let losses = try db.rows(
@@ -126,7 +126,7 @@ extension RunStore {
     }
   }
 
-  /// The accepted results of these requests; unknown ones are left out.
+  /// The accepted results of these requests; unknown ones are omitted.
   public func results(
     for addresses: [Digest]
   ) throws(StoreError) -> [Digest: GenerationResult] {

@@ -26,8 +26,7 @@ struct Fields {
     unsafe sqlite3_column_type(statement, CInt(index)) == SQLITE_NULL
   }
 
-  /// An integer within a range, which has no default: whoever reads a column says how large its
-  /// numbers may be.
+  /// An integer within a range. The range has no default, so that every caller states its bounds.
   func integer(_ index: Int, in range: ClosedRange<Int>) throws(StoreError) -> Int {
     let value = Int(try bits(index))
     guard range.contains(value) else { throw damaged(index) }
@@ -125,6 +124,6 @@ struct Fields {
 
   func damaged(_ index: Int) -> StoreError {
     let name = unsafe String(cString: sqlite3_column_name(statement, CInt(index)))
-    return .corrupt(path: "run.sqlite", reason: "column \(name) holds what it cannot hold")
+    return .corrupt(path: "run.sqlite", reason: "invalid value in column \(name)")
   }
 }

@@ -20,8 +20,8 @@ extension RunStore {
     // If the folder is not writable there is no lock, but then nothing can be removed either.
     let lock = CopyLock(folder: folder, alone: false)
     defer { withExtendedLifetime(lock) {} }
-    // If a copy was broken off, the user has to remove it: it cannot be told from a folder of
-    // theirs.
+    // The user has to remove an interrupted copy: it is indistinguishable from a folder of their
+    // own.
     let partial = target + ".incomplete"
     for path in [target, partial] where files.fileExists(atPath: path) {
       throw .blob(.taken(path: path))

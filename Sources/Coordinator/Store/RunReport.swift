@@ -23,23 +23,35 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var evaluation: Evaluation?
     /// All subjects' scores on all evaluation sets.
     package var evaluations: [Evaluation]?
+
+    /// Renamed members are encoded under their names from 1.0.
+    private enum CodingKeys: String, CodingKey {
+      case index, assessment, augmentation, pools, evaluation, evaluations
+      case fineTuning = "tuning"
+    }
   }
 
   package struct FineTuning: Codable, Equatable, Sendable {
     package var instructions: Int
-    /// How many of the teacher's answers were longer than allowed; absent if none was.
+    /// The number of truncated teacher answers; absent if there are none.
     package var answersTruncated: Int?
     package var steps: Int
     package var lossFirst: Double?
     package var lossLast: Double?
     package var weightsSha256: String?
+
+    /// Renamed members are encoded under their names from 1.0.
+    private enum CodingKeys: String, CodingKey {
+      case instructions, steps, lossFirst, lossLast, weightsSha256
+      case answersTruncated = "answersCutOff"
+    }
   }
 
   package struct Assessment: Codable, Equatable, Sendable {
     package var instructions: Int
     package var judged: Int
     package var unparsed: Int
-    /// Of the pairs that a judge has read: both orders prefer the same answer, or neither does.
+    /// The fraction of judged pairs with the same preference, or a tie, in both orders.
     package var orderConsistent: Double?
     package var difficult: Int
     package var easy: Int
@@ -59,13 +71,13 @@ package struct RunReport: Codable, Equatable, Sendable {
   }
 
   package struct Pools: Codable, Equatable, Sendable {
-    package var fineTuning: Int
+    package var tuning: Int
     package var cache: Int
 
-    package init(fineTuning: Int, cache: Int) { (self.fineTuning, self.cache) = (fineTuning, cache) }
+    package init(tuning: Int, cache: Int) { (self.tuning, self.cache) = (tuning, cache) }
   }
 
-  /// Fractions of right answers.
+  /// Accuracy, from 0 to 1.
   package struct Evaluation: Codable, Equatable, Sendable {
     /// `student`, `student-blind` or `teacher`; absent for the student.
     package var subject: String?
@@ -79,7 +91,7 @@ package struct RunReport: Codable, Equatable, Sendable {
 
   package struct Jobs: Codable, Equatable, Sendable {
     package var accepted: Int
-    /// Finished by a result that was known already.
+    /// Jobs completed by a cached result.
     package var reused: Int?
     package var attempts: Int
     /// Attempts after the first one of their job.
@@ -112,7 +124,7 @@ package struct RunReport: Codable, Equatable, Sendable {
 
   package struct Student: Codable, Equatable, Sendable {
     package var path: String
-    /// The round after which it was saved: the best one, if questions are held out.
+    /// The iteration after which it was saved: the best one, if there is a validation set.
     package var iteration: Int?
     package var weightsSha256: String?
   }
@@ -125,7 +137,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   /// Where the time of a phase went.
   package struct PhaseCost: Codable, Equatable, Sendable {
     package var phase: String
-    /// The time for which workers were there, together. What `models` does not account for, they
+    /// Total time that workers were connected. The part that `models` does not account for was
     /// spent waiting, and fetching, loading and saving models.
     package var workerSeconds = 0.0
     /// By role: `teacher`, `judge`, `augmentor`, `student`.
@@ -143,7 +155,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var iterations: [Iteration]
   package var jobs: Jobs?
   package var workers: [Worker]?
-  /// Those that computed wrongly.
+  /// Workers excluded for silent data corruption.
   package var faultyWorkers: [FaultyWorker]?
   package var student: Student?
   /// Absent if all models are computed by workers.
@@ -152,7 +164,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var phases: [Phase]?
   /// Absent until workers have computed something with their own engine.
   package var costs: [PhaseCost]?
-  /// Skipped records and abandoned jobs, by phase: the first ones. `RUN/skipped` lists all.
+  /// Skipped records and quarantined jobs, by phase: the first ones. `RUN/skipped` lists all.
   package var skipped: [SkippedRecords]?
 
   package static func encoder() -> JSONEncoder {
@@ -168,6 +180,13 @@ package struct RunReport: Codable, Equatable, Sendable {
     decoder.keyDecodingStrategy = .convertFromSnakeCase
     decoder.dateDecodingStrategy = .iso8601
     return decoder
+  }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
+    case iterations, jobs, workers, student, tokens, phases, costs, skipped
+    case faultyWorkers = "wrongWorkers"
   }
 }
 
@@ -187,7 +206,7 @@ package struct SkippedRecords: Codable, Hashable, Sendable {
     }
   }
 
-  /// `instructions`, `pretraining`, `fineTuning-1`, ….
+  /// `instructions`, `pretraining`, `tuning-1`, ….
   package let phase: String
   package var count = 0
   /// How many there are for each reason.

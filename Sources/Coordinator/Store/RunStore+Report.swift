@@ -2,10 +2,10 @@ package import Domain
 package import Foundation
 
 extension RunStore {
-  /// The report, as far as the tables have it.
+  /// The part of the report that comes from the database.
   ///
   /// - Parameters:
-  ///   - sets: names of the evaluation sets, in the order in which they are asked.
+  ///   - sets: names of the evaluation sets, in evaluation order.
   ///   - student: the one that the run saves.
   package func report(
     run: String, sets: [String] = [], student: (path: String, export: TrainingExport)? = nil,
@@ -105,7 +105,7 @@ extension Database {
       lossLast: loss(index, "DESC"), weightsSha256: training?.export?.weights.hex)
     return RunReport.Iteration(
       index: index, fineTuning: fineTuning, assessment: assessment, augmentation: augmentation,
-      pools: RunReport.Pools(fineTuning: pool, cache: cache))
+      pools: RunReport.Pools(tuning: pool, cache: cache))
   }
 
   private func jobCounts(finished: Bool) throws -> RunReport.Jobs {

@@ -16,7 +16,7 @@ public final class RunStore: Sendable {
   let path: String
   /// Nil if the store is closed, or only read.
   private let writer: Mutex<Database?>
-  /// Connections that nobody is using; nil if the store is closed.
+  /// Idle read connections; nil if the store is closed.
   private let readers = Mutex<[Database]?>([])
   private let lock: Mutex<FolderLock?>
   /// Row IDs of workers whose rows are committed.
@@ -60,7 +60,7 @@ public final class RunStore: Sendable {
     lock.withLock { $0 = nil }
   }
 
-  /// Reads one snapshot of the database, beside other readers and the writer.
+  /// Reads one snapshot of the database, concurrently with other readers and the writer.
   func read<Value>(_ body: (Database) throws -> Value) throws(StoreError) -> Value {
     let (isOpen, idle) = readers.withLock { ($0 != nil, $0?.popLast()) }
     guard isOpen else { throw .io(path: path, reason: "it is closed") }
@@ -141,7 +141,7 @@ public final class RunStore: Sendable {
     try read { db in try db.phase() }
   }
 
-  /// The trainings that have begun, in order.
+  /// The training runs that have begun, in order.
   public func trainings() throws(StoreError) -> [RestoredTraining] {
     try read { db in try db.trainings() }
   }
@@ -175,7 +175,7 @@ public final class RunStore: Sendable {
     }
   }
 
-  /// Stores results that no job of this run has brought. Known ones stay.
+  /// Stores results that did not come from this run's jobs. Existing results are kept.
   ///
   /// - Returns: how many were new.
   public func keep(_ results: [Digest: GenerationResult]) throws(StoreError) -> Int {
@@ -255,7 +255,7 @@ public final class RunStore: Sendable {
     }
   }
 
-  /// What was found about workers that are revoked because they computed wrongly, by name.
+  /// The evidence against each worker that was revoked as faulty, by name.
   public func faultyWorkers() throws(StoreError) -> [String: String] {
     try read { db in
       let found = try db.rows(
@@ -278,7 +278,7 @@ private func usedKernelSet(_ db: Database) throws -> String? {
   return isUsed == 1 ? try commonKernelSet(db, of: "main") : nil
 }
 
-/// That of most workers, and of equals the first.
+/// The most common kernel set among workers; ties go to the earliest.
 ///
 /// - Parameter schema: SQLite's name for the database: `main`, or that of an attached one.
 private func commonKernelSet(_ db: Database, of schema: String) throws -> String? {
@@ -295,7 +295,7 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
     let db = try Database(path)
     let isNew = try !db.hasSchema(folder: folder)
     guard try db.rows("PRAGMA journal_mode = WAL", [], { try $0.text(0) }) == ["wal"] else {
-      throw StoreError.io(path: path, reason: "SQLite has no WAL mode here: use a local disk")
+      throw StoreError.io(path: path, reason: "SQLite cannot use WAL mode here; use a local disk")
     }
     try db.execute("PRAGMA synchronous = FULL")
     if isNew {

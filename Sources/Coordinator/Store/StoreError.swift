@@ -2,7 +2,7 @@ import CSQLite
 public import Domain
 public import BlobStore
 
-/// Why a store operation failed. The cause lies outside the program.
+/// Why a store operation failed. The cause is external, never a bug.
 public enum StoreError: Error, Hashable, Sendable {
   /// Another process has locked the run's folder.
   case locked(folder: String, holder: Int32?)
@@ -22,20 +22,20 @@ extension StoreError: CustomStringConvertible {
   public var description: String {
     switch self {
     case .locked(let folder, let holder):
-      "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop that "
-        + "one, or choose another folder"
+      "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
+        + "or choose another folder"
     case .otherVersion(let folder):
-      "\(folder) was written by a later version of this program, or one before 1.0: use that one"
+      "\(folder) was written by a newer version of comd, or one before 1.0; use that version"
     case .corrupt(let path, let reason):
-      "\(path) is damaged (\(reason)); restore it from a copy, or start in a new folder"
-    case .diskFull(let path): "\(path): no space left on the device; make room and start again"
+      "\(path) is corrupt (\(reason)); restore it from a backup, or start in a new folder"
+    case .diskFull(let path): "\(path): no space left on the device; free up space and rerun"
     case .io(let path, let reason): "\(path): \(reason)"
     case .missingResult(let job, let address):
-      "\(job): result \(address) is to be used again but is not in the store"
+      "\(job): cached result \(address) is missing from the store"
     case .blob(let error): error.description
     case .otherKernelSet(let folder, let theirs, let own):
       "the results of \(folder) were computed with the kernel set \(theirs), this run's with "
-        + "\(own); they cannot be mixed: leave out --results-from"
+        + "\(own); they cannot be mixed: omit --results-from"
     }
   }
 }

@@ -1,6 +1,6 @@
 public import Domain
 
-/// Everything that a run knows of one question.
+/// The full history of one instruction in a run.
 public struct InstructionHistory: Hashable, Codable, Sendable {
   public struct Ancestor: Hashable, Codable, Sendable {
     public var id: Int64
@@ -19,15 +19,21 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   public var record: String?
   /// The iteration in which it was written; nil for one from the file.
   public var written: Int?
-  /// The question that it was written from, the one before that, and so on.
+  /// The instruction that it was generated from, that one's parent, and so on.
   public var ancestors: [Ancestor]
   public var teacher: String?
   /// The iterations in which it was judged.
   public var iterations: [Iteration]
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case id, question, task, record, written, ancestors, teacher, iterations
+    case images = "pictures"
+  }
 }
 
 extension RunStore {
-  /// Nil if there is no such question.
+  /// Nil if there is no such instruction.
   public func story(of id: Int64) throws(StoreError) -> InstructionHistory? {
     try read { try $0.story(of: id) }
   }
@@ -48,7 +54,8 @@ extension Database {
     while case .augmented(let parent, _) = next.lineage,
       let ancestor = try self.instruction(parent.number)
     {
-      story.ancestors.append(InstructionHistory.Ancestor(id: parent.number, question: ancestor.text))
+      story.ancestors.append(
+        InstructionHistory.Ancestor(id: parent.number, question: ancestor.text))
       next = ancestor
     }
     let iterations = try rows(

@@ -1,12 +1,12 @@
 import Domain
 public import Foundation
 
-/// What happened when in a run, for a time line. Times are seconds since 1970.
+/// The timeline of a run. Times are seconds since 1970.
 public struct RunTimeline: Codable, Hashable, Sendable {
   public struct Phase: Codable, Hashable, Sendable {
     public var name: String
     public var at: Double
-    /// Nil while it goes on.
+    /// Nil while the phase is in progress.
     public var seconds: Double?
   }
   public struct Happening: Codable, Hashable, Sendable {
@@ -18,7 +18,7 @@ public struct RunTimeline: Codable, Hashable, Sendable {
   }
   public struct Interval: Codable, Hashable, Sendable {
     public var at: Double
-    /// Results that came in.
+    /// The number of results received.
     public var jobs: Int
   }
   public struct Step: Codable, Hashable, Sendable {
@@ -28,9 +28,9 @@ public struct RunTimeline: Codable, Hashable, Sendable {
   }
 
   public var phases: [Phase]
-  /// The newest ones, oldest first: workers that join and leave, changed members of a training.
+  /// The latest events, oldest first: workers joining and leaving, training membership changes.
   public var events: [Happening]
-  /// Without the intervals in which nothing came in.
+  /// Omits intervals without results.
   public var throughput: [Interval]
   public var intervalSeconds: Double
   public var loss: [Step]
@@ -42,14 +42,14 @@ extension RunStore {
     try read { try $0.phases() }
   }
 
-  /// Notes how many results came in from a moment until now.
+  /// Records the number of results received since a given time.
   public func note(results: Int, since: Date) throws(StoreError) {
     try write {
       try $0.run("INSERT OR REPLACE INTO throughput VALUES (?, ?)", [since.milliseconds, results])
     }
   }
 
-  /// - Parameter points: the most intervals, and the most steps with a loss.
+  /// - Parameter points: the maximum number of throughput intervals, and of loss values.
   public func history(points: Int = 200) throws(StoreError) -> RunTimeline {
     try read { try $0.history(points: points) }
   }

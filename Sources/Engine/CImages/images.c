@@ -11,7 +11,7 @@ static comd_image_status read_image(
   case COMD_IMAGE_PNG: return comd_png_read(bytes, count, canvas, info);
   case COMD_IMAGE_WEBP: return comd_webp_read(bytes, count, canvas, info);
   }
-  comd_image_set_message(info, "no reader for this format");
+  comd_image_set_message(info, "unsupported image format");
   return COMD_IMAGE_DAMAGED;
 }
 
@@ -41,7 +41,7 @@ comd_image_status comd_canvas_begin(
     comd_canvas *canvas, uint32_t width, uint32_t height, const comd_metadata *metadata,
     comd_image_info *info) {
   if (width == 0 || height == 0) {
-    comd_image_set_message(info, "a picture without pixels");
+    comd_image_set_message(info, "an image with no pixels");
     return COMD_IMAGE_DAMAGED;
   }
   int orientation = comd_orientation(metadata);
@@ -50,7 +50,7 @@ comd_image_status comd_canvas_begin(
   info->height = is_transposed ? width : height;
   if (canvas->rgb == NULL) return COMD_IMAGE_OK;
   if ((uint64_t)width * height * 3 != canvas->rgb_count) {
-    comd_image_set_message(info, "the picture has another size than its header said");
+    comd_image_set_message(info, "an image size that does not match the header");
     return COMD_IMAGE_DAMAGED;
   }
   // Steps to the right and down in the upright image; a mirrored axis begins at its far end.

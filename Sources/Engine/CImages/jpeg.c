@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include <jpeglib.h>
-// Message codes, which jpeglib.h leaves out.
+// Message codes, which jpeglib.h does not define.
 #include <jerror.h>
 
 // A progressive file may have any number of scans over all pixels; real images have a dozen.
@@ -37,7 +37,7 @@ static void emit_message(j_common_ptr common, int level) {
   j_decompress_ptr decoder = (j_decompress_ptr)common;
   if (level < 0 && common->err->msg_code == JWRN_JPEG_EOF &&
       (decoder->output_scanline == 0 || decoder->output_scanline < decoder->output_height))
-    fail(common, COMD_IMAGE_TRUNCATED, "the file ends before the picture does");
+    fail(common, COMD_IMAGE_TRUNCATED, "a truncated image file");
 }
 
 static void monitor_scans(j_common_ptr common) {
@@ -79,7 +79,7 @@ static void read_pixels(j_decompress_ptr decoder, const comd_canvas *canvas) {
   jpeg_start_decompress(decoder);
   if (decoder->output_width != width || decoder->output_height != decoder->image_height ||
       decoder->output_components != (is_cmyk ? 4 : 3))
-    fail((j_common_ptr)decoder, COMD_IMAGE_DAMAGED, "the size changes within the file");
+    fail((j_common_ptr)decoder, COMD_IMAGE_DAMAGED, "an image size that changes within the file");
   JSAMPARRAY rows = decoder->mem->alloc_sarray(
       (j_common_ptr)decoder, JPOOL_IMAGE, decoder->output_width * decoder->output_components, 2);
   while (decoder->output_scanline < decoder->output_height) {

@@ -29,7 +29,7 @@ static void take(png_structp png, png_bytep target, size_t count) {
   struct source *source = png_get_io_ptr(png);
   if (count > source->left) {
     source->status = COMD_IMAGE_TRUNCATED;
-    png_error(png, "the file ends before the picture does");
+    png_error(png, "a truncated image file");
   }
   memcpy(target, source->bytes, count);
   source->bytes += count;
@@ -79,7 +79,7 @@ static void read_pixels(png_structp png, png_infop header, const comd_canvas *ca
   *rows = calloc(passes > 1 ? height : 1, row_bytes);
   if (*rows == NULL) {
     source->status = COMD_IMAGE_NO_MEMORY;
-    png_error(png, "no memory for the rows");
+    png_error(png, "out of memory for the image rows");
   }
   for (int pass = 0; pass < passes; pass++) {
     for (size_t y = 0; y < height; y++) {

@@ -11,7 +11,7 @@ static size_t tiles_of(const ck_attention *work, const ck_attention_piece *piece
   return (piece->queries + tile - 1) / tile;
 }
 
-/// Task: one tile of queries of one piece, one key head.
+/// Task: one tile of queries of one segment, one key head.
 static void attention_task(void *context, size_t index, ck_workspace *space) {
   const attention_tasks *tasks = context;
   const ck_attention *work = tasks->work;
@@ -25,7 +25,7 @@ static void attention_task(void *context, size_t index, ck_workspace *space) {
       space, work, piece, index % work->kv_heads, begin, smaller(begin + tile, piece->queries));
 }
 
-/// Task: writes one key head of a piece into its pages. This runs first for pieces with several
+/// Task: writes one key head of a segment into its pages. This runs first for segments with several
 /// tiles, each of which reads all new rows.
 static void page_task(void *context, size_t index, ck_workspace *space) {
   (void)space;
@@ -40,7 +40,7 @@ size_t ck_bf16_side_bytes(size_t positions, size_t size) {
   return ck_bf16_terms(positions) * ck_bf16_terms(size) * sizeof(uint16_t);
 }
 
-/// Task: packs one key head of one piece.
+/// Task: packs one key head of one segment.
 static void bf16_side_task(void *context, size_t index, ck_workspace *space) {
   const attention_tasks *tasks = context;
   const ck_attention *work = tasks->work;
@@ -49,7 +49,7 @@ static void bf16_side_task(void *context, size_t index, ck_workspace *space) {
 }
 
 /// Locks the pool. With bf16 and without pages, also packs all keys and values, and points `work`
-/// to copies of its pieces that have these panels. They are valid until `ck_pool_unlock`.
+/// to copies of its segments that have these panels. They are valid until `ck_pool_unlock`.
 static void begin_attention(ck_pool *pool, ck_attention *work) {
   const ck_attention_piece *pieces = work->pieces;
   if (!work->bf16 || work->piece_count == 0 || pieces[0].pages) {
@@ -89,7 +89,7 @@ void ck_attention_forward(ck_pool *pool, const ck_attention *asked) {
   ck_pool_unlock(pool);
 }
 
-/// Task: one key head of one group of pieces, whose sums are added in row order.
+/// Task: one key head of one group of segments, whose sums are added in row order.
 static void attention_back_task(void *context, size_t index, ck_workspace *space) {
   const attention_tasks *tasks = context;
   const ck_attention *work = tasks->work;

@@ -1,10 +1,10 @@
 // Attention for a few query rows at a time, over blocks of keys, with a running softmax. Query
 // heads that share a key head are rows of one matmul. Included once per instruction set.
 //
-// A row gives the same bits whether it is packed, cached or alone. Its keys are those of the prefix
-// followed by the piece's own, and blocks begin at multiples of KEY_BLOCK among them. A tile's keys
-// begin with the window of its first row; for the other rows, keys before their window have weight
-// 0. Leading zeros do not change a sum, so it does not matter which rows share a tile.
+// A row's result is bit-identical whether it is packed, cached or alone. Its keys are those of the
+// prefix followed by the segment's own, and blocks begin at multiples of KEY_BLOCK among them. A
+// tile's keys begin with the window of its first row; for the other rows, keys before their window
+// have weight 0. Leading zeros do not change a sum, so it does not matter which rows share a tile.
 
 enum {
   /// Keys in a block, so that the scores of a tile stay in the L2 cache.
@@ -65,7 +65,7 @@ INLINE size_t block_columns(const ck_attention *work, key_block block) {
   return work->bf16 ? ck_bf16_terms(columns) : columns;
 }
 
-/// The keys of a block that belong to the prefix (own: 0) or are the piece's own (1): the first
+/// The keys of a block that belong to the prefix (own: 0) or are the segment's own (1): the first
 /// one's index in that part, their number, and their first column in the block.
 typedef struct {
   size_t from, count, column;
@@ -327,7 +327,7 @@ static void attention(
   }
 }
 
-/// Turns a block's scores into weights, and `d_weights` into derivatives of the scores, in place.
+/// Turns a block's scores into weights, and `d_weights` into gradients of the scores, in place.
 static void score_slopes(
     const ck_attention *work, const ck_attention_piece *piece, const score_shape *s,
     key_block block, size_t kv_head, size_t begin, float *scores, float *d_weights) {

@@ -1,6 +1,7 @@
 // The matrix multiplications of attention in bf16. Keys and values are bf16 panels, packed for one
-// call or kept in pages. Groups of terms begin at multiples of 32 among a piece's keys, wherever
-// its window, its pages and its prefix end; keys of a group that a row does not see have weight 0.
+// call or kept in pages. Groups of terms begin at multiples of 32 among a segment's keys, wherever
+// its window, its pages and its prefix end; keys of a group that are masked for a row have weight
+// 0.
 // Included by attention.h.
 
 /// The matrices that are packed for one key head, in this order. "Across" means that positions are
@@ -9,7 +10,7 @@
 /// and keys along.
 typedef enum { BF16_KEYS = 0, BF16_VALUES = 1, BF16_KEYS_ALONG = 2 } bf16_side;
 
-/// The panels of a piece: in its pages, or packed together as if they were one page.
+/// The panels of a segment: in its pages, or packed together as if they were one page.
 typedef struct {
   void *const *pages;
   size_t rows;   // positions in a page
@@ -140,8 +141,8 @@ static void into_bf16_page(
   clear_behind(values, rows, row + count - 1, terms);
 }
 
-/// Packs the keys or the values of one key head from a piece's prefix and its own rows; `gathered`
-/// is scratch memory.
+/// Packs the keys or the values of one key head from a segment's prefix and its own rows;
+/// `gathered` is scratch memory.
 static void pack_bf16_side(
     uint8_t *to, float *gathered, const float *prefix, const float *own,
     const ck_attention *work, const ck_attention_piece *piece, size_t kv_head, bool across) {
@@ -164,7 +165,7 @@ static void pack_bf16_side(
   bf16_panels(&args, to, 0, panels);
 }
 
-/// Packs all matrices that a piece needs of one key head.
+/// Packs all matrices that a segment needs of one key head.
 static void pack_bf16_sides(
     ck_workspace *space, const ck_attention *work, const ck_attention_piece *piece,
     size_t kv_head) {
@@ -183,7 +184,7 @@ static void pack_bf16_sides(
       back);
 }
 
-/// A tile's queries and output derivatives, packed for the backward pass.
+/// A tile's queries and output gradients, packed for the backward pass.
 typedef struct {
   float *q_strips, *d_out_strips;
   uint32_t *q_panels, *d_out_panels;  // (rows, size), rows as terms
@@ -210,7 +211,7 @@ static bf16_back bf16_back_of(
   return packed;
 }
 
-/// A block's scores, and the derivatives of its weights.
+/// A block's scores, and the gradients of its weights.
 INLINE void bf16_block_scores(
     float *scores, float *slopes, const bf16_back *packed, const ck_attention *work,
     const ck_attention_piece *piece, const score_shape *s, key_block block, size_t kv_head) {
@@ -245,7 +246,7 @@ static void bf16_into_keys(
   }
 }
 
-/// Adds a block's part of the derivatives of values, keys and queries.
+/// Adds a block's part of the gradients of values, keys and queries.
 INLINE void bf16_block_back(
     ck_workspace *space, const float *scores, const float *slopes, const bf16_back *packed,
     float *dq, const ck_attention *work, const ck_attention_piece *piece, const score_shape *s,

@@ -4,7 +4,7 @@
 // An element's terms are processed in groups of 32; the last group is padded with zeros. In each
 // group the even terms form one chain of multiply-adds from 0 and the odd terms another; then
 // C = C + (even + odd). Subnormal numbers are read and written as 0. This order is fixed, so every
-// instruction set gives the same bits.
+// instruction set gives bit-identical results.
 //
 // op(B) is packed in panels of 16 columns, in the same way for every instruction set. Terms 2p and
 // 2p + 1 of a column are a "pair", one 32-bit word. A panel has the pairs of all its columns for

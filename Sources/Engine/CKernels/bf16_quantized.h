@@ -1,6 +1,6 @@
 // Quantised weights in a bf16 matmul: a few columns at a time are dequantised into bf16 panels and
-// multiplied as in bf16_matmul.h. The result has the same bits as if the whole matrix had been
-// dequantised first. Included once per instruction set.
+// multiplied as in bf16_matmul.h. The result is bit-identical to dequantizing the whole matrix
+// first. Included once per instruction set.
 
 /// Dequantises two neighbouring terms of a quad for half a panel.
 INLINE void decode_both(

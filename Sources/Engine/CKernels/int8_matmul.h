@@ -1,5 +1,5 @@
 // Multiplies 8-bit activations with quantised weights. Integer arithmetic is exact, so every
-// instruction set gives the same bits. Included once per instruction set.
+// instruction set gives bit-identical results. Included once per instruction set.
 //
 // Every CHUNK terms of a row of A share a scale; each block of codes has its own. For each chunk in
 // order, C = fma(scale of A, P, C). P begins with 0; for each block of the chunk in order it

@@ -114,7 +114,7 @@ static inline size_t ck_bf16_matrices(const ck_attention_piece *piece) {
   return piece->d_out ? 3 : 2;
 }
 
-/// Bytes of one of these matrices, for a piece without pages.
+/// Bytes of one of these matrices, for a segment without pages.
 static inline size_t ck_bf16_piece_bytes(
     const ck_attention *work, const ck_attention_piece *piece) {
   return ck_bf16_side_bytes(piece->prefix + piece->own, work->size);
@@ -189,7 +189,7 @@ void ck_pool_unlock(ck_pool *pool);
 const ck_kernels *ck_pool_kernels(const ck_pool *pool);
 int ck_pool_threads(const ck_pool *pool);
 
-/// Natural logarithm of a positive normal number, the same bits everywhere (libm's are not).
+/// Natural logarithm of a positive normal number; unlike libm's, bit-identical on every platform.
 double ck_log(double x);
 
 #endif

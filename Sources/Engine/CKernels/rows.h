@@ -1,7 +1,7 @@
 // Operations on whole rows. Element i of a row is always summed in lane i mod 16, whatever the
 // instruction set and the number of rows. Included once per instruction set.
 
-/// Loops over the pieces of a row: `i` is where one begins, `n` its length, 16 or what is left.
+/// Loops over the chunks of a row: `i` is where one begins, `n` its length, 16 or what is left.
 #define EACH_PIECE(columns)                                                       \
   for (size_t i = 0, n; i < (columns) && (n = (columns) - i < LANES ? (columns) - i : LANES, 1); \
        i += LANES)

@@ -1,4 +1,4 @@
-import Distillation
+import ChatTemplates
 import Domain
 import Executors
 import Formats
@@ -7,21 +7,21 @@ import Kernels
 import PromptEncoding
 import Transformer
 
-/// A part of an answer.
+/// A streamed chunk of a response.
 struct ChatProgress: Sendable {
   struct End: Sendable {
     var reason: String
     var promptTokens: Int
     var replyTokens: Int
   }
-  /// What was added since the last part.
+  /// The text added since the previous chunk.
   var text: String
   var choices: [TokenChoice] = []
-  /// nil while the answer goes on.
+  /// nil while generation is in progress.
   var end: End?
 }
 
-/// Answers many requests in one running batch, on its own thread.
+/// Serves requests with continuous batching, on its own thread.
 actor ChatEngine {
   private let executor = ThreadExecutor(label: "generation")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -30,10 +30,10 @@ actor ChatEngine {
 
   private struct Running {
     let answer: AsyncThrowingStream<ChatProgress, any Error>.Continuation
-    /// Texts that end the answer.
+    /// Stop strings.
     let stops: [String]
     let isStreamed: Bool
-    /// What was sent of the answer so far.
+    /// The text streamed so far.
     var sentText = ""
     var sentTokens = 0
   }
@@ -44,7 +44,7 @@ actor ChatEngine {
   private let generator: Generator
   private var running: [Int: Running] = [:]
   private var nextID = 0
-  /// Raised when there is something to compute.
+  /// Raised when there is work to do.
   private nonisolated let work = Signal()
 
   init(
@@ -57,7 +57,7 @@ actor ChatEngine {
     generator = Generator(model: model, compute: compute, limits: limits)
   }
 
-  /// Computes until cancelled.
+  /// Runs until canceled.
   nonisolated func run() async {
     while !Task.isCancelled {
       if await !step() { await work.wait() }
@@ -78,7 +78,7 @@ actor ChatEngine {
     }
     let (stream, answer) = AsyncThrowingStream.makeStream(of: ChatProgress.self)
     answer.onTermination = { [weak self] reason in
-      // The client is gone.
+      // The client disconnected.
       if case .cancelled = reason { Task { await self?.cancel(id) } }
     }
     running[id] = Running(
@@ -92,8 +92,8 @@ actor ChatEngine {
     if running.removeValue(forKey: id) != nil { generator.cancel(id) }
   }
 
-  /// Generates the next token of each answer.
-  /// - Returns: whether any answer goes on.
+  /// Runs one decode step for all active requests.
+  /// - Returns: whether any request is still generating.
   private func step() -> Bool {
     for (id, result, _) in generator.step() {
       guard let request = running.removeValue(forKey: id) else { continue }
@@ -123,7 +123,7 @@ actor ChatEngine {
     return generator.activeCount > 0
   }
 
-  /// What has been added to an answer, up to the first of the texts that end it.
+  /// The new text of a response, up to the first stop string.
   private func progress(
     of answer: GeneratedAnswer, _ request: Running, isWhole: Bool
   ) -> ChatProgress {
@@ -132,7 +132,7 @@ actor ChatEngine {
     if let stop {
       text = String(text[..<stop.lowerBound])
     } else if !isWhole {
-      // The end may be half a character, or the beginning of a text that ends the answer.
+      // The text may end in an incomplete character, or in the prefix of a stop string.
       let held = request.stops.map(\.count).max().map { $0 - 1 } ?? 0
       text = String(text.dropLast(held))
       while text.last == "\u{FFFD}" { text.removeLast() }
@@ -158,10 +158,10 @@ actor ChatEngine {
     }
     let images = try read.images.map { digest in
       guard let processor = model.imageProcessor, let bytes = files[digest] else {
-        throw ChatProblem("the model cannot see")
+        throw ChatProblem("this model does not support images")
       }
       return ModelImage(key: digest.hex) {
-        try processor.pixelValues(bytes, name: "the picture")
+        try processor.pixelValues(bytes, name: "the image")
       }
     }
     var input = GenerationInput(
@@ -175,6 +175,8 @@ actor ChatEngine {
     return input
   }
 
-  /// The text of a token by itself.
-  func text(of token: Int32) -> String { reader.tokenizer.decode([token], keepingSpecialTokens: true) }
+  /// Decodes a single token.
+  func text(of token: Int32) -> String {
+    reader.tokenizer.decode([token], keepingSpecialTokens: true)
+  }
 }

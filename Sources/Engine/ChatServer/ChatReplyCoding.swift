@@ -1,12 +1,12 @@
 import Foundation
 import Transformer
 
-/// The protocol's replies, as JSON.
+/// Encodes chat completion responses as JSON.
 struct ChatReplyCoding: Sendable {
   let id = "chatcmpl-\(UUID().uuidString.lowercased())"
   let created = Int(Date().timeIntervalSince1970)
   let model: String
-  /// How many of the likeliest tokens the client wants to see; nil: no probabilities.
+  /// The number of top logprobs that the client requested; nil: no logprobs.
   let topLogprobs: Int?
 
   func completion(_ text: String, _ choices: [[String: Any]], _ end: ChatProgress.End) -> Data {
@@ -79,7 +79,7 @@ struct ChatReplyCoding: Sendable {
 }
 
 func json(_ object: [String: Any]) -> Data {
-  // All members are texts, numbers, lists and objects.
+  // All values are strings, numbers, arrays and objects.
   (try? JSONSerialization.data(
     withJSONObject: object, options: [.sortedKeys, .withoutEscapingSlashes])) ?? Data()
 }

@@ -1,9 +1,9 @@
-import Distillation
+import ChatTemplates
 import Domain
 import Foundation
 import BlobStore
 
-/// Why a request is not answered, as the protocol reports it.
+/// A request error, in the format of the OpenAI API.
 struct ChatProblem: Error {
   var status = 400
   var message: String
@@ -49,7 +49,7 @@ struct ChatRequest: Decodable {
     enum CodingKeys: String, CodingKey { case includeUsage = "include_usage" }
   }
 
-  /// One text or several.
+  /// A string or an array of strings.
   struct Texts: Decodable {
     var texts: [String]
     init(from decoder: any Decoder) throws {
@@ -64,7 +64,7 @@ struct ChatRequest: Decodable {
 
   struct ResponseFormat: Decodable { var type: String }
 
-  /// A value that is only looked for.
+  /// A value whose presence alone is checked.
   struct Anything: Decodable { init(from _: any Decoder) {} }
 
   var messages: [Message]
@@ -98,16 +98,16 @@ struct ChatRequest: Decodable {
     case frequencyPenalty = "frequency_penalty"
   }
 
-  /// - Throws: `ChatProblem` for what is no such request, and for what this server cannot do.
+  /// - Throws: `ChatProblem` if the request is invalid or uses an unsupported feature.
   init(_ body: Data) throws {
     do {
       self = try JSONDecoder().decode(ChatRequest.self, from: body)
     } catch let error as DecodingError {
       throw ChatProblem(words(for: error))
     }
-    if let n, n != 1 { throw ChatProblem("n: one answer at a time, \(n) asked for") }
+    if let n, n != 1 { throw ChatProblem("n: must be 1, got \(n)") }
     if let format = responseFormat?.type, format != "text" {
-      throw ChatProblem("response_format: text only, \(format) asked for")
+      throw ChatProblem("response_format: only text is supported, got \(format)")
     }
     let unknown = [
       ("tools", tools?.isEmpty == false), ("logit_bias", logitBias?.isEmpty == false),
@@ -115,40 +115,40 @@ struct ChatRequest: Decodable {
       ("frequency_penalty", (frequencyPenalty ?? 0) != 0),
     ]
     if let (name, _) = unknown.first(where: \.1) {
-      throw ChatProblem("\(name): this server cannot do that; leave it out")
+      throw ChatProblem("\(name): not supported by this server; remove it from the request")
     }
     if let temperature, !(0...100).contains(temperature) {
-      throw ChatProblem("temperature: 0 to 100, \(temperature) given")
+      throw ChatProblem("temperature: must be between 0 and 100, got \(temperature)")
     }
     if let topP, !(topP > 0 && topP <= 1) {
-      throw ChatProblem("top_p: above 0, at most 1, \(topP) given")
+      throw ChatProblem("top_p: must be greater than 0 and at most 1, got \(topP)")
     }
     if let tokens = maxCompletionTokens ?? maxTokens, tokens < 1 {
-      throw ChatProblem("max_tokens: at least 1, \(tokens) given")
+      throw ChatProblem("max_tokens: must be at least 1, got \(tokens)")
     }
     if let count = stop?.texts.count, count > Self.stopsMax {
-      throw ChatProblem("stop: \(Self.stopsMax) texts at most, \(count) given")
+      throw ChatProblem("stop: at most \(Self.stopsMax) strings are allowed, got \(count)")
     }
     if let stop, stop.texts.contains(where: { $0.utf8.count > Self.stopBytesMax }) {
-      throw ChatProblem("stop: \(Self.stopBytesMax) bytes at most for each text")
+      throw ChatProblem("stop: at most \(Self.stopBytesMax) bytes are allowed per string")
     }
     if let count = topLogprobs, !(0...20).contains(count) {
-      throw ChatProblem("top_logprobs: 0 to 20, \(count) given")
+      throw ChatProblem("top_logprobs: must be between 0 and 20, got \(count)")
     }
   }
 
-  /// Each is looked for after every token.
+  /// Each stop string is searched for after every token.
   private static let stopsMax = 16
   private static let stopBytesMax = 1000
 
-  /// How long the answer may be.
+  /// The maximum number of tokens to generate.
   ///
-  /// - Parameter limit: of the model; clients may name any number.
+  /// - Parameter limit: the model's limit; clients may request any number.
   func answerTokens(atMost limit: Int) -> Int {
     min(maxCompletionTokens ?? maxTokens ?? limit, limit)
   }
 
-  /// The dialogue in the model's own form, and its images' files.
+  /// The messages in the model's chat template, and the encoded image files.
   func prompt(
     in template: ChatTemplate
   ) throws -> (prompt: Domain.Prompt, images: [Digest: [UInt8]]) {
@@ -183,7 +183,7 @@ struct ChatRequest: Decodable {
     while rest.count > 1 {
       let (question, answer) = (rest.removeFirst(), rest.removeFirst())
       guard question.role == "user", answer.role == "assistant" else {
-        throw ChatProblem("messages: after the system's, those of user and assistant take turns")
+        throw ChatProblem("messages: after the system prompt, user and assistant must alternate")
       }
       turns.append(
         Turn(
@@ -191,7 +191,7 @@ struct ChatRequest: Decodable {
           answer: try text(of: answer.parts)))
     }
     guard let last = rest.first, last.role == "user" else {
-      throw ChatProblem("messages: the last one must be the user's")
+      throw ChatProblem("messages: the last message must be a user message")
     }
     let prompt = template.prompt(
       system: system.joined(separator: "\n"), preamble: preamble, images: order,
@@ -206,8 +206,8 @@ struct ChatRequest: Decodable {
       case "text": return part.text ?? ""
       case "image_url" where mayShow: return nil
       case "image_url":
-        throw ChatProblem("messages: pictures belong into the user's first message")
-      default: throw ChatProblem("messages: text and pictures only, \(part.type) given")
+        throw ChatProblem("messages: images are supported only in the first user message")
+      default: throw ChatProblem("messages: content must be text or image_url, got \(part.type)")
       }
     }
     return texts.joined(separator: "\n")
@@ -217,7 +217,7 @@ struct ChatRequest: Decodable {
     guard let url = part.imageURL?.url, url.hasPrefix("data:"), let comma = url.firstIndex(of: ","),
       let data = Data(base64Encoded: String(url[url.index(after: comma)...]))
     else {
-      throw ChatProblem("image_url: a data URL with base64 is expected: data:image/png;base64,…")
+      throw ChatProblem("image_url: expected a base64 data URL such as data:image/png;base64,…")
     }
     return [UInt8](data)
   }

@@ -1,21 +1,21 @@
 import Executors
-public import Distillation
+public import ChatTemplates
 import Foundation
 import HTTP
 public import Kernels
 public import Transformer
 
-/// Serves a model over OpenAI's chat protocol: `GET /v1/models`, `POST /v1/chat/completions`.
+/// Serves a model over an OpenAI-compatible API: `GET /v1/models`, `POST /v1/chat/completions`.
 public struct ChatServer: Sendable {
   private let name: String
   private let engine: ChatEngine
   private let server: HTTPServer
 
-  /// Room for several photographs as they come out of a camera.
+  /// Large enough for several full-resolution photos.
   private static let requestBytesMax = 64 << 20
 
   /// - Parameters:
-  ///   - name: of the model, for clients.
+  ///   - name: the served model name.
   ///   - host: an address of this machine; nil: all of them.
   public init(
     _ model: sending Model, name: String, template: ChatTemplate, compute: Compute,
@@ -38,17 +38,17 @@ public struct ChatServer: Sendable {
 
   private func reply(to request: HTTPRequest) async -> HTTPResponse {
     do {
-      // Nobody else is asked for a key. Pages are in browsers of people who do not know of it.
+      // The server has no API key, so any web page open in a local browser could otherwise use it.
       guard request.sender != .website else {
         throw ChatProblem(
-          "websites cannot use this model. If you have put a proxy before it, let that send "
+          "requests from websites are not allowed. If you use a reverse proxy, make it send "
             + "`Host: localhost` and no `Origin`", status: 403)
       }
       switch (request.method, request.path) {
       case (.get, "/v1/models"): return models()
       case (.post, "/v1/chat/completions"): return try await answer(ChatRequest(request.body))
       case (let method, let path):
-        throw ChatProblem("there is no \(method.rawValue) \(path) here", status: 404)
+        throw ChatProblem("not found: \(method.rawValue) \(path)", status: 404)
       }
     } catch let problem as ChatProblem {
       return refusal(problem)
@@ -93,7 +93,7 @@ public struct ChatServer: Sendable {
       choices += await coding.choices(part.choices, engine)
       if let end = part.end { return reply(coding.completion(text, choices, end)) }
     }
-    throw ChatProblem("the server is stopping", status: 503)
+    throw ChatProblem("the server is shutting down", status: 503)
   }
 
   private func events(

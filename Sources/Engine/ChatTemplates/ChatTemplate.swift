@@ -1,38 +1,38 @@
 public import Domain
 
-/// How a model family writes a dialogue: the texts and control tokens around the system text, the
-/// questions and the answers.
+/// A model family's chat template: the text and special tokens around the system prompt, the user
+/// messages and the assistant messages.
 ///
-/// `P` of eq. 2 is the system text; `<STOP>` is `stop`. Text from a person or a model becomes
-/// `.text` and is never searched for control tokens; only the template itself adds `.control`.
+/// `P` of eq. 2 is the system prompt; `<STOP>` is `stop`. User and model text becomes `.text` and
+/// is never parsed for special tokens; only the template itself adds `.special`.
 ///
 /// - Source: Li et al. 2024, eq. 2 and 3, figure 3.
 public struct ChatTemplate: Hashable, Codable, Sendable {
   /// The name used in the settings.
   public let name: String
-  /// The control token that ends an answer: `<STOP>` of figure 3.
+  /// The special token that ends an answer: `<STOP>` of figure 3.
   public let stop: String
 
-  /// Before everything.
+  /// The start of every conversation.
   var opening: [PromptPart]
-  /// Around the system text; nil if the family has none. Omitted when the text is empty.
+  /// Wraps the system prompt; nil if the family has none. Omitted when the prompt is empty.
   var system: Frame?
-  /// In its place when the text is empty: the model's own system text, if it has one.
+  /// Used when the system prompt is empty: the model's default system prompt, if it has one.
   var withoutSystem: [PromptPart] = []
   /// Before each question.
   let question: [PromptPart]
-  /// After that, if the first question does not begin with an image.
+  /// Follows `question` if the first question does not begin with an image.
   var textLead: [PromptPart] = []
   /// Around the images if they come before the first question.
   var imagesFirst = Frame(before: [], after: [.text("\n")])
-  /// If they come after it; nil: they always come first.
+  /// Around the images if they come after the first question; nil: they always come first.
   var imagesLast: Frame? = Frame(before: [.text("\n")], after: [])
   /// Between a question and its answer; contains the instruction's `<STOP>` if the family has one.
   let questionEnd: [PromptPart]
-  /// In its place in all turns but the last: only that has the empty thoughts of a reasoning model.
+  /// Used instead in all turns but the last, which alone has a reasoning model's empty think block.
   var earlierQuestionEnd: [PromptPart]?
   /// Directly before and after an answer's text; trained with it.
-  let answerLead: String
+  public let answerLead: String
   let answerTail: String
   /// Between an answer's `<STOP>` and the next question.
   let nextTurn: [PromptPart]
@@ -46,31 +46,21 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
     var after: [PromptPart] = []
   }
 
-  /// For a model whose tokenizer begins every text with these control tokens. Other programs add
-  /// them if the template does not.
+  /// The template for a model whose tokenizer prepends these special tokens to every input. Other
+  /// programs add them if the template does not.
   public func beginning(with specialTokens: [String]) -> ChatTemplate {
     var template = self
     if opening.isEmpty { template.opening = specialTokens.map(PromptPart.special) }
     return template
   }
 
-  /// The form of a judge's reply in this family's format.
-  public func judgement(_ scores: ScoreSource) -> ReplyForm {
-    switch scores {
-    case .expected: .scores(lead: answerLead)
-    case .preference: .preference(lead: answerLead)
-    case .written, .agreement: .text
-    }
-  }
-
   /// A reply that must be one of these texts, in this family's format.
   public func choice(of texts: [String]) -> ReplyForm { .choice(texts, lead: answerLead) }
 
-  /// Control tokens at which generation ends, for `Sampling.stops`.
+  /// Special tokens that end generation, for `Sampling.stops`.
   public var stops: [String] { [stop] }
 
-  /// Every control token that the template writes, sorted. The model's vocabulary must contain
-  /// them.
+  /// All special tokens that the template emits, sorted. They must be in the model's vocabulary.
   public var specialTokens: [String] {
     let frames = [system, imagesFirst, imagesLast].compactMap(\.self).flatMap {
       $0.before + $0.between + $0.after
@@ -83,20 +73,28 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
     for case .special(let name) in parts { names.insert(name) }
     return names.sorted()
   }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case name, stop, opening, system, withoutSystem, question, textLead, questionEnd
+    case earlierQuestionEnd, answerLead, answerTail, nextTurn, trims
+    case imagesFirst = "picturesFirst"
+    case imagesLast = "picturesLast"
+  }
 }
 
 extension ChatTemplate {
   /// The prompt for an answer: `[P, V, Q]` or `[P, Q, V]`, then later turns (eq. 2).
   ///
   /// - Parameters:
-  ///   - system: `P`; ignored if the template has no system text.
+  ///   - system: `P`; ignored if the template has no system prompt.
   ///   - preamble: begins the first question, before its images if the family allows that.
-  ///   - images: `V`, one after another; empty for a dialogue without an image.
+  ///   - images: `V`, one after another; empty for a conversation without an image.
   ///   - placement: whether the images come before or after the first question.
   ///   - history: turns before this question, answers included.
   ///   - question: `Q_t`, the question to answer.
   /// - Returns: without a preamble, exactly the parts with which `trainingSample` of the same
-  ///   dialogue begins.
+  ///   conversation begins.
   public func prompt(
     system: String, preamble: String = "", images: [Digest],
     placement: ImagePlacement = .beforeQuestion,
@@ -109,12 +107,12 @@ extension ChatTemplate {
     return Prompt(builder.parts.map(\.part))
   }
 
-  /// A dialogue as a training sample, with the loss on answers and their `<STOP>` only (eq. 3).
-  /// Where an answer was cut off, its words are learned, and not that it ends there.
+  /// A conversation as a training sample, with the loss on answers and their `<STOP>` only (eq. 3).
+  /// For a truncated answer, the loss covers its tokens but not the `<STOP>`.
   ///
   /// - Parameters:
   ///   - conversation: `(V_i, C_i)` of eq. 1; at least one turn.
-  ///   - system: `P`; ignored if the template has no system text.
+  ///   - system: `P`; ignored if the template has no system prompt.
   public func trainingSample(_ conversation: Conversation, system: String) -> TrainingSample {
     precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
     var builder = PartBuilder()
@@ -124,8 +122,8 @@ extension ChatTemplate {
     return TrainingSample(builder.parts)
   }
 
-  /// Each turn as a question that is asked on its own, as the student will be asked. The image
-  /// comes first and is read once for all.
+  /// A sample in which each turn is an independent single-turn prompt, as at inference. The image
+  /// comes first, as a shared prefix.
   public func singleTurnSample(_ conversation: Conversation, system: String) -> TrainingSample {
     precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
     let dialogues = conversation.turns.map { turn in

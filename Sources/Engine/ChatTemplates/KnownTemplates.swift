@@ -11,10 +11,10 @@ extension ChatTemplate {
     all.first { $0.name == name }
   }
 
-  /// `<s>P USER: Q ASSISTANT: A</s>USER: …`: what Vicuna 1.1 and LLaVA were tuned on.
+  /// `<s>P USER: Q ASSISTANT: A</s>USER: …`: the template of Vicuna 1.1 and LLaVA.
   ///
-  /// These models have no token after an instruction; ` ASSISTANT:` ends it. Use `vicuna_v1_stop`
-  /// for a student that is to learn the paper's form.
+  /// These models have no stop token after an instruction; ` ASSISTANT:` ends it. Use
+  /// `vicuna_v1_stop` to train a student on the paper's format.
   public static let vicunaV1 = ChatTemplate(
     name: "vicuna_v1", stop: "</s>", opening: [.special("<s>")],
     system: Frame(before: [], after: [.text(" ")]), question: [.text("USER: ")],
@@ -47,14 +47,14 @@ extension ChatTemplate {
     question: [], questionEnd: [.text(" [/INST]")], answerLead: " ",
     answerTail: " ", nextTurn: [.special("<s>"), .text("[INST] ")])
 
-  /// For servers that format dialogues themselves: each control token names who speaks next.
+  /// For endpoints that apply their own chat template: each special token marks the next role.
   public static let messages = ChatTemplate(
     name: "messages", stop: "end", opening: [],
     system: Frame(before: [.special("system")], after: []), question: [.special("user")],
     imagesFirst: Frame(), imagesLast: Frame(), questionEnd: [], answerLead: "", answerTail: "",
     nextTurn: [])
 
-  /// `V Q</s>A</s>` and nothing else: eq. 2 bare, for models too small to read a system text.
+  /// `V Q</s>A</s>` and nothing else: bare eq. 2, for models too small to use a system prompt.
   public static let plain = ChatTemplate(
     name: "plain", stop: "</s>", opening: [], system: nil, question: [], imagesFirst: Frame(),
     imagesLast: Frame(),

@@ -1,62 +1,58 @@
-public import Distillation
-import Domain
-public import Formats
-import ChatTemplates
+public import Domain
 
-/// The chat template that came with a model.
+/// The Jinja chat template that came with a model, and the tokens that rendering it needs.
 public struct OwnTemplate {
-  private let tokenizer: Tokenizer
-  private let vlm: VisionLanguageConfig?
+  /// Nil if the model has no chat template.
+  public var source: String?
+  /// The variables `bos_token`, `eos_token` and `pad_token`, as far as the tokenizer has them.
+  public var tokenVariables: [String: String] = [:]
+  /// The special tokens that the tokenizer puts before every text, joined.
+  public var prefix = ""
+  public var isVisionLanguage = false
+  /// The text that the model's processor replaces by image tokens.
+  public var placeholder: String?
+  /// The text that the processor puts on both sides of an image.
+  public var textAroundImage = ""
+  /// The template may omit the end-of-sequence token that the model was trained with, as that of
+  /// LLaVA-1.5 does. Such a template counts as none.
+  public var mayLackStopToken = false
+  private let split: (String) -> [PromptPart]
 
-  public init(_ tokenizer: Tokenizer, _ config: ModelConfig) {
-    self.tokenizer = tokenizer
-    vlm = if case .visionLanguage(let vlm) = config { vlm } else { nil }
-  }
+  /// - Parameter split: splits a text at the tokenizer's special tokens.
+  public init(split: @escaping (String) -> [PromptPart]) { self.split = split }
 
-  private var placeholder: String? {
-    vlm.flatMap { $0.traits.placeholder ?? tokenizer.name(of: $0.imageToken) }
-  }
-
-  /// The conversation template that writes the same tokens; nil if the model has no chat template.
-  /// - Parameter path: the model, for errors.
-  public func conversation(of path: String) throws(FormatError) -> ChatTemplate? {
-    guard let source = tokenizer.chatTemplate else { return nil }
+  /// The `ChatTemplate` that produces the same tokens; nil if the model has no usable template.
+  ///
+  /// - Throws: an error of Jinja, or `TemplateProbe.Mismatch`.
+  public func probed() throws -> ChatTemplate? {
+    guard let source else { return nil }
+    let template = try JinjaTemplate(source)
+    let showsImages = showsImages(template)
+    // A template drops content of the wrong kind without an error.
+    let takesText =
+      (try? render(template, [("user", "Who?")], asParts: false))?.contains("Who?") == true
     do {
-      let template = try JinjaTemplate(source)
-      let showsImages = showsImages(template)
-      // A template drops content of the wrong kind without an error.
-      let takesText =
-        (try? render(template, [("user", "Who?")], asParts: false))?.contains("Who?") == true
-      return try TemplateProbe(showsImages: showsImages) {
-        try render(template, $0, asParts: showsImages || !takesText)
-      } split: {
-        tokenizer.splitAtSpecialTokens($0).map { $1 ? .special($0) : .text($0) }
-      }.template()
-    } catch TemplateProbe.Mismatch.noStop where vlm?.architecture == .llava {
-      // That of LLaVA-1.5 lacks the end token with which the model was trained.
+      return try TemplateProbe(
+        showsImages: showsImages,
+        render: { try render(template, $0, asParts: showsImages || !takesText) }, split: split
+      ).template()
+    } catch TemplateProbe.Mismatch.noStop where mayLackStopToken {
       return nil
-    } catch {
-      throw FormatError(
-        file: path, subject: "the chat template", problem: .unsupported(found: "\"\(error)\""),
-        expected: "one that writes a dialogue of questions and answers",
-        remedy: "name a form, in the settings of a run by `conversation:`, elsewhere by "
-          + "--conversation: "
-          + ChatTemplate.names.joined(separator: ", "))
     }
   }
 
-  /// The chat template for the model after it was tuned in this form, with this system text. Its
-  /// own is kept if that was the form: it may know about tools and videos.
+  /// The Jinja source to save with a model that was fine-tuned with `form` and this system prompt.
+  /// If that was the model's own template, its source is kept: it may handle tools and videos.
   public func afterFineTuning(in form: ChatTemplate, system: String) -> String {
-    if form.name == ChatTemplate.ownName, let source = tokenizer.chatTemplate,
-      vlm == nil || (try? showsImages(JinjaTemplate(source))) == true
+    if form.name == ChatTemplate.ownName, let source,
+      !isVisionLanguage || (try? showsImages(JinjaTemplate(source))) == true
     {
       return form.jinja(system: system, original: source)
     }
     return form.jinja(system: system, placeholder: placeholder ?? "")
   }
 
-  /// False for that of a language model to which a tower was added.
+  /// False for the template of a language model to which a vision tower was added.
   private func showsImages(_ template: JinjaTemplate) -> Bool {
     let counts = [TemplateProbe.image, ""].map { image in
       try? render(template, [("user", image + "Who?")], asParts: true).count {
@@ -77,19 +73,14 @@ public struct OwnTemplate {
       "add_generation_prompt": .bool(messages.last?.role == "user"),
       "enable_thinking": .bool(false), "tools": .null, "documents": .null,
     ]
-    for (role, token) in [
-      "bos": tokenizer.beginToken, "eos": tokenizer.endToken, "pad": tokenizer.padToken,
-    ] {
-      variables[role + "_token"] = token.flatMap(tokenizer.name).map(JinjaValue.string)
-    }
+    for (name, token) in tokenVariables { variables[name] = .string(token) }
     var text = try template.render(variables)
     guard text.utf8.count <= 1 << 16 else { throw TemplateProbe.Mismatch.irregular }
-    if asParts, let placeholder, let around = vlm?.traits.textAroundImage {
-      text.replace(placeholder, with: around + TemplateProbe.image + around)
+    if asParts, let placeholder {
+      text.replace(placeholder, with: textAroundImage + TemplateProbe.image + textAroundImage)
     }
     // Some templates write the token that begins a text; others leave it to the tokenizer.
-    let begin = tokenizer.prefixTokens.compactMap(tokenizer.name).joined()
-    return text.hasPrefix(begin) ? text : begin + text
+    return text.hasPrefix(prefix) ? text : prefix + text
   }
 
   private func parts(_ content: String) -> JinjaValue {

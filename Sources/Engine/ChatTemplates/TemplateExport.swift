@@ -1,6 +1,6 @@
 import Domain
 
-// Chat templates with which other programs ask a student as it was asked in its tuning.
+// Exports Jinja chat templates, so that other programs prompt a student in its fine-tuning format.
 
 extension ChatTemplate {
   /// The name of a template that is taken from the model's own chat template.
@@ -9,7 +9,7 @@ extension ChatTemplate {
   /// This template in Jinja.
   ///
   /// - Parameters:
-  ///   - text: the system text of dialogues that have none.
+  ///   - text: the default system prompt.
   ///   - placeholder: what the model's processor replaces by an image.
   public func jinja(system text: String, placeholder: String) -> String {
     func code(_ parts: [PromptPart]) -> String { quoted(parts.spelled) }
@@ -61,10 +61,10 @@ extension ChatTemplate {
       """
   }
 
-  /// The chat template that this one was taken from, with other defaults: no thoughts before an
-  /// answer, and this system text.
+  /// The original Jinja template with different defaults: reasoning disabled, and this system
+  /// prompt.
   public func jinja(system text: String, original: String) -> String {
-    // Some servers ask for thoughts unless they are told otherwise.
+    // Some servers enable reasoning by default.
     let lead = original.contains("enable_thinking") ? "{%- set enable_thinking = false %}\n" : ""
     if system == nil || text.isEmpty { return lead + original }
     return """

@@ -1,17 +1,17 @@
 public import Domain
 
-/// Finds a model's own conversation template: its chat template renders dialogues whose texts are
-/// marks, and what stands between the marks are the parts.
+/// Derives a `ChatTemplate` from a model's Jinja template: renders conversations whose messages are
+/// markers, and extracts the parts between the markers.
 ///
-/// So the texts of users and models never pass through Jinja, and cannot become control tokens.
+/// User and model text therefore never passes through Jinja and cannot inject special tokens.
 public struct TemplateProbe {
   public typealias Message = (role: String, content: String)
 
-  /// The chat template writes something that a `ChatTemplate` cannot.
+  /// The Jinja template cannot be represented as a `ChatTemplate`.
   public enum Mismatch: String, Error, CustomStringConvertible {
-    case order = "it does not write each message once, in their order"
-    case noStop = "it writes no control token after an answer"
-    case irregular = "what it writes around a message depends on the other messages"
+    case order = "it does not render each message once, in order"
+    case noStop = "it emits no special token after an answer"
+    case irregular = "the formatting of a message depends on the other messages"
 
     public var description: String { rawValue }
   }
@@ -28,9 +28,9 @@ public struct TemplateProbe {
   private let split: (String) -> [PromptPart]
 
   /// - Parameters:
-  ///   - showsImages: if false, a line end separates images from their question, as in LLaVA.
+  ///   - showsImages: if false, a newline separates images from their question, as in LLaVA.
   ///   - render: adds the generation prompt if the last message is the user's.
-  ///   - split: cuts a text at control tokens.
+  ///   - split: splits a string at special tokens.
   public init(
     showsImages: Bool, render: @escaping ([Message]) throws -> String,
     split: @escaping (String) -> [PromptPart]
@@ -44,9 +44,9 @@ public struct TemplateProbe {
     let answered = try gaps([question, answer])
     let continued = try gaps([question, answer, next])
     let ending = split(answered[2])
-    guard let place = ending.firstIndex(where: \.isControl) else { throw Mismatch.noStop }
+    guard let place = ending.firstIndex(where: \.isSpecial) else { throw Mismatch.noStop }
     let lead = String(answered[1].dropFirst(asked[1].count))
-    guard answered[1] == asked[1] + lead, !split(lead).contains(where: \.isControl) else {
+    guard answered[1] == asked[1] + lead, !split(lead).contains(where: \.isSpecial) else {
       throw Mismatch.irregular
     }
     var form = ChatTemplate(
@@ -76,7 +76,7 @@ public struct TemplateProbe {
     return form
   }
 
-  /// Compares with the chat template on longer dialogues than those that the parts are from.
+  /// Verifies against the Jinja template on longer conversations than those used for probing.
   private func check(_ form: ChatTemplate) throws {
     let image = Digest(bytes: [UInt8](repeating: 0, count: 32)).map { [$0] } ?? []
     let openings: [(String, [Digest], ImagePlacement)] = [
@@ -99,13 +99,13 @@ public struct TemplateProbe {
 
   private func parts(_ text: Substring) -> [PromptPart] { split(String(text)) }
 
-  /// - Parameter texts: of user and assistant, in turns.
+  /// - Parameter texts: alternating user and assistant messages.
   private func messages(_ texts: [String], system: String = "") -> [Message] {
     let turns: [Message] = texts.enumerated().map { ($0 % 2 == 0 ? "user" : "assistant", $1) }
     return system.isEmpty ? turns : [("system", system)] + turns
   }
 
-  /// What is rendered before each mark, and after the last.
+  /// What is rendered before each marker, and after the last.
   private func gaps(_ texts: [String], system: String = "") throws -> [String] {
     let (rendered, marks) = (try render(messages(texts, system: system)), system + texts.joined())
     guard rendered.filter({ marks.contains($0) }) == marks else { throw Mismatch.order }
@@ -114,7 +114,7 @@ public struct TemplateProbe {
 }
 
 extension PromptPart {
-  fileprivate var isControl: Bool { if case .control = self { true } else { false } }
+  fileprivate var isSpecial: Bool { if case .special = self { true } else { false } }
 }
 
 extension [PromptPart] {

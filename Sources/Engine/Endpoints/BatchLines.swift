@@ -1,19 +1,20 @@
+import HTTPClient
 public import Domain
 public import Foundation
 
-/// Requests as lines of a file, and the replies to them, as `vllm run-batch` and hosted batch
-/// services take and give them.
+/// Encodes requests and decodes responses in the JSONL format of `vllm run-batch` and hosted batch
+/// APIs.
 public struct BatchLines {
   private let endpoint: ChatEndpoint
   private var images = ImageURLs()
 
   public init(_ endpoint: ChatEndpoint) { self.endpoint = endpoint }
 
-  /// One line, without its end.
+  /// One request line, without the newline.
   ///
   /// - Parameters:
-  ///   - address: comes back with the reply.
-  ///   - image: the content of an image's file.
+  ///   - address: the request's id, echoed in the response.
+  ///   - image: loads the bytes of an image file.
   public mutating func line(
     _ request: GenerationRequest, address: Digest, image: (Digest) throws -> [UInt8]
   ) throws -> Data {
@@ -26,10 +27,10 @@ public struct BatchLines {
       withJSONObject: line, options: [.sortedKeys, .withoutEscapingSlashes])
   }
 
-  /// The answer in a line of replies.
+  /// Parses one response line.
   ///
-  /// - Returns: the request's address, and its answer or why there is none; nil if the line is no
-  ///   reply to a request that `line` wrote.
+  /// - Returns: the request's address and its answer or error; nil if the line is not a response to
+  ///   a request written by `line`.
   public static func read(_ line: Data) -> (
     address: Digest, answer: Result<GenerationResult, Refusal>
   )? {

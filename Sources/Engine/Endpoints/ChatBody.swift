@@ -1,7 +1,7 @@
 import Domain
 import Foundation
 
-/// One message of a dialogue.
+/// One message of a conversation.
 struct ChatMessage {
   enum Part {
     case text(String)
@@ -11,7 +11,7 @@ struct ChatMessage {
   var role: String
   var parts: [Part] = []
 
-  /// The dialogue in a prompt of the template `messages`, where control tokens name who speaks.
+  /// Parses a prompt in the `messages` template, whose special tokens mark the roles.
   static func dialogue(
     _ prompt: Prompt, image: (Digest) throws -> String
   ) rethrows -> [ChatMessage] {
@@ -41,12 +41,12 @@ struct ChatMessage {
   }
 }
 
-/// How scores are asked for, by what the server can do.
+/// How scores are requested, depending on the features that the server supports.
 enum ScoreRequest: Int, Comparable {
-  /// With the probabilities of the likeliest tokens, from which expected scores follow.
+  /// With top logprobs, from which expected scores are computed.
   case probabilities
-  /// As JSON of a given form, with probabilities. A model that writes something else before its
-  /// scores, or none, has to give some.
+  /// With a JSON schema and logprobs. This forces scores from a model that would otherwise write a
+  /// preamble, or no scores at all.
   case schemaAndProbabilities
   case schema
   case plain
@@ -56,7 +56,7 @@ enum ScoreRequest: Int, Comparable {
 
   static func < (a: ScoreRequest, b: ScoreRequest) -> Bool { a.rawValue < b.rawValue }
 
-  /// What more servers know; nil if the request would stay the same.
+  /// The next, more widely supported fallback; nil if it would not change the request.
   func simpler(for form: ReplyForm) -> ScoreRequest? {
     switch form {
     case .scores: ScoreRequest(rawValue: rawValue + 1)
@@ -66,7 +66,7 @@ enum ScoreRequest: Int, Comparable {
   }
 }
 
-/// The body of `POST /chat/completions`, and the limit of tokens in it; nil if it has none.
+/// The body of `POST /chat/completions`, and its token limit (nil if it has none).
 func chatBody(
   _ request: GenerationRequest, to endpoint: ChatEndpoint, _ scores: ScoreRequest,
   image: (Digest) throws -> String
@@ -77,7 +77,7 @@ func chatBody(
     "messages": try ChatMessage.dialogue(request.prompt, image: image).map(\.json),
     "max_tokens": sampling.maxTokens, "temperature": sampling.temperature,
     "top_p": sampling.topP,
-    // Several servers take 31 bits only.
+    // Several servers accept only 31-bit seeds.
     "seed": Int(sampling.seed & 0x7fff_ffff), "stream": false,
   ]
   if request.form != .text {
@@ -97,7 +97,7 @@ func chatBody(
   return (json, (body["max_tokens"] ?? body["max_completion_tokens"]) as? Int)
 }
 
-/// Two whole scores, under names that `parseJudgement` reads.
+/// Two integer scores, with the keys that `parseJudgement` expects.
 private var scoresFormat: [String: Any] {
   let score: [String: Any] = [
     "type": "integer", "minimum": scoreScale.lowerBound, "maximum": scoreScale.upperBound,

@@ -1,47 +1,48 @@
+import HTTPClient
 public import Domain
 import Executors
 import Foundation
 
-/// Asks one model at its server: as many questions at once as the server bears, and each until it
-/// has an answer, or it is clear that it will never get one.
+/// A client for one model at an OpenAI-compatible endpoint. It adapts its concurrency to the
+/// server's capacity, and retries each request until it succeeds or fails permanently.
 ///
-/// When a request fails, a cheap question shows whether the server or the request is at fault. As
-/// long as the server answers nothing, all requests wait.
+/// When a request fails, a cheap probe request shows whether the server or the request is at fault.
+/// During an outage, all requests wait.
 public actor ChatClient {
   private let endpoint: ChatEndpoint
   private let image: @Sendable (Digest) throws -> [UInt8]
   private var images = ImageURLs()
   private let start = ContinuousClock.now
   private var limit: ConcurrencyLimit
-  /// A server that has just come back is sent one request, then two for each that it answers.
+  /// Slow start after an outage: one request at first, then two for each response.
   private var returningLimit = Int.max
   private var inFlight = 0
   /// Raised when a request may be sent.
   private nonisolated let room = Signal()
   /// No request is sent before this time.
   private var pausedUntil = Moment.zero
-  /// Requests that the server has dealt with, and when it did so last.
+  /// The number of requests that the server has completed, and the time of the last one.
   public private(set) var answers = 0
   private var servedAt: Moment?
   private var patience = RequestPatience()
-  /// Late requests that have been sent once more.
+  /// Slow requests that have been hedged (sent a second time).
   private var sentAgain = 0
-  /// How this server is asked for scores: in the simplest form that turned out to be necessary.
+  /// How scores are requested from this server, after any fallbacks that proved necessary.
   private var scores = ScoreRequest.probabilities
-  /// A request has failed, and nothing was answered since then.
+  /// A request has failed, and none has succeeded since.
   private var isDoubted = false
   private var isBeingChecked = false
-  /// How often the server has stopped answering, and why; nil while it answers.
+  /// The number of outages, and the reason for the current one (nil if there is none).
   private var outages = 0
   private var outage: String?
-  /// When the server last reacted to anything, or was first asked.
+  /// The time of the server's last response of any kind, or of the first request.
   private var heardAt = Moment.zero
-  /// Since when the server has had too much to do for any request, and its words.
+  /// Since when the server has rejected all requests as overloaded, and its message.
   private var busy: (since: Moment, reason: String)?
 
   /// - Parameters:
-  ///   - requestsMax: at the same time.
-  ///   - image: the content of an image's file.
+  ///   - requestsMax: the maximum number of concurrent requests.
+  ///   - image: loads the bytes of an image file.
   public init(
     _ endpoint: ChatEndpoint, requestsMax: Int = 512,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
@@ -54,28 +55,28 @@ public actor ChatClient {
   /// Where requests are sent.
   public nonisolated var address: String { endpoint.url + "/chat/completions" }
 
-  /// Why the server gives no answers; nil while it does.
+  /// Why the endpoint is not responding; nil while it is healthy.
   public var trouble: String? {
-    if let outage { return "\(outage); trying again" }
+    if let outage { return "\(outage); retrying" }
     if let busy, now - busy.since >= Self.silenceMax {
-      return "no request was taken for \(minutes(now - busy.since)): \(busy.reason)"
+      return "no request was accepted for \(minutes(now - busy.since)): \(busy.reason)"
     }
     guard inFlight > 0, now - heardAt >= Self.silenceMax else { return nil }
-    return "\(address) takes requests, but has answered none for \(minutes(now - heardAt)): "
-      + "is it overloaded, or stuck?"
+    return "\(address) accepts requests but has not responded for \(minutes(now - heardAt)): "
+      + "it may be overloaded or stuck"
   }
   private func minutes(_ time: Duration) -> String { "\(time.components.seconds / 60) minutes" }
   private static let silenceMax = Duration.seconds(300)
 
-  /// How many questions to ask at the same time.
+  /// The current concurrency limit.
   public var capacity: Int { limit.value }
 
-  /// The longest pause between questions to a server that does not answer.
+  /// The maximum backoff between probes during an outage.
   private static let pauseMax = Duration.seconds(60)
 
-  /// The answer to one request.
+  /// Sends one request, with retries.
   ///
-  /// - Returns: also what the server counted, for all attempts together.
+  /// - Returns: the result, and the token usage of all attempts together.
   /// - Throws: `CancellationError`
   public func answer(
     _ request: GenerationRequest
@@ -90,7 +91,7 @@ public actor ChatClient {
         leave()
         return (.failure(.requestRefused(reason)), usage)
       }
-      // Meanwhile, others may have found out what the server can do.
+      // Other requests may have discovered the server's capabilities in the meantime.
       scores = max(scores, self.scores)
       let sent = now
       let (reply, second) = await sendUntilLate(
@@ -128,7 +129,7 @@ public actor ChatClient {
         limit.refused(accepted: inFlight)
         if refusals.add(at: now) {
           if await isAnsweringOthers() {
-            return (.failure(.requestRefused("others are answered, but \(reason)")), usage)
+            return (.failure(.requestRefused("only this request: \(reason)")), usage)
           }
           refusals = RequestRefusals()
         }
@@ -136,7 +137,7 @@ public actor ChatClient {
       case .away:
         isDoubted = true
       case .trouble(let reason), .denied(let reason):
-        // A server that gives up on a reply may have computed it, if it had the time.
+        // A request that failed on the server may still have been computed, if enough time passed.
         let time = now - sent
         let mayCost =
           if case .trouble = reply { patience.shortest.map { time >= $0 } ?? false } else { false }
@@ -148,11 +149,11 @@ public actor ChatClient {
     }
   }
 
-  /// Sends a request of one token, to find out whether the server lets us in and has the model.
+  /// Sends a one-token request to verify the credentials and the model name.
   ///
   /// - Parameters:
-  ///   - shown: an image, to find out whether the model sees.
-  ///   - limit: some servers load a model when they are first asked.
+  ///   - shown: an image, to check that the model supports images.
+  ///   - limit: the timeout; some servers load the model on the first request.
   public func check(
     showing shown: Digest? = nil, within limit: Duration = .seconds(900)
   ) async -> ChatReply {
@@ -171,11 +172,11 @@ public actor ChatClient {
 
   private var now: Moment { Moment(sinceStart: ContinuousClock.now - start) }
 
-  /// Sends a request, and once more if the reply takes far longer than others: the first one
-  /// counts.
+  /// Sends a request, and hedges it with a second one if it is much slower than others. The first
+  /// response wins.
   ///
   /// - Parameter isFirst: the request has not failed before.
-  /// - Returns: also what the request that is not waited for may have cost.
+  /// - Returns: the reply, and the possible usage of the abandoned request.
   private func sendUntilLate(
     _ request: GenerationRequest, _ scores: ScoreRequest, isFirst: Bool
   ) async -> (ChatReply, second: TokenUsage) {
@@ -212,8 +213,8 @@ public actor ChatClient {
           } else if let last = patience.last(maxTokens: maxTokens), time >= last,
             answers > answersBefore
           {
-            let reason = "no reply within \(time.components.seconds) s, unlike to other requests"
-            // Only a few are sent twice at the same time.
+            let reason = "no reply within \(time.components.seconds) s, unlike other requests"
+            // Only a few requests are hedged (sent twice) at a time.
             if second.requests == 0 { return (.trouble(reason), second) }
             let unknown = TokenUsage(requests: 1, uncounted: 1)
             return (.unusable(reason, unknown).from(address), second)
@@ -230,7 +231,7 @@ public actor ChatClient {
       return (.away("cancelled"), second)
     }
   }
-  /// More would load a server that is slow for another reason.
+  /// More hedged requests would only add load to a server that is slow for another reason.
   private static let sentAgainMax = 4
 
   private func send(
@@ -252,7 +253,7 @@ public actor ChatClient {
     }
   }
 
-  /// If an image cannot be read, it is tried once more: its folder may be away for a moment.
+  /// Retries once if an image cannot be read: its folder may be briefly unavailable.
   private func makeBody(
     _ request: GenerationRequest, _ scores: ScoreRequest
   ) async throws -> (json: Data, maxTokens: Int?) {
@@ -269,18 +270,18 @@ public actor ChatClient {
     case .away: return .away("no connection: \(failure)")
     case .cut where answers == 0 && address.hasPrefix("http:"):
       guard await isEncrypted() else { fallthrough }
-      return .denied("the server speaks HTTPS: write https: in the `endpoint`")
-    case .cut, .late: return .trouble("no whole reply: \(failure)")
-    case .unreadable where answers > 0: return .trouble("no readable reply: \(failure)")
-    // It has worked before: a name that cannot be looked up for a while, a connection cut early.
+      return .denied("the server requires HTTPS: use https:// in `endpoint`")
+    case .cut, .late: return .trouble("incomplete response: \(failure)")
+    case .unreadable where answers > 0: return .trouble("invalid response: \(failure)")
+    // The endpoint worked before, so this is transient: a DNS failure or a dropped connection.
     case .wrong where answers > 0 && !failure.isDistrust: return .away("no connection: \(failure)")
     case .wrong, .unreadable:
-      let remedy = "; name the file of the authority that you trust in SSL_CERT_FILE"
+      let remedy = "; set SSL_CERT_FILE to the certificate of a CA that you trust"
       return .denied("\(failure)" + (failure.isDistrust ? remedy : ""))
     }
   }
 
-  /// Whether there is an encrypted server where a plain one was expected.
+  /// Whether the server uses TLS although the URL is plain HTTP.
   private func isEncrypted() async -> Bool {
     do {
       _ = try await post("https" + address.dropFirst(4), key: nil, Data(), within: .seconds(2))
@@ -320,7 +321,7 @@ public actor ChatClient {
     room.raise()
   }
 
-  /// Asks a cheap question until the server answers it.
+  /// Sends cheap probe requests until one succeeds.
   private func waitForAnswer() async {
     isBeingChecked = true
     defer {

@@ -1,17 +1,16 @@
-/// A model behind a server that speaks OpenAI's chat protocol.
+/// A model served by an OpenAI-compatible endpoint.
 public struct ChatEndpoint: Hashable, Sendable {
   /// Like `http://gpu-box:8000/v1`.
   public var url: String
-  /// The model's name there.
+  /// The served model name.
   public var model: String
-  /// Sent as a bearer token. It must not reach a file or a log.
+  /// The API key, sent as a bearer token. It must never be written to a file or a log.
   public var key: String?
-  /// Further members of each request's body, as a JSON object; null removes one that is sent by
-  /// default.
+  /// Extra fields of each request body, as a JSON object; null removes a default field.
   public var options: String
 
   public init(url: String, model: String, key: String? = nil, options: String = "{}") {
-    // Some people give the whole address.
+    // Accept the full URL of the route, too.
     let path = "/chat/completions"
     let whole = String(url.reversed().drop { $0 == "/" }.reversed())
     self.url = whole.hasSuffix(path) ? String(whole.dropLast(path.count)) : whole

@@ -1,25 +1,26 @@
+import HTTPClient
 public import Domain
 import Foundation
 
-/// What a server sent in reply to one request. Each reason begins with the address that was asked.
+/// The outcome of one request. Each error reason begins with the request's URL.
 public enum ChatReply: Hashable, Sendable {
-  /// `hasProbabilities`: of tokens, from which an expected reply was computed.
+  /// `hasProbabilities`: the expected reply was computed from logprobs.
   case answer(GenerationResult, TokenUsage, hasProbabilities: Bool)
-  /// The server does not accept the request; it may accept others.
+  /// The server rejected this request; it may accept others.
   case refused(String, TokenUsage = TokenUsage(requests: 1))
-  /// The model has answered, with nothing that can be used.
+  /// The model responded, but the response is unusable.
   case unusable(String, TokenUsage)
-  /// The server has too much to do, and may say for how long.
+  /// The server is overloaded or rate-limited, and may have sent `Retry-After`.
   case busy(String, retryAfter: Duration?)
-  /// The server had the request and failed.
+  /// The server received the request and failed.
   case trouble(String)
   /// There is no connection to the server.
   case away(String)
-  /// No request will be answered until somebody mends something: the address, the key, the model's
-  /// name, the account.
+  /// No request can succeed until the user fixes the URL, the API key, the model name or the
+  /// account.
   case denied(String)
 
-  /// The same with an address before its reason.
+  /// This reply with the URL prepended to its reason.
   func from(_ address: String) -> ChatReply {
     func named(_ reason: String) -> String { "\(address): \(reason)" }
     switch self {
@@ -34,19 +35,19 @@ public enum ChatReply: Hashable, Sendable {
   }
 }
 
-/// Reads a reply with its status.
+/// Parses an HTTP response.
 ///
 /// - Parameters:
-///   - asked: the request, whose form decides what is read.
-///   - maxTokens: the limit that the server was given for the reply; nil if it was given none.
+///   - asked: the request, whose reply format determines the parsing.
+///   - maxTokens: the token limit that was sent with the request; nil if there was none.
 func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?) -> ChatReply {
   let (status, data) = (reply.status, reply.data)
-  // People leave out the end of the address; what answers then is no model's server.
+  // Users often omit the end of the URL; the response then does not come from the API.
   let remedy =
-    reply.address.contains("/v1") ? "" : "; is /v1 missing at the end of the `endpoint`?"
+    reply.address.contains("/v1") ? "" : "; is /v1 missing at the end of `endpoint`?"
   if status == 200 {
     if data.first(where: { $0 > 0x20 }) == UInt8(ascii: "<") {
-      return .denied("a web page and no model's answer\(remedy)")
+      return .denied("got a web page instead of a chat completion\(remedy)")
     }
     return readAnswer(data, to: asked, maxTokens: maxTokens)
   }
@@ -57,17 +58,17 @@ func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?)
   switch status {
   case 300..<400:
     let place = reply.location.map { " to \($0)" } ?? ""
-    return .denied("the server has moved\(place) (\(status)): change the `endpoint`")
-  case 401, 403, 407: return .denied("the key is refused (\(status)): \(reason(data))")
+    return .denied("the server has moved\(place) (\(status)): update `endpoint`")
+  case 401, 403, 407: return .denied("the API key was rejected (\(status)): \(reason(data))")
   case 404, 405: return .denied("not found (\(status)): \(reason(data))\(remedy)")
   case 429 where text.contains("too large"):
-    return .refused("the server refuses the request (\(status)): \(reason(data))")
+    return .refused("the server rejected the request (\(status)): \(reason(data))")
   case 429, 503, 529:
     return .busy(
       "too many requests (\(status)): \(reason(data))",
       retryAfter: reply.retryAfter.flatMap(readRetryAfter))
   case 400..<500 where status != 408:
-    return .refused("the server refuses the request (\(status)): \(reason(data))")
+    return .refused("the server rejected the request (\(status)): \(reason(data))")
   case _: return .trouble("status \(status): \(reason(data))")
   }
 }
@@ -91,24 +92,24 @@ private func readAnswer(
   let decoder = JSONDecoder()
   // Some servers write `-Infinity`.
   decoder.allowsJSON5 = true
-  // Its parser ends the process at bytes that are no UTF-8.
+  // Its parser crashes on invalid UTF-8.
   let unicode = Data(String(decoding: data, as: UTF8.self).utf8)
   guard let reply = try? decoder.decode(Completion.self, from: unicode),
     let choice = reply.choices.first
-  else { return .denied("no answer in the chat protocol's form, but \(beginning(of: data))") }
+  else { return .denied("expected a chat completion, got \(beginning(of: data))") }
   let usage = reply.usage?.tokens ?? TokenUsage(requests: 1, uncounted: 1)
-  // Some servers always say `stop`.
+  // Some servers always report `stop`.
   let isTruncated =
     choice.finishReason == "length" || usage.replyTokens >= maxTokens ?? .max
   let spoken = withoutReasoning(choice.message.text)
   guard let text = spoken, !(text.isEmpty && choice.message.hasReasoned) else {
     return .unusable(
       isTruncated
-        ? "all tokens went into thinking: raise tokens_max, or switch thinking off under `options`"
-        : "the model thought and gave no answer", usage)
+        ? "reasoning used all tokens: raise max_new_tokens, or disable reasoning in `extra_body`"
+        : "the model returned reasoning but no answer", usage)
   }
   if choice.finishReason == "content_filter" {
-    return .unusable("the server's content filter stopped the answer", usage)
+    return .unusable("the server's content filter blocked the answer", usage)
   }
   let expected = expectedReply(choice.logprobs?.content ?? [], to: asked)
   let result = GenerationResult(
@@ -118,8 +119,8 @@ private func readAnswer(
   return .answer(result, usage, hasProbabilities: expected != nil)
 }
 
-/// The better answer as the model named it, for servers that tell no probabilities; nil if the text
-/// has any other number, or the form asks for something else.
+/// The preference as the model wrote it, for servers without logprobs; nil if the text contains any
+/// other number, or a different format was requested.
 private func writtenPreference(_ text: String, _ form: ReplyForm) -> String? {
   guard case .preference = form else { return nil }
   switch Set(text.split { !$0.isNumber }) {
@@ -129,7 +130,7 @@ private func writtenPreference(_ text: String, _ form: ReplyForm) -> String? {
   }
 }
 
-/// The server's own words, if there are any.
+/// The server's error message, if there is one.
 private func reason(_ data: Data) -> String {
   let object = (try? JSONSerialization.jsonObject(with: data)) as? [String: Any]
   let error = object?["error"]
@@ -142,12 +143,12 @@ private func beginning(of data: Data) -> String {
   if data.isEmpty { return "an empty reply" }
   let text = String(decoding: data.prefix(200), as: UTF8.self)
   if text.unicodeScalars.contains(where: { $0.value < 9 }) {
-    return "\(data.count) bytes that are no text"
+    return "\(data.count) bytes of binary data"
   }
   return "`\(text.split(whereSeparator: \.isWhitespace).joined(separator: " ").prefix(120))`"
 }
 
-// MARK: The protocol's form
+// MARK: Response schema
 
 struct ChatToken: Decodable {
   struct Alternative: Decodable {
@@ -188,14 +189,14 @@ private struct Completion: Decodable {
     init(from decoder: any Decoder) throws {
       let fields = try decoder.container(keyedBy: CodingKeys.self)
       message = try fields.decode(Message.self, forKey: .message)
-      // An answer is one without these, too.
+      // These fields are optional: a response is valid without them.
       finishReason = try? fields.decodeIfPresent(String.self, forKey: .finishReason)
       logprobs = try? fields.decodeIfPresent(Logprobs.self, forKey: .logprobs)
     }
   }
 
   struct Message: Decodable {
-    /// What is before the answer, where the server keeps the two apart.
+    /// Whether the server returned reasoning in a separate field.
     var hasReasoned: Bool
     var text: String
 
@@ -220,7 +221,7 @@ private struct Completion: Decodable {
   }
 
   struct Usage: Decodable {
-    /// Nil if the server did not count, or named numbers that cannot be.
+    /// Nil if the server reported no usage, or implausible numbers.
     var tokens: TokenUsage?
 
     enum CodingKeys: String, CodingKey {

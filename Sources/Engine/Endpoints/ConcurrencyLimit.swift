@@ -1,10 +1,10 @@
 import Domain
 
-/// How many requests a server is sent at the same time.
+/// An adaptive limit on concurrent requests to a server.
 ///
-/// Some servers refuse what they cannot bear: then the limit falls to what was accepted. Others let
-/// it wait without a word. So the limit is doubled as long as that gives more answers per second,
-/// and halved as long as that costs none; now and then it tries again.
+/// Some servers reject excess requests: the limit then drops to the number that was accepted.
+/// Others queue them silently. The limit is therefore doubled while throughput improves and halved
+/// while throughput does not suffer, and is periodically probed again.
 struct ConcurrencyLimit: Sendable {
   private enum Trial { case none, more, fewer }
 
@@ -13,20 +13,20 @@ struct ConcurrencyLimit: Sendable {
   private var before: Int
   private var trial = Trial.more
   private var lastTrial = Trial.more
-  /// Answers still to come of requests that were sent under the previous limit.
+  /// Outstanding requests that were sent under the previous limit.
   private var old = 0
   private var answers = 0
   private var since: Moment?
   /// Answers per second under the previous limit.
   private var rate = 0.0
-  /// The server refuses what it cannot bear, so larger limits are tried in small steps.
+  /// The server rejects excess requests, so the limit is raised in small steps.
   private var isRefusing = false
 
-  /// A doubled limit has to give this many times more answers per second.
+  /// Doubling the limit must improve throughput by at least this factor.
   private static let gainMin = 1.1
-  /// A halved one has to give at least this share of them.
+  /// Halving the limit must keep at least this fraction of the throughput.
   private static let lossMax = 0.95
-  /// Answers take different times, so a rate is measured over at least this many.
+  /// Latencies vary, so throughput is measured over at least this many responses.
   private static let answersMin = 24
 
   init(first: Int = 8, most: Int = 512) {
@@ -35,7 +35,7 @@ struct ConcurrencyLimit: Sendable {
     self.most = most
   }
 
-  /// An answer came. Errors about a single request count, too: the server had room for it.
+  /// Records a response. Per-request errors count too: the server had capacity for the request.
   mutating func answered(at now: Moment) {
     if old > 0 {
       old -= 1
@@ -67,7 +67,7 @@ struct ConcurrencyLimit: Sendable {
     set(min(max(next, 1), most))
   }
 
-  /// The server had no room for a request while it worked on `accepted` others.
+  /// Records that the server rejected a request while it was processing `accepted` others.
   mutating func refused(accepted: Int) {
     (trial, isRefusing) = (.none, true)
     set(max(1, min(value, accepted)))

@@ -1,13 +1,13 @@
 import Domain
 import Foundation
 
-/// A reply of the asked form from the probabilities that a server gives, as the native engine
-/// computes it; nil if the server gave none, or the reply is not as the form wants. Scores are at
-/// its beginning, or the two values of a JSON object.
+/// Computes a reply in the requested format from an endpoint's logprobs, as the native engine does;
+/// nil if there are no logprobs or the reply does not match the format. The scores are at the start
+/// of the reply, or are the two values of a JSON object.
 ///
-/// A server names only the likeliest tokens at each place of the reply that it chose. So the second
-/// score is expected under the condition that the first one is as written, and a text that is none
-/// of the likeliest counts as impossible.
+/// An endpoint returns only the top logprobs at each position of the sampled reply. The expectation
+/// of the second score is therefore conditioned on the sampled first score, and a candidate that is
+/// not in the top-k has probability 0.
 func expectedReply(_ tokens: [ChatToken], to asked: GenerationRequest) -> String? {
   let start = tokens.firstIndex { !$0.token.allSatisfy(\.isWhitespace) }
   guard let start else { return nil }
@@ -25,7 +25,7 @@ func expectedReply(_ tokens: [ChatToken], to asked: GenerationRequest) -> String
       return String(format: "%.2f %.2f", first.expected, second.expected)
     }
     guard let first = score(tokens[start...], temperature) else { return nil }
-    // Anything but a comma in between, as in `8/10`, is left to the reader of free text.
+    // Any separator other than a comma, as in `8/10`, is left to the free-text parser.
     let between = first.rest.prefix { !isNumber($0.token) }
     guard between.allSatisfy({ ["", ","].contains(trimmed($0.token)) }),
       let second = score(first.rest.dropFirst(between.count), temperature)
@@ -34,7 +34,7 @@ func expectedReply(_ tokens: [ChatToken], to asked: GenerationRequest) -> String
   }
 }
 
-/// The places where numbers begin that are values of a JSON object: behind a colon.
+/// The positions where the numeric values of a JSON object begin, after a colon.
 private func jsonValues(_ tokens: [ChatToken]) -> [Int] {
   var last: Character?
   var places: [Int] = []
@@ -45,14 +45,14 @@ private func jsonValues(_ tokens: [ChatToken]) -> [Int] {
   return places
 }
 
-/// The probabilities of texts at one place, with the sum 1; nil if none is among the likeliest.
+/// The normalized probabilities of the candidates at one position; nil if none is in the top-k.
 private func weighed(
   _ texts: [String], _ token: ChatToken, _ temperature: Double
 ) -> [Double]? {
   let alternatives = token.alternatives ?? []
   var best = -Double.infinity
   let scaled = texts.map { text -> Double in
-    // The same text may be two tokens, with a space and without.
+    // The same text may have two tokens, with and without a leading space.
     let logprobs = alternatives.filter { trimmed($0.token) == text }.map(\.logprob)
     let sum = logprobs.reduce(0) { $0 + exp($1) }
     let value = sum > 0 ? log(sum) / max(temperature, 0.01) : -.infinity
@@ -75,7 +75,7 @@ private func score(
   var expected = zip(scoreScale, weights).reduce(0) { $0 + Double($1.0) * $1.1 }
   var rest = tokens.dropFirst()
   if let next = rest.first?.token.first, next == "." || next.isNumber {
-    // `10` may be the tokens `1` and `0`; any other second digit or decimal is no whole score.
+    // `10` may be the tokens `1` and `0`; any other second digit or decimal is not a valid score.
     guard trimmed(first.token) == "1", let second = rest.first, second.token == "0" else {
       return nil
     }

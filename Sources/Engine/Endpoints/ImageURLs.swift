@@ -2,12 +2,12 @@ import Domain
 import Formats
 import Foundation
 
-/// Images as data URLs: the file's own bytes where servers take them, else a smaller PNG. Keeps
-/// the last ones, because several questions are about one image.
+/// Encodes images as data URLs: the original bytes if servers accept them, otherwise a smaller PNG.
+/// Caches the most recent ones, because several requests share an image.
 struct ImageURLs {
   private var known: [(digest: Digest, url: String)] = []
   private static let knownMax = 16
-  /// Servers have limits for a request's size, and reduce larger images anyway.
+  /// Servers limit the request size, and downscale larger images anyway.
   private static let bytesMax = 4 << 20
   private static let edgeMax = 2048
 
@@ -33,7 +33,7 @@ struct ImageURLs {
     "data:\(type);base64,\(Data(bytes).base64EncodedString())"
   }
 
-  /// The formats that all servers read.
+  /// The formats that all servers accept.
   private static func type(of bytes: [UInt8]) -> String? {
     if bytes.starts(with: [0xff, 0xd8]) { return "image/jpeg" }
     return bytes.starts(with: [0x89, 0x50, 0x4e, 0x47]) ? "image/png" : nil

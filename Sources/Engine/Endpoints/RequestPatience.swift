@@ -1,9 +1,9 @@
 import Domain
 
-/// How long to wait for a reply. Large models are slow, and servers and the gateways before them
-/// lose some requests; what others take tells the two apart.
+/// Adaptive timeouts. Large models are slow, and servers and gateways drop some requests; the
+/// latency of other requests distinguishes the two cases.
 struct RequestPatience: Sendable {
-  /// The longest and the shortest time that an answer took; nil before the first one.
+  /// The maximum and minimum latency so far; nil before the first response.
   private(set) var longest: Duration?
 
   private(set) var shortest: Duration?
@@ -13,29 +13,29 @@ struct RequestPatience: Sendable {
     shortest = min(shortest ?? time, time)
   }
 
-  /// For a single reply, whatever others take: large models take a second for a token on small
-  /// machines, and others may be asked first.
+  /// The hard timeout of one request: on small machines large models take a second per token, and
+  /// the request may be queued behind others.
   static func most(maxTokens: Int) -> Duration { .seconds(3600 + maxTokens) }
 
-  /// When a request is sent once more, and the first reply counts; nil while nothing is known.
+  /// The delay before a request is hedged; nil until a latency has been measured.
   var second: Duration? { longest.map { max(.seconds(5), $0 * 4) } }
 
-  /// When neither request will be answered any more, if others have been meanwhile.
+  /// The time after which both copies count as lost, if other requests have completed meanwhile.
   func last(maxTokens: Int) -> Duration? {
     longest.map { max(.seconds(30) + .milliseconds(200) * maxTokens, $0 * 20) }
   }
 }
 
-/// How often and for how long the server has had no room for one request.
+/// How often and for how long the server has rejected one request as overloaded.
 struct RequestRefusals: Sendable {
   private static let timeMax = Duration.seconds(600)
-  /// A server may ask for pauses that are as long.
+  /// A single `Retry-After` may be as long as `timeMax`.
   private static let countMin = 10
 
   private var first: Moment?
   private var count = 0
 
-  /// - Returns: whether the request is given up, if others are answered meanwhile.
+  /// - Returns: whether to stop retrying the request, provided that other requests succeed.
   mutating func add(at now: Moment) -> Bool {
     first = first ?? now
     count += 1
@@ -43,11 +43,11 @@ struct RequestRefusals: Sendable {
   }
 }
 
-/// How often one request has failed, and whose fault that was.
+/// Counts the failures of one request, attributed to the request or to an outage.
 struct RequestFailures: Sendable {
-  /// A request is given up when it has failed this often while the server answered others.
+  /// Retries stop after this many failures of a request while other requests succeed.
   private static let ownMax = 3
-  /// Or when the server has stopped answering this often while it had the request.
+  /// Retries also stop after this many outages with the request in flight.
   private static let outagesMax = 6
 
   private var own = 0
@@ -56,21 +56,21 @@ struct RequestFailures: Sendable {
 
   var count: Int { own + outages + (last == nil ? 0 : 1) }
 
-  /// - Parameter outages: how often the server has stopped answering so far.
+  /// - Parameter outages: the number of outages so far.
   mutating func add(_ reason: String, outages: Int) { last = (reason, outages) }
 
   /// Called when the server answers again.
   ///
-  /// - Returns: why the request is given up; nil if it is not.
+  /// - Returns: the reason to stop retrying the request; nil to retry it.
   mutating func verdict(outages now: Int) -> String? {
     guard let (reason, before) = last else { return nil }
     last = nil
     if now > before { outages += 1 } else { own += 1 }
     if own >= Self.ownMax {
-      return "the server fails at this request, not at others, \(own) times: \(reason)"
+      return "other requests succeed, but this one failed \(own) times: \(reason)"
     }
     if outages >= Self.outagesMax {
-      return "the server has stopped \(outages) times when it had this request: \(reason)"
+      return "the server went down \(outages) times while processing this request: \(reason)"
     }
     return nil
   }

@@ -1,17 +1,17 @@
-/// What a server has counted, for its bill.
+/// Token usage as reported by a server, for cost accounting.
 public struct TokenUsage: Hashable, Codable, Sendable {
   public private(set) var requests: Int
   public private(set) var promptTokens: Int
   public private(set) var replyTokens: Int
-  /// Requests whose tokens the server did not tell. Each counts for the bill as if it had taken the
-  /// most that any other request took.
+  /// Requests without reported usage. Each is costed as if it had used as many tokens as the
+  /// largest other request.
   public private(set) var uncounted: Int
   public private(set) var promptTokensMost: Int
   public private(set) var replyTokensMost: Int
 
-  /// A server that names more than this for one request has not counted.
+  /// Reported usage above this for one request is treated as invalid.
   static let requestMax = 100_000_000
-  /// Sums end here, far below what an integer holds.
+  /// Sums saturate here, far below integer overflow.
   private static let sumMax = 1 << 60
 
   public init(requests: Int = 0, promptTokens: Int = 0, replyTokens: Int = 0, uncounted: Int = 0) {
@@ -23,7 +23,7 @@ public struct TokenUsage: Hashable, Codable, Sendable {
     (promptTokensMost, replyTokensMost) = (self.promptTokens, self.replyTokens)
   }
 
-  /// Nothing is known about what these requests take, and there are more than a few.
+  /// Whether more than a few requests were made and none reported its usage.
   public var isUnknown: Bool { uncounted >= 10 && promptTokensMost == 0 }
 
   public static func += (a: inout TokenUsage, b: TokenUsage) {
@@ -36,7 +36,7 @@ public struct TokenUsage: Hashable, Codable, Sendable {
     (a.promptTokensMost, a.replyTokensMost) = most
   }
 
-  /// Reads a sum that was stored. If its numbers cannot be, nothing is counted.
+  /// Decodes a stored sum. Implausible numbers are treated as unreported usage.
   public init(from decoder: any Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     func sum(_ key: CodingKeys) -> Int? { fields.integer(key, in: 0...Self.sumMax) }
@@ -53,7 +53,7 @@ public struct TokenUsage: Hashable, Codable, Sendable {
 }
 
 extension KeyedDecodingContainer {
-  /// A whole number within these bounds; nil if there is none, or anything else.
+  /// An integer within these bounds; nil if the value is missing or invalid.
   func integer(_ key: Key, in bounds: ClosedRange<Int>) -> Int? {
     guard let number = try? decodeIfPresent(Int.self, forKey: key) else { return nil }
     return bounds.contains(number) ? number : nil

@@ -8,7 +8,7 @@ func readFile(_ path: String, bytesMax: Int) throws(FormatError) -> [UInt8] {
     throw FormatError(
       file: path, subject: "file",
       problem: .overLimit(found: UInt64(file.count), limit: UInt64(bytesMax)),
-      expected: "at most \(bytesMax) bytes", remedy: "check that this is the file you mean")
+      expected: "at most \(bytesMax) bytes", remedy: "check that this is the right file")
   }
   return file.withBytes(0..<file.count) { bytes in (0..<bytes.count).map { bytes[$0] } }
 }
@@ -65,3 +65,10 @@ func writeFile(_ path: String, _ bytes: [UInt8]) throws(FormatError) {
   try writer.append(bytes)
   try writer.finish()
 }
+
+/// The files of a Hugging Face folder that are read besides the weights.
+public let modelMetadataFiles = [
+  "config.json", "generation_config.json", "tokenizer.json", "tokenizer_config.json",
+  "chat_template.jinja", "chat_template.json", "preprocessor_config.json",
+  "processor_config.json", "model.safetensors.index.json",
+]

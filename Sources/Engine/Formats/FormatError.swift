@@ -1,4 +1,4 @@
-/// A file that is not what it should be: which file, which part, what is wrong, what to do.
+/// An invalid or unsupported file: which file, which part, what is wrong, and what to do.
 public struct FormatError: Error, Hashable, Sendable, CustomStringConvertible {
   public enum Problem: Hashable, Sendable {
     /// The operating system could not read or write the bytes; contains its message.
@@ -13,7 +13,7 @@ public struct FormatError: Error, Hashable, Sendable, CustomStringConvertible {
     case unsupported(found: String)
     /// The part is larger than this program accepts.
     case overLimit(found: UInt64, limit: UInt64)
-    /// The tensor has another shape than the model's configuration says.
+    /// The tensor's shape does not match the model's config.
     case wrongShape(found: [Int])
   }
 
@@ -44,7 +44,7 @@ extension FormatError.Problem: CustomStringConvertible {
   public var description: String {
     switch self {
     case .unreadable(let reason): "cannot be read or written: \(reason)"
-    case .truncated(let needs, let has): "is truncated: needs \(needs) bytes, \(has) are there"
+    case .truncated(let needs, let has): "is truncated: needs \(needs) bytes, has \(has)"
     case .missing: "is missing"
     case .malformed(let found): "is malformed: found \(found)"
     case .unsupported(let found): "is not supported: found \(found)"

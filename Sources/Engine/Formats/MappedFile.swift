@@ -26,7 +26,7 @@ import Glibc
     guard status.st_mode & S_IFMT == S_IFREG else {
       throw FormatError(
         file: path, subject: "file", problem: .unreadable("not a regular file"),
-        expected: "a regular file", remedy: "give the path of a file")
+        expected: "a regular file", remedy: "pass the path of a file")
     }
     self.path = path
     count = Int(status.st_size)
@@ -53,7 +53,7 @@ import Glibc
     guard isPointer else { return }
     throw FormatError(
       file: path, subject: "file",
-      problem: .unsupported(found: "a Git LFS pointer, \(count) bytes in the place of the file"),
+      problem: .unsupported(found: "a Git LFS pointer of \(count) bytes"),
       expected: "the file itself", remedy: "fetch it with `git lfs pull`, or download it again")
   }
 
@@ -84,7 +84,7 @@ import Glibc
   func withBytes<R, E: Error>(
     _ range: Range<Int>, _ body: (Span<UInt8>) throws(E) -> R
   ) throws(E) -> R {
-    precondition(range.lowerBound >= 0 && range.upperBound <= count, "outside the mapped file")
+    precondition(range.lowerBound >= 0 && range.upperBound <= count, "range out of bounds")
     let bytes = unsafe UnsafeRawBufferPointer(
       start: base.map { unsafe UnsafeRawPointer($0) + range.lowerBound }, count: range.count)
     return try unsafe bytes.withMemoryRebound(to: UInt8.self) { memory throws(E) in
@@ -97,7 +97,7 @@ extension MappedFile {
   /// Removes the whole pages of `range` from memory; reading them again loads them from the file.
   /// - Precondition: as for `withBytes`.
   func release(_ range: Range<Int>) {
-    precondition(range.lowerBound >= 0 && range.upperBound <= count, "outside the mapped file")
+    precondition(range.lowerBound >= 0 && range.upperBound <= count, "range out of bounds")
     guard case .mapping = owner, let base = unsafe base else { return }
     let page = sysconf(Int32(_SC_PAGESIZE))
     let first = (range.lowerBound + page - 1) / page * page
@@ -111,5 +111,5 @@ extension MappedFile {
 func unreadable(_ path: String) -> FormatError {
   FormatError(
     file: path, subject: "file", problem: .unreadable(unsafe String(cString: strerror(errno))),
-    expected: "a file that can be read", remedy: "check the path and its permissions")
+    expected: "a readable file", remedy: "check the path and its permissions")
 }

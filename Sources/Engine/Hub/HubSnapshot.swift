@@ -1,10 +1,10 @@
 import COpenSSL
 public import Domain
-import Endpoints
+import HTTPClient
 import Foundation
 import BlobStore
 
-/// A file as the hub lists it.
+/// A file entry in the Hub's listing.
 struct HubFile: Codable, Sendable {
   struct Large: Codable {
     /// SHA-256 of the content.
@@ -13,7 +13,7 @@ struct HubFile: Codable, Sendable {
 
   var path: String
   var size: Int
-  /// Its name in git: SHA-1 of a header and the content.
+  /// The git object id: SHA-1 of a header and the content.
   var oid: String
   var lfs: Large?
   var type: String?
@@ -24,7 +24,7 @@ struct HubFile: Codable, Sendable {
         && !path.contains("/")
   }
 
-  /// Whether a program may need it that reads the weights from safetensors.
+  /// Whether an external program that loads safetensors weights may need this file.
   var isSupplement: Bool {
     let weights = [
       ".safetensors", ".bin", ".pt", ".pth", ".gguf", ".h5", ".msgpack", ".onnx", ".ot",
@@ -35,10 +35,10 @@ struct HubFile: Codable, Sendable {
   var isWeights: Bool { Self.isWeights(path) }
   var hash: String { lfs?.oid ?? oid }
 
-  /// The hub hides the hashes of a gated model behind stars.
+  /// The Hub masks the hashes of a gated model with asterisks.
   var isHidden: Bool { hash.hasPrefix("*") }
 
-  /// Path and hash become names of files here.
+  /// Whether the path and the hash are safe to use as local file names.
   var isValid: Bool {
     HubName.isPlain(path) && isHex(hash, digits: lfs == nil ? 40 : 64)
       && (0...(lfs != nil && isWeights ? 1 << 40 : 256 << 20)).contains(size)
@@ -53,29 +53,29 @@ struct HubFile: Codable, Sendable {
   }
 }
 
-/// The files that are needed of one commit of a model.
+/// The required files of one commit of a model.
 public struct HubSnapshot: Sendable {
   let hub: ModelHub
   public let name: HubName
   public internal(set) var commit: String
-  /// Other programs open the model, too, and may need any of its files.
+  /// External programs also load the model, and may need any of its files.
   let isWhole: Bool
   var files: [HubFile]
 
-  /// Attempts at a file that bring no further mebibyte.
+  /// The maximum number of download attempts that do not advance by another MiB.
   private static let attemptsMax = 5
 
   private var repository: String { "models--\(name.owner)--\(name.name)" }
   private var root: String { "\(hub.cache)/\(repository)" }
-  /// The model's folder, once it is fetched.
+  /// The model's folder, once it is downloaded.
   public var folder: String { "\(root)/snapshots/\(commit)" }
   var reference: String { "\(root)/refs/\(name.revision)" }
-  /// Where `files` are noted: the cache itself does not tell whether a model is complete.
+  /// The file that records `files`: the cache itself does not show whether a model is complete.
   var list: String { "\(root)/.comd/\(commit)\(isWhole ? "-whole" : "").json" }
 
   var missing: [HubFile] { files.filter { size(of: "\(folder)/\($0.path)") != $0.size } }
 
-  /// What is still to be downloaded.
+  /// The bytes that remain to be downloaded.
   public var missingBytes: Int {
     missing.reduce(0) { sum, file in
       sum + max(0, file.size - (size(of: blob(file)) ?? size(of: blob(file) + ".incomplete") ?? 0))
@@ -84,12 +84,12 @@ public struct HubSnapshot: Sendable {
 
   private func blob(_ file: HubFile) -> String { "\(root)/blobs/\(file.hash)" }
 
-  /// Downloads and checks what is missing; blocks. A file that was begun is continued.
+  /// Downloads and verifies the missing files, resuming partial downloads. Blocks.
   ///
   /// - Parameters:
-  ///   - weights: false: only the small files, which describe the model.
-  ///   - onWait: is told of each file that another process is fetching, before it is waited for.
-  ///   - onBytes: is told how many more have come.
+  ///   - weights: if false, downloads only the small metadata files.
+  ///   - onWait: called before waiting for a file that another process is downloading.
+  ///   - onBytes: called with the number of newly received bytes.
   /// - Throws: `HubError`.
   public func fetch(
     weights: Bool = true, onWait: (String) -> Void, onBytes: @escaping (Int) -> Void = { _ in }
@@ -99,7 +99,7 @@ public struct HubSnapshot: Sendable {
     } catch let error where !(error is HubError) {
       throw HubError(name, .unwritable(cache: hub.cache, error.localizedDescription))
     }
-    // Other programs go on with the commit that they have, until this one is complete.
+    // Other programs keep using the previous commit until this one is complete.
     guard !files.isEmpty, missing.isEmpty else { return }
     // A complete cache may be read-only.
     try? write(JSONEncoder().encode(files), to: list)
@@ -150,14 +150,14 @@ public struct HubSnapshot: Sendable {
     guard rename(part, blob(file)) == 0 else { throw lastError() }
   }
 
-  /// One attempt at the rest of a file.
-  /// - Returns: what went wrong, in case the file is not complete.
+  /// Makes one attempt to download the rest of a file.
+  /// - Returns: the error to report if the file is still incomplete.
   private func receive(_ file: HubFile, into target: FileHandle, _ onBytes: @escaping (Int) -> Void)
     throws -> String
   {
     var count = Int(try target.seekToEnd())
     guard count < file.size else { return "" }
-    // A server that knows no ranges sends everything again.
+    // A server without range support sends the whole file again.
     var repeated = count
     var status = 0
     var written = Result<Void, any Error> {}
@@ -178,7 +178,7 @@ public struct HubSnapshot: Sendable {
     if status == 401 || status == 403 { throw HubError(name, .gated(hasToken: hub.token != nil)) }
     if status >= 300 { return "status \(status) for \(file.path)" }
     if case .failure(let error) = ending { return "\(error)" }
-    return "\(file.path) ends early"
+    return "\(file.path) is truncated"
   }
 }
 

@@ -1,9 +1,9 @@
 public import Domain
-import Endpoints
+import HTTPClient
 import Foundation
-import Transformer
+import Formats
 
-/// The Hugging Face hub, and the cache that `huggingface_hub` keeps of it:
+/// The Hugging Face Hub, and its local cache in the layout of `huggingface_hub`:
 ///
 ///     models--OWNER--NAME/refs/REVISION             the commit
 ///                         blobs/HASH                the content of a file
@@ -13,10 +13,10 @@ public struct ModelHub: Sendable {
   let cache: String
   let token: String?
   let isOffline: Bool
-  /// Before the second attempt at a file; it doubles each time.
+  /// The delay before the first retry of a file; it doubles with each retry.
   var pause = Duration.seconds(1)
 
-  /// Reads the same variables and the same file with a token as `huggingface_hub`.
+  /// Uses the same environment variables and token file as `huggingface_hub`.
   public init(environment: [String: String]) {
     let set = environment.filter { !$0.value.isEmpty }
     let user = set["HOME"] ?? NSHomeDirectory()
@@ -32,8 +32,8 @@ public struct ModelHub: Sendable {
     isOffline = ["1", "true", "yes", "on"].contains(set["HF_HUB_OFFLINE"]?.lowercased())
   }
 
-  /// Finds out which files a model needs. If it was fetched before, the hub is not asked; if
-  /// another program has fetched it, the hub need not answer.
+  /// Resolves the files that a model needs. A model that was downloaded before needs no request to
+  /// the Hub; one that another program downloaded works even if the Hub is unreachable.
   ///
   /// - Parameter isWhole: also the files that only other programs read, such as the model's code.
   /// - Throws: `HubError`.
@@ -67,7 +67,7 @@ public struct ModelHub: Sendable {
       if hasOneFile, file.isWeights || file.path.hasSuffix(".index.json") {
         return file.path == "model.safetensors"
       }
-      return file.isWeights || ModelFiles.textFiles.contains(file.path)
+      return file.isWeights || modelMetadataFiles.contains(file.path)
         || isWhole && file.isSupplement
     }
     if files.contains(where: \.isHidden) { throw HubError(name, .gated(hasToken: token != nil)) }
@@ -108,7 +108,7 @@ public struct ModelHub: Sendable {
     {
       return .noRevision
     }
-    // Either half may be the one that is misspelt.
+    // The typo may be in the owner or in the name.
     for query in ["author=\(name.owner)", "search=\(name.name)"] {
       let reply = try? httpGet("\(models)?\(query)&sort=downloads&limit=200", key: token)
       let entries = (try? JSONDecoder().decode([Entry].self, from: reply?.data ?? Data())) ?? []
@@ -132,7 +132,7 @@ func isHex(_ text: String, digits: Int) -> Bool {
   text.utf8.count == digits && text.allSatisfy { "0123456789abcdef".contains($0) }
 }
 
-/// Why a model cannot be had by its name, and what to do.
+/// Why a Hub model cannot be downloaded, and what to do.
 public struct HubError: Error, CustomStringConvertible {
   enum Reason: Equatable {
     case missing, noRevision, noWeights, offline, notUnderstood
@@ -151,23 +151,24 @@ public struct HubError: Error, CustomStringConvertible {
   public var description: String {
     switch reason {
     case .missing:
-      "\(name) is no folder here, and the hub gives no such model; if it is private, set HF_TOKEN"
-    case .misspelt(let other): "the hub has no \(name.repository); did you mean \(other)?"
+      "\(name) is neither a local folder nor a model on the Hugging Face Hub; if it is private, "
+        + "set HF_TOKEN"
+    case .misspelt(let other): "\(name.repository) is not on the Hub; did you mean \(other)?"
     case .noRevision:
-      "\(name.repository) has no revision \(name.revision); name a branch, tag or commit after @"
+      "\(name.repository) has no revision \(name.revision); specify a branch, tag or commit after @"
     case .gated(let hasToken):
-      "\(name) is gated: accept its terms on its page at the hub, "
-        + (hasToken ? "with the account that your token is from" : "and set HF_TOKEN")
+      "\(name) is gated: accept its terms on its Hugging Face Hub page, "
+        + (hasToken ? "with the account that owns your token" : "and set HF_TOKEN")
     case .noWeights:
-      "\(name) has no config.json with weights in safetensors; download a GGUF file yourself, "
-        + "and name its path"
-    case .offline: "\(name) is not in the cache, and HF_HUB_OFFLINE forbids fetching it"
-    case .notUnderstood: "the hub's list of the files of \(name) is not valid; check HF_ENDPOINT"
+      "\(name) has no config.json with safetensors weights; download a GGUF file manually "
+        + "and pass its path"
+    case .offline: "\(name) is not in the cache, and HF_HUB_OFFLINE disables downloads"
+    case .notUnderstood: "the Hub returned an invalid file list for \(name); check HF_ENDPOINT"
     case .unreachable(let why):
-      "\(name) cannot be fetched from the hub (\(why)); check the network and HF_ENDPOINT. "
-        + "The same command goes on with what has come"
+      "\(name) cannot be downloaded from the Hub (\(why)); check the network and HF_ENDPOINT. "
+        + "Rerun the command to resume the download"
     case .damaged(let file):
-      "\(file) of \(name) keeps arriving with another checksum than the hub lists; check your "
+      "\(file) of \(name) repeatedly failed checksum verification; check your "
         + "proxy and HF_ENDPOINT"
     case .unwritable(let cache, let why):
       "\(name) cannot be written to \(cache) (\(why)); set HF_HOME to another folder"

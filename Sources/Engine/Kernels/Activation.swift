@@ -54,7 +54,7 @@ public func gated(
     function == .silu ? CK_GATED : CK_GATED_GELU, into: h, gate, up, on: compute)
 }
 
-/// The derivatives of `gated`: `dGate = dh · up · f′(gate)`, `dUp = dh · f(gate)`.
+/// The gradients of `gated`: `dGate = dh · up · f′(gate)`, `dUp = dh · f(gate)`.
 ///
 /// Both are overwritten; either may be `dh`, `gate` or `up` itself.
 /// - Precondition: equal counts.

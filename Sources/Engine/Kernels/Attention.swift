@@ -30,7 +30,7 @@ public func attention(
   }
 }
 
-/// The derivatives of `attention`; the scores are recomputed, not stored.
+/// The gradients of `attention`; the scores are recomputed, not stored.
 ///
 /// - Parameters:
 ///   - dq: (T, heads · headSize), overwritten.
@@ -94,7 +94,7 @@ extension ck_attention_piece {
   }
 }
 
-/// Passes the pieces to C for one call.
+/// Passes the segments to C for one call.
 private func run(
   _ pieces: [ck_attention_piece], _ groupEnds: [Int], _ shape: AttentionShape,
   _ layout: AttentionLayout,
@@ -120,7 +120,7 @@ private func run(
   }
 }
 
-/// Points each piece to its part of `AttentionLayout.lookahead`, for one call.
+/// Points each segment to its part of `AttentionLayout.lookahead`, for one call.
 func withLookahead(
   _ lookahead: [Int32], _ pieces: inout [ck_attention_piece],
   _ body: (UnsafeMutableBufferPointer<ck_attention_piece>) -> Void

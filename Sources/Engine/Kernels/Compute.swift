@@ -49,7 +49,7 @@ public final class Compute: Sendable {
   /// - Precondition: the backend multiplies this format.
   public func with(matmul matmulFormat: FloatFormat) -> Compute {
     precondition(
-      matmulFormat == .f32 || matMul.multipliesBF16, "\(type(of: matMul)) multiplies f32 alone")
+      matmulFormat == .f32 || matMul.multipliesBF16, "\(type(of: matMul)) supports only f32")
     return matmulFormat == self.matmulFormat ? self : Compute(self, matmulFormat)
   }
 
@@ -65,7 +65,7 @@ private final class Pool: Sendable {
 
   init(threads: Int, _ instructionSet: InstructionSet, isPinned: Bool) {
     guard let handle = unsafe ck_pool_create(Int32(threads), instructionSet.code, isPinned) else {
-      preconditionFailure("the operating system refuses \(threads) threads")
+      preconditionFailure("the operating system cannot start \(threads) threads")
     }
     unsafe self.handle = handle
   }

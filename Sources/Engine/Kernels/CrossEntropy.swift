@@ -3,7 +3,7 @@ internal import Glibc
 
 /// Softmax cross-entropy, summed over the counted rows: `Σ log Σ exp(logits) − logits[target]`.
 ///
-/// The derivative is of the sum, not of a mean: `dLogits = softmax(logits) − onehot(target)` in
+/// The gradient is of the sum, not of a mean: `dLogits = softmax(logits) − onehot(target)` in
 /// counted rows and 0 in the others.
 /// - Parameters:
 ///   - dLogits: (T, V), overwritten; may be `logits` itself; nil: not wanted.
@@ -21,7 +21,7 @@ public func softmaxCrossEntropy(
   precondition(counted.count == targets.count, "a mask of \(targets.count) expected")
   precondition(dLogits.map { $0.count == logits.count } ?? true, "(T, V) expected")
   for (target, isCounted) in zip(targets, counted) where isCounted {
-    precondition(target >= 0 && Int(target) < columns, "target \(target) outside 0..<\(columns)")
+    precondition(target >= 0 && Int(target) < columns, "target \(target) not in 0..<\(columns)")
   }
   var call = unsafe ck_cross_entropy()
   unsafe (call.rows, call.columns) = (targets.count, columns)

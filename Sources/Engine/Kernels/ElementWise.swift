@@ -51,7 +51,7 @@ public func scale(_ x: FloatBuffer, by a: Float, on compute: Compute) {
   runElements(CK_SCALE, into: x, factor: a, on: compute)
 }
 
-/// `sums += Σ rows of x`, where each column is summed in row order (the derivative of a bias).
+/// `sums += Σ rows of x`, where each column is summed in row order (the gradient of a bias).
 ///
 /// - Parameters:
 ///   - sums: (C), added to.
@@ -75,7 +75,7 @@ public func layerScale(
   runRows(CK_SCALE_COLUMNS, into: y, x, columns: scales.count, weight: scales, on: compute)
 }
 
-/// The derivatives of `layerScale`: `dx = dy · s`, `dScales += Σ rows of dy · x`.
+/// The gradients of `layerScale`: `dx = dy · s`, `dScales += Σ rows of dy · x`.
 ///
 /// - Parameters:
 ///   - dx: (T, C), overwritten; may be `dy` itself, not `x`.

@@ -12,7 +12,7 @@ public func gatherRows(into y: FloatBuffer, _ table: FloatBuffer, ids: [Int32], 
   }
 }
 
-/// Adds rows to rows of a table, in order: `table[ids[t]] += y[t]` (the derivative of a gather).
+/// Adds rows to rows of a table, in order: `table[ids[t]] += y[t]` (the backward pass of a gather).
 ///
 /// - Parameters:
 ///   - table: (vocabulary, C), added to.

@@ -1,10 +1,10 @@
 internal import Glibc
 
-/// A bounds-checked window on shared f32 memory: what every kernel reads and writes.
+/// A bounds-checked view of shared f32 memory, which every kernel reads and writes.
 ///
-/// A copy of a `FloatBuffer` is another window on the same memory, as with a pointer; a slice
-/// `x[a..<b]` is a window on a part of it. The memory lives as long as any window on it.
-/// Reads, writes and slices outside the window stop the process.
+/// A copy of a `FloatBuffer` is another view of the same memory, as with a pointer; a slice
+/// `x[a..<b]` is a view of a part of it. The memory lives as long as any view of it. Out-of-bounds
+/// reads, writes and slices trap.
 ///
 /// It is `Sendable` because models are shared by threads that only read them. If any thread writes,
 /// the caller must synchronise it with all other access, as with a pointer.
@@ -61,11 +61,11 @@ public struct FloatBuffer: Sendable {
 
   public subscript(index: Int) -> Float {
     get {
-      precondition(index >= 0 && index < count, "index \(index) outside 0..<\(count)")
+      precondition(index >= 0 && index < count, "index \(index) not in 0..<\(count)")
       return unsafe base[index]
     }
     nonmutating set {
-      precondition(index >= 0 && index < count, "index \(index) outside 0..<\(count)")
+      precondition(index >= 0 && index < count, "index \(index) not in 0..<\(count)")
       unsafe base[index] = newValue
     }
   }
@@ -73,7 +73,7 @@ public struct FloatBuffer: Sendable {
   /// A window on a part of the same memory.
   public subscript(range: Range<Int>) -> FloatBuffer {
     precondition(
-      range.lowerBound >= 0 && range.upperBound <= count, "\(range) outside 0..<\(count)")
+      range.lowerBound >= 0 && range.upperBound <= count, "\(range) not in 0..<\(count)")
     return unsafe FloatBuffer(memory: memory, base: base + range.lowerBound, count: range.count)
   }
 

@@ -1,6 +1,6 @@
 internal import CKernels
 
-/// The vector instructions that the kernels use. All of them give the same bits.
+/// The vector instructions that the kernels use. All of them give bit-identical results.
 public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
   /// Plain C; runs everywhere, but emulates fused multiply-add where the processor has none.
   case portable

@@ -16,15 +16,15 @@ public enum KernelError: Error, Equatable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .file(let path, .notReadable(let number)):
-      "\(path): cannot be opened (errno \(number)); check that it exists and may be read"
+      "\(path): cannot be opened (errno \(number)); check that it exists and is readable"
     case .file(let path, .notMappable(let number)):
-      "\(path): cannot be mapped (errno \(number)); check the limit on memory (ulimit -v)"
+      "\(path): cannot be mapped (errno \(number)); check the memory limit (ulimit -v)"
     case .file(let path, .tooShort(let bytes, let needed)):
-      "\(path): has \(bytes) bytes where \(needed) are needed; it is truncated, fetch it again"
+      "\(path): is truncated (\(bytes) of \(needed) bytes); download it again"
     case .unknownBackend(let name):
       "COMD_MATMUL is '\(name)'; set it to 'native' or 'openblas', or unset it"
     case .backendUnavailable(let backend, let reason):
-      "matrix products by \(backend.rawValue) are not available: \(reason); use 'native'"
+      "the \(backend.rawValue) matmul backend is not available: \(reason); use 'native'"
     }
   }
 }

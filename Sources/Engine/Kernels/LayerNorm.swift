@@ -20,7 +20,7 @@ public func layerNorm(
     on: compute)
 }
 
-/// The derivatives of `layerNorm`: with `n = (x − mean) · r`, `r = 1 / sqrt(variance + eps)` and
+/// The gradients of `layerNorm`: with `n = (x − mean) · r`, `r = 1 / sqrt(variance + eps)` and
 /// `g = dy · w`, `dx = r · (g − mean(g) − n · mean(g · n))`, `dw += Σ dy · n`, `db += Σ dy`.
 ///
 /// - Parameters:

@@ -4,8 +4,7 @@
 ///   - y: (T, out), overwritten.
 ///   - x: (T, in).
 ///   - weight: (out, in) row-major, as Hugging Face stores it.
-///   - packed: the same weight packed by `packLinear` on this `compute`; faster, with the same
-///     bits.
+///   - packed: the same weight packed by `packLinear` on this `compute`; faster and bit-identical.
 ///   - bias: (out).
 /// - Precondition: the counts fit; `rows` is T.
 public func linear(
@@ -38,7 +37,7 @@ public func packLinear(
     on: compute)
 }
 
-/// The derivatives of `linear`: `dX = dY · W`, `dW += dYᵀ · X`, `db += Σ rows of dY`.
+/// The gradients of `linear`: `dX = dY · W`, `dW += dYᵀ · X`, `db += Σ rows of dY`.
 ///
 /// - Parameters:
 ///   - dx: (T, in), overwritten, or added to with `accumulateInput`; nil: not wanted.

@@ -75,7 +75,7 @@ public protocol MatMul: Sendable {
     _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
   ) -> PackedMatrix?
 
-  /// As `multiply(into:_:_:_:on:)`, with the same bits; `b` was packed by `pack` on this `compute`.
+  /// Bit-identical to `multiply(into:_:_:_:on:)`; `b` was packed by `pack` on this `compute`.
   /// With a bias, each sum begins with its column's bias.
   func multiply(
     into c: FloatBuffer, _ a: FloatBuffer, _ b: PackedMatrix, bias: FloatBuffer?,
@@ -162,8 +162,8 @@ public func pack(
   return compute.matMul.pack(b, shape, in: memory, on: compute)
 }
 
-/// As `matmul(into:_:_:_:on:)` with the matrix before packing, with the same bits. A bias acts as
-/// if every row of C had held it and were added to.
+/// Bit-identical to `matmul(into:_:_:_:on:)` with the unpacked matrix. A bias is equivalent to
+/// initializing every row of C with it and accumulating.
 ///
 /// - Parameter bias: (n), not together with `accumulate`.
 /// - Precondition: the counts match the shape; `b` was packed on a `compute` with the same

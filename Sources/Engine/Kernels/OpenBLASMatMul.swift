@@ -5,7 +5,7 @@ import ModelTypes
 /// OpenBLAS, for processors that this project has no kernels for.
 ///
 /// OpenBLAS results depend on the matrix's size. So C is always computed in blocks of one size, the
-/// last rows padded with zeros: a row has the same bits in any batch and on any number of threads.
+/// last rows padded with zeros: a row is bit-identical in any batch and on any number of threads.
 /// The bits still depend on the kernels that OpenBLAS selects, so `kernelSet` names them.
 @safe
 struct OpenBLASMatMul: MatMul {

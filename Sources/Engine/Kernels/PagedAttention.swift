@@ -101,7 +101,7 @@ public final class PagedBatch {
     for page in new.prefix(count) { unsafe pages.append(UnsafeMutableRawPointer(page.base)) }
   }
 
-  /// Passes the pieces to C with a layer's queries, keys and values.
+  /// Passes the segments to C with a layer's queries, keys and values.
   fileprivate func withPieces(
     _ out: FloatBuffer, _ q: FloatBuffer, _ k: FloatBuffer, _ v: FloatBuffer, columns: Int,
     _ body: (UnsafeBufferPointer<ck_attention_piece>) -> Void
@@ -128,7 +128,7 @@ public final class PagedBatch {
 /// Causal attention of new rows over all positions of their sequences; also writes the new keys and
 /// values into the pages.
 ///
-/// A row's result has the same bits as from `attention` over the whole sequence, however the
+/// A row's result is bit-identical to that of `attention` over the whole sequence, however the
 /// sequence was split into calls and whatever else is in the batch. For pages in bf16, compare with
 /// `attention` in bf16.
 /// - Parameters:

@@ -18,7 +18,7 @@ public func rmsNorm(
     on: compute)
 }
 
-/// The derivatives of `rmsNorm`: with `r = 1 / sqrt(mean(x²) + eps)` and
+/// The gradients of `rmsNorm`: with `r = 1 / sqrt(mean(x²) + eps)` and
 /// `g = dy · (w + plus)`,
 /// `dx = r · (g − x · r² · mean(g · x))` and `dw += Σ rows of dy · x · r`.
 ///

@@ -70,7 +70,7 @@ public struct RotaryTable: Sendable {
 /// - Parameters:
 ///   - x: (T, heads, headSize), overwritten.
 ///   - positions: (T), each below `table.positions`.
-///   - inverse: rotates back; this is also the derivative of the rotation.
+///   - inverse: rotates back; this is also the backward pass of the rotation.
 /// - Precondition: `x.count` is a multiple of T · headSize.
 public func rotate(
   _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, _ pairing: RotaryPairing,

@@ -1,19 +1,19 @@
-public import Distillation
+public import ChatTemplates
 public import Domain
 public import Formats
 import Transformer
 
-/// A model of a run whose files the coordinator has opened and checked: it has a tokenizer, and
-/// this has the control tokens of the run's conversation template.
+/// A run's model whose files the coordinator has validated: it has a tokenizer that contains the
+/// special tokens of the run's chat template.
 public struct CheckedModel: Sendable {
   private let files: ModelFiles
   private let reader: PromptEncoder
-  /// Positions for a prompt and its answer; an image takes `imageTokens` of them.
+  /// The maximum tokens of a prompt and its answer; an image takes `imageTokens` of them.
   public let contextLength: Int
   private let imageTokens: Int
 
   /// - Parameter template: how the run formats the model's conversations.
-  /// - Throws: `FormatError` for a file that is damaged, missing or not supported, or
+  /// - Throws: `FormatError` for a file that is corrupt, missing or not supported, or
   ///   `PromptEncoder.Mismatch`.
   public init(_ path: String, _ template: ChatTemplate) throws {
     files = try ModelFiles(path)
@@ -26,7 +26,7 @@ public struct CheckedModel: Sendable {
     }
     for name in template.specialTokens {
       guard let token = reader.tokenizer.specialToken(name), token < size else {
-        throw PromptEncoder.Mismatch.unknownSpecialToken(name)
+        throw PromptEncoder.Mismatch.unknownControl(name)
       }
     }
   }
@@ -36,7 +36,7 @@ public struct CheckedModel: Sendable {
   public var paths: [String] { files.paths }
   public var ownTemplate: OwnTemplate { OwnTemplate(reader.tokenizer, files.config) }
   public var seesImages: Bool { files.seesImages }
-  /// Whether it has a vision tower, but not the image processor settings that it needs to see.
+  /// Whether the model has a vision tower but no image processor config.
   public var lacksImageProcessor: Bool {
     if case .visionLanguage = files.config { !files.seesImages } else { false }
   }
@@ -52,13 +52,13 @@ public struct CheckedModel: Sendable {
     try files.checkWeights(onProgress: onProgress)
   }
 
-  /// Positions that a training sample takes. Conversations that begin alike count together: none
-  /// sees the others, but the context also limits what a training step keeps in memory.
+  /// The length of a training sample in tokens. Conversations with a shared prefix count together:
+  /// they do not attend to each other, but the context length also bounds a training step's memory.
   public func length(of sample: TrainingSample) -> Int {
     length(of: sample.allParts.map(\.part))
   }
 
-  /// Positions that a prompt takes, without its answer.
+  /// The length of a prompt in tokens, without its answer.
   public func length(of prompt: Prompt) -> Int { length(of: prompt.parts) }
 
   /// Whether the sample fits the model's context.
@@ -69,7 +69,7 @@ public struct CheckedModel: Sendable {
   /// Whether the prompt fits the model's context together with an answer of at least one token.
   public func fits(_ prompt: Prompt) -> Bool { fits(prompt.parts, in: contextLength - 1) }
 
-  /// Does not tokenise texts that are short enough in any case.
+  /// Skips tokenization for texts that are certainly short enough.
   private func fits(_ parts: [PromptPart], in limit: Int) -> Bool {
     if let most = lengthAtMost(of: parts), most <= limit { return true }
     return length(of: parts) <= limit
@@ -80,14 +80,14 @@ public struct CheckedModel: Sendable {
       switch part.element {
       case .text(let text):
         length + reader.tokenizer.encode(text, continuesText: part.offset > 0).count
-      case .control: length + 1
+      case .special: length + 1
       case .image: length + imageTokens
       }
     }
   }
 
-  /// An upper limit: each token stands for at least one ASCII character, and some tokenizers add a
-  /// mark at the beginning of a text. Nil if there are other characters.
+  /// An upper bound: each token covers at least one ASCII character, and some tokenizers add a
+  /// prefix token to a text. Nil if the text is not ASCII.
   private func lengthAtMost(of parts: [PromptPart]) -> Int? {
     var length = 0
     for part in parts {
@@ -95,7 +95,7 @@ public struct CheckedModel: Sendable {
       case .text(let text):
         guard text.utf8.allSatisfy({ $0 < 0x80 }) else { return nil }
         length += text.utf8.count + 1
-      case .control: length += 1
+      case .special: length += 1
       case .image: length += imageTokens
       }
     }

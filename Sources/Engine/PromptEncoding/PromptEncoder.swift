@@ -2,27 +2,27 @@ public import Domain
 public import Formats
 public import Transformer
 
-/// Turns prompts and samples into the input of a model: on workers, which compute with it, and at
-/// the coordinator, which checks its length beforehand.
+/// Encodes prompts and samples as model input. Workers run the model on it; the coordinator uses it
+/// to check lengths in advance.
 public struct PromptEncoder: Sendable {
   /// Why a prompt does not fit a model.
   public enum Mismatch: Error, Hashable, CustomStringConvertible {
     case noTokenizer
     case noVision
-    case unknownSpecialToken(String)
-    /// The tokenizer has more tokens than the model knows.
+    case unknownControl(String)
+    /// The tokenizer's vocabulary is larger than the model's.
     case otherTokenizer(tokens: Int, model: Int)
 
     public var description: String {
       switch self {
       case .noTokenizer: "the model's folder has no tokenizer"
-      case .noVision: "the prompt shows a picture, the model cannot see"
-      case .unknownSpecialToken(let name):
-        "the conversation template writes \(name), which is no token of the model: "
-          + "set models.…conversation to the template it was trained with"
+      case .noVision: "the prompt contains an image, but the model has no vision tower"
+      case .unknownControl(let name):
+        "the chat template uses \(name), which is not in the model's vocabulary: "
+          + "set models.ROLE.chat_template to the template the model was trained with"
       case .otherTokenizer(let tokens, let model):
-        "tokenizer.json is that of another model: it has tokens up to \(tokens - 1), the model "
-          + "knows \(model): fetch the one that belongs to it"
+        "tokenizer.json belongs to another model: it has token ids up to \(tokens - 1), but the "
+          + "model's vocabulary size is \(model); download the matching tokenizer"
       }
     }
   }
@@ -51,7 +51,7 @@ public struct PromptEncoder: Sendable {
     case .text(let text):
       return tokenizer.encode(text, continuesText: !first).map { .token($0) }
     case .special(let name):
-      guard let token = tokenizer.specialToken(name) else { throw .unknownSpecialToken(name) }
+      guard let token = tokenizer.specialToken(name) else { throw .unknownControl(name) }
       return [.token(token)]
     case .image(let digest):
       guard sees else { throw .noVision }
@@ -61,7 +61,7 @@ public struct PromptEncoder: Sendable {
     }
   }
 
-  /// Reads a prompt to answer; also returns its images, in the order of their indices.
+  /// Encodes a prompt for inference; also returns its images, in index order.
   public func read(
     _ prompt: Prompt
   ) throws(Mismatch) -> (segments: [Segment], images: [Digest]) {
@@ -73,9 +73,9 @@ public struct PromptEncoder: Sendable {
     return (segments, images)
   }
 
-  /// What a model has said with these tokens, without its thoughts; empty if it has only thought.
+  /// Decodes a response and strips its reasoning; empty if it contains only reasoning.
   public func answer(of tokens: [Int32]) -> String {
-    // Some models have control tokens around their thoughts, which `decode` leaves out.
+    // Some models wrap their reasoning in special tokens, which `decode` skips.
     var marks: [Int32: String] = [:]
     for name in reasoningTokens {
       if let token = tokenizer.specialToken(name) { marks[token] = name }
@@ -89,8 +89,8 @@ public struct PromptEncoder: Sendable {
     return withoutReasoning(text + tokenizer.decode(Array(rest))) ?? ""
   }
 
-  /// The replies that a form allows; nil if it allows any.
-  /// - Throws: `InputError.empty` if the form allows none, or one without tokens.
+  /// The token tree of the replies that a format allows; nil if it is unconstrained.
+  /// - Throws: `InputError.empty` if the format allows no reply, or an empty one.
   public func read(_ form: ReplyForm) throws -> TokenTree? {
     guard let texts = form.allowedTexts else { return nil }
     guard let tree = TokenTree(texts.map { tokenizer.encode($0, continuesText: true) }) else {
@@ -99,7 +99,7 @@ public struct PromptEncoder: Sendable {
     return tree
   }
 
-  /// Reads a sample to train on, with its loss mask; also returns its images.
+  /// Encodes a training sample with its loss mask; also returns its images.
   public func read(
     _ sample: TrainingSample
   ) throws(Mismatch) -> (

@@ -34,7 +34,7 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
       image = "data:image/jpeg;base64," + fields[3]
       images[index] = image
     } else if !fields[3].isEmpty {
-      // A row that is not there leaves this question without its image, but not the others.
+      // A missing row affects only this question, which is left without its image.
       image = images[fields[3]] ?? "row \(fields[3])"
     }
     let choices = Array(fields[7...].prefix { !$0.isEmpty && $0 != "nan" })
@@ -66,7 +66,7 @@ private func expected(_ answer: String, choices: [String]) -> ExpectedAnswer? {
   }
 }
 
-/// The request for a form of answer, appended to a question unless the question contains it.
+/// The answer-format instruction, appended to a question that does not already contain it.
 private func request(for expected: ExpectedAnswer, after question: String) -> String {
   switch expected {
   case .choice: letterRequest

@@ -145,7 +145,7 @@ func lineEnds(in bytes: ArraySlice<UInt8>) -> Int {
   bytes.count { $0 == UInt8(ascii: "\n") }
 }
 
-/// Whether this is UTF-8; the last character of a full chunk may be cut off.
+/// Whether this is UTF-8; the last character of a full chunk may be truncated.
 private func isUTF8(_ bytes: [UInt8]) -> Bool {
   guard let place = firstInvalidByte(in: bytes[...]) else { return true }
   return bytes.count == chunkBytes && place > bytes.count - 4 && bytes[place] >= 0xc0
@@ -177,14 +177,14 @@ private func likelyEncoding(_ bytes: ArraySlice<UInt8>, at place: Int) -> String
 /// Recognises a file that is not text by its first bytes, and says what to do with it.
 private func unsupportedFormat(of start: [UInt8]) -> String? {
   let forms: [([UInt8], String)] = [
-    (Array("PAR1".utf8), "a Parquet file: `scripts/from_huggingface.py` writes it as JSON Lines"),
-    (Array("ARROW1".utf8), "an Arrow file: `scripts/from_huggingface.py` writes it as JSON Lines"),
+    (Array("PAR1".utf8), "a Parquet file: convert it with `scripts/from_huggingface.py`"),
+    (Array("ARROW1".utf8), "an Arrow file: convert it with `scripts/from_huggingface.py`"),
     (Array("PK\u{3}\u{4}".utf8), "a ZIP archive or a spreadsheet: unpack it, or save it as CSV"),
     ([0x1f, 0x8b], "compressed: unpack it with `gunzip`"),
     ([0x28, 0xb5, 0x2f, 0xfd], "compressed: unpack it with `unzstd`"),
     (
       Array("version https://git-lfs".utf8),
-      "a pointer of Git LFS in place of the file: fetch it with `git lfs pull`"
+      "a Git LFS pointer, not the file itself: fetch it with `git lfs pull`"
     ),
   ]
   return forms.first { start.starts(with: $0.0) }?.1

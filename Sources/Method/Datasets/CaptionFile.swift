@@ -1,7 +1,7 @@
 import JSON
 public import Domain
 
-/// An image's name and a sentence about it.
+/// An image's name and its caption.
 public struct CaptionRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
@@ -100,13 +100,13 @@ public struct CaptionFile: Sequence, IteratorProtocol {
     if image == nil, let number = record["image_id"]?.name {
       image = cocoNames[number]
       if image == nil {
-        throw .missing("the name of picture \(number) in a list `images` before the captions")
+        throw .missing("the file name of image \(number) in an `images` list before the captions")
       }
     }
     guard let image else { throw .missing("image") }
     for name in Self.captionNames {
       if let value = record[name] {
-        guard let text = value.text else { throw .unexpected(name, "one text") }
+        guard let text = value.text else { throw .unexpected(name, "a single string") }
         return (image, text)
       }
     }

@@ -1,6 +1,6 @@
 public import Domain
 
-/// A dialogue with its answers.
+/// A conversation, including its answers.
 public struct ConversationRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
@@ -13,12 +13,12 @@ public struct ConversationRecord: Hashable, Sendable {
   public var turns: [Turn]
 }
 
-/// Reads dialogues from a JSON array or JSON Lines, one record at a time, in the formats of
+/// Reads conversations from a JSON array or JSON Lines, one record at a time, in the formats of
 /// `InstructionFile`: `{"image", "conversations": [{"from": "human", "value": "<image>\n…"},
 /// {"from": "gpt", …}, …]}`, or with `messages` of `{"role", "content"}`.
 ///
-/// Person and model must take turns, beginning with the person; `system` messages are ignored. The
-/// images keep their position before or after the first question.
+/// User and assistant messages must alternate, starting with the user; `system` messages are
+/// ignored. The images keep their position before or after the first question.
 public struct ConversationFile: Sequence, IteratorProtocol {
   private static let expected =
     #"JSON such as {"image": "1.jpg", "conversations": "#

@@ -25,7 +25,7 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case emptyCaption
     /// The teacher's answer to this question is empty or white space only.
     case noAnswer(String)
-    /// The teacher's answer to this question is longer than it may be.
+    /// The teacher's answer to this instruction was truncated at the token limit.
     case answerTruncated(String)
     /// The text has a placeholder for an image, but the record names none.
     case placeholderWithoutImage
@@ -41,7 +41,7 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case imageRemote(String)
     /// The file exists, but cannot be decoded completely as an image: its name, and why.
     case imageUnreadable(String, String)
-    /// The text with its image takes more tokens than the model can read.
+    /// The text and its image exceed the model's context length.
     case tooLong(tokens: Int, limit: Int)
     /// A row of comma-separated values has more or fewer fields than the header.
     case columns(Int, expected: Int)
@@ -75,7 +75,8 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension DataProblem.Kind {
-  /// The category by which problems are counted.
+  /// The category under which problems are counted. These strings are JSON keys: do not change
+  /// them.
   public var topic: String {
     switch self {
     case .imageMissing, .imageAmbiguous: "the picture is missing"
@@ -99,49 +100,47 @@ extension DataProblem.Kind: CustomStringConvertible {
     switch self {
     case .unreadable(let reason): "cannot be read: \(reason)"
     case .unsupportedFormat(let form): "is \(form)"
-    case .unknownFormat(let expected): "has no form that is read here: expected is \(expected)"
+    case .unknownFormat(let expected): "has an unrecognized format: expected \(expected)"
     case .notText(let encoding, nil):
-      "holds bytes that are no text in \(encoding): write the file in UTF-8, or name its encoding "
-        + "in the settings as `data.encoding`"
+      "is not valid \(encoding): convert the file to UTF-8, or set `data.encoding`"
     case .notText(let encoding, let likely?):
-      "holds bytes that are no text in \(encoding), probably \(likely): set `data.encoding` to "
+      "is not valid \(encoding), probably \(likely): set `data.encoding` to "
         + "\(likely), or convert the file with `iconv -f \(likely) -t utf-8`"
     case .notJSON(let reason): "is not valid JSON: \(reason)"
     case .recordTooLarge(let bytes):
       "is larger than \(bytes) bytes: look for a missing bracket or quotation mark"
     case .missing(let field): "lacks \(field), or it is empty: add it"
-    case .unexpected(let field, let expected): "has an unexpected \(field): \(expected) expected"
-    case .noRecords: "holds no records: is it the right file?"
-    case .emptyQuestion(let turn): "asks nothing in turn \(turn): remove the turn or fill it in"
-    case .emptyAnswer(let turn): "answers nothing in turn \(turn): remove the turn or fill it in"
+    case .unexpected(let field, let expected): "has an unexpected \(field): expected \(expected)"
+    case .noRecords: "contains no records: is it the right file?"
+    case .emptyQuestion(let turn): "has an empty question in turn \(turn): remove or fill it in"
+    case .emptyAnswer(let turn): "has an empty answer in turn \(turn): remove or fill it in"
     case .emptyCaption: "has an empty caption: remove the record"
-    case .noAnswer(let question): "have nothing but white space to \"\(question)\""
+    case .noAnswer(let question): "the answer to \"\(question)\" is blank"
     case .answerTruncated(let question):
-      "have no end to \"\(question)\": raise `tokens_max.answer`"
+      "the answer to \"\(question)\" was truncated: raise `max_new_tokens.answer`"
     case .placeholderWithoutImage:
-      "has <image> in its text but names no picture: add `image` or remove the placeholder"
+      "has <image> in its text but no image: add `image` or remove the placeholder"
     case .severalImages(let count):
-      "names \(count) pictures; the models here read one: keep one, or join them into one"
+      "has \(count) images, but the models accept only one: keep one, or merge them"
     case .imageMissing(let name):
-      "names the picture \(shown(name)), which is not there: names begin at the folder "
-        + "`data.images`"
+      "image \(shown(name)) was not found: paths are relative to `data.images`"
     case .imageAmbiguous(let name):
-      "names the picture \(shown(name)), which is not there, but several files whose names look "
-        + "the same: their accents are stored in different ways; rename them"
+      "image \(shown(name)) was not found, but several files have the same name in a different "
+        + "Unicode normalization: rename them"
     case .imageOutside(let name):
-      "names the picture \(shown(name)), which lies outside the folder of pictures: add its folder "
-        + "to `data.picture_roots`"
+      "image \(shown(name)) is outside the image folder: add its folder "
+        + "to `data.image_roots`"
     case .imageRemote(let name):
-      "names the picture \(shown(name)), which is on the web: download it, and name the file"
+      "image \(shown(name)) is a URL: download it and use the file's path"
     case .imageUnreadable(let name, let reason):
-      "names the picture \(shown(name)), which cannot be read: \(reason)"
+      "image \(shown(name)) cannot be read: \(reason)"
     case .tooLong(let tokens, let limit):
-      "takes \(tokens) tokens where the model reads \(limit): shorten it"
+      "has \(tokens) tokens, but the model's context length is \(limit): shorten it"
     case .columns(let count, let expected):
-      "has \(count) fields where the header has \(expected): quote fields that hold commas"
+      "has \(count) fields, but the header has \(expected): quote fields that contain commas"
     case .unclosedQuote: "opens a quotation mark that is never closed"
     case .afterQuote:
-      "goes on after a quotation mark that closes a field: double the marks within a field"
+      "has text after a closing quotation mark: double the quotation marks inside a field"
     }
   }
 }

@@ -2,7 +2,7 @@ public import Domain
 import JSON
 import Foundation
 
-/// What an answer is compared with.
+/// The ground truth that an answer is compared with.
 public enum ExpectedAnswer: Hashable, Sendable {
   /// A short text; compared after normalisation.
   case exact(String)
@@ -11,9 +11,9 @@ public enum ExpectedAnswer: Hashable, Sendable {
   case yesNo(Bool)
   /// A short text, or a number with a tolerance of 5 %.
   case near(String)
-  /// What several people answered; the more of them agree with an answer, the better it is.
+  /// Several human answers; the more of them match an answer, the higher its score.
   case answers([String])
-  /// Another model's answer: the more words both have in common, in the same order, the better.
+  /// Another model's answer, compared by ROUGE-L.
   case like(String)
   /// A reference answer for a judge, not compared as text.
   case reference(String)
@@ -25,7 +25,7 @@ public struct EvaluationItem: Hashable, Sendable {
   public var name: String
   /// The image's path below the set's image folder; nil for a question without one.
   public var image: String?
-  /// The question exactly as the model is asked.
+  /// The question exactly as it appears in the prompt.
   public var question: String
   public var expected: ExpectedAnswer
   /// The columns of the result table in which the item counts.
@@ -184,7 +184,7 @@ func isFolder(_ path: String) -> Bool {
   return FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) && isFolder.boolValue
 }
 
-/// A question with its lettered choices below it, in the form on which LLaVA was tuned.
+/// A question followed by its lettered choices, in the format that LLaVA was fine-tuned on.
 func withChoices(_ question: String, _ choices: [String]) -> String {
   ([question] + zip(letters, choices).map { "\($0). \($1)" }).joined(separator: "\n")
 }
@@ -192,8 +192,8 @@ func withChoices(_ question: String, _ choices: [String]) -> String {
 /// The letters of choices, in order.
 public let letters = (UInt8(ascii: "A")...UInt8(ascii: "Z")).map { String(UnicodeScalar($0)) }
 
-/// The endings of questions with choices and of questions with a short answer, in the wording of
-/// LLaVA 1.5, on which later models were tuned, too.
+/// The suffixes of multiple-choice and short-answer questions, in the wording of LLaVA 1.5, which
+/// later models were also fine-tuned on.
 ///
 /// - Source: Liu et al. 2024, "Improved baselines with visual instruction tuning", section 3.2.
 let letterRequest = "\nAnswer with the option's letter from the given choices directly."

@@ -26,7 +26,7 @@ public struct ImageFolder: Sendable {
   ///
   /// - Throws: `imageOutside`, `imageMissing`, `imageUnreadable`, or `imageRemote` for a web URL.
   public func file(_ name: String) throws(DataProblem.Kind) -> String {
-    if isInline(name) { throw .imageUnreadable(name, "it is in its record, not in a file") }
+    if isInline(name) { throw .imageUnreadable(name, "it is a data URL, not a file") }
     if name.utf8.starts(with: "http://".utf8) || name.utf8.starts(with: "https://".utf8) {
       throw .imageRemote(name)
     }

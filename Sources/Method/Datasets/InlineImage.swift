@@ -10,7 +10,7 @@ public func inlineImage(_ name: String) throws(DataProblem.Kind) -> [UInt8]? {
   guard isInline(name) else { return nil }
   guard let comma = name.utf8.firstIndex(of: UInt8(ascii: ",")),
     name[..<comma].lowercased().hasSuffix(";base64")
-  else { throw .imageUnreadable(name, "a data URL begins with data:image/png;base64,") }
+  else { throw .imageUnreadable(name, "a data URL must start like data:image/png;base64,") }
   var letters = Data(name.utf8[comma...].dropFirst())
   letters.removeAll { $0 <= 0x20 }
   guard let bytes = Data(base64Encoded: letters), !bytes.isEmpty else {

@@ -1,8 +1,8 @@
 import JSON
 public import Domain
 
-/// The questions of one record of an instruction file. Its answers are not used for training
-/// (eq. 4), but to check how well a judge judges.
+/// The instructions of one record of an instruction file. Its answers are not used for training
+/// (eq. 4), only to test a judge.
 public struct InstructionRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
@@ -24,10 +24,10 @@ public struct InstructionRecord: Hashable, Sendable {
 /// …}]}`, or with `messages` of `{"role",
 /// "content"}`, or with one `question` (`text`, `instruction`) in the record.
 ///
-/// Several turns become several single-turn questions, each about all images of the record. The
-/// placeholder `<image>` at the beginning or end of the first question is removed and its position
-/// forgotten, because a new one is drawn for every training. The task type is the record's `type`,
-/// `task` or `category`, else the beginning of its id, else conversation.
+/// A multi-turn record becomes several single-turn instructions, each with all of the record's
+/// images. The `<image>` placeholder at the start or end of the first one is removed, because its
+/// position is resampled for every training run. The task type is the record's `type`, `task` or
+/// `category`, else the prefix of its id, else conversation.
 ///
 /// Only one record is in memory at a time. An invalid one yields a `DataProblem` with file, record
 /// and line.

@@ -26,7 +26,7 @@ extension JSONValue {
   }
 
   func integer(_ name: String) throws(DataProblem.Kind) -> Int {
-    guard let number = Int(try text(name)) else { throw .unexpected(name, "a whole number") }
+    guard let number = Int(try text(name)) else { throw .unexpected(name, "an integer") }
     return number
   }
 }

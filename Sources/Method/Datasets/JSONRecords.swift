@@ -113,11 +113,11 @@ struct JSONRecords: Sequence, IteratorProtocol {
       _ = try bytes.next()
       state = .ended
       if first { throw DataProblem(file: bytes.file, .noRecords) }
-      if !within, try bytes.peekVisible() != nil { throw broken("the file's end expected") }
+      if !within, try bytes.peekVisible() != nil { throw broken("end of file expected") }
       return false
     }
     if !first {
-      guard byte == UInt8(ascii: ",") else { throw broken("a comma or the array's end expected") }
+      guard byte == UInt8(ascii: ",") else { throw broken("a comma or ] expected") }
       _ = try bytes.next()
       byte = try bytes.peekVisible()
     }
@@ -223,7 +223,7 @@ struct JSONRecords: Sequence, IteratorProtocol {
       throw DataProblem(
         file: bytes.file, record: number,
         line: line + lineEnds(in: object[..<Swift.min(error.place, last)]),
-        .notJSON("\(error.expected) expected" + (isAtEnd ? ", the record ends before" : "")))
+        .notJSON("\(error.expected) expected" + (isAtEnd ? ", but the record is truncated" : "")))
     }
   }
 

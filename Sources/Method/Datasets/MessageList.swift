@@ -22,7 +22,7 @@ struct MessageList {
   private(set) var images: [String] = []
   /// Whether the images come before or after the question; nil if the record does not say.
   private(set) var placement: ImagePlacement?
-  /// What person and model say, in order.
+  /// The user and assistant messages, in order.
   private(set) var messages: [Message] = []
   private(set) var listName = "conversations"
 
@@ -43,7 +43,7 @@ struct MessageList {
     }
     for name in ["video", "videos"] {
       if let value = record[name], value.list?.isEmpty != true, value.text != "" {
-        throw .unexpected(name, "a picture in place of it")
+        throw .unexpected(name, "an image instead")
       }
     }
     for name in ["conversations", "messages"] {
@@ -62,16 +62,15 @@ struct MessageList {
     if images.isEmpty { try checkForImages(record) }
   }
 
-  /// Rejects a record with an image in an unknown field: it must not pass as one without a
-  /// image.
+  /// Rejects a record with an image in an unknown field, so that it is not treated as text-only.
   private func checkForImages(_ record: JSONValue) throws(DataProblem.Kind) {
     guard case .object(let members) = record else { return }
-    if record["image_id"] != nil { throw .missing("image (an image_id names no file)") }
+    if record["image_id"] != nil { throw .missing("image (an image_id is not a path)") }
     let endings = [".jpg", ".jpeg", ".png", ".webp"]
     for member in members {
       guard let text = member.value.text?.lowercased() else { continue }
       if endings.contains(where: text.hasSuffix), !text.contains("\n"), text.utf8.count < 1_000 {
-        throw .unexpected(member.name, "image as the name of the field with the picture")
+        throw .unexpected(member.name, "the image in a field named `image`")
       }
     }
   }
@@ -128,7 +127,7 @@ struct MessageList {
         }
         if messages.isEmpty { placement = texts.isEmpty ? .beforeQuestion : .afterQuestion }
       } else {
-        throw .unexpected("part of \(field("content"))", "text or a picture")
+        throw .unexpected("part of \(field("content"))", "text or an image")
       }
     }
     return texts.joined(separator: "\n")
@@ -152,8 +151,8 @@ struct MessageList {
     }
   }
 
-  /// If a record has one placeholder for each of its several images, replaces those inside or in
-  /// later questions by `image 1` and so on: all images are shown with the first question.
+  /// If a multi-image record has one placeholder per image, replaces those inside a question or in
+  /// later questions with numbered references, because all images go with the first question.
   private mutating func numberMarks() {
     let asked = messages.indices.filter { messages[$0].role == .person }
     guard images.count > 1, let first = asked.first,
@@ -238,6 +237,6 @@ private func addImages(
     }
     guard let name = value["url"] ?? value["path"] else { throw .missing("\(field).path") }
     try addImages(name, field, to: &names)
-  case .literal, .bool, .integer, .number: throw .unexpected(field, "a picture's name")
+  case .literal, .bool, .integer, .number: throw .unexpected(field, "an image path")
   }
 }

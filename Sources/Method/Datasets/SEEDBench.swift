@@ -12,7 +12,7 @@ public func readSEEDBench(at path: String) throws(DataProblem) -> EvaluationSet 
     let dimension = try question.integer("question_type_id")
     guard (1...seedBenchColumns.count).contains(dimension) else {
       throw .unexpected(
-        "question_type_id \(dimension)", "1…\(seedBenchColumns.count) for a picture")
+        "question_type_id \(dimension)", "1…\(seedBenchColumns.count) for an image")
     }
     let choices = try ["a", "b", "c", "d"].map { letter throws(DataProblem.Kind) in
       try question.text("choice_" + letter)

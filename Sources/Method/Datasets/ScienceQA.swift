@@ -40,7 +40,7 @@ public func readScienceQA(at path: String) throws(DataProblem) -> EvaluationSet 
 /// The questions of ScienceQA's `problems.json` by their ids.
 private func readProblems(_ file: String) throws(DataProblem) -> [String: JSONValue] {
   guard case .object(let members) = try readJSON(file) else {
-    throw DataProblem(file: file, .unexpected("form", "an object of questions by their ids"))
+    throw DataProblem(file: file, .unexpected("format", "an object of questions keyed by id"))
   }
   return Dictionary(members.map { ($0.name, $0.value) }) { $1 }
 }
@@ -90,7 +90,7 @@ private func item(
   let choices = (problem["choices"]?.list ?? []).compactMap(\.name)
   let answer = try problem.integer("answer")
   guard choices.indices.contains(answer), answer < letters.count else {
-    throw .unexpected("answer \(answer)", "the place of a choice")
+    throw .unexpected("answer \(answer)", "the index of a choice")
   }
   let context = trimmed(problem["hint"]?.text ?? "")
   let asked = withChoices(try problem.text("question"), choices)

@@ -1,14 +1,14 @@
 public import Domain
 
-/// What the augmentor replied when asked for a new instruction.
+/// The augmentor's reply to a request for a new instruction.
 public struct Proposal: Hashable, Sendable {
   /// The instruction that the augmentor was given.
   public var from: InstructionID
-  /// What the new instruction is about; nil: the source's images.
+  /// The new instruction's images; nil means those of the source instruction.
   public var images: [Digest]?
   /// The raw reply; nil if the job failed permanently.
   public var reply: String?
-  /// The reply ended because no more tokens were allowed.
+  /// The reply was truncated at the token limit.
   public var isTruncated: Bool
   public init(
     from: InstructionID, images: [Digest]? = nil, reply: String?, isTruncated: Bool = false
@@ -30,11 +30,11 @@ public struct Decision: Hashable, Sendable {
   }
 }
 
-/// Ends a round: decides on all proposals and adds the admitted ones to the pools.
+/// Ends an iteration: filters all proposals and adds the admitted ones to the pools.
 ///
 /// Proposals are processed in id order of their source instructions, so the result does not depend
 /// on the order of arrival. Each is cleaned, then compared with every instruction about the same
-/// image, including those admitted earlier in the round. It is admitted only if every ROUGE-L
+/// image, including those admitted earlier in the iteration. It is admitted only if every ROUGE-L
 /// F-measure is below `method.rougeLMax`. It inherits the task type from its source, and the
 /// images, unless the proposal has its own.
 ///
@@ -79,7 +79,7 @@ public func admit(
   return decisions
 }
 
-/// Finds the instruction that a new one about the same image repeats.
+/// Detects near-duplicate instructions about the same image.
 ///
 /// Words are compared as integers, and lengths before words: `2 min(m, n) / (m + n)` bounds the
 /// F-measure. With a hundred instructions on an image, a proposal costs some microseconds.

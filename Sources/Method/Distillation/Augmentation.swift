@@ -14,10 +14,10 @@ public struct AugmentationChoice: Hashable, Sendable {
 /// Chooses every difficult instruction and equally many random easy ones, to prevent forgetting,
 /// and further easy ones until there are enough.
 ///
-/// Unjudged instructions are left out. The choice does not depend on the order of `assessments`.
+/// Unjudged instructions are skipped. The choice does not depend on the order of `assessments`.
 ///
 /// - Parameters:
-///   - least: how many to choose, if there are as many.
+///   - least: the minimum number to choose, if available.
 ///   - seed: `Seeds.easySample` of the iteration.
 /// - Source: Li et al. 2024, section 3.3.3.
 public func chooseForAugmentation(
@@ -114,7 +114,7 @@ private func choice(_ line: String, _ letter: Character) -> String? {
   return text.isEmpty ? nil : text
 }
 
-/// The text without what models write around it.
+/// Strips the labels, quotes and emphasis that models put around the text.
 private func bare(_ text: String) -> String {
   withoutMarks(withoutLabel(withoutMarks(trimmed(text))))
 }

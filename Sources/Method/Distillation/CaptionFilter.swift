@@ -1,7 +1,7 @@
 import Domain
 
-/// Selects image-caption pairs for stage 1 so that many noun phrases are covered and none
-/// dominates.
+/// Selects image-caption pairs for projector pretraining so that many noun phrases are covered and
+/// none dominates.
 ///
 /// Call `add` for every caption in order, then `select`. Memory is four bytes per phrase in a
 /// caption and one copy of every distinct phrase, so millions of captions fit.

@@ -1,7 +1,7 @@
 /// Whether captions are in English, the only language whose noun phrases `nounPhrases` finds.
 ///
-/// Counts words that are frequent in English, and words that are so in other languages or are
-/// written in another script. Lists of keywords have none of both and pass as English.
+/// Counts common English words against words that are common in other languages or written in
+/// another script. Keyword lists contain neither and pass as English.
 public struct CaptionLanguage: Sendable {
   private var english = 0
   private var other = 0
@@ -20,10 +20,10 @@ public struct CaptionLanguage: Sendable {
 
   public var isEnglish: Bool { other <= english }
 
-  /// What is wrong with captions in another language, and what to do.
+  /// The warning for non-English captions, with the remedy.
   public static func advice(_ file: String) -> String {
-    "the captions in \(file) are not in English, and the built-in filter knows only English noun "
-      + "phrases; name a program for their language under noun_phrases (docs/data.md has one)"
+    "the captions in \(file) are not in English, and the built-in filter finds only English noun "
+      + "phrases; set noun_phrases to an extractor for their language (see docs/data.md)"
   }
 }
 

@@ -18,7 +18,7 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     \(scoreScale.upperBound) (best). The first line of your reply \
     holds only two numbers with one space between them: the score of answer 1, then the score of \
     answer 2. From the second line on, explain your scores.
-    {picture}
+    {image}
     [Question]
     {question}
 
@@ -50,7 +50,7 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     difficult, and about something else than the given one. It must be possible to answer it from \
     the picture. Reply with the new question or instruction alone, on one line, without an answer. \
     If the given one has choices, put new choices below the new one in the same way.
-    {picture}
+    {image}
     Given question: {question}
 
     Do not answer it, but write the new one.

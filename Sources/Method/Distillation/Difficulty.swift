@@ -45,7 +45,7 @@ public func agreementScores(teacher: String, student: String) -> ScorePair {
     teacher: best, student: (100 * worst + 100 * (best - worst) * agreement).rounded() / 100)
 }
 
-/// From 0 for answers without a word in common to 1 for equal ones: their ROUGE-L.
+/// The ROUGE-L similarity of two answers: 0 if they share no word, 1 if they are equal.
 public func similarity(of answer: String, to other: String) -> Double {
   trimmed(answer) == trimmed(other) ? 1 : rougeL(answer, other)
 }
@@ -61,8 +61,8 @@ public func assess(
     difficult: value >= threshold)
 }
 
-/// Whether the judge kept its opinion when the answers were swapped: the same answer is better in
-/// both orders, or both orders are ties.
+/// Whether the judge's verdict is unchanged when the answers are swapped: the same answer wins in
+/// both orders, or both are ties.
 public func isOrderConsistent(teacherFirst: ScorePair, studentFirst: ScorePair) -> Bool {
   sign(teacherFirst.teacher - teacherFirst.student)
     == sign(studentFirst.teacher - studentFirst.student)

@@ -1,13 +1,13 @@
 public import Domain
 
-/// Chooses what the new questions of a round are about: images that no question shows yet, each
-/// for as many new questions as the user has asked about an image.
+/// Assigns unused images to an iteration's new instructions, with as many instructions per image as
+/// in the user's dataset.
 ///
 /// - Parameters:
-///   - sources: the questions that the new ones are written from.
+///   - sources: the instructions that the new ones are derived from.
 ///   - images: candidates, in the order in which they are used.
-/// - Returns: the image for each source. Those without one are asked about their own: when no
-///   fresh image is left, and where a question has no image, or several.
+/// - Returns: the image for each source. A source without an entry keeps its own images: this
+///   happens when no unused image is left, or if it has no image or several.
 public func freshImages(
   for sources: [Instruction], from images: [Digest], in pools: Pools, seed: UInt64
 ) -> [InstructionID: Digest] {

@@ -4,7 +4,7 @@ public import Domain
 public struct AnsweredInstruction: Hashable, Sendable {
   public var instruction: Instruction
   public var answer: String
-  /// The teacher had more to say than it was allowed to.
+  /// The teacher's answer was truncated at the token limit.
   public var isTruncated: Bool
   public init(_ instruction: Instruction, answer: String, isTruncated: Bool = false) {
     self.instruction = instruction
@@ -17,7 +17,7 @@ public struct AnsweredInstruction: Hashable, Sendable {
 
   var turn: Turn {
     var text = trimmed(answer)
-    // The last word may be half of one. Some scripts have no spaces between words.
+    // The last word may be incomplete. Some scripts have no spaces between words.
     if isTruncated, let space = text.lastIndex(where: \.isWhitespace), text[space...].count <= 40 {
       text = trimmed(text[..<space])
     }
@@ -26,13 +26,13 @@ public struct AnsweredInstruction: Hashable, Sendable {
 }
 
 /// Groups single-turn answers into conversations as in eq. 1: all answers about one image become
-/// the turns of one dialogue.
+/// the turns of one conversation.
 ///
-/// The order of turns and conversations is drawn anew in each iteration, whatever that of
-/// `answered`: from questions that always come in the same order, a student learns the order. More
-/// than `turnsMax` turns are split into several conversations. A question without an image stays
-/// alone. Blank answers are dropped, so that the student does not learn to say nothing. White space
-/// around an answer comes from the tokenizer and is removed.
+/// Turns and conversations are reshuffled in each iteration, regardless of the order of `answered`,
+/// so that the student cannot overfit to a fixed order. More than `turnsMax` turns are split into
+/// several conversations. Text-only instructions are not grouped. Blank answers are dropped, so
+/// that the student is not trained on empty replies. Whitespace around an answer comes from the
+/// tokenizer and is removed.
 ///
 /// - Parameter seeds: determine the order, and the position of each image (eq. 2).
 /// - Source: Li et al. 2024, section 3.3.1.

@@ -1,21 +1,21 @@
 public import Domain
 
-/// How well a judge distinguishes right answers from wrong ones.
+/// How well a judge distinguishes correct answers from incorrect ones.
 public struct JudgeCheck: Hashable, Codable, Sendable {
   public private(set) var pairs = 0
-  /// Pairs whose right answer got the higher mean score over both orders.
+  /// Pairs whose correct answer got the higher mean score over both orders.
   public private(set) var agreed = 0
   /// Pairs with equal mean scores.
   public private(set) var tied = 0
-  /// Pairs in which the judge kept its opinion when the answers were swapped.
+  /// Pairs whose verdict was unchanged when the answers were swapped.
   public private(set) var consistent = 0
-  /// Pairs with a reply that could not be read.
+  /// Pairs with a reply that could not be parsed.
   public private(set) var unread = 0
 
   public init() {}
 
-  /// - Parameters: the scores in both orders, the right answer's as the teacher's; nil if a reply
-  ///   could not be read.
+  /// Adds the scores of both orders, with the correct answer in the teacher's place; nil if a reply
+  /// could not be parsed.
   public mutating func add(teacherFirst: ScorePair?, studentFirst: ScorePair?) {
     pairs += 1
     guard let teacherFirst, let studentFirst else {

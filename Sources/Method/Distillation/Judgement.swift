@@ -1,10 +1,11 @@
+public import ChatTemplates
 public import Domain
 
 /// The judging of one instruction in one iteration: collects replies and returns the next step.
 ///
-/// Each order is asked again until its reply can be read, at most `attemptsMax` times, each time
-/// with another seed (`Seeds.sampling` for the next attempt). If an order runs out of attempts, the
-/// instruction is unjudged and the last reply is kept.
+/// Each order is retried until its reply parses, for at most `attemptsMax` attempts, each with a
+/// new seed (`Seeds.sampling`). If an order runs out of attempts, the instruction is unjudged and
+/// the last reply is kept.
 ///
 /// - Source: Li et al. 2024, section 3.3.2; Wang et al. 2023 for judging in both orders.
 public struct JudgementProgress: Hashable, Sendable {
@@ -50,5 +51,16 @@ public struct JudgementProgress: Hashable, Sendable {
   private mutating func settle(_ outcome: Assessment) -> Step {
     assessment = outcome
     return .done(outcome)
+  }
+}
+
+extension ChatTemplate {
+  /// The constraint on a judge's reply in this chat template.
+  public func judgement(_ scores: ScoreSource) -> ReplyForm {
+    switch scores {
+    case .expected: .scores(lead: answerLead)
+    case .preference: .preference(lead: answerLead)
+    case .written, .agreement: .text
+    }
   }
 }

@@ -13,34 +13,34 @@ public enum ScoreSource: String, Hashable, Codable, Sendable, CaseIterable {
   case agreement
 }
 
-/// The questions that the student learns in a round. The raw value is the word in `cluster.yaml`.
+/// The instructions that an iteration fine-tunes on: `method.train_on` in `cluster.yaml`.
 public enum TrainingScope: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Those of all rounds so far: what is not asked again is forgotten.
+  /// Those of all iterations so far, which prevents catastrophic forgetting.
   case all
-  /// Those that are new in this round, as in the paper.
+  /// Those that are new in this iteration, as in the paper.
   case new
 }
 
-/// What the new questions of a round are about. The raw value is the word in `cluster.yaml`.
+/// Where the images of new instructions come from: `method.images` in `cluster.yaml`.
 public enum ImageSource: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Images of stage 1 that no question shows yet, as long as there are any.
+  /// Pretraining images that have no instruction yet, as long as there are any.
   case fresh
-  /// The images of the questions that they are written from, as in the paper.
+  /// The images of their source instructions, as in the paper.
   case same
 }
 
-/// What one sample of a tuning is. The raw value is the word in `cluster.yaml`.
+/// How an image's instructions form a training sample: `method.samples` in `cluster.yaml`.
 public enum SampleFormat: String, Hashable, Codable, Sendable, CaseIterable {
-  /// The questions about one image, each as it will be asked: none sees the others.
-  case questions
-  /// All of them as the turns of one dialogue, as in the paper.
-  case dialogues
+  /// Independent turns that share the image as their prefix and do not attend to each other.
+  case singleTurn = "single-turn"
+  /// The turns of one conversation, as in the paper.
+  case multiTurn = "multi-turn"
 }
 
 /// A way to choose the settings of the method together. The raw value is the word in
 /// `cluster.yaml`.
 public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
-  /// What students learnt most from: docs/results.md.
+  /// The settings that gave the best accuracy: docs/results.md.
   case standard
   /// As Li et al. 2024 describe it.
   case paper
@@ -50,12 +50,12 @@ public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
 ///
 /// - Source: Li et al. 2024, sections 3.3 and 4.1.3.
 public struct Method: Hashable, Codable, Sendable {
-  /// Rounds of the second stage.
+  /// Iterations of the distillation loop.
   public var iterations: Int
   /// τ: an instruction is difficult iff its eq. 6 score reaches this.
   public var threshold: Double
-  /// The least number of new instructions that a round asks for; nil: as many as the run began
-  /// with. With 0, only difficult ones are varied, and as many easy ones: so does the paper.
+  /// The minimum number of new instructions that an iteration requests; nil: as many as the run
+  /// began with. 0 augments only the difficult ones and as many easy ones, as in the paper.
   public var minNewInstructions: Int?
   /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
   public var rougeLMax: Double
@@ -85,15 +85,18 @@ public struct Method: Hashable, Codable, Sendable {
     self.turnsMax = turnsMax
     self.instructionCharactersMax = instructionCharactersMax
   }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case iterations, threshold, rougeLMax, temperature, judgeAttempts, seed, turnsMax
+    case instructionCharactersMax
+    case minNewInstructions = "newQuestions"
+  }
 }
 
 extension Method {
-  /// The most instructions that are judged after the last round: nothing is chosen from them, they
-  /// only tell how the student compares with its teacher.
-  public static let lastAssessedMax = 500
-
-  /// How many instructions each round has in all, if it gets as many new ones as it asks for at
-  /// least. It asks for one from each earlier instruction at most.
+  /// The size of the cache pool in each iteration, if each one admits `minNewInstructions`. An
+  /// existing instruction yields at most one new one.
   public func instructionsByIteration(first: Int) -> [Int] {
     var counts: [Int] = []
     for _ in 0..<iterations {

@@ -20,7 +20,7 @@ public struct InstructionDraft: Hashable, Sendable {
 
 /// The instruction tuning pool `D_T` and the instruction cache pool `D_C`.
 ///
-/// Both start as the same questions, answers removed: `D_T = D_C = {(V_k, X_k)}` (eq. 4). New
+/// Both start as the same instructions, without answers: `D_T = D_C = {(V_k, X_k)}` (eq. 4). New
 /// instructions **replace** the tuning pool and **join** the cache pool, so the tuning pool is
 /// always the end of the cache pool.
 ///
@@ -30,10 +30,10 @@ public struct Pools: Hashable, Sendable {
   public private(set) var cache: [Instruction]
   private var tuningStart: Int
 
-  /// `D_T` of the current iteration, in id order; empty when a round admitted nothing.
+  /// `D_T` of the current iteration, in id order; empty when an iteration admitted nothing.
   public var tuning: ArraySlice<Instruction> { cache[tuningStart...] }
 
-  /// Fills both pools with the imported questions, numbered from 1 in their order.
+  /// Fills both pools with the imported instructions, numbered from 1 in their order.
   public init(imported drafts: [InstructionDraft]) {
     cache = drafts.enumerated().map { $1.numbered(InstructionID(Int64($0 + 1))) }
     tuningStart = 0

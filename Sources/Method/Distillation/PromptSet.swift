@@ -1,6 +1,7 @@
+public import ChatTemplates
 public import Domain
 
-/// All texts that are sent to the models besides the questions themselves.
+/// The prompt templates: all text sent to the models apart from the instructions themselves.
 ///
 /// The paper gives no wording; these texts are the project's own and can be replaced one by one.
 public struct PromptSet: Hashable, Codable, Sendable {
@@ -9,7 +10,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
   public var judge: PromptTemplate
   public var preference: PromptTemplate
   public var augmentor: PromptTemplate
-  /// Ways to ask for a caption; never empty.
+  /// Captioning instructions; never empty.
   public var captions: [String]
   /// Descriptions of task types for the augmentor; a type without one is described by its name.
   public var tasks: [TaskType: String]
@@ -38,7 +39,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
 }
 
 extension PromptSet {
-  /// Asks a model to answer: `T(V_k, X_k)` and `S(V_k, X_k)` of eq. 5.
+  /// Builds the prompt for an answer: `T(V_k, X_k)` and `S(V_k, X_k)` of eq. 5.
   public func answer(
     _ question: String, images: [Digest], in template: ChatTemplate
   ) -> Prompt {
@@ -75,8 +76,8 @@ extension PromptSet {
       system: system, preamble: preamble, images: instruction.images, question: rest)
   }
 
-  /// Turns a caption pair of stage 1 into a conversation of one turn: a randomly chosen request for
-  /// a caption, and the caption as its answer.
+  /// Turns an image-caption pair into a single-turn conversation for projector pretraining: a
+  /// random captioning instruction, with the caption as its answer.
   ///
   /// - Parameter seed: `Seeds.captionInstruction` of the pair; also determines the image's
   ///   position.

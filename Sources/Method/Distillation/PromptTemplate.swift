@@ -2,7 +2,7 @@ import Domain
 
 /// What a prompt text is for. Each is a text file that a user can replace.
 public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
-  /// `P` of eq. 2: the text before the first question of every dialogue.
+  /// `P` of eq. 2: the system prompt.
   case system
   /// Asks the judge for the scores of eq. 5.
   case judge
@@ -10,7 +10,7 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   case preference
   /// Asks the augmentor for one new instruction.
   case augmentor
-  /// Requests for a caption in stage 1: one per line, drawn for each pair.
+  /// Caption requests for projector pretraining: one per line, drawn for each pair.
   case captions
   /// Descriptions of the task types for the augmentor: lines of `name: description`.
   case tasks
@@ -37,9 +37,12 @@ public enum Placeholder: String, Hashable, Codable, Sendable, CaseIterable {
   case firstAnswer = "answer_1"
   case secondAnswer = "answer_2"
   case task
-  /// Without it, images come before the text. What precedes both it and `question` is the same in
-  /// many prompts, so that a model reads it once.
-  case image
+  /// Without it, images come before the text. Static text before both it and `question` is served
+  /// from the prefix cache.
+  case image = "picture"  // The raw value is stored in journals, and accepted as an alias.
+
+  /// The name between the braces.
+  var name: String { self == .image ? "image" : rawValue }
 }
 
 /// What is wrong with a user's prompt text.
@@ -70,9 +73,9 @@ public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .empty(let role): "the \(role.rawValue) prompt is empty: write its text"
     case .missing(let placeholder, let role):
-      "the \(role.rawValue) prompt lacks {\(placeholder.rawValue)}: put it where the text belongs"
+      "the \(role.rawValue) prompt lacks {\(placeholder.name)}: put it where the text belongs"
     case .repeated(let placeholder, let role):
-      "the \(role.rawValue) prompt has {\(placeholder.rawValue)} more than once: keep one"
+      "the \(role.rawValue) prompt has {\(placeholder.name)} more than once: keep one"
     case .unknown(let name, let role):
       "the \(role.rawValue) prompt has {\(name)}, which nothing fills in: \(allowed(in: role))"
     case .taskLine(let line, let text):
@@ -84,7 +87,7 @@ public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 
   private func allowed(in role: PromptRole) -> String {
-    let names = role.allowedPlaceholders.map { "{\($0.rawValue)}" }
+    let names = role.allowedPlaceholders.map { "{\($0.name)}" }
     return names.isEmpty
       ? "it has no placeholders, remove the braces" : "allowed are " + names.joined(separator: ", ")
   }
@@ -117,8 +120,10 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
         rest = inner
         continue
       }
-      guard let placeholder = Placeholder(rawValue: String(name)),
-        role.allowedPlaceholders.contains(placeholder)
+      guard
+        let placeholder = role.allowedPlaceholders.first(where: {
+          $0.name == name || $0.rawValue == name
+        })
       else { throw .unknown(String(name), role) }
       guard !segments.contains(.placeholder(placeholder)) else {
         throw .repeated(placeholder, role)

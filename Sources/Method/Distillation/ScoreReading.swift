@@ -1,6 +1,7 @@
 public import Domain
 
-/// Why a judge's reply could not be read. There is no guessing: a wrong score is worse than none.
+/// Why a judge's reply could not be parsed. The parser never guesses: a wrong score is worse than
+/// none.
 public enum JudgementError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The reply does not contain two scores.
   case noScores
@@ -11,7 +12,7 @@ public enum JudgementError: Error, Hashable, Sendable, CustomStringConvertible {
 
   public var description: String {
     switch self {
-    case .noScores: "no two scores in it"
+    case .noScores: "the reply does not contain two scores"
     case .ambiguous: "an answer has more than one score"
     case .range(let score):
       "the score \(score) is outside \(scoreScale.lowerBound)…\(scoreScale.upperBound)"

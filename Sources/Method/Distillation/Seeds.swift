@@ -15,9 +15,9 @@ public struct Seeds: Hashable, Sendable {
 
   /// The seed with which the answer of this job is sampled.
   ///
-  /// The teacher's answer to an instruction has no iteration: the answer made for tuning is also
-  /// the one that is judged. A repeated judgement has another attempt number and so another seed.
-  /// All models in an evaluation share their seeds.
+  /// The seed of a teacher's answer does not depend on the iteration: the answer used for
+  /// fine-tuning is also the one that is judged. A retried judgement has a new attempt number and
+  /// so a new seed. All models in an evaluation share their seeds.
   public func sampling(for purpose: JobKind) -> UInt64 {
     switch purpose {
     case .teacherAnswer(let instruction):
@@ -44,13 +44,13 @@ public struct Seeds: Hashable, Sendable {
     draw("placement", iteration: iteration, item: instruction.number)
   }
 
-  /// For the order in which questions about the same image become turns of a dialogue.
+  /// For the order in which instructions about the same image become turns of a conversation.
   public func turnOrder(iteration: Int) -> UInt64 { draw("turn order", iteration: iteration) }
 
   /// For the sample of easy instructions that are augmented together with the difficult ones.
   public func easySample(iteration: Int) -> UInt64 { draw("easy sample", iteration: iteration) }
 
-  /// For the sample of instructions that are judged after the last round.
+  /// For the sample of instructions that are judged after the last iteration.
   public var lastAssessed: UInt64 { draw("last assessed") }
 
   /// For the images that new instructions are about.
@@ -66,7 +66,7 @@ public struct Seeds: Hashable, Sendable {
     draw("caption instruction", item: Int64(pair))
   }
 
-  /// For the order of the samples in a training.
+  /// For shuffling the samples of a training run.
   public func training(_ training: TrainingID) -> UInt64 {
     draw("training", iteration: training.iteration)
   }

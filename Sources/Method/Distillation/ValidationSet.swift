@@ -1,13 +1,12 @@
 public import Domain
 
-/// Chooses the questions that no student learns: by them a run measures what each round brings.
+/// Selects the validation set, which is never trained on and measures each iteration's progress.
 ///
-/// All questions about an image go together, so that no student is asked about an image that it
-/// has learnt; so do equal questions without an image. Questions about several images are always
-/// learnt.
+/// The split is by image, so that no validation image occurs in the training data; identical
+/// text-only instructions also stay together. Multi-image instructions are always training data.
 ///
-/// - Parameter count: the least number of questions; the last image may add a few.
-/// - Returns: their places in `drafts`.
+/// - Parameter count: the minimum number of instructions; the last image may add a few.
+/// - Returns: their indices in `drafts`.
 public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64) -> Set<Int> {
   if count <= 0 { return [] }
   var groups: [[Int]] = []
@@ -23,7 +22,7 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
   }
   var random = SeededRandom(seed: seed, "held out")
   var chosen: Set<Int> = []
-  // One group stays to be learnt.
+  // Keep at least one group for training.
   for group in random.shuffled(groups).dropLast() where chosen.count < count {
     chosen.formUnion(group)
   }
@@ -36,8 +35,8 @@ private enum InstructionGroup: Hashable {
 }
 
 extension Collection<EvaluationScore> {
-  /// The round after which the student did best on this evaluation set, and the first of equal
-  /// ones; nil before the first round is evaluated.
+  /// The iteration with the student's best score on this evaluation set, the earliest in a tie; nil
+  /// until the first iteration is evaluated.
   public func bestIteration(on set: Int) -> Int? {
     let rounds = filter {
       $0.set == set && $0.iteration > 0 && $0.subject == EvaluationSubject.student.rawValue

@@ -39,14 +39,14 @@ public func saysYes(_ reply: String) -> Bool? {
   return yes == no ? nil : yes
 }
 
-/// VQA accuracy: full credit if three of the other people gave the same answer, and a third for
-/// each if fewer did; the mean over leaving out each person in turn.
+/// VQA accuracy: full credit if three other annotators gave the same answer, and a third for each
+/// if fewer did; averaged over all leave-one-out subsets of annotators.
 ///
 /// - Source: Antol et al. 2015, as the official evaluation computes it for ten answers.
 private func agreement(_ reply: String, _ answers: [String]) -> Double {
   let said = normalised(reply)
   let same = answers.filter { normalised($0) == said }.count
-  // Leaving out one of the `same` people who agree leaves one agreement less.
+  // Omitting one of the `same` annotators who agree reduces the count by one.
   func share(_ others: Int) -> Double { min(1, Double(others) / 3) }
   if answers.count == 1 { return same == 1 ? 1 : 0 }
   return (Double(same) * share(same - 1) + Double(answers.count - same) * share(same))
@@ -124,8 +124,8 @@ public struct YesNoScores: Hashable, Sendable {
   public var f1: Double
   /// The share of replies that say yes.
   public var yes: Double
-  /// The share of images with right answers to both questions: MME's accuracy+ (Fu et al. 2023);
-  /// nil if images do not come in pairs.
+  /// The fraction of images with both questions answered correctly: MME's accuracy+ (Fu et al.
+  /// 2023); nil if the questions do not come in pairs.
   public var pairs: Double?
 
   /// - Returns: nil unless every item asks for yes or no.

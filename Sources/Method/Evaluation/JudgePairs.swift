@@ -2,7 +2,7 @@ public import Datasets
 public import Distillation
 import Domain
 
-/// A question with a right and a wrong answer, to test a judge with.
+/// A question with a correct and an incorrect answer, for testing a judge.
 public struct JudgePair: Hashable, Sendable {
   public var question: String
   /// The image's name, as in the evaluation item.
@@ -11,8 +11,8 @@ public struct JudgePair: Hashable, Sendable {
   public var wrong: String
 }
 
-/// Pairs from questions with known answers: the right choice and another one, or the right answer
-/// and that of another question of the same category.
+/// Builds pairs from labeled questions: the correct choice and another one, or the correct answer
+/// and that of another question in the same category.
 ///
 /// - Parameters:
 ///   - count: the maximum number of pairs; they are chosen at random.

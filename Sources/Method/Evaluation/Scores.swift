@@ -24,7 +24,7 @@ public func score(
     })
 }
 
-/// Share of right answers in percent; nil without items.
+/// Accuracy in percent; nil if there are no items.
 public func accuracy(items: Int, correct: Int) -> Double? {
   items == 0 ? nil : 100 * Double(correct) / Double(items)
 }

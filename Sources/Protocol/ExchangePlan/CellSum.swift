@@ -12,11 +12,11 @@ package struct CellSum<Value> {
   /// Duplicates are dropped.
   ///
   /// - Parameters:
-  ///   - isMade: whether this member makes the sum of a slot.
+  ///   - isMade: whether this member computes the sum of a slot.
   ///   - add: adds others to a value one after the other; the flag is true for the sum of all
   ///     ranks. Halves may arrive in either order: floating-point addition is commutative.
   /// - Returns: the resulting sum and its slot: the sum of all ranks, or a half of a sum that
-  ///   another member makes; nil while the other half is missing.
+  ///   another member computes; nil while the other half is missing.
   package mutating func take(
     _ value: Value, at slot: Int, of tree: ContributionTree, isMade: (Int) -> Bool,
     add: (Value, [Value], Bool) -> Value

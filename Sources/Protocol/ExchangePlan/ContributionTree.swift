@@ -1,5 +1,5 @@
-/// The summation tree, cut off where all ranks below a node belong to one member. Each sum has the
-/// same two halves, whatever their order of arrival.
+/// The summation tree, pruned where all ranks below a node belong to one member. Each sum has the
+/// same two operands (halves), whatever their order of arrival.
 package struct ContributionTree: Hashable, Sendable {
   package struct Slot: Hashable, Sendable {
     /// The node whose sum this slot holds.
@@ -54,9 +54,9 @@ package struct ContributionTree: Hashable, Sendable {
     return slot
   }
 
-  // MARK: Which member makes which sum
+  // MARK: Which member computes which sum
 
-  /// For each slot, the member that makes its sum if all contributions go straight to `member`.
+  /// For each slot, the member that computes its sum if all contributions go straight to `member`.
   package func direct(to member: Int) -> [Int] {
     slots.map { slot in
       if case .contribution(let contributor) = slot.origin { contributor } else { member }

@@ -17,7 +17,7 @@ public enum ReductionInstruction: Hashable, Sendable {
 /// delaying the busiest member.
 let trafficExcessMax = 0.3
 
-/// Which member computes, sends and adds what in one step. The sum has the same bits however ranks
+/// Which member computes, sends and adds what in one step. The sum is bit-identical however ranks
 /// and shards are distributed.
 ///
 /// Each member adds up the largest subtrees in which it owns every rank (`contributions`,

@@ -6,7 +6,7 @@ public func shardCount(of elements: Int) -> Int { min(256, max(8, elements >> 16
 
 /// How much slower than optimal the busiest member may be to save traffic, as a fraction.
 private let latenessUsual = 0.1
-/// The same, if nothing less keeps the traffic within `trafficExcessMax`.
+/// The higher tolerance, used if no lower one keeps the traffic within `trafficExcessMax`.
 private let latenessMax = 0.25
 
 /// Assigns virtual ranks to members in contiguous blocks, so that the busiest member finishes as

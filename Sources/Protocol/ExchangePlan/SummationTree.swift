@@ -1,8 +1,8 @@
 /// The fixed binary tree over the virtual ranks along which gradients are summed.
 ///
-/// Leaves are the ranks `0..<V`; at each level neighbours `2i` and `2i + 1` are added, and a node
+/// Leaves are the ranks `0..<V`; at each level neighbors `2i` and `2i + 1` are added, and a node
 /// without a right child equals its left child. The tree depends on `V` alone, and floating-point
-/// addition is commutative, so the sum has the same bits however the ranks are distributed over
+/// addition is commutative, so the sum is bit-identical however the ranks are distributed over
 /// workers.
 ///
 /// - Source: the fixed virtual workers of Li et al., "EasyScale", SC'22.
@@ -48,7 +48,7 @@ public struct TreeNode: Hashable, Comparable, Sendable, CustomStringConvertible 
   public var description: String { "node \(level).\(index)" }
 }
 
-/// Sums vectors over the tree in one process: the naive twin of `ReductionPlan`.
+/// Sums vectors over the tree in one process: the reference implementation of `ReductionPlan`.
 ///
 /// - Parameter leaves: (V, n), one vector per virtual rank, all of the same length.
 /// - Returns: (n).

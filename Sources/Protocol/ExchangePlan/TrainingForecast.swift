@@ -1,8 +1,8 @@
 public import Domain
 
-/// Predicts what a training needs on each member: memory, traffic per step, and the shards that
+/// Estimates the per-member cost of a training run: memory, traffic per step, and the shards that
 /// move when a member is lost or joins. It runs the real planning code for equally fast members and
-/// reports the highest value of any member.
+/// reports the maximum over all members.
 public struct TrainingForecast: Hashable, Sendable {
   /// Memory in bytes, without the model's activations.
   public struct Memory: Hashable, Sendable {

@@ -5,8 +5,8 @@ final class Connection {
   private enum State {
     case reading
     case replying(Task<Void, Never>, RequestHead, requestBytes: Int)
-    /// The last reply is on its way. What the client still sends is thrown away: if the connection
-    /// were closed on it, the reply would be lost.
+    /// The last reply is being sent. Further input is read and discarded: closing the connection
+    /// with unread input would lose the reply.
     case leaving
   }
 
@@ -17,12 +17,12 @@ final class Connection {
   private var reader: RequestReader
   private var state = State.reading
   private var unsent: [UInt8] = []
-  /// Of `unsent`.
+  /// How many bytes of `unsent` have been sent.
   private var sentCount = 0
-  /// The client has ended its side.
+  /// The client has closed its side.
   private var hasPeerLeft = false
   private(set) var isClosed = false
-  /// What the client must do now, and since when; nil: it waits for the server.
+  /// What the server awaits from the client, and since when; nil if the client awaits the server.
   private(set) var waiting: (for: HTTPRules.Awaited, since: ContinuousClock.Instant)?
 
   init(
@@ -34,13 +34,13 @@ final class Connection {
     noteWaiting()
   }
 
-  /// The request whose reply is still being made, although nobody waits for it any more.
+  /// The size of a request that is still being handled although its client has gone.
   private var abandonedBytes = 0
 
-  /// Whether nothing of it is left in memory.
+  /// Whether the connection is closed and holds no more memory.
   var isOver: Bool { isClosed && abandonedBytes == 0 }
 
-  /// What is kept in memory for it.
+  /// The bytes buffered for this connection.
   var byteCount: Int {
     if isClosed { return abandonedBytes }
     guard case .replying(_, _, let count) = state else { return reader.byteCount + unsent.count }
@@ -54,7 +54,7 @@ final class Connection {
     return hasPeerLeft ? 0 : pollPeerLeft
   }
 
-  /// - Parameter events: what `poll` has found.
+  /// - Parameter events: the events that `poll` reported.
   func handle(_ events: Int32, _ buffer: inout [UInt8]) {
     defer { noteWaiting() }
     if events & (POLLERR | POLLHUP | POLLNVAL) != 0 { return close() }
@@ -80,7 +80,7 @@ final class Connection {
     send()
   }
 
-  /// Ends the connection. A client that is sending a request learns why.
+  /// Closes the connection. A client that is sending a request gets an error response.
   func end(_ problem: HTTPProblem) {
     if isClosed { return }
     defer { noteWaiting() }
@@ -97,7 +97,7 @@ final class Connection {
       task.cancel()
       abandonedBytes = count
     }
-    // The next client may get the same descriptor: a reply that is still made must not reach it.
+    // The next client may get the same descriptor: a reply still in progress must not reach it.
     _ = Glibc.close(descriptor)
     (state, unsent, sentCount, reader) = (.leaving, [], 0, RequestReader(rules))
   }
@@ -152,12 +152,12 @@ final class Connection {
         return errno == EAGAIN ? () : close()
       }
       sentCount += count
-      // Its time begins anew.
+      // Restart the timeout.
       waiting = nil
     }
     (unsent, sentCount) = ([], 0)
     switch state {
-    // What came together with the last request.
+    // Handle pipelined bytes that arrived with the last request.
     case .reading where reader.byteCount > 0: readRequest()
     case .reading, .replying: break
     case .leaving: shutdown(descriptor, Int32(SHUT_WR))

@@ -1,8 +1,8 @@
 import Executors
 import Foundation
 
-/// Serves all connections on one thread. It never waits for a single client: `poll` tells which of
-/// them have sent something or can take more.
+/// Serves all connections on one thread. It never blocks on a single client: `poll` reports which
+/// connections are readable or writable.
 struct ConnectionLoop {
   /// Starts the task that replies to a request.
   typealias Reply = (
@@ -13,7 +13,7 @@ struct ConnectionLoop {
   private let rules: HTTPRules
   private let replies: ReplyQueue
   private let reply: Reply
-  /// By numbers that are not used again, as replies may come after the end.
+  /// Keyed by numbers that are never reused, since a reply may arrive after its connection closed.
   private var connections: [Int: Connection] = [:]
   private var acceptedCount = 0
   private var buffer = [UInt8](repeating: 0, count: 1 << 16)
@@ -32,7 +32,7 @@ struct ConnectionLoop {
     for connection in connections.values { connection.close() }
   }
 
-  /// Waits until something can be done for a connection, and does it.
+  /// Waits until a connection is ready, and handles it.
   private mutating func handleNext() {
     let open = connections.values.filter { !$0.isClosed }
     var polled = open.map { pollfd(fd: $0.descriptor, events: Int16($0.events), revents: 0) }
@@ -48,12 +48,12 @@ struct ConnectionLoop {
     if polled.last?.revents != 0 { acceptNew() }
   }
 
-  /// Ends connections whose clients are too slow, or keep too much in memory.
+  /// Closes connections whose clients are too slow or use too much memory.
   private mutating func endOverdue() {
     for connection in connections.values {
       guard let (awaited, since) = connection.waiting, .now - since >= rules.patience(awaited)
       else { continue }
-      connection.end(HTTPProblem(408, "the rest of the request did not come in time"))
+      connection.end(HTTPProblem(408, "timed out waiting for the rest of the request"))
     }
     while connections.values.reduce(0, { $0 + $1.byteCount }) > rules.bytesMax,
       let number = longestWaiting(where: { $0.byteCount > 0 })
@@ -77,16 +77,16 @@ struct ConnectionLoop {
     return oldest?.number
   }
 
-  /// While all others are being answered, new ones wait in the system's queue.
+  /// While all connections are being served, new ones wait in the listen backlog.
   private var hasRoom: Bool {
     connections.count < rules.connectionsMax
       || connections.values.contains { $0.waiting != nil && !$0.isClosed }
   }
 
   private mutating func acceptNew() {
-    // Those that are open have their turn in between.
+    // Open connections are served in between.
     for _ in 0..<64 where hasRoom {
-      // Nobody else is there, or a client has left already: `poll` tells when there is another one.
+      // The backlog is empty, or a client has already left: `poll` reports the next one.
       guard let (descriptor, peer) = acceptConnection(listener) else { return }
       acceptedCount += 1
       let (number, reply) = (acceptedCount, reply)

@@ -1,6 +1,6 @@
 public import Foundation
 
-/// Why a request is not answered.
+/// Why a request is rejected.
 struct HTTPProblem: Error {
   var status: Int
   var message: String
@@ -19,13 +19,13 @@ public struct HTTPRequest: Sendable {
   public let sender: HTTPSender
 
   public var method: Method { head.method }
-  /// As it was sent: a path with escapes (`%2e`) is none of ours.
+  /// The raw path, not percent-decoded: a path with escapes (`%2e`) matches no route.
   public var path: String { head.path }
 
-  /// The value of a field, whose name is given in lower case. It is there once, or has a comma.
+  /// The value of a header, by its lowercase name. Repeated headers are joined with commas.
   public subscript(field: String) -> String? { head[field] }
 
-  /// The value of a member of the query; nil if it is missing or empty.
+  /// The value of a query parameter; nil if it is missing or empty.
   public func query(_ name: String) -> String? {
     for member in head.query.split(separator: "&") {
       let parts = member.split(separator: "=", maxSplits: 1).map {
@@ -37,7 +37,7 @@ public struct HTTPRequest: Sendable {
   }
 }
 
-/// The request line and the fields.
+/// The request line and the headers.
 struct RequestHead {
   enum Body { case sized(Int), chunked }
 
@@ -48,7 +48,7 @@ struct RequestHead {
   let query: String
   /// HTTP/1.0.
   let isOldVersion: Bool
-  /// By their names in lower case.
+  /// Headers by lowercase name.
   let fields: [String: String]
 
   subscript(field: String) -> String? { fields[field] }
@@ -58,29 +58,29 @@ struct RequestHead {
     !isOldVersion && self["connection"]?.lowercased().contains("close") != true
   }
 
-  /// Accepts only what can be read in one way, as proxies may read the rest in another one.
+  /// Accepts only unambiguous requests, since a proxy might parse an ambiguous one differently.
   ///
-  /// - Parameter bytes: up to the empty line, with it.
+  /// - Parameter bytes: up to and including the empty line.
   init(_ bytes: ArraySlice<UInt8>) throws(HTTPProblem) {
     var lines: [ArraySlice<UInt8>] = []
     for line in bytes.dropLast().split(separator: lineFeed, omittingEmptySubsequences: false) {
       let text = line.dropLast()
       let isText = text.allSatisfy { $0 >= space && $0 != 0x7f || $0 == tab }
       guard line.last == carriageReturn, isText else {
-        throw HTTPProblem(400, "the request's head has control characters, or lines without CR LF")
+        throw HTTPProblem(400, "the headers contain control characters or lines without CRLF")
       }
       lines.append(text)
     }
     guard lines.count <= Self.linesMax else {
-      throw HTTPProblem(431, "the request's head may have \(Self.linesMax) lines")
+      throw HTTPProblem(431, "the request headers exceed \(Self.linesMax) lines")
     }
     let words = (lines.first ?? []).split(separator: space, omittingEmptySubsequences: false)
       .map { String(decoding: $0, as: UTF8.self) }
     guard words.count == 3, words[1].hasPrefix("/"),
       words[1].utf8.allSatisfy({ 0x21...0x7e ~= $0 })
-    else { throw HTTPProblem(400, "the first line is not like `GET /path HTTP/1.1`") }
+    else { throw HTTPProblem(400, "expected a request line like `GET /path HTTP/1.1`") }
     guard ["HTTP/1.1", "HTTP/1.0"].contains(words[2]) else {
-      throw HTTPProblem(505, "HTTP/1.1 is spoken here")
+      throw HTTPProblem(505, "unsupported HTTP version; use HTTP/1.1")
     }
     isOldVersion = words[2] == "HTTP/1.0"
     let target = words[1].split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
@@ -91,27 +91,27 @@ struct RequestHead {
       let colon = line.firstIndex(of: UInt8(ascii: ":")) ?? line.startIndex
       let name = String(decoding: line[..<colon], as: UTF8.self).lowercased()
       guard !name.isEmpty, name.utf8.allSatisfy(isTokenCharacter) else {
-        throw HTTPProblem(400, "a field of the request's head is not like `Name: value`")
+        throw HTTPProblem(400, "malformed header; expected `Name: value`")
       }
-      // No other spaces: what is one in Unicode is none to a proxy.
+      // Trim no other characters: a proxy does not treat Unicode spaces as whitespace.
       let start = line[(colon + 1)...].drop { $0 == space || $0 == tab }
       let end = start.lastIndex { $0 != space && $0 != tab }
       let value = String(
         decoding: start[..<(end.map { $0 + 1 } ?? start.startIndex)], as: UTF8.self)
-      // What must be there once has a comma then, and fits nowhere.
+      // A repeated single-value header now contains a comma, so it matches no valid value.
       fields[name] = fields[name].map { "\($0), \(value)" } ?? value
     }
     self.fields = fields
     guard let host = fields["host"], host.utf8.allSatisfy(isHostCharacter) else {
-      throw HTTPProblem(400, "one Host is needed")
+      throw HTTPProblem(400, "exactly one Host header is required")
     }
     guard let method = HTTPRequest.Method(rawValue: words[0]) else {
-      throw HTTPProblem(405, "only GET and POST are known here")
+      throw HTTPProblem(405, "only GET and POST are supported")
     }
     self.method = method
   }
 
-  /// How the end of the body is told.
+  /// How the length of the body is determined.
   func body(bytesMax: Int) throws(HTTPProblem) -> Body {
     switch (self["content-length"], self["transfer-encoding"]) {
     case (nil, nil): return .sized(0)
@@ -120,14 +120,14 @@ struct RequestHead {
       guard let length = Int(length), length <= bytesMax else { throw .bodyTooLarge(bytesMax) }
       return .sized(length)
     case _:
-      throw HTTPProblem(400, "the body's length is told by one Content-Length, or by `chunked`")
+      throw HTTPProblem(400, "expected one Content-Length header or `chunked` encoding")
     }
   }
 }
 
 extension HTTPProblem {
   static func bodyTooLarge(_ bytesMax: Int) -> HTTPProblem {
-    HTTPProblem(413, "the request's body may have \(bytesMax) bytes")
+    HTTPProblem(413, "the request body exceeds \(bytesMax) bytes")
   }
 }
 

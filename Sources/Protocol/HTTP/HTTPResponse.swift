@@ -3,8 +3,8 @@ public import Foundation
 public struct HTTPResponse: Sendable {
   public enum Body: Sendable {
     case whole(Data)
-    /// Each part is sent as soon as it is there. An error ends the connection, so that nobody takes
-    /// the parts before for the whole.
+    /// Each part is sent as soon as it is available. An error closes the connection, so that the
+    /// client cannot mistake a truncated body for a complete one.
     case stream(AsyncThrowingStream<[UInt8], any Error>)
   }
 
@@ -23,7 +23,7 @@ public struct HTTPResponse: Sendable {
     if status == 405 { fields["Allow"] = "GET, POST" }
   }
 
-  /// The status line and the fields; and the body, if it is there.
+  /// The status line and the headers, and the body unless it is streamed.
   func beginning(to head: RequestHead?) -> [UInt8] {
     var lines = ["HTTP/1.1 \(status) \(status < 400 ? "OK" : "Error")"]
     lines += fields.sorted { $0.key < $1.key }.map { "\($0): \($1)" }

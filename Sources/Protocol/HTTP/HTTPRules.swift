@@ -1,24 +1,23 @@
 import COpenFiles
 import Glibc
 
-/// What both HTTP servers, the page of a run and `comd serve`, accept and from whom. All of their
-/// rules are in this file. A request that breaks one gets a status and a text that says which, and
-/// ends only its own connection.
+/// The limits and access rules of both HTTP servers, the dashboard and `comd serve`. All of their
+/// rules are in this file. A request that violates one gets an error status and a message, and only
+/// its own connection is closed.
 ///
-/// Bounds also what clients keep open without using it: at `connectionsMax` and `bytesMax`, the
-/// connection that has kept the server waiting longest makes room. So no number of idle ones keeps
-/// others out.
+/// Idle connections are bounded too: at `connectionsMax` or `bytesMax`, the connection that has
+/// kept the server waiting longest is closed. Idle clients therefore cannot lock others out.
 struct HTTPRules {
-  /// Of a request's body.
+  /// Maximum size of a request body.
   var bodyBytesMax: Int
-  /// Of the request line with all fields.
+  /// Maximum size of the request line and all headers.
   var headBytesMax = 16 << 10
-  /// At a time. The system's limit leaves the process some files for itself; this one is reached
-  /// first, so that idle connections make room.
+  /// Maximum concurrent connections. It is below the process's limit on accepted descriptors, so
+  /// that idle connections are evicted before that limit is reached.
   var connectionsMax = min(1000, Int(co_connections_end()) * 2 / 3)
-  /// Of all unanswered requests, and of the replies that clients have not taken yet.
+  /// Maximum total size of unanswered requests and of replies that clients have not read yet.
   var bytesMax: Int
-  /// For the rest of a head that has begun.
+  /// Timeout for the remaining headers once a request has begun.
   var headTime = Duration.seconds(10)
 
   init(bodyBytesMax: Int) {
@@ -26,7 +25,7 @@ struct HTTPRules {
     bytesMax = max(64 << 20, 16 * bodyBytesMax)
   }
 
-  /// How long a client may take for what the server waits for.
+  /// The timeout for what the server awaits from a client.
   func patience(_ awaited: Awaited) -> Duration {
     switch awaited {
     // Longer than clients keep connections for their next request, so that they close first.
@@ -41,13 +40,13 @@ struct HTTPRules {
   enum Awaited { case request, restOfHead, restOfBody, takingReply, leaving }
 }
 
-/// Who sends a request, as far as its connection and its head tell.
+/// The origin of a request, as far as its connection and headers show.
 public enum HTTPSender: Sendable {
-  /// A program on this machine, or a page that it was given by this server.
+  /// A program on this machine, or a page served by this server.
   case thisMachine
   /// Another machine, or a proxy on behalf of one.
   case elsewhere
-  /// A page of another website, in the browser of somebody who can reach this server.
+  /// A page of another website, in the browser of a user who can reach this server.
   case website
 
   /// - Parameters:
@@ -56,13 +55,13 @@ public enum HTTPSender: Sendable {
   init(of head: RequestHead, peer: String, isPrivate: Bool) {
     let host = head["host"] ?? ""
     let isOwnName = isLoopback(host: host)
-    // Browsers name the page that asks. Only this server's own may do so.
+    // Browsers send the requesting page's origin. Only this server's own origin is allowed.
     if let origin = head["origin"], !isOwnName || origin != "http://\(host)" {
       self = .website
     } else if ["cross-site", "same-site"].contains(head["sec-fetch-site"]) {
       self = .website
     } else if isPrivate && !isOwnName {
-      // A website can let its name lead to this machine, and then read what comes (DNS rebinding).
+      // A website can point its name at this machine and then read the replies (DNS rebinding).
       self = .website
     } else {
       let isProxied = head.isOldVersion || head.fields.keys.contains(where: isFromProxy)
@@ -71,7 +70,7 @@ public enum HTTPSender: Sendable {
   }
 }
 
-/// Whether only proxies add this field. nginx adds none by itself; up to version 1.28 it speaks
+/// Whether only proxies add this header. nginx adds none by default; up to version 1.28 it uses
 /// HTTP/1.0.
 private func isFromProxy(_ field: String) -> Bool {
   field.hasPrefix("x-forwarded")
@@ -86,7 +85,7 @@ private func isLoopback(host: String) -> Bool {
   return name == "localhost" || name == "[::1]" || isLoopback(name)
 }
 
-/// - Parameter address: a number, not a name: a website may be called 127.example.
+/// - Parameter address: a numeric address, not a host name: a website may be called 127.example.
 func isLoopback(_ address: String) -> Bool {
   if address == "::1" { return true }
   var bytes = in_addr()

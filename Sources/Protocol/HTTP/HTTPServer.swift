@@ -4,7 +4,7 @@ import Locks
 
 /// Serves HTTP/1.1 within the limits of `HTTPRules`.
 ///
-/// One thread reads all requests and sends all replies; what makes the replies runs elsewhere.
+/// One thread reads all requests and sends all replies; the handlers run on other threads.
 public struct HTTPServer: Sendable {
   public typealias Handler = @Sendable (HTTPRequest) async -> HTTPResponse
 
@@ -44,7 +44,7 @@ public struct HTTPServer: Sendable {
     let (replies, rules) = (ReplyQueue(), rules)
     await withTaskCancellationHandler {
       await withCheckedContinuation { ended in
-        // A thread of its own: the shared ones may be busy with what the requests ask for.
+        // Use a dedicated thread: the shared pool may be busy with request handlers.
         Thread.detachNewThread {
           var loop = ConnectionLoop(listener: listener, rules: rules, replies: replies) {
             (connection, peer, head, body) in
@@ -64,7 +64,7 @@ public struct HTTPServer: Sendable {
   }
 
   private func listen() throws(ListenError) -> Int32 {
-    // A machine without version 6 has version 4.
+    // Fall back to IPv4 on a machine without IPv6.
     for address in addresses.dropLast() {
       if let listener = try? openListener(address, port) { return listener }
     }
@@ -72,7 +72,7 @@ public struct HTTPServer: Sendable {
   }
 }
 
-/// Replies on their way from the tasks that make them to the thread that sends them.
+/// Passes replies from the handler tasks to the thread that sends them.
 final class ReplyQueue: Sendable {
   struct Part {
     /// The number of the connection.
@@ -82,7 +82,7 @@ final class ReplyQueue: Sendable {
   }
   enum End { case complete, broken }
 
-  /// Rung when there is something to do.
+  /// Signaled when there is work to do.
   let signal = ThreadSignal()
   private let state = Mutex<(parts: [Part], isStopped: Bool)>(([], false))
 
@@ -111,7 +111,7 @@ final class ReplyQueue: Sendable {
     signal.ring()
   }
 
-  /// What has come since the last call; nil after `stop`.
+  /// The parts queued since the last call; nil after `stop`.
   func take() -> [Part]? {
     state.withLock { state in
       if state.isStopped { return nil }

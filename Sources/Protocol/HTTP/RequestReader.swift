@@ -1,9 +1,9 @@
-/// Takes the bytes of a connection apart into requests, and looks at each byte once.
+/// Parses a connection's bytes into requests incrementally, scanning each byte once.
 struct RequestReader {
   private struct Unfinished {
     var head: RequestHead
     var form: RequestHead.Body
-    /// How much of a chunk is missing, with its line break; nil: its size comes next.
+    /// The bytes left in the current chunk, including its line break; nil if a size line is next.
     var chunkRest: Int?
     var isLastChunk = false
   }
@@ -14,12 +14,12 @@ struct RequestReader {
   /// The line breaks at the end of the first `seenCount` bytes of a head.
   private var (lineBreaks, seenCount) = (0, 0)
   private var request: Unfinished?
-  /// What has been put together of a body in chunks.
+  /// The decoded part of a chunked body.
   private var chunksBody: [UInt8] = []
 
   init(_ rules: HTTPRules) { self.rules = rules }
 
-  /// What is kept in memory.
+  /// The bytes buffered.
   var byteCount: Int { bytes.count + chunksBody.count }
 
   /// What a client must send next.
@@ -27,15 +27,15 @@ struct RequestReader {
     request != nil ? .restOfBody : bytes.isEmpty ? .request : .restOfHead
   }
 
-  /// Whether the client waits for a word before it sends the body.
+  /// Whether the client waits for `100 Continue` before it sends the body.
   var isBodyHeldBack: Bool {
     request?.head["expect"]?.lowercased() == "100-continue" && byteCount == 0
   }
 
   mutating func append(_ received: ArraySlice<UInt8>) { bytes += received }
 
-  /// - Returns: the next request; nil if some of it is missing.
-  /// - Throws: for what is no request; nothing that follows can be understood either.
+  /// - Returns: the next request; nil if it is incomplete.
+  /// - Throws: for a malformed request, after which the stream cannot be parsed any further.
   mutating func next() throws(HTTPProblem) -> (head: RequestHead, body: [UInt8])? {
     if request == nil {
       guard let count = try headCount() else { return nil }
@@ -49,10 +49,10 @@ struct RequestReader {
     return (head, body)
   }
 
-  /// The length of the head with the empty line; nil if this has not come yet.
+  /// The length of the head, including the empty line; nil if that has not arrived yet.
   private mutating func headCount() throws(HTTPProblem) -> Int? {
     guard isLetter(bytes.first ?? UInt8(ascii: "G")) else {
-      throw HTTPProblem(400, "this is no HTTP; the address begins with http://, not https://")
+      throw HTTPProblem(400, "not an HTTP request; use http://, not https://")
     }
     while seenCount < min(bytes.count, rules.headBytesMax) {
       let byte = bytes[seenCount]
@@ -65,7 +65,7 @@ struct RequestReader {
       }
     }
     if seenCount < rules.headBytesMax { return nil }
-    throw HTTPProblem(431, "the request's head, with its address, may have 16 kB")
+    throw HTTPProblem(431, "the request line and headers exceed 16 kB")
   }
 
   private mutating func body() throws(HTTPProblem) -> [UInt8]? {
@@ -77,8 +77,8 @@ struct RequestReader {
     return bytes
   }
 
-  /// Each chunk is a line with its size as a hexadecimal number, and so many bytes with a line
-  /// break. The last one is empty.
+  /// Each chunk is a line with its size in hexadecimal, then that many bytes and a line break. The
+  /// last chunk is empty.
   private mutating func chunks() throws(HTTPProblem) -> [UInt8]? {
     guard var request else { return nil }
     var place = 0
@@ -123,5 +123,5 @@ struct RequestReader {
 }
 
 extension HTTPProblem {
-  fileprivate static let badChunk = HTTPProblem(400, "a chunk of the request's body is damaged")
+  fileprivate static let badChunk = HTTPProblem(400, "malformed chunk in the request body")
 }

@@ -1,6 +1,6 @@
 import Foundation
 
-// The calls to the system that a server needs. None of them waits.
+// The system calls that a server needs. All are non-blocking.
 
 /// `POLLRDHUP`: the other end sends no more.
 let pollPeerLeft: Int32 = 0x2000
@@ -8,7 +8,7 @@ let pollPeerLeft: Int32 = 0x2000
 /// - Parameter host: an IP address of this machine.
 func openListener(_ host: String, _ port: UInt16) throws(HTTPServer.ListenError) -> Int32 {
   func failure(_ reason: String) -> HTTPServer.ListenError {
-    .init(description: "cannot listen at \(host), port \(port): \(reason)")
+    .init(description: "cannot listen on \(host), port \(port): \(reason)")
   }
   var wanted = unsafe addrinfo()
   unsafe wanted.ai_flags = AI_NUMERICHOST
@@ -16,7 +16,7 @@ func openListener(_ host: String, _ port: UInt16) throws(HTTPServer.ListenError)
   var found: UnsafeMutablePointer<addrinfo>?
   guard unsafe getaddrinfo(host, "\(port)", &wanted, &found) == 0,
     let address = unsafe found?.pointee
-  else { throw failure("this is no IP address") }
+  else { throw failure("not an IP address") }
   defer { unsafe freeaddrinfo(found) }
   let listener = unsafe socket(address.ai_family, address.ai_socktype, 0)
   prepare(listener)
@@ -31,7 +31,7 @@ func openListener(_ host: String, _ port: UInt16) throws(HTTPServer.ListenError)
   throw failure(reason)
 }
 
-/// Calls return at once, and no child has it.
+/// Makes the descriptor non-blocking and close-on-exec.
 private func prepare(_ descriptor: Int32) {
   _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
   _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
@@ -45,7 +45,7 @@ func portNumber(of listener: Int32) -> UInt16 {
       _ = unsafe getsockname(listener, $0, &size)
     }
   }
-  // At the same place in an address of version 4.
+  // The port is at the same offset in an IPv4 address.
   return UInt16(bigEndian: address.sin6_port)
 }
 
@@ -65,7 +65,7 @@ func acceptConnection(_ listener: Int32) -> (descriptor: Int32, peer: String)? {
   }
   if descriptor < 0 { return nil }
   prepare(descriptor)
-  // The events of a stream are small, and each is to be seen at once.
+  // Streamed events are small and must be sent without delay.
   var yes: Int32 = 1
   unsafe setsockopt(
     descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))

@@ -3,44 +3,51 @@ package import Foundation
 import Locks
 
 /// A server's reply to a request.
-struct HTTPReply: Sendable {
-  /// Where it came from, after redirections.
-  var address: String
-  var status: Int
+package struct HTTPReply: Sendable {
+  /// The final URL, after redirects.
+  package var address: String
+  package var status: Int
   /// The header `Retry-After`.
-  var retryAfter: String?
-  /// Where a redirection leads that was not followed.
-  var location: String?
-  var data: Data
+  package var retryAfter: String?
+  /// The target of a redirect that was not followed.
+  package var location: String?
+  package var data: Data
+
+  package init(
+    address: String, status: Int, retryAfter: String? = nil, location: String? = nil, data: Data
+  ) {
+    (self.address, self.status, self.data) = (address, status, data)
+    (self.retryAfter, self.location) = (retryAfter, location)
+  }
 }
 
-/// Why there is no reply, in libcurl's words.
-struct HTTPFailure: Error, CustomStringConvertible {
-  enum Kind { case away, cut, late, unreadable, wrong }
-  var kind: Kind
-  var description: String
-  /// The server is encrypted, and nobody that we trust knows it.
-  var isDistrust: Bool { kind == .wrong && description.contains("certificate") }
+/// Why a request got no reply, with libcurl's message.
+package struct HTTPFailure: Error, CustomStringConvertible {
+  package enum Kind { case away, cut, late, unreadable, wrong }
+  package var kind: Kind
+  package var description: String
+  /// Whether the server's TLS certificate is not trusted.
+  package var isDistrust: Bool { kind == .wrong && description.contains("certificate") }
 }
 
 private let redirectionsMax = 5
 private let replyBytesMax = 16 << 20
 
-/// The files in which other programs are told by these variables whom to trust.
+/// The CA certificates from the files that these standard environment variables name.
 private let trustedAuthorities: Data = {
   let names = ["SSL_CERT_FILE", "CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE"]
   let files = Set(names.compactMap { ProcessInfo.processInfo.environment[$0] }).sorted()
   return Data(files.compactMap { FileManager.default.contents(atPath: $0) }.joined(separator: [10]))
 }()
 
-/// Sends JSON to a server. Each request has a thread and a connection of its own: next to the time
-/// that a model needs for an answer, both cost nothing.
+/// Posts JSON to a server. Each request has its own thread and connection: their cost is negligible
+/// next to a model's latency.
 ///
 /// - Parameters:
-///   - key: sent as a bearer token. It is in no text of the reply; see `KeyFilter`.
-///   - limit: for the whole reply.
+///   - key: the API key, sent as a bearer token. It is redacted from the reply; see `KeyFilter`.
+///   - limit: the timeout for the whole reply.
 /// - Throws: `HTTPFailure`, or `CancellationError` as soon as the task is cancelled.
-func post(
+package func post(
   _ address: String, key: String?, _ body: Data, within limit: Duration
 ) async throws -> HTTPReply {
   var address = address
@@ -63,9 +70,9 @@ func post(
   }
 }
 
-/// Whether a redirection leads to the same server, or to an encrypted one on the same host.
-/// Otherwise a server could make this machine ask others that only this machine reaches.
-func mayFollow(_ next: String, from address: String) -> Bool {
+/// Whether a redirect leads to the same server, or to HTTPS on the same host. Following any other
+/// redirect would let a server reach hosts that only this machine can (SSRF).
+package func mayFollow(_ next: String, from address: String) -> Bool {
   guard let old = URL(string: address), let new = URL(string: next),
     new.host?.lowercased() == old.host?.lowercased()
   else { return false }
@@ -78,7 +85,7 @@ func mayFollow(_ next: String, from address: String) -> Bool {
   private let body: Data
   private let limit: Duration
   private let continuation = Mutex<CheckedContinuation<HTTPReply, any Error>?>(nil)
-  /// libcurl looks at it.
+  /// Polled by libcurl.
   private nonisolated(unsafe) let isCancelled: UnsafeMutablePointer<Int32>
 
   init(_ address: String, key: String?, _ body: Data, within limit: Duration) {
@@ -114,7 +121,7 @@ func mayFollow(_ next: String, from address: String) -> Bool {
       unsafe comd_http_post(&$0, isCancelled, &reply)
     }
     defer { unsafe comd_http_free(&reply) }
-    // The one place where a server's texts come in.
+    // The only place where text from a server enters the program.
     let filter = KeyFilter(key)
     let words = filter.cleaned(unsafe text(&reply.error))
     switch ending {
@@ -138,7 +145,7 @@ func mayFollow(_ next: String, from address: String) -> Bool {
   }
 }
 
-/// - Parameter limit: zero: none.
+/// - Parameter limit: the timeout; zero for none.
 private func withRequest(
   _ address: String, key: String?, _ body: Data, within limit: Duration,
   _ send: (inout comd_http_request) -> comd_http_end
@@ -160,7 +167,7 @@ private func withRequest(
   }
 }
 
-/// Gets a small document; blocks for a minute at most. The key is not in it; see `KeyFilter`.
+/// Downloads a small document; blocks for at most a minute. The key is redacted; see `KeyFilter`.
 package func httpGet(_ address: String, key: String?) throws -> (status: Int, data: Data) {
   var data = Data()
   let status = try httpGet(address, key: key, from: 0, within: .seconds(60)) { _, chunk in
@@ -170,11 +177,11 @@ package func httpGet(_ address: String, key: String?) throws -> (status: Int, da
   return (status, KeyFilter(key).cleaned(data))
 }
 
-/// Gets a file piece by piece; blocks while bytes keep coming.
+/// Downloads a file in chunks; blocks as long as bytes keep arriving.
 ///
 /// - Parameters:
-///   - offset: the first byte that is wanted. The server has heeded it if the status is 206.
-///   - receive: false ends the request with an error.
+///   - offset: the first byte to download. The server has honored it if the status is 206.
+///   - receive: return false to abort the request with an error.
 /// - Returns: the status.
 package func httpGet(
   _ address: String, key: String?, from offset: Int, within limit: Duration = .zero,
@@ -196,7 +203,7 @@ package func httpGet(
   throw HTTPFailure(kind: .away, description: KeyFilter(key).cleaned(unsafe text(&reply.error)))
 }
 
-/// The text in an array of characters, which ends at its first 0.
+/// The string in a NUL-terminated character array.
 private func text<Characters>(_ characters: inout Characters) -> String {
   unsafe withUnsafeBytes(of: &characters) { bytes in
     unsafe String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)

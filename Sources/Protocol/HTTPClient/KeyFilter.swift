@@ -1,14 +1,15 @@
-import Foundation
+package import Foundation
 
-/// Replaces a server's key in texts that the server sends, so that none reaches a log, the status
-/// or the store: as it is, percent-encoded, in base64 at any place, and pieces of each.
-struct KeyFilter {
-  /// Shorter pieces are found in other texts, too.
+/// Redacts an API key from a server's replies, so that it never reaches a log, the status or the
+/// store. Matches the key verbatim, percent-encoded and in base64 at any offset, and fragments of
+/// each.
+package struct KeyFilter {
+  /// Shorter fragments would also match unrelated text.
   private static let chunkBytes = 12
-  /// What is looked for, by its number of bytes, each piece as one number.
+  /// The fragments to search for, by length in bytes, each packed into one integer.
   private var chunks: [Int: Set<UInt128>] = [:]
 
-  init(_ key: String?) {
+  package init(_ key: String?) {
     var secrets = [key ?? ""]
     if let basic = key, basic.hasPrefix("Basic ") {
       let encoded = String(basic.dropFirst(6))
@@ -21,7 +22,7 @@ struct KeyFilter {
     }
   }
 
-  /// Where a server asks for no key, people write a word such as `EMPTY`, and answers may have it.
+  /// For servers that need no key, users pass a word such as `EMPTY`, which answers may contain.
   private static func isSecret(_ text: String) -> Bool {
     text.utf8.count >= chunkBytes || (text.utf8.count >= 6 && text.contains(where: \.isNumber))
   }
@@ -35,7 +36,7 @@ struct KeyFilter {
     }
   }
 
-  func cleaned(_ text: String) -> String {
+  package func cleaned(_ text: String) -> String {
     var isHidden: [Bool] = []
     for (length, chunks) in chunks {
       let mask = UInt128.max >> (128 - 8 * length)
@@ -59,8 +60,8 @@ struct KeyFilter {
     return String(decoding: kept, as: UTF8.self)
   }
 
-  /// In JSON, each text by itself: there, a key may be written with escapes.
-  func cleaned(_ data: Data) -> Data {
+  /// In JSON, each string is filtered separately, since the key may be written with escapes.
+  package func cleaned(_ data: Data) -> Data {
     if chunks.isEmpty { return data }
     guard let object = try? JSONSerialization.jsonObject(with: data, options: .fragmentsAllowed)
     else {
@@ -91,8 +92,8 @@ struct KeyFilter {
   }
 }
 
-/// What a text looks like within a longer one in base64, at each of the three places where it can
-/// begin: without the characters that depend on the text around it.
+/// The base64 encodings of a string embedded in a longer one, at each of the three alignments,
+/// without the characters that depend on the surrounding text.
 private func base64(_ text: String) -> [String] {
   (0..<3).map { offset in
     let encoded = Data([UInt8](repeating: 0, count: offset) + text.utf8).base64EncodedString()

@@ -49,17 +49,17 @@ private func readSecret<Value: Decodable>(
   _ type: Value.Type, _ path: String, _ what: String
 ) throws(TransportError) -> Value {
   do {
-    // Secrets of Kubernetes are links.
+    // Kubernetes secrets are symlinks.
     let file = URL(fileURLWithPath: path).resolvingSymlinksInPath().path
     let attributes = try FileManager.default.attributesOfItem(atPath: file)
     let mode = (attributes[.posixPermissions] as? NSNumber)?.intValue ?? 0
-    // Another owner decides for himself who may read the file; OpenSSH has the same rule.
+    // Permissions are not checked on another user's file; OpenSSH has the same rule.
     let isOurs = (attributes[.ownerAccountID] as? NSNumber)?.uint32Value == geteuid()
     guard mode & 0o077 == 0 || !isOurs else {
       throw TransportError.accessFile(
         path: path,
         reason:
-          "others may read it (mode \(String(mode, radix: 8))); chmod 600 it, and make new keys")
+          "others may read it (mode \(String(mode, radix: 8))); chmod 600 it, and create new keys")
     }
     return try JSONDecoder().decode(type, from: Data(contentsOf: URL(fileURLWithPath: path)))
   } catch let error as TransportError {
@@ -93,7 +93,7 @@ private func writeSecret(_ value: some Encodable, _ path: String) throws(Transpo
       FileManager.default.createFile(
         atPath: temporary, contents: nil, attributes: [.posixPermissions: 0o600])
     else {
-      throw TransportError.accessFile(path: path, reason: "cannot be made; is the folder there?")
+      throw TransportError.accessFile(path: path, reason: "cannot be created; check the folder")
     }
     let handle = try FileHandle(forWritingTo: URL(fileURLWithPath: temporary))
     try handle.write(contentsOf: data)
@@ -105,6 +105,6 @@ private func writeSecret(_ value: some Encodable, _ path: String) throws(Transpo
     throw .accessFile(path: path, reason: error.localizedDescription)
   }
   guard unsafe rename(temporary, path) == 0 else {
-    throw .accessFile(path: path, reason: "cannot be put in its place")
+    throw .accessFile(path: path, reason: "cannot be moved into place")
   }
 }

@@ -10,8 +10,8 @@ final class Authenticator {
   let socket: Socket
   /// Only for a mesh: the password that the holder of a public key must send in the handshake.
   private let password: ((String) -> String?)?
-  /// Requests of peers that may still be added to a mesh's list: members do not learn of one
-  /// another at the same time.
+  /// Requests from peers that may still be added to a mesh's allow list: members do not all receive
+  /// the new membership at the same time.
   private var waiting: [(request: [Frame], since: ContinuousClock.Instant)] = []
   /// Further unknown peers are refused at once, so that strangers cannot use up memory.
   private static let waitingMax = 64

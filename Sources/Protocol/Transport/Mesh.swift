@@ -5,7 +5,7 @@ import Locks
 /// The address and key of a mesh's member.
 public struct MeshPeer: Hashable, Sendable {
   public var name: String
-  /// Of its TCP socket.
+  /// The endpoint of its TCP socket.
   public var endpoint: String
   /// In Z85.
   public var publicKey: String
@@ -131,7 +131,7 @@ public final class Mesh: SerialExecutor {
     for link in loop.links.values { link.drop(isVoid) }
   }
 
-  /// What a message carries, by which `dropUnsent` selects: a request, part of a sum, or training
+  /// The kind of a message, by which `dropUnsent` selects: a request, part of a sum, or training
   /// state.
   public enum Kind: Hashable, Sendable { case word, sum, state }
 

@@ -138,7 +138,7 @@ final class MeshLoop {
         let own = secrets.value.publicKey
         guard let password = secrets.value.password(from: own, to: peer.publicKey),
           let made = Sealer(&secrets.value, to: peer.publicKey)
-        else { throw .key(reason: "the key of \(peer.name) is not one of Curve25519") }
+        else { throw .key(reason: "the key of \(peer.name) is not a Curve25519 key") }
         sealer = made
         try socket.set(ZMQ_PLAIN_USERNAME, own)
         try socket.set(ZMQ_PLAIN_PASSWORD, password)

@@ -12,7 +12,7 @@ struct MeshSecrets {
   init(_ keys: CurveKeyPair) throws(TransportError) {
     publicKey = keys.publicKey
     guard let secretKey = keyBytes(keys.secretKey) else {
-      throw .key(reason: "the mesh's secret key is not one of Curve25519")
+      throw .key(reason: "the mesh's secret key is not a Curve25519 key")
     }
     self.secretKey = secretKey
   }
@@ -111,7 +111,7 @@ struct Opener {
     /// The counter in the last opened frame's nonce. A frame without a higher one is a replay.
     var count: UInt64 = 0
   }
-  /// Links that are remembered. Replays from forgotten ones are dropped because of their old epoch.
+  /// Links that are remembered. Replays from forgotten ones are dropped as stale attempts.
   private static let linksMax = 256
   private var links: [[UInt8]: Link] = [:]
   private var order: [[UInt8]] = []

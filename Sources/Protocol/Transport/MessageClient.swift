@@ -36,8 +36,8 @@ public final class MessageClient: Sendable {
   /// Where the server is.
   public var endpoint: String { target.endpoint.withLock { $0 } }
 
-  /// Connects to the same server at another endpoint. A connection that there is ends like a broken
-  /// one.
+  /// Connects to the same server at another endpoint. An existing connection is closed and reported
+  /// as broken.
   public func move(to endpoint: String) {
     target.endpoint.withLock { $0 = endpoint }
     outbox.wakeUp.signal()
@@ -210,8 +210,8 @@ final class ClientLoop {
 
   private func disconnected() {
     (connected, checkAt) = (false, .now + Self.checkAfter)
-    // After a move this may be said of the old connection when the new one is there already. Then
-    // only another handshake shows that.
+    // After a move, this event may refer to the old connection although the new one is already up.
+    // Only another handshake can confirm that.
     retryAt = .now + limits.reconnectMax
     let unsent = waiting.count + outbox.shut()
     outbox.settle(waiting)
@@ -235,7 +235,7 @@ final class ClientLoop {
     }
   }
 
-  /// Finds out why there is no connection, and has the name looked up anew if that is the reason.
+  /// Diagnoses why there is no connection, and resolves the host name again if that is the cause.
   private func checkConnection() {
     guard let due = checkAt, due <= ContinuousClock.now else { return }
     if !refused {

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Why a host cannot be reached, in the system's words.
+/// Why a host is unreachable, with the system's error message.
 public struct Unreachable: Error, Hashable, Sendable, CustomStringConvertible {
   public var description: String
 }
@@ -97,7 +97,7 @@ private struct Attempt {
     defer { close(descriptor) }
     var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
     guard unsafe Glibc.poll(&waiting, 1, left.milliseconds) > 0 else {
-      return Unreachable(description: "no answer within \(patience)")
+      return Unreachable(description: "no response within \(patience)")
     }
     var failure: Int32 = 0
     var size = socklen_t(MemoryLayout<Int32>.size)

@@ -2,11 +2,11 @@ import COpenFiles
 import CZeroMQ
 import Glibc
 
-/// The connections of a server on which nothing has come yet.
+/// A server's connections that have not sent anything yet.
 ///
-/// Whoever knows the port can open many and say nothing. When accepted connections have taken most
-/// of the descriptors that they may have, the older half of the silent ones is closed: so there is
-/// always room for a new one, which proves its key and says hello within milliseconds.
+/// Anyone who can reach the port can open many connections and leave them idle. When accepted
+/// connections use most of their descriptor budget, the older half of the silent ones is closed.
+/// This always leaves room for a new peer, which authenticates and sends hello within milliseconds.
 struct SilentConnections {
   /// Sockets, with numbers that rise in the order in which they were accepted.
   private var since: [Int32: Int] = [:]
@@ -25,7 +25,7 @@ struct SilentConnections {
     }
   }
 
-  /// - Parameter event: of libzmq; its value is the socket.
+  /// - Parameter event: a libzmq monitor event; its value is the socket.
   mutating func take(_ event: (kind: Int32, value: Int32)) {
     if event.kind == ZMQ_EVENT_ACCEPTED { accepted(event.value) } else { remove(event.value) }
   }
@@ -34,6 +34,6 @@ struct SilentConnections {
     if !since.isEmpty { remove(unsafe zmq_msg_get(message, ZMQ_SRCFD)) }
   }
 
-  /// Something came on this socket, or it was closed.
+  /// Call when this socket has received data or was closed.
   mutating func remove(_ descriptor: Int32) { since[descriptor] = nil }
 }

@@ -2,9 +2,9 @@
 public struct TCPEndpoint: Hashable, Sendable, CustomStringConvertible {
   /// A name or an address, without the brackets of IPv6.
   ///
-  /// `*` stands for all addresses of this machine where a socket listens. In what a worker tells
-  /// the coordinator it stands for the address from which the worker connects, which the worker
-  /// itself cannot know; in what the coordinator tells a worker, for the coordinator's host.
+  /// The meaning of `*` depends on the context. For a listening socket, it is all addresses of this
+  /// machine. In a worker's announcement, it is the address that the worker connects from, which
+  /// only the coordinator can see. In a message from the coordinator, it is the coordinator's host.
   public var host: String
   public var port: Int
 
@@ -36,7 +36,7 @@ public struct TCPEndpoint: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// What a worker tells the coordinator about a socket of its own.
+/// The endpoint that a worker announces to the coordinator for one of its sockets.
 ///
 /// - Parameters:
 ///   - bound: the socket's endpoint; it listens on all addresses.
@@ -48,7 +48,7 @@ public func announced(_ bound: String, host: String? = nil) -> String {
 /// A worker's endpoint as the coordinator passes it on.
 ///
 /// - Parameters:
-///   - announced: what the worker said, like `tcp://*:7702`.
+///   - announced: the worker's announcement, like `tcp://*:7702`.
 ///   - address: where its connection comes from.
 /// - Returns: an endpoint with that address. A worker on the coordinator's own machine connects
 ///   from a loopback address, which means nothing to other machines: its endpoint keeps the `*`.
@@ -62,7 +62,7 @@ public func passedOn(_ announced: String, from address: String) -> String {
 /// Another worker's endpoint as this machine can reach it.
 ///
 /// - Parameters:
-///   - told: what the coordinator said, like `tcp://*:7702` for a worker on its own machine.
+///   - told: from the coordinator, like `tcp://*:7702` for a worker on the coordinator's machine.
 ///   - coordinator: an endpoint at which this worker reaches the coordinator.
 public func reachable(_ told: String, coordinator: String) -> String {
   guard let endpoint = TCPEndpoint(told), let host = TCPEndpoint(coordinator)?.host else {

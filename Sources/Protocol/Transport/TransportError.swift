@@ -35,11 +35,11 @@ extension TransportError: CustomStringConvertible {
     case .connect(let endpoint, let reason):
       "cannot connect to \(endpoint): \(reason); an endpoint looks like tcp://host:7700"
     case .key(let reason): "not a CURVE key: \(reason)"
-    case .full(let limit): "the outbox is full (\(limit)): wait for room"
+    case .full(let limit): "the outbox is full (\(limit)): retry later"
     case .notConnected: "not connected at the moment"
     case .unreachable(let connection): "\(connection) is gone"
     case .tooLarge(let bytes, let limit):
-      "a message of \(bytes) bytes, at most \(limit) are allowed"
+      "a message of \(bytes) bytes; at most \(limit) are allowed"
     case .noFrames: "a message without frames"
     case .closed: "the socket is closed"
     case .accessFile(let path, let reason): "\(path): \(reason)"

@@ -10,7 +10,7 @@ public enum BulkRequest: Hashable, Sendable {
   case fetch(request: UInt64, blob: Digest, offset: Int64, length: Int)
   /// Offers a blob for upload; replaces the sender's last offer. Only to the coordinator.
   case offer(request: UInt64, blob: Digest, size: Int64)
-  /// The piece that `wanted` has asked for, with the number of the offer. Raw: `length` bytes. Only
+  /// The chunk that `wanted` has asked for, with the number of the offer. Raw: `length` bytes. Only
   /// to the coordinator.
   case chunk(request: UInt64, blob: Digest, offset: Int64, length: Int)
   /// Asks which workers have this blob. Answered by `found`, or by the whole blob as a `chunk` when
@@ -19,9 +19,9 @@ public enum BulkRequest: Hashable, Sendable {
   /// The address of the sender's own bulk socket, and the large blobs that it has. Sent after every
   /// connection to the coordinator; not answered.
   case announce(endpoint: String, publicKey: String, blobs: [Digest])
-  /// Asks which pieces of this blob the receiver has. Answered by `holding`. Only to workers.
+  /// Asks which chunks of this blob the receiver has. Answered by `holding`. Only to workers.
   case survey(request: UInt64, blob: Digest)
-  /// Reports that the worker named `source` has sent a corrupt piece. Only to the coordinator; not
+  /// Reports that the worker named `source` has sent a corrupt chunk. Only to the coordinator; not
   /// answered.
   case reportCorruptChunk(blob: Digest, chunk: Int, source: String)
 }
@@ -30,7 +30,7 @@ public enum BulkRequest: Hashable, Sendable {
 public struct BlobSource: Hashable, Sendable {
   public var name: String
   public var endpoint: String
-  /// Of its bulk socket, in Z85.
+  /// The public key of its bulk socket, in Z85.
   public var publicKey: String
   public init(name: String, endpoint: String, publicKey: String) {
     self.name = name
@@ -41,17 +41,17 @@ public struct BlobSource: Hashable, Sendable {
 
 /// Sent by a bulk socket.
 public enum BulkReply: Hashable, Sendable {
-  /// A piece of a blob that has `size` bytes in all. Raw: `length` bytes.
+  /// A chunk of a blob that has `size` bytes in all. Raw: `length` bytes.
   case chunk(request: UInt64, blob: Digest, size: Int64, offset: Int64, length: Int)
-  /// Asks for the piece of an offered blob that begins at this offset.
+  /// Asks for the chunk of an offered blob that begins at this offset.
   case wanted(request: UInt64, blob: Digest, from: Int64)
   /// The whole blob is durable.
   case stored(request: UInt64, blob: Digest)
   case refused(request: UInt64, blob: Digest, BulkRefusal)
   /// Workers that have this blob or are fetching it, and may fetch it from the receiver. Raw: the
-  /// SHA-256 of each of its pieces, in order (`ChunkList`); none for a blob of one piece.
+  /// SHA-256 of each of its chunks, in order (`ChunkList`); none for a blob of one chunk.
   case found(request: UInt64, blob: Digest, size: Int64, sources: [BlobSource])
-  /// Raw: one bit per piece, lowest bit first; 1 if the sender has the piece.
+  /// Raw: one bit per chunk, lowest bit first; 1 if the sender has the chunk.
   case holding(request: UInt64, blob: Digest)
   /// Unrequested, from the coordinator: this worker was told that the receiver is a source of
   /// `blob`. It may fetch from the receiver, and the receiver from it while both are fetching the
@@ -72,7 +72,7 @@ public enum BulkRefusal: Hashable, Sendable {
   case storage(String)
 }
 
-/// What the values of a cell are.
+/// The kind of values in a cell.
 public enum CellKind: Hashable, Sendable {
   /// The sum over a subtree of virtual ranks; `node` is its number in the summation tree.
   case partial(node: Int)
@@ -87,7 +87,7 @@ public enum CellKind: Hashable, Sendable {
 /// A cell, which is a short range of the trained vector, as sent between two members.
 public struct VectorCell: Hashable, Sendable {
   public var training: TrainingID
-  /// With sums: the epoch of the step's attempt.
+  /// For sums: the attempt number of the step.
   public var attempt: UInt64
   public var step: Int
   public var kind: CellKind
@@ -113,7 +113,7 @@ public struct VectorCell: Hashable, Sendable {
   }
 }
 
-/// Between two members of a training, over their mesh.
+/// A message between two members of a training run, over their mesh.
 public enum PeerMessage: Hashable, Sendable {
   /// Raw: `count` little-endian f32 or bf16.
   case cell(VectorCell)

@@ -1,8 +1,8 @@
 import CProtocol
 
-// The messages of protobuf-c, reached through their descriptors. No other file of this module
-// holds a pointer. A field that `proto/` does not have, or has with another type, is a bug and ends
-// the program; the tests send every field.
+// Access to protobuf-c messages through their descriptors. No other file in this module holds a
+// pointer. Using a field that `proto/` does not declare, or declares with another type, is a bug
+// and traps; the tests send every field.
 
 /// A message in its C form. It is valid while `CMessageType.pack` or `unpack` runs.
 @safe struct CMessage {
@@ -66,7 +66,7 @@ import CProtocol
   var isChosen: Bool { unsafe quantifier.load(as: UInt32.self) == descriptor.pointee.id }
   func choose() { unsafe quantifier.storeBytes(of: descriptor.pointee.id, as: UInt32.self) }
 
-  /// The bits of a number. One that is too large for its field becomes the largest that fits.
+  /// The bits of a number. A value that is too large for its field saturates.
   var bits: UInt64 {
     get {
       if stride == 4 { return unsafe UInt64(place(of: UInt32.self, if: true).pointee) }

@@ -84,7 +84,7 @@ extension Wire {
 }
 
 extension CoordinatorMessage {
-  /// The same in messages that are within the wire's limits.
+  /// This message, split into messages within the wire limits.
   public var parts: [CoordinatorMessage] {
     switch self {
     case .assign(let assignments):

@@ -51,7 +51,7 @@ extension CMessageType {
   ) throws(ProtocolError) -> Value {
     let body = Array(bytes.dropLast(Self.checksumBytes))
     guard withChecksum(body) == bytes else {
-      throw .damaged(what: name, reason: "its checksum does not fit")
+      throw .damaged(what: name, reason: "checksum mismatch")
     }
     return try unpack(body, coding.read)
   }

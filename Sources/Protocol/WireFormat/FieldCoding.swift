@@ -1,6 +1,6 @@
 import Domain
 
-/// What fields can hold. No range has a default: whoever declares a field says how large it may be.
+/// Field codings. No range has a default: every field declares its own bounds.
 extension Wire {
   // MARK: Messages and lists
 
@@ -69,7 +69,7 @@ extension Wire {
       { all[$0 - first] }, { value in first + all.prefix { $0 != value }.count })
   }
 
-  // MARK: Bytes and texts
+  // MARK: Bytes and strings
 
   static let digest = bytes("32 bytes", { Digest(bytes: $0) }, \.bytes)
   static let text = utf8(bytes: 0...WireLimits.textBytesMax)
@@ -84,8 +84,8 @@ extension Wire {
     return String(text.unicodeScalars[..<end])
   }
 
-  /// An address that workers connect to. libzmq would take a local socket, too, and an address of
-  /// this machine before a `;`.
+  /// An address that workers connect to. Validated because libzmq would also accept a local socket,
+  /// or a source address before a `;`.
   static let endpoint = FieldCoding(write: name.write) { field in
     let endpoint = try name.read(field)
     let isPlain = endpoint.utf8.allSatisfy { (0x21...0x7E).contains($0) && $0 != UInt8(ascii: ";") }
@@ -94,7 +94,7 @@ extension Wire {
   }
 
   static func chunks(of count: Int) -> FieldCoding<ChunkSet> {
-    bytes("a bit for each piece", { ChunkSet($0, of: count) }, \.bytes)
+    bytes("one bit per chunk", { ChunkSet($0, of: count) }, \.bytes)
   }
 
   private static func utf8(bytes range: ClosedRange<Int>) -> FieldCoding<String> {

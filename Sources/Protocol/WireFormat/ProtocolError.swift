@@ -19,15 +19,15 @@ extension ProtocolError: CustomStringConvertible {
     switch self {
     case .empty(let message): "\(message): an empty buffer is not a message"
     case .tooLong(let message, let bytes, let limit):
-      "\(message): \(bytes) bytes, at most \(limit) are allowed"
-    case .malformed(let message): "\(message): not in the form of the wire contract"
+      "\(message): \(bytes) bytes; at most \(limit) are allowed"
+    case .malformed(let message): "\(message): malformed protobuf message"
     case .version(let message, let found, let supported):
-      "\(message): version \(found), this program speaks \(supported); use the same release on all"
+      "\(message): version \(found), expected \(supported); use the same release on all machines"
     case .missing(let field): "\(field) is missing"
     case .outOfRange(let field, let found, let allowed): "\(field) is \(found), allowed: \(allowed)"
     case .payload(let message, let bytes, let stated):
-      "\(message): the data frame has \(bytes) bytes, \(stated) were announced"
-    case .damaged(let what, let reason): "\(what) is damaged: \(reason)"
+      "\(message): the data frame has \(bytes) bytes, expected \(stated)"
+    case .damaged(let what, let reason): "\(what) is corrupt: \(reason)"
     }
   }
 }

@@ -145,7 +145,7 @@ extension Wire {
       training: field("training", \.training, trainingID),
       attempt: field("epoch", \.attempt, counter),
       step: field("step", \.step, integer(.steps)),
-      // Infinite or NaN when a training diverges, which the coordinator has to hear.
+      // Infinite or NaN when training diverges, which must reach the coordinator.
       loss: field("loss", \.loss, anyReal),
       tokens: field("tokens", \.tokens, integer(.tokens)),
       sums: field("sums", \.sums, list(required(shardSum), max: WireLimits.shardsMax)),

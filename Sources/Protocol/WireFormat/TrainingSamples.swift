@@ -2,7 +2,7 @@ public import Domain
 
 private let header = Array("comd-samples-2\n".utf8)
 
-/// Encodes a training's data as a blob. Equal samples give equal bytes and so equal digests.
+/// Encodes training data as a blob. Equal samples give equal bytes and so equal digests.
 public func encode(_ samples: [TrainingSample]) -> [UInt8] {
   var writer = ByteWriter()
   func write(_ parts: [TrainingPart]) {
@@ -29,9 +29,9 @@ public func decodeTrainingSamples(_ bytes: [UInt8]) throws(ProtocolError) -> [Tr
   }
   do {
     var reader = ByteReader(bytes)
-    guard reader.skip(header) else { throw MalformedBytes("it is of another format") }
+    guard reader.skip(header) else { throw MalformedBytes("unknown format") }
     let samples = try reader.list { try TrainingSample(parts(&$0), branches: $0.list(parts)) }
-    guard reader.isAtEnd else { throw MalformedBytes("it has bytes after its end") }
+    guard reader.isAtEnd else { throw MalformedBytes("unexpected trailing bytes") }
     return samples
   } catch {
     throw .damaged(what: "training data", reason: "\(error)")

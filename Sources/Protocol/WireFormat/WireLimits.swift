@@ -1,13 +1,13 @@
-/// The sizes of one message. A decoder refuses more with a typed error. What its numbers may be is
-/// in `NumberRanges.swift`.
+/// Size limits of one message. A decoder rejects anything larger with a typed error. The ranges of
+/// numeric fields are in `NumberRanges.swift`.
 public enum WireLimits {
   /// A control message, and the first frame of a bulk message.
   public static let messageBytesMax = 8 << 20
   /// The data frame of one blob chunk.
   public static let chunkBytesMax = 4 << 20
-  /// The data frame of one gradient shard or of one piece of a training state.
+  /// The data frame of one gradient shard or of one part of the training state.
   public static let tensorBytesMax = 256 << 20
-  /// One text: a prompt's part, an answer.
+  /// One string: a prompt segment or an answer.
   public static let textBytesMax = 4 << 20
   /// Names, endpoints, kernel sets.
   public static let nameBytesMax = 1024
@@ -29,9 +29,9 @@ public enum WireLimits {
   public static let announcedMax = 4096
   /// Workers named as sources of one blob.
   public static let sourcesMax = 16
-  /// Bytes for the digests of a blob's pieces, or for the bits that say which pieces are present.
+  /// Bytes for the digests of a blob's chunks, or for the bits that say which chunks are present.
   public static let chunkListBytesMax = messageBytesMax
-  /// Pieces of one blob: as many as there may be digests.
+  /// Chunks of one blob: as many as there may be digests.
   public static let chunksMax = chunkListBytesMax / 32
   public static let membersMax = 4096
   public static let ranksMax = 65_536

@@ -13,12 +13,12 @@ typedef struct {
   size_t room;
   size_t bytes_max;
   const int *cancelled;
-  // When the reply's text began; 0 before.
+  // When the reply's content began; 0 until then.
   time_t begun;
 } exchange;
 
-// A server has the whole answer when it begins to send it: the rest must follow within so many
-// seconds. Spaces, which some gateways send meanwhile, are no beginning.
+// A server has the whole answer when it starts sending, so the rest must follow within this many
+// seconds. Leading whitespace, which some gateways send as a keep-alive, does not start the timer.
 enum { REST_SECONDS_MAX = 10 };
 
 static time_t now(void) {
@@ -33,7 +33,7 @@ static size_t take_body(char *bytes, size_t size, size_t number, void *context) 
   size_t count = size * number;
   if (count > its->bytes_max - reply->count) {
     snprintf(
-        reply->error, sizeof reply->error, "the reply has no end: more than %zu MiB",
+        reply->error, sizeof reply->error, "the reply is too large: more than %zu MiB",
         its->bytes_max >> 20);
     return 0;
   }
@@ -71,7 +71,7 @@ static int watch(void *context, curl_off_t a, curl_off_t b, curl_off_t c, curl_o
   (void)a, (void)b, (void)c, (void)d;
   const exchange *its = context;
   if (its->begun != 0 && now() - its->begun > REST_SECONDS_MAX) {
-    snprintf(its->reply->error, sizeof its->reply->error, "the reply does not come to its end");
+    snprintf(its->reply->error, sizeof its->reply->error, "timed out reading the reply");
     return 1;
   }
   return __atomic_load_n(its->cancelled, __ATOMIC_RELAXED);
@@ -105,7 +105,7 @@ static void set_options(CURL *curl, const comd_http_request *request) {
   const char *url = request->url;
   curl_easy_setopt(curl, CURLOPT_URL, url);
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-  // Some gateways let in nobody without a name.
+  // Some gateways reject requests without a user agent.
   curl_easy_setopt(curl, CURLOPT_USERAGENT, "comd");
   // Clusters set http_proxy and may forget this machine in no_proxy.
   if (strncmp(url, "http://127.0.0.1:", 17) == 0 || strncmp(url, "http://localhost:", 17) == 0)
@@ -115,8 +115,8 @@ static void set_options(CURL *curl, const comd_http_request *request) {
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, 30L);
   curl_easy_setopt(curl, CURLOPT_TIMEOUT, request->seconds_max);
-  // A server may think for long. One that is gone does not answer the packets that keep a
-  // connection, and is noticed after some minutes.
+  // Inference may take a long time. A dead server stops answering TCP keep-alive probes and is
+  // detected after a few minutes.
   curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
   curl_easy_setopt(curl, CURLOPT_TCP_KEEPIDLE, 30L);
   curl_easy_setopt(curl, CURLOPT_TCP_KEEPINTVL, 15L);
@@ -132,11 +132,11 @@ static CURL *new_handle(void) {
 static comd_http_end perform(CURL *curl, const comd_http_request *request, comd_http_reply *reply) {
   memset(reply, 0, sizeof *reply);
   struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
-  // Otherwise a long request waits for a word of the server before its body is sent.
+  // Otherwise a large request waits for `100 Continue` before its body is sent.
   headers = curl_slist_append(headers, "Expect:");
   if (request->authorization[0] != 0) headers = curl_slist_append(headers, request->authorization);
   if (curl == NULL || headers == NULL) {
-    snprintf(reply->error, sizeof reply->error, "no memory for a request");
+    snprintf(reply->error, sizeof reply->error, "out of memory for a request");
     curl_slist_free_all(headers);
     curl_easy_cleanup(curl);
     return COMD_HTTP_AWAY;
@@ -165,7 +165,7 @@ comd_http_end comd_http_post(
     const comd_http_request *request, const int *cancelled, comd_http_reply *reply) {
   exchange its = {.reply = reply, .bytes_max = request->bytes_max, .cancelled = cancelled};
   CURL *curl = new_handle();
-  // All that libcurl knows. Some gateways compress, asked or not.
+  // Accept every encoding that libcurl supports. Some gateways always compress.
   curl_easy_setopt(curl, CURLOPT_ACCEPT_ENCODING, "");
   curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request->body);
   curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->count);
@@ -204,7 +204,7 @@ comd_http_end comd_http_get(
   curl_easy_setopt(curl, CURLOPT_MAXREDIRS, 5L);
   if (strncasecmp(request->url, "https:", 6) == 0)
     curl_easy_setopt(curl, CURLOPT_REDIR_PROTOCOLS_STR, "https");
-  // Less than a kilobyte a second for a minute ends it.
+  // Abort after a minute below one kilobyte per second.
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1000L);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, 60L);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, pass_on);

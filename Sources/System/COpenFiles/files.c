@@ -33,7 +33,7 @@ int accept4(int listener, struct sockaddr *restrict address, socklen_t *restrict
   int connection = (int)syscall(SYS_accept4, listener, address, length, flags);
   if (connection >= 0 && connection < co_connections_end()) return connection;
   if (connection >= 0) {
-    // Reset, so that nothing of it stays in the kernel.
+    // Reset the connection, so that the kernel keeps no state for it.
     setsockopt(connection, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
                sizeof(struct linger));
     close(connection);
@@ -43,7 +43,7 @@ int accept4(int listener, struct sockaddr *restrict address, socklen_t *restrict
   } else {
     return connection;
   }
-  // As if nobody had connected: callers take other errors for the end of their port.
+  // Report that nobody connected: callers treat other errors as fatal for the listener.
   errno = EAGAIN;
   return -1;
 }

@@ -10,7 +10,7 @@ static void require(int done) {
   if (done != 1) abort();
 }
 
-/// Looked up once: each time it takes three times as long as hashing a short text.
+/// Cached, because a lookup takes three times as long as hashing a short string.
 static EVP_MD *sha256;
 
 static void fetch(void) { sha256 = EVP_MD_fetch(NULL, "SHA256", NULL); }

@@ -1,11 +1,11 @@
 public import Domain
 
-/// Decides which piece of a blob a worker requests next, and from which source. Does no I/O.
+/// Decides which chunk of a blob a worker requests next, and from which source. Does no I/O.
 ///
-/// Pieces are requested from members that have them, and from the coordinator if no member has them
+/// Chunks are requested from members that have them, and from the coordinator if no member has them
 /// or a member is late. Each source has a window of outstanding requests, which grows while its
-/// pieces arrive quickly. Each worker requests pieces in its own order, so that workers that start
-/// together rarely request the same piece from the coordinator and can exchange pieces.
+/// chunks arrive quickly. Each worker requests chunks in its own order, so that workers that start
+/// together rarely request the same chunk from the coordinator and can exchange chunks.
 public struct ChunkSchedule: Sendable {
   public enum Source: Hashable, Comparable, Sendable, CustomStringConvertible {
     case coordinator
@@ -29,28 +29,28 @@ public struct ChunkSchedule: Sendable {
   }
 
   private struct SourceState {
-    /// Nil until the member has reported its pieces.
+    /// Nil until the member has reported its chunks.
     var has: ChunkSet?
     var addedAt: Moment
     var surveyedAt: Moment?
-    /// When each outstanding piece was requested.
+    /// When each outstanding chunk was requested.
     var asked: [Int: Moment] = [:]
     var window = 1
   }
 
-  /// Maximum outstanding pieces per source.
+  /// Maximum outstanding chunks per source.
   public static let windowMax = 8
-  /// A window grows if a piece takes less than `quick`, and shrinks if it takes more than `slow`.
+  /// A window grows if a chunk takes less than `quick`, and shrinks if it takes more than `slow`.
   private static let quick = Duration.seconds(1)
   private static let slow = Duration.seconds(2)
-  /// How long to wait for a new member's list of pieces before asking the coordinator.
+  /// How long to wait for a new member's list of chunks before asking the coordinator.
   private static let surveyPatience = Duration.seconds(1)
-  /// The same, if there is no other source.
+  /// The same timeout when there is no other source.
   private static let onlySourcePatience = Duration.seconds(30)
-  /// How often a member with missing pieces is asked again which it has.
+  /// How often to poll a member that has only some of the chunks.
   private static let surveyEvery = Duration.milliseconds(250)
-  /// An idle source is also asked for a piece that another source is late with: one that takes
-  /// longer than `lateAfter` and than `lateFactor` times the usual delay.
+  /// An idle source is also asked for a chunk that is late from another source: one that has taken
+  /// longer than both `lateAfter` and `lateFactor` times the usual delay.
   private static let lateAfter = Duration.seconds(2)
   private static let lateFactor = 3.0
 
@@ -58,17 +58,17 @@ public struct ChunkSchedule: Sendable {
   private var sources: [Source: SourceState] = [:]
   /// Sources that have sent corrupt data.
   private var banned: Set<Source> = []
-  /// When each member was first added: one that comes and goes is waited for only once.
+  /// When each member was first added, so that a flapping member is waited for only once.
   private var metAt: [Source: Moment] = [:]
-  /// For each outstanding piece, the number of sources that were asked for it.
+  /// For each outstanding chunk, the number of sources that were asked for it.
   private var askedOf: [Int: Int] = [:]
   private let order: Order
-  /// Every piece before this place in the order is here or outstanding.
+  /// Every chunk before this position in the order is either received or outstanding.
   private var cursor = 0
-  /// Moving average of the time from requesting a piece to receiving it.
+  /// Moving average of the time from requesting a chunk to receiving it.
   private var usualDelay = Duration.zero
 
-  /// - Parameter seed: determines this worker's order of pieces.
+  /// - Parameter seed: determines this worker's order of chunks.
   public init(here: ChunkSet, seed: UInt64, at now: Moment) {
     self.here = here
     order = Order(of: here.chunkCount, seed: seed)
@@ -82,7 +82,7 @@ public struct ChunkSchedule: Sendable {
     sources.keys.sorted().compactMap { if case .member(let name) = $0 { name } else { nil } }
   }
 
-  /// Adds a member as a source. Its pieces are not known yet.
+  /// Adds a member as a source. Its chunks are not known yet.
   public mutating func add(_ name: String, at now: Moment) {
     let source = Source.member(name)
     guard !banned.contains(source), sources[source] == nil else { return }
@@ -91,7 +91,7 @@ public struct ChunkSchedule: Sendable {
     sources[source] = SourceState(addedAt: met)
   }
 
-  /// False if the coordinator has sent corrupt data and no member has a missing piece. This also
+  /// False if the coordinator has sent corrupt data and no member has a missing chunk. This also
   /// ends the wait of members that fetch the same blob and would wait for each other forever.
   public func canContinue(at now: Moment) -> Bool {
     sources[.coordinator] != nil
@@ -101,14 +101,14 @@ public struct ChunkSchedule: Sendable {
       }
   }
 
-  /// A member has reported its pieces. If the blob has another number of pieces there, it is no
-  /// longer a source.
+  /// Records which chunks a member has. A member that reports a different chunk count is dropped as
+  /// a source.
   public mutating func surveyed(_ name: String, has: ChunkSet) {
     guard has.chunkCount == here.chunkCount else { return lost(.member(name)) }
     sources[.member(name)]?.has = has
   }
 
-  /// A source is unreachable for now; its outstanding pieces are requested from others.
+  /// A source is unreachable for now; its outstanding chunks are requested from others.
   public mutating func lost(_ source: Source) {
     putBack(source)
     if source != .coordinator { sources[source] = nil }
@@ -134,12 +134,12 @@ public struct ChunkSchedule: Sendable {
     if others == 0, !here.contains(chunk) { cursor = min(cursor, order.place(of: chunk)) }
   }
 
-  /// Whether a received piece is still missing. If so, verify it and call `take`.
+  /// Whether a received chunk is still missing. If so, verify it and call `take`.
   public func wants(_ chunk: Int) -> Bool {
     chunk >= 0 && chunk < here.chunkCount && !here.contains(chunk)
   }
 
-  /// Records a piece that was received and verified.
+  /// Records a chunk that was received and verified.
   public mutating func take(_ chunk: Int, from source: Source, at now: Moment) {
     here.insert(chunk)
     guard let asked = sources[source]?.asked.removeValue(forKey: chunk) else { return }
@@ -157,7 +157,7 @@ public struct ChunkSchedule: Sendable {
   /// The requests to send now, so that every window is full.
   public mutating func asks(at now: Moment) -> [Ask] {
     var asks: [Ask] = []
-    // Members before the coordinator, which is asked for the rest.
+    // Try members first, then the coordinator for the rest.
     for source in sources.keys.sorted().reversed() {
       while let state = sources[source], state.asked.count < state.window,
         let chunk = next(for: source, state, at: now)
@@ -170,7 +170,7 @@ public struct ChunkSchedule: Sendable {
     return asks
   }
 
-  /// Reachable members to ask now which pieces they have.
+  /// The reachable members that are due to be polled for their chunks.
   public mutating func surveys(at now: Moment, reachable: (String) -> Bool) -> [String] {
     members.filter { name in
       let source = Source.member(name)
@@ -209,8 +209,8 @@ public struct ChunkSchedule: Sendable {
     }
   }
 
-  /// What members have, without those that are late with a piece: they may never send the others
-  /// either.
+  /// The chunks that members have, ignoring members with a late chunk: those may never send the
+  /// others either.
   private func chunksOfPromptMembers(at now: Moment) -> [ChunkSet] {
     sources.compactMap { source, state in
       let isLate = state.asked.values.contains { now - $0 >= latenessMin }
@@ -218,10 +218,10 @@ public struct ChunkSchedule: Sendable {
     }
   }
 
-  /// How long after its request a piece is late.
+  /// The delay after which a requested chunk counts as late.
   private var latenessMin: Duration { max(Self.lateAfter, usualDelay * Self.lateFactor) }
 
-  /// The piece that another source has been late with for the longest time.
+  /// The longest-overdue chunk that was requested from another source.
   private func lateChunk(_ has: ChunkSet, at now: Moment) -> Int? {
     var latest: (chunk: Int, since: Moment)?
     for (_, state) in sources {
@@ -237,12 +237,12 @@ public struct ChunkSchedule: Sendable {
   }
 }
 
-/// A permutation of the pieces: `(start + place · step) mod count`, with `step` coprime to `count`.
+/// A permutation of the chunks: `(start + place · step) mod count`, with `step` coprime to `count`.
 private struct Order {
   private let count: Int
   private let start: Int
   private let step: Int
-  /// The inverse of `step` modulo `count`, to find the place of a piece.
+  /// The inverse of `step` modulo `count`, to find the place of a chunk.
   private let inverse: Int
 
   init(of count: Int, seed: UInt64) {

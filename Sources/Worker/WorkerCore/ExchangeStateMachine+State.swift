@@ -56,7 +56,7 @@ extension ExchangeStateMachine {
     return [.add(cell: cell, value)] + begin()
   }
 
-  /// What a replica keeps of a shard besides its weights.
+  /// The state that a replica stores for a shard besides its weights.
   var keptParts: [StatePart] {
     (0..<momentCount).map { .moment($0) } + (gradientFormat == .f32 ? [] : [.master])
   }
@@ -90,7 +90,7 @@ extension ExchangeStateMachine {
     return waiting.flatMap { asked($0.part, shard: $0.shard, step: $0.step, by: $0.from) }
   }
 
-  /// What this member still needs before it can vote, as text for the log; nil if only its own
+  /// The inputs that this member still needs before it can vote, as log text; nil if only its own
   /// computation is unfinished.
   public var missingInputs: String? {
     guard let round, round.plan.step == step, round.voted == nil, let reduction = round.reduction
@@ -99,7 +99,7 @@ extension ExchangeStateMachine {
     if round.isComputing, round.computed < own { return nil }
     let cells = round.wanted.flatMap { grid.cellsOfShard[$0] }
     let silent = round.statistics.indices.filter { round.statistics[$0] == nil }
-    // Computing gradients takes all weights.
+    // Computing gradients requires all weights.
     let needed = reduction.contributions[round.me].isEmpty ? cells : Array(grid.cells.indices)
     let found = [
       (needed.count { weights[$0] != step }, "weights"),
@@ -108,7 +108,7 @@ extension ExchangeStateMachine {
     ]
     let words = found.filter { $0.0 > 0 }.map { "\($0.1) of \($0.0) cells" }
     let ranks = silent.isEmpty ? [] : ["ranks " + silent.map(String.init).joined(separator: ", ")]
-    return "\(round.plan.training) step \(step), epoch \(round.plan.attempt): waits for "
+    return "\(round.plan.training) step \(step), attempt \(round.plan.attempt): waiting for "
       + (words + ranks).joined(separator: "; ")
   }
 

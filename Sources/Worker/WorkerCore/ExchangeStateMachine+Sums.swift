@@ -1,10 +1,10 @@
 public import Domain
 public import ExchangePlan
 
-// Partial sums on their way to the shards' owners, and the vote.
+// Routing of partial sums to the shards' owners, and the vote.
 
 extension ExchangeStateMachine {
-  /// Takes a sum that this member computed, or some cells of it. `value` returns the value of a
+  /// Accepts a sum that this member computed, or some of its cells. `value` returns the value of a
   /// cell.
   public func computed(
     _ node: TreeNode, ranks: [RankStatistics], cells: [Int]? = nil, value: (Int) -> Value
@@ -20,8 +20,8 @@ extension ExchangeStateMachine {
     return actions + voteIfReady()
   }
 
-  /// Takes a sum of the open epoch or a part of the state from another member. Any message may be
-  /// the last one that the vote needs.
+  /// Accepts a sum of the open attempt, or a part of the state, from another member. Any message
+  /// may be the last one that the vote needs.
   public func received(
     _ what: PeerCell, cell: Int, _ value: Value, ranks: [RankStatistics], from member: WorkerID
   ) -> [Action] {
@@ -62,7 +62,7 @@ extension ExchangeStateMachine {
     }
   }
 
-  /// Only a shard's owner sends its state. Others are not believed, whatever they send.
+  /// Only a shard's owner sends its state. State from any other member is ignored.
   private func isOwner(_ member: WorkerID, of cell: Int) -> Bool {
     [round?.plan, planBefore].contains { plan in
       guard let plan, plan.shards.count == grid.cellsOfShard.count else { return false }
@@ -74,7 +74,7 @@ extension ExchangeStateMachine {
     for rank in ranks { round?.statistics[rank.rank] = rank }
   }
 
-  /// Adds up the sums that this member makes, and sends on halves of sums that others make.
+  /// Reduces the sums assigned to this member, and forwards the operands of all other sums.
   func take(_ value: Value, at slot: Int, _ cell: Int) -> [Action] {
     guard let round, let reduction = round.reduction else { return [] }
     let (me, shard) = (round.me, round.plan.shards[grid.shardOfCell[cell]])
@@ -109,7 +109,7 @@ extension ExchangeStateMachine {
     return [.vote(shards: shards)]
   }
 
-  /// Whether everything that determines the cell's next state is here.
+  /// Whether all inputs of the cell's update have arrived.
   func canUpdate(_ cell: Int) -> Bool {
     moments[cell] == step && weights[cell] == step && sums[cell] != nil
   }

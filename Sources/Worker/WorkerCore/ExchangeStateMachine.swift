@@ -1,7 +1,7 @@
 public import Domain
 public import ExchangePlan
 
-/// What one member sends to another about a cell of the vector.
+/// The kind of data that one member sends to another for a cell of the vector.
 public enum PeerCell: Hashable, Sendable {
   /// The sum over a subtree of virtual ranks, sent to the member that adds it to another one.
   case partial(TreeNode)
@@ -13,11 +13,12 @@ public enum PeerCell: Hashable, Sendable {
   case change(step: Int)
 }
 
-/// The decisions of one training member: which data it has, which is missing, and what to do on
-/// each event. It does no arithmetic and no I/O; the worker and the simulation both run it.
+/// The state machine of one training member: tracks which data is present or missing, and returns
+/// the actions for each event. It does no arithmetic and no I/O; the worker and the simulation both
+/// run it.
 ///
 /// Weights and moments have a version: the number of steps applied to them. Sums belong to an
-/// epoch. With bf16, members receive only the update to their weights, which applies to the
+/// attempt. With bf16, members receive only the update to their weights, which applies to the
 /// previous version alone. A member with any other version requests the full weights.
 public final class ExchangeStateMachine<Value> {
   public enum Action {
@@ -70,7 +71,7 @@ public final class ExchangeStateMachine<Value> {
     /// Shards that this member keeps, and shards whose moments it fetches in this step.
     let keeps: [Int]
     let acquires: [Int]
-    /// Both. The member votes once it has everything for all of them.
+    /// The union of both. The member votes once it has all inputs for these shards.
     let wanted: [Int]
 
     init(_ plan: StepPlan, me: Int) {
@@ -105,10 +106,9 @@ public final class ExchangeStateMachine<Value> {
   var arrived: [Int: Set<StatePart>] = [:]
   var sums: [Value?]
   var round: Round?
-  /// The plan before the present one; its owners may still be sending.
+  /// The previous plan; its owners may still be sending.
   var planBefore: StepPlan?
-  /// Weights and updates received before this member learned of the step's commit: the newest of
-  /// each cell.
+  /// Weights and updates that arrived before the step's commit message: the newest for each cell.
   var early: [Int: Early] = [:]
   /// Cells that the worker is updating; values received for them are ignored.
   var updating: Set<Int> = []
@@ -139,11 +139,11 @@ public final class ExchangeStateMachine<Value> {
 
   // MARK: State
 
-  // Where these are inlined, Swift 6.3.1's optimizer makes code that its own verifier refuses.
+  // When these are inlined, Swift 6.3.1's optimizer emits code that its own verifier rejects.
   @inline(never) public var plan: StepPlan? { round?.plan }
   @inline(never) public var place: Int? { round?.me }
   public var isWhole: Bool { staleCells == 0 }
-  /// Of the open step; nil for ranks that are not reported yet.
+  /// Statistics of the open step; nil for ranks that have not been reported yet.
   @inline(never) public var statistics: [RankStatistics?] { round?.statistics ?? [] }
   /// Shards that it has voted for in this step; nil before the vote.
   @inline(never) public var voted: [Int]? { round?.voted }
@@ -195,8 +195,8 @@ public final class ExchangeStateMachine<Value> {
       round = nil
       return [.fail("holds the state of step \(step), not of \(plan.step)")]
     }
-    // Sums of an earlier attempt may be wrong: a member that is not trusted any more may have made
-    // them.
+    // Sums of an earlier attempt may be corrupt: they may come from a member that has since been
+    // found faulty.
     sums = Array(repeating: nil, count: sums.count)
     planBefore = last?.plan
     round = Round(plan, me: place)
@@ -305,8 +305,8 @@ public final class ExchangeStateMachine<Value> {
   /// The step is durable. The worker updates the returned cells in order, then calls `updated`. It
   /// must not send older state that is still queued.
   ///
-  /// - Parameter attempt: the committed attempt. Sums of another one are void: this member was not
-  ///   told, because it was left out of the attempts that followed.
+  /// - Parameter attempt: the committed attempt. Sums of any other attempt are stale: this member
+  ///   was excluded from the later attempts and so was not notified of them.
   public func commit(step committed: Int, attempt: UInt64) -> [Int] {
     guard committed == step else { return [] }
     if let present = round?.plan, present.step == step, present.attempt != attempt {

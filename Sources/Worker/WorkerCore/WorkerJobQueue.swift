@@ -11,7 +11,7 @@ public struct WorkerJobQueue: Sendable {
   private var waiting: [Assignment] = []
   /// Running jobs, all for the same model.
   private var running: [JobID: Assignment] = [:]
-  /// The model of the running jobs, and how many jobs it has begun while another model was waiting.
+  /// The model of the running jobs, and how many jobs it has started while another model waited.
   private var turn: (model: ServedModel, begun: Int)?
   private var unacknowledged: [JobAttempt: JobReport]
 
@@ -35,7 +35,7 @@ public struct WorkerJobQueue: Sendable {
   /// The latest assignment of a running job; nil if it is not running.
   public func running(_ job: JobID) -> Assignment? { running[job] }
 
-  /// Whether any jobs are still running besides these, which have ended.
+  /// Whether any job other than the `ended` ones is still running.
   public func isComputing(beside ended: [JobReport]) -> Bool { running.count > ended.count }
 
   /// Adds assignments. A job that is already here continues under the higher attempt number.
@@ -84,16 +84,16 @@ public struct WorkerJobQueue: Sendable {
     return next
   }
 
-  /// Drops jobs that are not wanted any more. A finished one stays until it is acknowledged.
+  /// Drops cancelled jobs. A finished job stays until it is acknowledged.
   public mutating func cancel(_ jobs: [JobID]) {
     let unwanted = Set(jobs)
     waiting.removeAll { unwanted.contains($0.job) }
     for job in jobs { running[job] = nil }
   }
 
-  /// Jobs have ended.
-  /// - Returns: results to write to disk and then send, without those of cancelled jobs, each under
-  ///   its job's latest attempt number.
+  /// Marks jobs as finished.
+  /// - Returns: the results to write to disk and then send, each under its job's latest attempt
+  ///   number. Results of cancelled jobs are omitted.
   public mutating func finish(_ reports: [JobReport]) -> [JobReport] {
     let wanted = reports.compactMap { report -> JobReport? in
       guard let assignment = running.removeValue(forKey: report.job) else { return nil }

@@ -4,7 +4,7 @@ import BlobStore
 import Logging
 import Locks
 
-/// The free space of the disk that has this path; 0 if it is not known.
+/// The free space on the file system that contains `path`; 0 if unknown.
 func freeBytes(at path: String) -> Int64 {
   (try? FileManager.default.attributesOfFileSystem(forPath: path)[.systemFreeSize] as? Int64) ?? 0
 }
@@ -23,7 +23,7 @@ final class BlobCache: Sendable {
   /// Default limit, as a fraction of the free disk space.
   private static let shareOfDisk = 0.8
 
-  /// - Parameter bytesMax: nil: the present content plus most of the free disk space.
+  /// - Parameter bytesMax: if nil, the current contents plus most of the free disk space.
   init(path: String, bytesMax: Int64? = nil, log: Logger) throws(BlobError) {
     folder = try BlobFolder(path: path)
     self.log = log
@@ -54,16 +54,16 @@ final class BlobCache: Sendable {
     return try folder.read(blob)
   }
 
-  /// Blobs of more than one piece, the most recently used first.
+  /// Blobs of more than one chunk, the most recently used first.
   func largest(_ most: Int) -> [Digest] { state.withLock { $0.ledger.large(most) } }
 
-  /// The pieces of a blob that other workers can fetch here; nil if there are none.
+  /// The chunks of a blob that other workers can fetch here; nil if there are none.
   func survey(_ blob: Digest) -> ChunkSet? {
     if let size = folder.size(blob) { return ChunkSet(all: ChunkList.count(ofSize: size)) }
     return state.withLock { $0.arriving[blob] }?.here
   }
 
-  /// A range of a complete blob, or of a piece that has arrived; nil if it is not here.
+  /// A range of a complete blob, or of a chunk that has arrived; nil if it is not here.
   func read(
     _ blob: Digest, offset: Int64, length: Int
   ) throws(BlobError) -> (size: Int64, bytes: [UInt8])? {
@@ -106,7 +106,7 @@ final class BlobCache: Sendable {
     try folder.remove(blob)
   }
 
-  /// Starts or resumes receiving a blob of several pieces, which is pinned until `finish` or
+  /// Starts or resumes receiving a blob of several chunks, which is pinned until `finish` or
   /// `abandon`.
   func begin(_ blob: Digest, _ chunks: ChunkList) throws -> PartialBlob {
     state.withLock { $0.ledger.pin(blob) }
@@ -132,7 +132,7 @@ final class BlobCache: Sendable {
     }
   }
 
-  /// Stops receiving a blob for now; its pieces stay for a later attempt.
+  /// Stops receiving a blob for now; its chunks stay for a later attempt.
   func abandon(_ partial: PartialBlob) {
     state.withLock { state in
       state.arriving[partial.digest] = nil
@@ -183,7 +183,7 @@ final class BlobCache: Sendable {
     if isNews {
       log.warning(
         """
-        the cache holds \(used) bytes, more than its \(bytesMax): all of it is in use; \
+        the cache holds \(used) bytes, over its limit of \(bytesMax), and all of it is in use; \
         give this worker a larger --cache
         """)
     }
@@ -195,9 +195,9 @@ final class BlobCache: Sendable {
       do {
         try folder.remove(blob)
       } catch {
-        log.warning("a blob could not be removed from the cache: \(error)")
+        log.warning("cannot remove a blob from the cache: \(error)")
       }
     }
-    log.info("\(blobs.count) blobs that were used longest ago left the cache")
+    log.info("evicted \(blobs.count) least recently used blobs from the cache")
   }
 }

@@ -17,8 +17,8 @@ extension BlobClient {
     meet(sources, over: blob)
   }
 
-  /// These workers have the blob or are fetching it. Lets them fetch from this worker and, if it is
-  /// downloading the blob itself, uses them as sources.
+  /// Registers workers that have the blob or are fetching it. Allows them to fetch from this worker
+  /// and, if it is downloading the blob itself, uses them as sources.
   func meet(_ sources: [BlobSource], over blob: Digest) {
     for source in sources where source.name != peering.name {
       peering.guests.revoke(name: source.name)
@@ -48,14 +48,14 @@ extension BlobClient {
     } else if let known = ChunkList(size: size, bytes: list) {
       chunks = known
     } else {
-      throw BlobTransferError.refused(blob, .storage("its list of pieces does not fit its size"))
+      throw BlobTransferError.refused(blob, .storage("its chunk list does not match its size"))
     }
     let partial = chunks.count > 1 ? try cache.begin(blob, chunks) : nil
     let course = BlobDownload.Course(
       blob: blob, chunks: chunks, partial: partial, worker: peering.name, at: now)
     downloads[blob]?.course = course
     if course.isLarge {
-      log.info("blob \(blob): fetching \(chunks.count) MiB, \(course.hereBefore) are here")
+      log.info("blob \(blob): fetching \(chunks.count) MiB, \(course.hereBefore) already cached")
     }
     if course.schedule.isComplete { try finish(blob, course) }
   }
@@ -67,7 +67,7 @@ extension BlobClient {
     guard downloads[blob] != nil else { return }
     do {
       if downloads[blob]?.course == nil {
-        // The coordinator answers the search for a small blob with the blob itself.
+        // For a small blob, the coordinator replies to `find` with the blob itself.
         guard source == .coordinator, ChunkList.count(ofSize: size) == 1 else { return }
         try begin(blob, size: size, [])
       }
@@ -85,7 +85,7 @@ extension BlobClient {
       } else {
         pump(blob)
       }
-    } catch BlobError.chunk(_, let chunk) {
+    } catch BlobError.corruptChunk(_, let chunk) {
       broken(blob, chunk, from: source)
     } catch BlobError.mismatch {
       broken(blob, 0, from: source)
@@ -96,15 +96,15 @@ extension BlobClient {
 
   /// A source has sent corrupt bytes: reports it and stops using it.
   private func broken(_ blob: Digest, _ chunk: Int, from source: ChunkSchedule.Source) {
-    log.warning("blob \(blob): piece \(chunk) as \(source) sent it is broken")
+    log.warning("blob \(blob): chunk \(chunk) from \(source) is corrupt")
     if case .member(let name) = source {
       send(.reportCorruptChunk(blob: blob, chunk: chunk, source: name))
     }
-    proceed(without: source, blob, BlobError.chunk(blob, index: chunk))
+    proceed(without: source, blob, BlobError.corruptChunk(blob, index: chunk))
   }
 
   /// Stops using a source. Without the coordinator, the download fails if no member has the missing
-  /// pieces.
+  /// chunks.
   func proceed(without source: ChunkSchedule.Source, _ blob: Digest, _ error: any Error) {
     guard downloads[blob]?.course != nil else { return fail(blob, error) }
     downloads[blob]?.course?.schedule.ban(source)

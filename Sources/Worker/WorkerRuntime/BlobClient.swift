@@ -9,10 +9,10 @@ import WorkerCore
 /// Downloads blobs from other workers and from the coordinator, and uploads new ones to the
 /// coordinator, over bulk sockets.
 ///
-/// A transfer survives lost connections and restarts: it continues with the pieces that are here.
-/// Every piece is verified when it arrives, so that a corrupt one identifies its source. Callers
-/// that want the same blob share one transfer. The client has its own thread, as it waits for the
-/// disk.
+/// A transfer survives lost connections and restarts: it resumes from the chunks already received.
+/// Every chunk is verified on arrival, so that a corrupt one identifies its source. Callers that
+/// request the same blob share one transfer. The client has its own thread because it blocks on
+/// disk I/O.
 actor BlobClient {
   private let executor = ThreadExecutor(label: "blobs")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -36,7 +36,7 @@ actor BlobClient {
 
   /// Concurrent downloads when many blobs are requested at once.
   private static let fetchedAtOnce = 64
-  /// How often to check for late pieces and new sources during a transfer.
+  /// How often to check for late chunks and new sources during a transfer.
   static let tickEvery = Duration.milliseconds(250)
   /// How often the progress of a long transfer is logged.
   static let tellEvery = Duration.seconds(10)
@@ -55,7 +55,7 @@ actor BlobClient {
   var members: MemberLinks
   private let newLinks: AsyncStream<MemberLinks.Link>
   let continuation: AsyncStream<MemberLinks.Link>.Continuation
-  /// Pieces that the coordinator has asked for.
+  /// Chunks that the coordinator has asked for.
   private let wanted: AsyncStream<(offer: UInt64, offset: Int64)>
   private let wants: AsyncStream<(offer: UInt64, offset: Int64)>.Continuation
   /// Raised when a download starts.
@@ -90,7 +90,7 @@ actor BlobClient {
     }
   }
 
-  /// Makes sure that the blob is in the cache, whole and verified.
+  /// Ensures that the blob is in the cache, complete and verified.
   func fetch(_ blob: Digest) async throws {
     if cache.has(blob) { return cache.use(blob) }
     try await withCheckedThrowingContinuation {
@@ -155,7 +155,7 @@ actor BlobClient {
         offer()
       case .disconnected:
         for blob in downloads.keys.sorted() { downloads[blob]?.course?.schedule.lost(.coordinator) }
-      case .refused, .unreachable: break  // The worker's session says so.
+      case .refused, .unreachable: break  // `WorkerSession` logs these.
       case .message(let frames): receive(frames, from: .coordinator)
       }
     }
@@ -179,12 +179,12 @@ actor BlobClient {
           downloads[blob]?.course?.schedule.lost(.member(name))
           pump(blob)
         }
-      // The other worker may not know yet that we may fetch from it. The client reconnects by
-      // itself.
+      // The other worker may not have this one on its allow list yet. The client reconnects
+      // automatically.
       case .refused: break
       case .unreachable(let reason):
         let endpoint = reachable(link.source.endpoint, coordinator: peering.coordinator())
-        log.warning("no files come from \(name) at \(endpoint): \(reason). Is the port open?")
+        log.warning("cannot download from \(name) at \(endpoint): \(reason). Is the port open?")
       case .message(let frames): receive(frames, from: .member(name))
       }
     }
@@ -195,7 +195,7 @@ actor BlobClient {
     guard let head = frames.first,
       let reply = try? decodeBulkReply(head.bytes, payloadBytes: payload?.count ?? 0)
     else {
-      log.warning("a bulk reply of \(source) could not be read; it is dropped")
+      log.warning("dropped a malformed bulk reply from \(source)")
       return
     }
     let bytes = payload?.bytes ?? []
@@ -222,14 +222,14 @@ actor BlobClient {
     case (.refused(_, let blob, let reason), .coordinator):
       // Jobs that need the blob are tried again, here and elsewhere.
       if refused.insert(blob).inserted {
-        log.warning("blob \(blob): the coordinator refuses it: \(reason)")
+        log.warning("blob \(blob): refused by the coordinator: \(reason)")
       }
       proceed(without: .coordinator, blob, BlobTransferError.refused(blob, reason))
     case (.allowPeer(let guest, let blob), .coordinator): meet([guest], over: blob)
     case (.revokePeer(let name), .coordinator): peering.guests.revoke(name: name)
     case (.found, .member), (.wanted, .member), (.stored, .member), (.allowPeer, .member),
       (.revokePeer, .member), (.holding, .coordinator):
-      log.warning("\(source) sent a bulk reply that is not its to send; it is dropped")
+      log.warning("dropped a bulk reply that \(source) is not allowed to send")
     }
   }
 
@@ -257,7 +257,7 @@ actor BlobClient {
     }
   }
 
-  /// Ends the present upload and begins the next one.
+  /// Ends the current upload and starts the next one.
   private func end(_ offer: UInt64, _ result: Result<Void, any Error>) {
     guard uploads.first?.request == offer else { return }
     uploads.removeFirst().waiting.forEach { $0.resume(with: result) }
@@ -280,7 +280,7 @@ actor BlobClient {
       try client.send([Frame(encode(request))])
       return true
     } catch {
-      log.debug("bulk request waits for the connection: \(error)")
+      log.debug("bulk request deferred until reconnected: \(error)")
       return false
     }
   }
@@ -325,7 +325,7 @@ extension BlobClient.UploadContent {
     }
   }
 
-  /// The piece that begins at this offset; shorter at the end.
+  /// The chunk that begins at this offset; shorter at the end.
   func chunk(at offset: Int64) throws(BlobError) -> [UInt8] {
     switch self {
     case .bytes(let bytes): Array(bytes.dropFirst(Int(offset)).prefix(chunkBytes))

@@ -28,14 +28,14 @@ struct BlobDownload {
 
   struct Course {
     let chunks: ChunkList
-    /// Where the pieces are stored; nil for a blob of one piece, which is written directly to the
+    /// Where the chunks are stored; nil for a blob of one chunk, which is written directly to the
     /// cache.
     let partial: PartialBlob?
     var schedule: ChunkSchedule
-    /// Number of pieces received, by source.
+    /// Number of chunks received, by source.
     var sent: [ChunkSchedule.Source: Int] = [:]
     let begunAt: Moment
-    /// Number of pieces that were here at the start.
+    /// Number of chunks that were here at the start.
     let hereBefore: Int
     var toldAt: Moment
     /// Why the coordinator is no longer asked.
@@ -65,10 +65,10 @@ extension BlobDownload.Course {
     let rate = Double(here - hereBefore) * Double(chunkBytes) / 1_048_576 / seconds
     let left = Double(chunks.count - here) * Double(chunkBytes) / 1_048_576
     let size = "\(here) of \(chunks.count) MiB, \(Int(rate)) MiB/s"
-    return rate > 0 && left > 0 ? size + ", \(Int(left / rate)) s left" : size
+    return rate > 0 && left > 0 ? size + ", ETA \(Int(left / rate)) s" : size
   }
 
-  /// The number of pieces from each source, for the log.
+  /// The number of chunks from each source, for the log.
   var origins: String {
     sent.sorted { $0.key < $1.key }.map { "\($0.value) from \($0.key)" }.joined(separator: ", ")
   }

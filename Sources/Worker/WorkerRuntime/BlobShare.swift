@@ -33,7 +33,7 @@ actor BlobShare {
       server,
       take: { incoming in
         if !queues.put(incoming, on: incoming.connection) {
-          log.warning("too many requests of \(incoming.peer) at once; one is dropped")
+          log.warning("too many concurrent requests from \(incoming.peer); dropped one")
         }
       },
       work: { incoming, _ in await self.serve(incoming) })
@@ -41,13 +41,13 @@ actor BlobShare {
 
   private func serve(_ incoming: Incoming) async {
     guard let reply = answer(incoming) else {
-      log.warning("dropped a bulk request of \(incoming.peer)")
+      log.warning("dropped a bulk request from \(incoming.peer)")
       return
     }
     do {
       try await server.sendWaiting(reply, to: incoming.connection)
     } catch {
-      log.debug("a blob's piece could not be sent to \(incoming.peer): \(error)")
+      log.debug("cannot send a chunk to \(incoming.peer): \(error)")
     }
   }
 

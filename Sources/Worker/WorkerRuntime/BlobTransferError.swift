@@ -11,11 +11,11 @@ enum BlobTransferError: Error, CustomStringConvertible {
 
   var description: String {
     switch self {
-    case .refused(let blob, let reason): "blob \(blob): the coordinator refuses it: \(reason)"
+    case .refused(let blob, let reason): "blob \(blob): refused by the coordinator: \(reason)"
     case .tooLarge(let blob, let bytes, let limit):
-      "blob \(blob) has \(bytes) bytes, and the cache may hold \(limit): give this worker a larger "
+      "blob \(blob) has \(bytes) bytes, but the cache limit is \(limit): give this worker a larger "
         + "--cache"
-    case .manifest(let blob, let reason): "blob \(blob) is no model manifest: \(reason)"
+    case .manifest(let blob, let reason): "blob \(blob) is not a model manifest: \(reason)"
     case .stopped: "the worker is stopping"
     }
   }

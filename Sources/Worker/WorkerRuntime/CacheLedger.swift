@@ -15,7 +15,7 @@ struct CacheLedger {
   private(set) var bytes: Int64 = 0
   private var entries: [Digest: Entry] = [:]
   private var turn: UInt64 = 0
-  /// Fraction of the limit that each eviction frees in addition, so that evictions are rare.
+  /// Extra fraction of the limit that each eviction frees, so that evictions are rare.
   private static let freeAtOnce = 0.1
 
   init(bytesMax: Int64) { self.bytesMax = bytesMax }
@@ -28,7 +28,7 @@ struct CacheLedger {
     entries[blob]?.used = turn
   }
 
-  /// Blobs of more than one piece, the most recently used first.
+  /// Blobs of more than one chunk, the most recently used first.
   func large(_ most: Int) -> [Digest] {
     entries.filter { $0.value.bytes > chunkBytes }.sorted { $0.value.used > $1.value.used }
       .prefix(most).map(\.key)

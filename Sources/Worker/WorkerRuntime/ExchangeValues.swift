@@ -15,7 +15,7 @@ struct Chunk: Sendable {
   var vote: CellVote?
 }
 
-/// What a vote contains about a cell.
+/// A cell's contribution to a vote.
 struct CellVote: Equatable {
   var sumOfSquares: Double
   var check: UInt64
@@ -43,8 +43,8 @@ struct RunningCellVote {
   }
 }
 
-/// What replicas keep of a shard besides its weights: the optimizer's moments and, with bf16
-/// gradients, the master weights.
+/// The state that replicas store for a shard besides its weights: the optimizer's moments and, with
+/// bf16 gradients, the master weights.
 struct ReplicaState: Sendable {
   var moments: [FloatBuffer]
   var master: FloatBuffer?
@@ -54,13 +54,13 @@ struct ReplicaState: Sendable {
     if gradientFormat == .bf16 { master = FloatBuffer(zeros: count) }
   }
 
-  /// The state at the start of a training from these weights.
+  /// The initial state of a training run that starts from these weights.
   init(from weights: FloatBuffer, moments: Int, _ gradientFormat: FloatFormat) {
     self.init(zeros: weights.count, moments: moments, gradientFormat)
     master?.copy(from: weights)
   }
 
-  /// A part of it, in the same memory.
+  /// A slice that shares the same memory.
   subscript(range: Range<Int>) -> ReplicaState {
     var part = self
     part.moments = moments.map { $0[range] }
@@ -91,7 +91,7 @@ struct CellUpdate: Sendable {
   var state: ReplicaState
 }
 
-/// Events from the exchange to the thread that computes.
+/// Events from the exchange to the compute thread.
 package enum ExchangeEvent: Sendable {
   /// All weights of the open step are here.
   case compute(StepPlan, place: Int)

@@ -3,27 +3,27 @@ import Foundation
 import Settings
 import Locks
 
-/// A running command of this machine's settings, with all processes that it starts. They end when
-/// this process does, however that ends.
+/// A running command from this machine's engine settings, with all its child processes. They are
+/// terminated when this process exits, for whatever reason.
 final class ExternalCommand: Sendable {
   struct Ending: Error, CustomStringConvertible {
     var command: String
     var status: Int32
-    /// The end of what it wrote.
+    /// The tail of its output.
     var lastLines: String
     var description: String {
-      "`\(command)` ended with exit code \(status)"
-        + (lastLines.isEmpty ? "" : "; its last lines: \(lastLines)")
+      "`\(command)` exited with code \(status)"
+        + (lastLines.isEmpty ? "" : "; last output: \(lastLines)")
     }
   }
 
   let logPath: String
   private let command: String
   private let shell: ChildProcess
-  /// While it is open, the command goes on.
+  /// The command keeps running as long as this handle is open.
   private let lifeline: Mutex<FileHandle?>
 
-  /// Starts the command in a process group of its own, which is ended when standard input ends.
+  /// Starts the command in its own process group, which is terminated when standard input closes.
   private static let supervisor = #"""
     exec 3<&0
     setsid sh -c "$COMD_COMMAND" </dev/null &
@@ -39,12 +39,12 @@ final class ExternalCommand: Sendable {
     """#
 
   /// - Parameters:
-  ///   - command: a line for `/bin/sh`, in which `{name}` stands for a value.
-  ///   - logPath: what it writes is added to this file.
+  ///   - command: a `/bin/sh` command line with `{name}` placeholders.
+  ///   - logPath: the file that its output is appended to.
   init(_ command: String, _ values: [String: String], logPath: String) throws {
     self.command = command
     self.logPath = logPath
-    // The settings were refused if it could not be read.
+    // An unparsable command was already rejected when the settings were read.
     guard let shell = ShellCommand(command, names: values.keys) else {
       throw CocoaError(.featureUnsupported)
     }
@@ -62,7 +62,7 @@ final class ExternalCommand: Sendable {
   /// Its exit code; nil while it runs.
   var status: Int32? { shell.exit?.status }
 
-  /// Asks all its processes to end, and kills them ten seconds later.
+  /// Sends SIGTERM to all its processes, and SIGKILL ten seconds later.
   func stop() { lifeline.withLock { try? $0.take()?.close() } }
 
   /// Returns its exit code. Stops it when the task is cancelled.
@@ -74,14 +74,14 @@ final class ExternalCommand: Sendable {
     Ending(command: command, status: status, lastLines: lastLines(4))
   }
 
-  /// The end of its log, with `/` between the lines.
+  /// The tail of its log, with `/` between the lines.
   func lastLines(_ count: Int) -> String {
     guard let log = try? FileHandle(forReadingFrom: URL(filePath: logPath)),
       let size = try? log.seekToEnd()
     else { return "" }
     try? log.seek(toOffset: size > 4096 ? size - 4096 : 0)
     let end = String(decoding: (try? log.readToEnd()) ?? Data(), as: UTF8.self)
-    // Progress bars write their line again and again.
+    // Progress bars rewrite their line repeatedly.
     return end.split(whereSeparator: \.isNewline).suffix(count)
       .map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
       .joined(separator: " / ")

@@ -5,8 +5,8 @@ import Foundation
 import Logging
 import Settings
 
-/// Does jobs by the commands that this machine's settings name, and by this project's own engine
-/// where they name none.
+/// Runs jobs with the external commands in this machine's settings, and falls back to the built-in
+/// engine where no command is configured.
 actor ExternalEngine: JobEngine {
   private let commands: EngineSettings
   private let own: GenerationEngine
@@ -21,13 +21,13 @@ actor ExternalEngine: JobEngine {
   private var using = Use.nothing
   private var watch: Task<Void, Never>?
   private var running: [JobID: (assignment: Assignment, task: Task<Void, Never>)] = [:]
-  /// The last tuning, which may still be ending.
+  /// The latest fine-tuning run, which may still be shutting down.
   private var fineTuning: Task<Void, Never>?
   private var ended: [JobReport] = []
   /// Raised when a job ends or is dropped.
   private let endings = Signal()
 
-  /// - Parameter folder: for logs, and for what is being tuned.
+  /// - Parameter folder: holds logs and the working files of fine-tuning runs.
   init(
     _ commands: EngineSettings, own: GenerationEngine, library: ModelLibrary, blobs: BlobClient,
     cache: BlobCache, folder: String, activity: Activity, log: Logger
@@ -56,10 +56,10 @@ actor ExternalEngine: JobEngine {
       return await own.use(served)
     }
     await end()
-    if isClosed { return .machineFault("this worker is ending") }
+    if isClosed { return .machineFault("this worker is shutting down") }
     if served.digest == ExternalFineTuning.model {
       if trainer == nil {
-        return .machineFault("this worker has no command that tunes: start it with --engine")
+        return .machineFault("this worker has no fine-tuning command: start it with --engine")
       }
       using = .trainer
       return nil
@@ -92,13 +92,13 @@ actor ExternalEngine: JobEngine {
   func take(_ taken: [Assignment]) async -> [JobReport] {
     switch using {
     case .nothing:
-      return taken.map { JobReport($0, .failure(.machineFault("the server has ended"))) }
+      return taken.map { JobReport($0, .failure(.machineFault("the server has exited"))) }
     case .own: return await own.take(taken)
     case .server(let server, let model):
       await library.fetchImages(taken.flatMap(\.request.prompt.images))
-      // The server may have been given up meanwhile.
+      // The server may have been abandoned in the meantime.
       guard case .server(_, model) = using else {
-        return taken.map { JobReport($0, .failure(.machineFault("the server has ended"))) }
+        return taken.map { JobReport($0, .failure(.machineFault("the server has exited"))) }
       }
       for assignment in taken {
         begin(assignment) {
@@ -144,17 +144,17 @@ actor ExternalEngine: JobEngine {
     await own.drop(jobs)
   }
 
-  /// Ends all commands; nothing can be done after that.
+  /// Terminates all commands. The engine is unusable afterwards.
   func close() async {
     isClosed = true
     await end()
   }
 
-  /// Ends the server, so that it takes no memory from what comes next.
+  /// Stops the server to free its memory for the next task.
   private func end() async {
     for job in running.values { job.task.cancel() }
     running = [:]
-    // Its command may take some seconds to end.
+    // The command may take a few seconds to exit.
     await fineTuning?.value
     fineTuning = nil
     watch?.cancel()
@@ -173,7 +173,7 @@ actor ExternalEngine: JobEngine {
     let outcome: JobOutcome
     do {
       guard let trainer, let fineTuning = ExternalFineTuning(assignment.request.prompt) else {
-        throw ExternalTrainer.Failure(description: "this is no tuning that this version knows")
+        throw ExternalTrainer.Failure(description: "unsupported fine-tuning job format")
       }
       let student = try await trainer.finetune(fineTuning, address: assignment.address)
       outcome = .success(
@@ -181,13 +181,13 @@ actor ExternalEngine: JobEngine {
     } catch is CancellationError {
       return
     } catch {
-      log.error("the tuning failed: \(error)")
+      log.error("fine-tuning failed: \(error)")
       outcome = .failure(.machineFault("\(error)"))
     }
     finish(assignment, outcome)
   }
 
-  /// The server has ended again and again.
+  /// Handles a server that keeps exiting.
   private func lost(_ ending: ExternalCommand.Ending) {
     log.error("\(ending)")
     using = .nothing

@@ -4,7 +4,7 @@ import Endpoints
 import Foundation
 import Logging
 
-/// A server of this machine that answers for one model, started by the command `engine.serve`.
+/// A local inference server for one model, started by the `engine.serve` command.
 actor ExternalServer {
   nonisolated let client: ChatClient
   private let command: String
@@ -14,12 +14,12 @@ actor ExternalServer {
   private var running: ExternalCommand?
   private var isStopped = false
 
-  /// A server that ends this often without an answer in between is given up.
+  /// A server that exits this many times without a reply in between is not restarted.
   private static let startsMax = 3
   /// Large models take many minutes to load.
   private static let startMax = Duration.seconds(3600)
 
-  /// - Parameter path: of the model's folder or file.
+  /// - Parameter path: the model's folder or file.
   init(
     _ command: String, path: String, folder: String, log: Logger,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
@@ -33,14 +33,14 @@ actor ExternalServer {
       ChatEndpoint(url: "http://127.0.0.1:\(port)/v1", model: path), image: image)
   }
 
-  /// Starts the command, and returns when it answers.
+  /// Starts the command and returns once the server responds.
   func start() async throws {
     let started = try run()
     try await race(
       { try await self.waitForAnswer(of: started) },
       {
         try await Task.sleep(for: Self.startMax)
-        throw Refused(reason: "`\(self.command)` gives no answer: \(started.lastLines(2))")
+        throw Refused(reason: "`\(self.command)` does not respond: \(started.lastLines(2))")
       })
   }
 
@@ -56,7 +56,7 @@ actor ExternalServer {
     }
   }
 
-  /// Starts the command again whenever it ends by itself. Returns when that does not help.
+  /// Restarts the command whenever it exits unexpectedly. Returns when restarting does not help.
   func keep() async -> ExternalCommand.Ending? {
     var starts = 0
     var answers = 0
@@ -68,7 +68,7 @@ actor ExternalServer {
       starts = answered > answers ? 1 : starts + 1
       answers = answered
       if starts > Self.startsMax { return ending }
-      log.warning("\(ending); starting it again")
+      log.warning("\(ending); restarting it")
       try? await Task.sleep(for: .seconds(1))
       if isStopped || Task.isCancelled { return nil }
       guard (try? run()) != nil else { return ending }
@@ -86,7 +86,7 @@ actor ExternalServer {
     let started = try ExternalCommand(
       command, values, logPath: folder + "/server.log")
     running = started
-    log.info("started `\(command)`; its log is \(started.logPath)")
+    log.info("started `\(command)`; logging to \(started.logPath)")
     return started
   }
 
@@ -96,7 +96,7 @@ actor ExternalServer {
   }
 }
 
-/// A TCP port of the loopback interface that nobody uses now.
+/// A TCP port on the loopback interface that is currently free.
 private func freePort() throws -> Int {
   let socket = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
   defer { close(socket) }

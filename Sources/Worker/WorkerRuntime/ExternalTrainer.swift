@@ -1,3 +1,4 @@
+import ChatTemplates
 import Executors
 import Distillation
 import Domain
@@ -7,12 +8,12 @@ import BlobStore
 import Logging
 import WireFormat
 
-/// Tunes a student by the command `engine.train`.
+/// Fine-tunes a student with the `engine.train` command.
 struct ExternalTrainer: Sendable {
   let command: String
   let library: ModelLibrary
   let blobs: BlobClient
-  /// Each tuning has a folder below it, which stays while the tuning may go on.
+  /// Each fine-tuning run has a subfolder here, which is kept as long as the run can be resumed.
   let folder: String
   let activity: Activity
   let log: Logger
@@ -21,7 +22,7 @@ struct ExternalTrainer: Sendable {
     var description: String
   }
 
-  /// - Parameter address: identifies the tuning; a second attempt finds its checkpoints.
+  /// - Parameter address: identifies the fine-tuning run, so that a retry finds its checkpoints.
   /// - Returns: the new student, which has been uploaded.
   func finetune(_ fineTuning: ExternalFineTuning, address: Digest) async throws -> Digest {
     let place = folder + "/" + address.hex.prefix(16)
@@ -40,7 +41,7 @@ struct ExternalTrainer: Sendable {
       "checkpoints": place + "/checkpoints",
     ]) { $1 }
     let running = try ExternalCommand(command, values, logPath: place + "/log.txt")
-    log.info("tuning by `\(command)`; its log is \(running.logPath)")
+    log.info("fine-tuning with `\(command)`; logging to \(running.logPath)")
     let status = try await Executors.running(running.wait) { await tellProgress(of: running) }
     try Task.checkCancellation()
     if status != 0 { throw running.ending(status) }
@@ -51,8 +52,8 @@ struct ExternalTrainer: Sendable {
     return digest
   }
 
-  /// Passes on the last line that the command wrote: for the run's status at once, for the log
-  /// every minute.
+  /// Forwards the command's last line of output: to the run's status immediately, and to the log
+  /// once a minute.
   private func tellProgress(of running: ExternalCommand) async {
     var logged = (line: "", at: ContinuousClock.now)
     defer { activity.text = "" }
@@ -60,15 +61,15 @@ struct ExternalTrainer: Sendable {
       let line = String(running.lastLines(1).suffix(200))
       activity.text = line
       guard line != logged.line, .now - logged.at >= .seconds(60) else { continue }
-      log.info("tuning: \(line)")
+      log.info("fine-tuning: \(line)")
       logged = (line, .now)
     }
   }
 
   // MARK: - Samples
 
-  /// Writes one JSON object a line: `messages`, whose contents are lists of texts and images, and
-  /// `images`, the images' files in their order.
+  /// Writes JSON Lines. Each object has `messages`, whose contents are lists of text and image
+  /// parts, and `images`, the image files in order.
   private func writeSamples(_ samples: Digest, to place: String) async throws {
     let dialogues = try decodeTrainingSamples(try await blobs.bytes(of: samples))
       .flatMap(\.sequences)
@@ -96,20 +97,20 @@ struct ExternalTrainer: Sendable {
     // A GGUF file has none.
     for name in (try? files.contentsOfDirectory(atPath: student)) ?? []
     where !name.contains("safetensors") && !files.fileExists(atPath: out + "/" + name) {
-      // Links lead into the cache, whose files may leave it.
+      // Links point into the cache, whose files may be evicted.
       let source = URL(filePath: student + "/" + name).resolvingSymlinksInPath()
       try files.copyItem(at: source, to: URL(filePath: out + "/" + name))
     }
   }
 
-  /// Checks that there are weights, all of them finite, for as many tokens as before.
+  /// Checks that the weights exist and are finite, and that the vocabulary size is unchanged.
   private func check(_ out: String, against student: String) throws {
     let store = try TensorStore(folder: out)
     for name in store.names { try store.checkNumbers(name, shape: try store.shape(of: name)) }
     let (before, now) = (vocabularySize(student), vocabularySize(out))
     if let before, let now, before != now {
       throw Failure(
-        description: "the tuned model knows \(now) tokens, the one before \(before); "
+        description: "the fine-tuned model has \(now) tokens, but the original has \(before); "
           + "the trainer must not change the vocabulary")
     }
   }
@@ -135,7 +136,7 @@ extension JSONEncoder {
   }
 }
 
-/// A sample as trainers such as TRL read it.
+/// A sample in the format that trainers such as TRL read.
 struct SampleLine: Encodable {
   struct Message: Encodable {
     struct Part: Encodable {
@@ -149,8 +150,8 @@ struct SampleLine: Encodable {
   var images: [String] = []
 
   /// - Parameters:
-  ///   - dialogue: in the template `messages`, whose control tokens name who speaks. The answers
-  ///     are what is learned.
+  ///   - dialogue: in the `messages` chat template, whose special tokens mark the roles. The model
+  ///     is trained on the answers.
   ///   - image: the path of an image's file.
   init(_ dialogue: [TrainingPart], image: (Digest) -> String) {
     for part in dialogue {

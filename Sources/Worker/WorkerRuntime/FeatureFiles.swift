@@ -6,12 +6,11 @@ import Kernels
 import Locks
 import Transformer
 
-/// The outputs of frozen vision towers on a worker's disk, for as long as the process lives.
+/// A disk cache for the outputs of frozen vision towers, which lasts as long as the process.
 ///
-/// Each tower has a file without a name, so nothing is left after a crash. When the limit is
-/// reached, nothing more is added: a run goes through its images again and again, so evicting the
-/// oldest would remove each one just before it is needed. Whatever cannot be read or written is
-/// computed.
+/// Each tower has an unlinked file, so nothing is left after a crash. When the limit is reached,
+/// nothing more is added: a run cycles through its images, so LRU eviction would remove each entry
+/// just before it is needed. On a read or write error, the features are recomputed.
 final class FeatureFiles: TowerCache {
   private struct Entry {
     var offset: UInt64
@@ -35,7 +34,8 @@ final class FeatureFiles: TowerCache {
   /// One for each role of a model.
   private static let towersMax = ModelRole.allCases.count
 
-  /// - Parameter bytesMax: nil: a tenth of the free disk space, as long as half of it stays free.
+  /// - Parameter bytesMax: if nil, a tenth of the free disk space, as long as half of it stays
+  ///   free.
   init(folder: String, bytesMax: Int64?) {
     let free = freeBytes(at: folder)
     self.folder = folder

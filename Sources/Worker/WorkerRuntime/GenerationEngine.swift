@@ -6,8 +6,8 @@ import PromptEncoding
 import WireFormat
 import Transformer
 
-/// Generates the answers to assignments that share a model, on its own thread. Assignments join and
-/// leave the batch between tokens; while images of a new one are fetched, the others continue.
+/// Runs inference with continuous batching, on its own thread. Assignments that share a model join
+/// and leave the batch between tokens; decoding continues while a new one's images are fetched.
 actor GenerationEngine: JobEngine {
   private let executor = ThreadExecutor(label: "generation")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -85,7 +85,7 @@ actor GenerationEngine: JobEngine {
     // No `await` from here on, so no step runs in between.
     for (assignment, input) in read {
       guard let current, current.served == assignment.request.served else {
-        preconditionFailure("an assignment of a model that is not in use")
+        preconditionFailure("the assignment's model is not loaded")
       }
       do {
         try current.generator.admit(input, id: nextID)
@@ -135,13 +135,13 @@ actor GenerationEngine: JobEngine {
 
   private func input(_ request: GenerationRequest) async throws -> GenerationInput {
     guard let (reader, model) = current.map({ ($0.reader, $0.model) }) else {
-      preconditionFailure("a model is in use while its assignments are read")
+      preconditionFailure("a model must be loaded before its assignments are read")
     }
     let (segments, images) = try reader.read(request.prompt)
     let sampling = request.sampling
     let stops = try sampling.stops.map { name in
       guard let token = reader.tokenizer.specialToken(name) else {
-        throw PromptEncoder.Mismatch.unknownSpecialToken(name)
+        throw PromptEncoder.Mismatch.unknownControl(name)
       }
       return token
     }
@@ -158,15 +158,15 @@ actor GenerationEngine: JobEngine {
       maxTokens: sampling.maxTokens, stops: stops)
   }
 
-  /// An image that is decoded only if its features are not known yet.
+  /// An image that is decoded only if its features are not cached.
   private func image(_ digest: Digest, of model: Model) async throws -> ModelImage {
     guard let processor = model.imageProcessor else { throw PromptEncoder.Mismatch.noVision }
     let bytes: [UInt8]
     do {
       bytes = try await library.image(digest)
     } catch BlobTransferError.refused(_, .unknownBlob) {
-      // No worker can get it: its file was changed or removed.
-      throw ImageError.unreadable(digest, "its file is no longer what it was")
+      // No worker can fetch it: its file was changed or removed.
+      throw ImageError.unreadable(digest, "its file was changed or removed")
     } catch {
       throw ImageError.unavailable(digest, "\(error)")
     }

@@ -3,7 +3,7 @@ import Kernels
 import WireFormat
 import Transport
 
-// Summing and sending values in the training's gradient format.
+// Summing and sending values in the training run's gradient format.
 
 extension FloatFormat {
   /// Rounds a rank's gradient to this format before it enters the summation tree.
@@ -38,8 +38,8 @@ extension FloatFormat {
     return Chunk(values: sum, isScratch: true, vote: isWhole ? running.vote : nil)
   }
 
-  /// Adds `other` to `half` and rounds as for sending, so that the sum has the same bits wherever
-  /// it is made.
+  /// Adds `other` to `half` and rounds as for sending, so that the sum is bit-identical on
+  /// whichever member computes it.
   func add(into half: FloatBuffer, _ other: FloatBuffer, on compute: Compute) {
     Kernels.add(into: half, other, on: compute)
     round(half, on: compute)

@@ -6,8 +6,8 @@ import WireFormat
 package import Transport
 import WorkerCore
 
-/// Exchanges gradients, weights and moments with the other members of a training. It runs on the
-/// mesh's thread, which adds received values in place while another thread computes.
+/// Exchanges gradients, weights and moments with the other members of a training run. It runs on
+/// the mesh's thread, which adds received values in place while another thread computes.
 /// `ExchangeStateMachine` makes the decisions; this actor moves and adds the data.
 package actor GradientExchange {
   /// Maximum elements of a cell: small enough to stay in a core's cache from the socket to the sum.
@@ -88,7 +88,7 @@ package actor GradientExchange {
 
   // MARK: Calls from the computing thread
 
-  /// Joins a training, with these weights after `step` steps and without moments.
+  /// Joins a training run, with these weights after `step` steps and without moments.
   package func begin(
     _ training: TrainingID, _ weights: FloatBuffer, rollbackGeneration: UInt64,
     gradientFormat: FloatFormat, momentCount: Int, step: Int
@@ -109,7 +109,7 @@ package actor GradientExchange {
     reportProgress()
   }
 
-  /// Leaves the training.
+  /// Leaves the training run.
   func end() {
     training = nil
     member = nil
@@ -233,7 +233,7 @@ package actor GradientExchange {
         decide { $0.asked(part, shard: shard, step: step, by: peer) }
       }
     } catch {
-      log.warning("dropped a message of \(message.peer): \(error)")
+      log.warning("dropped a message from \(message.peer): \(error)")
     }
   }
 

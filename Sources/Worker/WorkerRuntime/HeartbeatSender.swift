@@ -5,18 +5,18 @@ import WireFormat
 import Locks
 import Transport
 
-/// What a worker says of its work to people: that it loads a model, how far a tuning is.
+/// A worker's human-readable status, such as model loading or fine-tuning progress.
 final class Activity: Sendable {
   private let words = Mutex("")
 
-  /// Empty if there is nothing to say.
+  /// Empty if there is nothing to report.
   var text: String {
     get { words.withLock { $0 } }
     set { words.withLock { $0 = newValue } }
   }
 }
 
-/// Sends regular heartbeats, which say that this worker is alive and which jobs it holds.
+/// Sends regular heartbeats, which report that this worker is alive and which jobs it holds.
 ///
 /// It has its own thread, so that neither a slow disk, a busy thread pool nor a change of the
 /// system clock makes a live worker look dead. Call `hold` whenever the worker's jobs change.

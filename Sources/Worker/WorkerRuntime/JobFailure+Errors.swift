@@ -4,17 +4,17 @@ import BlobStore
 import PromptEncoding
 import Transformer
 
-/// Why an image could not be shown to a model.
+/// Why an image could not be used as model input.
 enum ImageError: Error {
   case unavailable(Digest, String)
   case unreadable(Digest, String)
 }
 
 extension JobFailure {
-  /// Classifies an error in a job or a training for the coordinator, above all by whether other
+  /// Classifies the error of a job or training run for the coordinator, mainly by whether other
   /// workers would fail in the same way.
   ///
-  /// - Parameter model: the model that the job or the training uses.
+  /// - Parameter model: the model that the job or training run uses.
   init(_ error: any Error, model: Digest) {
     switch error {
     case ImageError.unavailable(let digest, let reason): self = .blobUnavailable(digest, reason)

@@ -4,8 +4,8 @@ import WireFormat
 import Locks
 import Transport
 
-/// Tests now and then whether this worker can connect to the others of a training, and tells the
-/// coordinator which ones it cannot. Runs on its own thread, as it waits for the network.
+/// Periodically probes the other workers of a training run, and reports the unreachable ones to the
+/// coordinator. Runs on its own thread because it blocks on the network.
 actor LinkTester {
   private let executor = ThreadExecutor(label: "links")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -16,9 +16,9 @@ actor LinkTester {
   /// second.
   private static let every = Duration.seconds(2)
   private static let perPeer = Duration.milliseconds(20)
-  /// Connections that are made at the same time.
+  /// Maximum concurrent connection attempts.
   private static let atOnce = 64
-  /// A report that all can be reached is repeated, as messages may be lost.
+  /// How often an all-reachable report is repeated, since messages may be lost.
   private static let repeats = 3
 
   private struct List {

@@ -71,8 +71,8 @@ actor ModelLibrary {
     return model
   }
 
-  /// A separate copy of the model, for a training that changes its parameters. The one that has
-  /// generated makes room for it.
+  /// A private copy of the model, for a training run that modifies its parameters. The inference
+  /// copy is unloaded to make room.
   func student(_ digest: Digest, _ recipe: TrainingRecipe) async throws -> Model {
     loaded.removeAll { $0.digest == digest }
     return try Model.load(
@@ -80,7 +80,7 @@ actor ModelLibrary {
     )
   }
 
-  /// The path of a model: its folder, or the first file of one in GGUF.
+  /// The path of a model: its folder or, for GGUF, its first file.
   func path(of digest: Digest) async throws -> String {
     let place = folder + "/" + digest.hex
     let manifest = try await manifest(digest)

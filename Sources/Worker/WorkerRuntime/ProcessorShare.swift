@@ -1,25 +1,25 @@
 import Foundation
 
-/// Finds out that other programs, or a limit of its container, leave a worker hardly any processor
-/// time. That often is why a worker is slow, and nobody else can see it.
+/// Detects CPU starvation caused by other programs or by a container limit. This is a common reason
+/// for a slow worker, and only the worker itself can observe it.
 struct ProcessorShare: Sendable {
-  /// What a thread has had since its start.
+  /// A thread's cumulative scheduling times.
   struct Times: Hashable, Sendable {
     var running = Duration.zero
-    /// Ready to run, and without a processor.
+    /// Time spent runnable but waiting for a CPU.
     var waiting = Duration.zero
   }
 
   private var last: [String: Times] = [:]
   private var trouble: String?
 
-  /// Wanted processor time after which there is a new finding.
+  /// The measurement window, in requested CPU time.
   private static let window = Duration.seconds(2)
-  /// A worker that gets less than this fraction of the time that it wants is slow for that reason.
+  /// A worker that gets less than this fraction of the CPU time it requests counts as starved.
   private static let fractionMin = 0.25
 
   /// - Parameter times: by thread, since their sum falls when a thread ends.
-  /// - Returns: what is wrong, in words; nil if nothing is.
+  /// - Returns: a description of the problem; nil if there is none.
   mutating func trouble(_ times: [String: Times]) -> String? {
     var (running, waiting) = (Duration.zero, Duration.zero)
     for (thread, now) in times {
@@ -32,12 +32,12 @@ struct ProcessorShare: Sendable {
     let fraction = running / (running + waiting)
     trouble =
       fraction < Self.fractionMin
-      ? "gets \(Int((fraction * 100).rounded())) % of the processor time that it could use: other "
-        + "programs or a limit take the rest" : nil
+      ? "gets \(Int((fraction * 100).rounded())) % of the CPU time it could use: other "
+        + "programs or a CPU limit take the rest" : nil
     return trouble
   }
 
-  /// The times of this process's threads, by id; none on systems that do not tell them.
+  /// The times of this process's threads, by id; empty on systems that do not report them.
   static func times() -> [String: Times] {
     var times: [String: Times] = [:]
     let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/task")) ?? []

@@ -3,7 +3,7 @@ import ExchangePlan
 import Foundation
 import Kernels
 
-/// The gradient sums that this member makes in one step, and the vectors that hold them.
+/// The gradient sums that this member computes in one step, and the vectors that hold them.
 struct RankSums {
   struct Sum {
     var values: FloatBuffer
@@ -76,7 +76,7 @@ struct RankSums {
 
   /// - Parameter check: the sum of what `finish` returned for the rank's gradient.
   mutating func push(_ sum: GradientSum, _ rank: RankStatistics, check: UInt64) {
-    // What is not a number may have other bits on another machine.
+    // NaN bit patterns may differ between machines.
     checks[rank.rank] =
       rank.lossSum.isFinite
       ? check ^ rank.lossSum.bitPattern &+ UInt64(bitPattern: rank.tokens) : 1
@@ -109,7 +109,7 @@ struct RankSums {
   }
 
   /// The attempt was aborted: keeps its unfinished sums for the next one.
-  mutating func quarantined(virtualRanks: Int) {
+  mutating func keepForRetry(virtualRanks: Int) {
     for sum in stack where !isKnown(sum.values) {
       guard let first = sum.ranks.first?.rank else { continue }
       var node = TreeNode(rank: first)

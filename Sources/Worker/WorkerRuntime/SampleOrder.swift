@@ -2,9 +2,8 @@ package import Domain
 
 /// Which samples each virtual rank computes in each step: a pure function of the recipe.
 ///
-/// Each pass over the data shuffles the samples anew from the seed. A step takes the next `batch`
-/// samples, the last step of a pass the remainder. Each rank takes an equal share of the step's
-/// samples.
+/// Each epoch reshuffles the samples from the seed. A step takes the next batch, and the last step
+/// of an epoch takes the remainder. Each rank takes an equal share of the step's samples.
 package struct SampleOrder {
   let samples: Int
   let recipe: TrainingRecipe
@@ -12,7 +11,7 @@ package struct SampleOrder {
   private var order: [Int] = []
 
   package init(samples: Int, recipe: TrainingRecipe) {
-    precondition(samples > 0, "a training has samples")
+    precondition(samples > 0, "at least 1 sample expected")
     self.samples = samples
     self.recipe = recipe
   }

@@ -5,7 +5,7 @@ import Kernels
 import WireFormat
 public import Transformer
 
-/// A training's state as the coordinator stores it.
+/// The training state as the coordinator stores it.
 struct SavedState: Sendable {
   let checkpoint: TrainingCheckpoint
   private let manifest: CheckpointManifest
@@ -75,10 +75,10 @@ struct SavedState: Sendable {
   }
 }
 
-/// The student at a checkpoint of its training.
+/// The student at a training checkpoint.
 ///
 /// - Parameters:
-///   - base: the path of the student before the training.
+///   - base: the path of the student before training.
 ///   - read: returns the bytes of a blob.
 public func student(
   of plan: TrainingPlan, at checkpoint: TrainingCheckpoint, base: String,

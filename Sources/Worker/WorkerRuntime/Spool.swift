@@ -2,27 +2,27 @@ import Domain
 import Foundation
 import BlobStore
 
-/// Why the spool could not keep a result. A worker that cannot spool must not work.
+/// Why the spool could not store a result. A worker that cannot spool must stop.
 struct SpoolError: Error, CustomStringConvertible {
   var path: String
   var what: String
   var description: String {
-    "\(path): \(what); free space or choose another --dir, then start the worker again"
+    "\(path): \(what); free up disk space or choose another --dir, then restart the worker"
   }
 }
 
 /// Results that the coordinator has not acknowledged yet, safe from SIGKILL and power loss.
 ///
 /// An append-only file of records, each `length, checksum, kind, job, attempt, payload`. If a crash
-/// leaves a torn last record, it is cut off when the file is opened. Acknowledged results are
-/// marked by a record of their own and removed when the file is compacted.
+/// leaves a torn last record, it is truncated when the file is opened. Acknowledged results are
+/// marked by a tombstone record and removed when the file is compacted.
 struct Spool {
   private enum Kind: UInt8 {
     case kept = 1
     case forgotten = 2
   }
   private static let headBytes = 8
-  /// The file is rewritten when it is larger than this and less than half of it is still wanted.
+  /// The file is compacted when it is larger than this and less than half of it is live.
   static let compactionBytes = 4 << 20
 
   let path: String
@@ -33,7 +33,7 @@ struct Spool {
 
   /// Opens the spool at `path`, or creates it.
   ///
-  /// - Throws: also when the file is none.
+  /// - Throws: on I/O errors, and if the file is not a spool.
   init(path: String) throws {
     self.path = path
     if !FileManager.default.fileExists(atPath: path) {
@@ -44,7 +44,7 @@ struct Spool {
     do {
       file = try FileHandle(forUpdating: URL(filePath: path))
       let bytes = [UInt8](try file.readToEnd() ?? Data())
-      // The length of the first record; a text of the user has a letter there.
+      // This is the first record's length field; a user's text file would have a letter here.
       guard bytes.first ?? 0 < 0x20 else { throw BlobError.taken(path: path) }
       fileBytes = replay(bytes)
       try file.truncate(atOffset: UInt64(fileBytes))
@@ -100,7 +100,7 @@ struct Spool {
     do {
       try file.write(contentsOf: records)
     } catch {
-      throw SpoolError(path: path, what: "a result cannot be written: \(error)")
+      throw SpoolError(path: path, what: "cannot write a result: \(error)")
     }
     fileBytes += records.count
   }
@@ -109,7 +109,7 @@ struct Spool {
     do {
       try file.synchronize()
     } catch {
-      throw SpoolError(path: path, what: "a result cannot be made durable: \(error)")
+      throw SpoolError(path: path, what: "cannot flush a result to disk: \(error)")
     }
   }
 
@@ -127,7 +127,7 @@ struct Spool {
       try file.close()
       file = fresh
     } catch {
-      throw SpoolError(path: path, what: "it cannot be compacted: \(error)")
+      throw SpoolError(path: path, what: "cannot compact the spool: \(error)")
     }
     fileBytes = records.count
   }

@@ -41,8 +41,8 @@ struct StateSnapshot {
     if left.remove(shard) != nil { copies[shard] = copy(shard) }
   }
 
-  /// Returns each shard once; nil after that, and for shards, steps and trainings that are not part
-  /// of the snapshot.
+  /// Returns each shard once; nil after that, and for shards, steps and training runs that are not
+  /// part of the snapshot.
   mutating func take(
     _ shard: Int, of training: TrainingID, step: Int, _ copy: (Int) -> ShardCopy?
   ) -> ShardCopy? {

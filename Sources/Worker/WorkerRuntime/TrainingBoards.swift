@@ -1,10 +1,10 @@
 import Domain
 import Locks
 
-/// The newest attempt at a step that this worker knows of. Everything that belongs to an older one
-/// is void, and a rank that is being computed for it may stop.
+/// The newest attempt at a step that this worker has seen. Everything that belongs to an older
+/// attempt is stale, and a rank that is being computed for one may stop.
 ///
-/// Epochs rise within a training, trainings within a run.
+/// Attempt numbers increase within a training run, and training IDs increase within a run.
 package final class AttemptFence: Sendable {
   private struct StepAttempt: Comparable {
     var training: TrainingID

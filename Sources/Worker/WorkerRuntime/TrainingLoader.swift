@@ -7,14 +7,14 @@ import PromptEncoding
 import WireFormat
 import Transformer
 
-/// Fetches everything that a training needs: the student, the samples, their images, the latest
-/// checkpoint.
+/// Fetches everything that a training run needs: the student, the samples, their images and the
+/// latest checkpoint.
 struct TrainingLoader: Sendable {
   let library: ModelLibrary
   let blobs: BlobClient
   let cache: BlobCache
 
-  /// Runs on the caller's thread, which is that of the training.
+  /// Runs on the caller's thread, which is the training thread.
   nonisolated(nonsending) func load(
     _ plan: TrainingPlan, compute: Compute
   ) async throws -> TrainingState {
@@ -25,7 +25,7 @@ struct TrainingLoader: Sendable {
     var inputs: [TrainingInput] = []
     inputs.reserveCapacity(samples.count)
     let shown = Set(samples.flatMap(\.images))
-    // Images are read when their sample is used, so they must stay until the training is over.
+    // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = cache.pin(shown)
     for sample in samples {
       let (prefix, branches, images) = try reader.read(sample)
@@ -42,7 +42,7 @@ struct TrainingLoader: Sendable {
     return state
   }
 
-  /// The moments and master weights of a shard at the start of a training or at a checkpoint.
+  /// The moments and master weights of a shard at the start of training or at a checkpoint.
   /// - Parameter weights: (N), the weights at that point.
   nonisolated(nonsending) func replicaState(
     of shard: Int, shards: Int, weights: FloatBuffer, _ base: TrainingBase,
@@ -90,8 +90,8 @@ extension TrainingSample {
 }
 
 extension Model {
-  /// The model with the control tokens at which it learns to end its answers. Other programs have
-  /// to know them too.
+  /// The model, with the special tokens that end the training answers recorded as its stop tokens.
+  /// Other programs need them too.
   func endingGeneration(asIn samples: [TrainingSample]) -> Model {
     var ends: Set<String> = []
     for sample in samples {

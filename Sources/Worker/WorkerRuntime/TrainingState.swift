@@ -5,7 +5,7 @@ import BlobStore
 import Kernels
 import Transformer
 
-/// What a worker needs to compute the steps of a training: model, samples and recipe.
+/// What a worker needs to compute training steps: model, samples and recipe.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
   let plan: TrainingPlan
@@ -17,10 +17,10 @@ struct TrainingState {
   private var order: SampleOrder
   private let schedule: LearningRateSchedule
   private let optimizer: Optimizer
-  /// Since when no vote has reported the time; nil before the first gradient.
+  /// Start of the interval that no vote has reported yet; nil before the first gradient.
   private var unreportedSince: ContinuousClock.Instant?
 
-  /// - Parameter model: with the recipe's adapters. The training changes its memory, so nothing
+  /// - Parameter model: with the recipe's LoRA adapters. Training modifies it in place, so nothing
   ///   else may use it.
   init(plan: TrainingPlan, model: Model, inputs: [TrainingInput], compute: Compute) {
     let recipe = plan.recipe
@@ -43,7 +43,7 @@ struct TrainingState {
   /// SHA-256 of the trained weights: equal on every worker after the same step.
   var weightsDigest: Digest { digest(of: weights) }
 
-  /// A checksum of the trained weights: it shows faults of machines, not attacks.
+  /// A checksum of the trained weights. It detects silent data corruption, not tampering.
   var weightsCheck: UInt64 {
     var checksum = Checksum()
     checksum.take(weights)
@@ -61,7 +61,7 @@ struct TrainingState {
     return try trainer.gradient(of: samples, into: gradient, finished: finished)
   }
 
-  /// What the training has cost since the last call. All time outside of gradients is exchange.
+  /// The training cost since the last call. All time not spent on gradients counts as exchange.
   mutating func takeCost(threads: Int) -> WorkCost {
     var cost = trainer.cost
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
@@ -92,7 +92,7 @@ enum TrainingStateError: Error, CustomStringConvertible {
   var description: String {
     switch self {
     case .foreign(let bytes, let expected):
-      "a checkpoint's blob of \(bytes) bytes does not fit this model, which needs \(expected)"
+      "a checkpoint blob has \(bytes) bytes, but this model needs \(expected)"
     }
   }
 }

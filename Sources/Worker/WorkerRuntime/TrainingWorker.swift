@@ -10,8 +10,8 @@ import WireFormat
 import Transformer
 import Transport
 
-/// This worker's part in a training: computes its virtual ranks, hands their sums to the exchange,
-/// and applies a step once the coordinator has made it durable.
+/// This worker's part in data-parallel training: computes its virtual ranks, passes their sums to
+/// the exchange, and applies a step once the coordinator has made it durable.
 actor TrainingWorker {
   private let executor = ThreadExecutor(label: "training")
   nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -42,7 +42,7 @@ actor TrainingWorker {
   private var state: TrainingState?
   /// Number of committed steps that are applied here.
   private var step = 0
-  /// Epoch of the open step.
+  /// The attempt number of the open step.
   private var attempt: UInt64 = 0
   private var isComputedAnew = false
   private var lastVote: StepVote?
@@ -50,8 +50,8 @@ actor TrainingWorker {
   private var times = RankTimes()
   /// The last step at which all weights were here.
   private var lastWholeStep = 0
-  /// Failures since the process started. They let the coordinator tell a new one from a repeated
-  /// report.
+  /// Failures since the process started, so that the coordinator can distinguish a new failure from
+  /// a repeated report.
   private var tries = 0
 
   init(
@@ -88,11 +88,11 @@ actor TrainingWorker {
     inbox.yield(.command(command))
   }
 
-  /// Repeats what the coordinator may have missed while it was away.
+  /// Resends the messages that the coordinator may have missed while it was unreachable.
   nonisolated func repeatLastWord() { inbox.yield(.repeatLastWord) }
 
-  /// Takes part until cancelled.
-  /// - Parameter worked: called with the duration of each piece of work.
+  /// Takes part in training until cancelled.
+  /// - Parameter worked: called with the duration of each unit of work.
   func run(worked: @Sendable (Duration) -> Void) async {
     exchange.start()
     let watch = Task { await exchange.watch() }
@@ -123,14 +123,15 @@ actor TrainingWorker {
     case .prepareTraining(let plan): await prepare(plan)
     case .openStep(let plan): await open(plan)
     case .commitStep(let training, let step, let totals, let isSaved):
-      guard let state, state.plan.training == training, state.plan.isCurrent(attempt: totals.attempt),
+      guard let state, state.plan.training == training,
+        state.plan.isCurrent(attempt: totals.attempt),
         step == self.step
       else { return }
       let plan = await exchange.plan
       await apply(totals)
       if isSaved, let plan, plan.step == step { await save(plan) }
     case .export(let training):
-      // Asked for every few seconds. No copy is needed: a rollback loads another model.
+      // Requested every few seconds. No copy is needed: a rollback loads another model.
       guard !outbox.hasExport, let state, state.plan.training == training,
         step == state.plan.stepsTotal,
         await exchange.progress?.isWhole == true
@@ -160,7 +161,7 @@ actor TrainingWorker {
       vote.ranks = sums.checks.sorted { $0.key < $1.key }
         .map { RankCheck(rank: $0.key, check: $0.value) }
       if isComputedAnew, let state { vote.weightsCheck = state.weightsCheck }
-      log.debug("\(vote.training) step \(vote.step), epoch \(vote.attempt): loss \(vote.loss)")
+      log.debug("\(vote.training) step \(vote.step), attempt \(vote.attempt): loss \(vote.loss)")
       lastVote = vote
       send(.vote(vote))
     case .progressed(let training, let progress):
@@ -217,7 +218,7 @@ actor TrainingWorker {
     isComputedAnew = plan.isComputedAnew
     lastVote = nil
     times = RankTimes()
-    log.debug("\(plan.training) step \(plan.step), epoch \(plan.attempt): begun")
+    log.debug("\(plan.training) step \(plan.step), attempt \(plan.attempt): started")
     do {
       try await exchange.open(plan)
     } catch {
@@ -245,7 +246,7 @@ actor TrainingWorker {
     var rest = program[...]
     while let instruction = rest.popFirst() {
       if latestAttempt.isVoid(plan.training, attempt: plan.attempt) {
-        return sums.quarantined(virtualRanks: plan.rankOwners.count)
+        return sums.keepForRetry(virtualRanks: plan.rankOwners.count)
       }
       switch instruction {
       case .push(let rank):
@@ -302,7 +303,8 @@ actor TrainingWorker {
       step: plan.step, rank: rank, into: gradient, finished: finished)
     let taken = clock.now - begun
     times.took(taken)
-    log.debug("\(plan.training) step \(plan.step), epoch \(plan.attempt): rank \(rank) in \(taken)")
+    log.debug(
+      "\(plan.training) step \(plan.step), attempt \(plan.attempt): rank \(rank) in \(taken)")
     return RankStatistics(rank: rank, loss ?? LossSum(loss: 0, tokens: 0))
   }
 
@@ -326,8 +328,7 @@ actor TrainingWorker {
   }
   private static let cellsAtOnce = 16
 
-  /// Queues the upload of the shards that this worker owns, as they are after the step just
-  /// applied.
+  /// Queues the upload of this worker's shards, as of the step just applied.
   private func save(_ plan: StepPlan) async {
     guard let place = plan.members.firstIndex(where: { $0.worker == me }) else { return }
     let own = plan.shards.indices.filter { plan.shards[$0].owner == place }
@@ -354,7 +355,7 @@ actor TrainingWorker {
   private func forget() async {
     await exchange.end()
     state = nil
-    // Epochs of the next training start from 1 again.
+    // Attempt numbers restart at 1 in the next training run.
     attempt = 0
     lastVote = nil
     sums = RankSums(count: 0, .f32)
@@ -366,8 +367,7 @@ actor TrainingWorker {
     fail(plan.training, JobFailure(error, model: plan.model))
   }
 
-  /// Reports a failure. Errors that follow before the next attempt are its consequences and are
-  /// ignored.
+  /// Reports a failure. Follow-on errors are ignored until the next attempt.
   private func fail(_ training: TrainingID, _ failure: JobFailure) {
     if let current = trainingStatus.current, current.training == training,
       case .failed = current.trainingStatus

@@ -8,9 +8,9 @@ import Locks
 import Transformer
 import Transport
 
-/// The uploads that are waiting. Of each training's shards it keeps only those of the newest
-/// checkpoint: if the disk or the connection is too slow, older checkpoints are skipped instead of
-/// filling up the memory.
+/// The pending uploads. For each training run it keeps only the shards of the newest checkpoint: if
+/// the disk or the connection is too slow, older checkpoints are skipped instead of filling up
+/// memory.
 struct UploadBacklog: Sendable {
   private var items: [UploadQueue.Item] = []
   private var underWay: UploadQueue.Item?
@@ -25,13 +25,13 @@ struct UploadBacklog: Sendable {
     items.append(item)
   }
 
-  /// The next upload; the one before it is over.
+  /// Returns the next upload and marks the previous one as finished.
   mutating func take() -> UploadQueue.Item? {
     underWay = items.isEmpty ? nil : items.removeFirst()
     return underWay
   }
 
-  /// Whether a student waits, or is being uploaded.
+  /// Whether a student is queued or being uploaded.
   var hasExport: Bool {
     (items + [underWay]).contains { if case .export = $0 { true } else { false } }
   }
@@ -59,7 +59,7 @@ actor UploadQueue {
     }
   }
 
-  /// Uploads of a training keep failing, so that it cannot continue.
+  /// The uploads of a training run keep failing, so it cannot continue.
   struct Failure: Sendable {
     var training: TrainingID
     var error: any Error

@@ -8,19 +8,19 @@ public import Transformer
 
 /// The memory that a run needs on each worker, in bytes, computed from the models' configs.
 public struct WorkerMemory: Encodable, Hashable, Sendable {
-  /// For one question at a time (`least`), and for the largest batch (`most`).
+  /// For one prompt at a time (`least`), and for the largest batch (`most`).
   public struct Generation: Encodable, Hashable, Sendable {
     public var least: Int
     public var most: Int
   }
 
-  /// Nil if a server computes its answers.
+  /// Nil if the teacher is an OpenAI-compatible endpoint.
   public var teacher: Generation?
   public var student: Generation
-  /// For the training that needs the most, by the number of workers that share its state.
+  /// For the training run that needs the most, by the number of workers that share its state.
   public var training: [Int: Int]
 
-  /// - Parameter rows: positions of the longest sample.
+  /// - Parameter rows: the length of the longest sample, in tokens.
   /// - Throws: `FormatError` for a config that cannot be read.
   public init(_ settings: ClusterSettings, rows: Int, workers: [Int]) throws {
     let compute = try Compute()
@@ -55,15 +55,15 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
 }
 
 extension TrainingMemory {
-  /// The most bytes that one of so many workers needs. Each holds weights and gradients whole; only
-  /// the optimizer's state is divided among them.
+  /// The peak memory per worker, in bytes, with `workers` workers. Each holds the full weights and
+  /// gradients; only the optimizer state is sharded.
   public func perWorker(of workers: Int, _ recipe: TrainingRecipe) -> Int {
     let exchange = TrainingForecast(
       parameters: max(1, trainedWeights / 4), members: workers, virtualRanks: recipe.virtualRanks,
       replicaCount: recipe.optimizerReplicas, optimizer: recipe.optimizer,
       gradientFormat: recipe.gradientFormat
     ).memory
-    // The program, its tokenizers, and the buffers that generation has left; measured with SmolLM2.
+    // The program, its tokenizers and leftover generation buffers; measured with SmolLM2.
     let process = 350 << 20
     return process + weights + packed + activations + gradientScratch + exchange.gradients
       + exchange.moments + exchange.sums

@@ -20,16 +20,16 @@ public struct WorkerOptions: Sendable {
   public var memoryBytes: Int64?
   /// Limit of the disk cache. Nil: most of the free disk space.
   public var cacheBytes: Int64?
-  /// Limit of the features of images on disk. Nil: a tenth of the free disk space.
+  /// Limit of the image feature cache on disk. Nil: a tenth of the free disk space.
   public var featureBytes: Int64?
-  /// The first two free ones are for connections of other workers.
+  /// The worker listens for other workers on the first two free ports in this range.
   public var ports: ClosedRange<Int>
   /// The host at which other workers reach this one. Nil: the address from which it connects to
   /// the coordinator.
   public var advertised: String?
-  /// How long it waits for a coordinator; nil: for ever.
+  /// How long to wait for a coordinator; nil: forever.
   public var awayMax: Duration?
-  /// Commands of this machine that answer and train.
+  /// This machine's commands for external inference and training.
   public var engine: EngineSettings?
 
   public static let defaultPorts = 7702...7799
@@ -57,18 +57,18 @@ public struct WorkerOptions: Sendable {
 /// Why a worker ended without an error.
 public enum WorkerEnd: Hashable, Sendable { case runOver, drained, stopped }
 
-/// Why a worker cannot go on.
+/// Why a worker cannot continue.
 public enum WorkerError: Error, CustomStringConvertible {
   case folderInUse(String, holder: Int32?)
   case folder(path: String, reason: String)
   case refused(Refusal)
   /// The coordinator has not accepted the key for a while.
   case unknownKey(coordinator: String)
-  /// There has been no coordinator for so long that the run is probably over.
+  /// The coordinator has been unreachable for so long that the run is probably over.
   case noCoordinator(at: String, for: Duration)
   case noPort(ClosedRange<Int>, TransportError)
 
-  /// Whether starting the worker again changes nothing.
+  /// Whether restarting the worker would fail in the same way.
   public var isRefusal: Bool {
     switch self {
     case .refused, .unknownKey: true
@@ -79,35 +79,35 @@ public enum WorkerError: Error, CustomStringConvertible {
   public var description: String {
     switch self {
     case .folderInUse(let folder, let holder):
-      "\(folder) is used by another worker that is running"
-        + (holder.map { ", process \($0)" } ?? "") + "; give each its own --dir"
+      "\(folder) is in use by another worker"
+        + (holder.map { ", process \($0)" } ?? "") + "; give each worker its own --dir"
     case .noPort(let ports, let error):
-      "a worker needs two free ports of \(ports.lowerBound)-\(ports.upperBound) for other workers; "
-        + "choose others with --ports. The last attempt: \(error)"
-    case .folder(let path, let reason): "\(path): \(reason); choose a --dir that can be written"
+      "a worker needs two free ports in \(ports.lowerBound)-\(ports.upperBound) for other workers; "
+        + "choose another range with --ports. Last error: \(error)"
+    case .folder(let path, let reason): "\(path): \(reason); choose a writable --dir"
     case .refused(.protocolVersion(let ours, let yours)):
-      "the coordinator speaks version \(ours) of the protocol, this worker version \(yours): "
+      "the coordinator uses protocol version \(ours), but this worker uses \(yours): "
         + "install the same version of comd on both"
     case .refused(.kernelSet(let ours, let yours))
     where ours.hasPrefix(externalAnswers) != yours.hasPrefix(externalAnswers):
       yours.hasPrefix(externalAnswers)
         ? "the run's settings have no `engine.serve`: start the worker without --engine"
-        : "the run's settings have `engine.serve`: start the worker with --engine, and a file with "
-          + "the commands of this machine"
+        : "the run's settings have `engine.serve`: start the worker with --engine and a file with "
+          + "this machine's commands"
     case .refused(.kernelSet(let ours, let yours)):
-      "the run is pinned to the kernel set \(ours), this machine has \(yours): "
-        + "its sums would differ in their last bits"
+      "the run is pinned to the kernel set \(ours), but this machine has \(yours): "
+        + "results would not be bit-identical"
     case .refused(.revoked): "this worker's key has been revoked"
     case .refused(.nameInUse(let address)):
       "another process runs under this worker's name"
         + (address.isEmpty ? "" : ", on the machine with the address \(address)")
-        + "; give each its own access file: `comd init --workers N` makes more"
+        + "; give each worker its own access file (`comd init --workers N` creates more)"
     case .noCoordinator(let endpoint, let time):
-      "no coordinator has answered at \(endpoint) for \(time.milliseconds / 60_000) minutes: the "
-        + "run is probably over. With --stay, a worker waits for the next one"
+      "no coordinator has responded at \(endpoint) for \(time.milliseconds / 60_000) minutes: the "
+        + "run is probably over. Use --stay to wait for the next run"
     case .unknownKey(let coordinator):
       "the coordinator at \(coordinator) does not accept this worker's key: it was revoked, or the "
-        + "access file is of another cluster"
+        + "access file belongs to another cluster"
     }
   }
 }
@@ -123,10 +123,10 @@ public struct WorkerService: Sendable {
   }
 
   /// Works until the run is over or the worker is drained (returns), refused (throws) or cancelled
-  /// (returns). Waits while the coordinator is away, but not longer than `awayMax`.
+  /// (returns). Waits up to `awayMax` for an unreachable coordinator.
   ///
   /// - Parameters:
-  ///   - leave: when raised, the worker finishes its jobs, hands over its part of a training and
+  ///   - leave: when raised, the worker finishes its jobs, hands over its training shards and
   ///     returns.
   ///   - onListening: called when other workers can connect.
   public func run(

@@ -19,11 +19,11 @@ actor WorkerSession {
     var kernelSet: String
     var peerEndpoint: String
     var peerPublicKey: String
-    /// By a command of this machine.
+    /// Whether this machine has an external fine-tuning command.
     var canFineTune: Bool
   }
 
-  /// Maximum jobs computed at once by this project's own engine.
+  /// Maximum concurrent jobs in the built-in engine.
   private static let runningMax = 32
   /// How long a result waits for others, to be written and sent together with them.
   static let gathering = Duration.milliseconds(5)
@@ -34,7 +34,7 @@ actor WorkerSession {
   private let control: MessageClient
   private var queue: WorkerJobQueue { didSet { updateHeartbeat() } }
   private let spool: SpoolWriter
-  /// Ended jobs and acknowledged results that the spool does not know of yet.
+  /// Finished jobs and acknowledged results that are not yet recorded in the spool.
   private var ended: [JobReport] = []
   private var forgotten: [JobAttempt] = []
   /// Raised when either gets a new entry.
@@ -48,18 +48,18 @@ actor WorkerSession {
   private let log: Logger
 
   private var welcome: Welcome?
-  /// Since when there has been no connection to a coordinator.
+  /// When the connection to the coordinator was lost.
   private var awaySince: ContinuousClock.Instant? = .now
   private let awayMax: Duration?
   /// This worker was told to stop, and has asked to be drained.
   private var isLeaving = false
-  /// Since when the coordinator has not accepted this worker's key.
+  /// When the coordinator first rejected this worker's key.
   private var refusedSince: ContinuousClock.Instant?
-  /// Times that another process was at work under this worker's name.
+  /// How often the coordinator has reported another process under this worker's name.
   private var namesakes = 0
-  /// How long an unknown key is offered again: the coordinator learns of new keys in a moment.
+  /// How long to retry with a rejected key: the coordinator picks up new keys after a short delay.
   private static let refusedMax = Duration.seconds(4)
-  /// A process that was killed may still count as working for a moment.
+  /// A killed process may still count as alive for a moment.
   private static let namesakesMax = 5
   private var isRunOver = false
   private var draining = false { didSet { updateHeartbeat() } }
@@ -97,7 +97,7 @@ actor WorkerSession {
   func run() async throws -> WorkerEnd {
     defer { heartbeats.end() }
     let kept = queue.unacknowledgedReports.count
-    if kept > 0 { log.info("\(kept) results of before are still to be acknowledged") }
+    if kept > 0 { log.info("\(kept) spooled results are not yet acknowledged") }
     while let event = await control.events.next() {
       switch event {
       case .connected:
@@ -111,10 +111,10 @@ actor WorkerSession {
         return isRunOver ? .runOver : .drained
       case .disconnected:
         awaySince = .now
-        log.info("the connection to the coordinator has ended; working on, and trying again")
+        log.info("lost the connection to the coordinator; continuing to work and reconnecting")
       case .refused:
         if refusedSince == nil {
-          log.warning("the coordinator does not know this worker's key; trying again")
+          log.warning("the coordinator does not know this worker's key; retrying")
         }
         let since = refusedSince ?? .now
         refusedSince = since
@@ -122,13 +122,13 @@ actor WorkerSession {
           throw WorkerError.unknownKey(coordinator: control.endpoint)
         }
       case .unreachable(let reason):
-        log.warning("the coordinator cannot be reached: \(reason); trying again")
+        log.warning("the coordinator cannot be reached: \(reason); retrying")
       case .message(let frames):
         guard let frame = frames.first else { continue }
         do {
           try await handle(decodeCoordinatorMessage(frame.bytes))
         } catch let error as ProtocolError {
-          log.warning("dropped a message of the coordinator: \(error)")
+          log.warning("dropped a message from the coordinator: \(error)")
         }
       }
       if draining, queue.isClear {
@@ -148,8 +148,8 @@ actor WorkerSession {
     return true
   }
 
-  /// Sends unacknowledged results again, every `beatsBetweenOffers` heartbeats. Gives up if the
-  /// coordinator is away for too long.
+  /// Resends unacknowledged results every `beatsBetweenOffers` heartbeats. Throws if the
+  /// coordinator is unreachable for too long.
   func offerAgain() async throws {
     while !Task.isCancelled {
       if let awayMax, let awaySince, .now - awaySince > awayMax {
@@ -175,7 +175,7 @@ actor WorkerSession {
         await work.wait()
         continue
       }
-      activity.text = "makes a model ready"
+      activity.text = "loading a model"
       let failure = await generation.use(model)
       activity.text = ""
       if let failure {
@@ -188,7 +188,7 @@ actor WorkerSession {
     }
   }
 
-  /// Computes token after token, and reports each job as it ends.
+  /// Runs the decode loop, and reports each job when it finishes.
   func compute() async throws {
     let clock = ContinuousClock()
     while !Task.isCancelled {
@@ -227,7 +227,7 @@ actor WorkerSession {
     report(wanted)
   }
 
-  /// Takes part in trainings.
+  /// Takes part in training runs.
   nonisolated func train() async {
     let heartbeats = heartbeats
     await rank.run { heartbeats.worked($0) }
@@ -246,7 +246,7 @@ actor WorkerSession {
     case .refused(.nameInUse(let address))
     where welcome == nil && !address.isEmpty && namesakes < Self.namesakesMax:
       if namesakes == 0 {
-        log.warning("another process runs under this worker's name at \(address); trying again")
+        log.warning("another process runs under this worker's name at \(address); retrying")
       }
       namesakes += 1
       try await Task.sleep(for: .seconds(1))

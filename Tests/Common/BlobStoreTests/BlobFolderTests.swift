@@ -21,7 +21,7 @@ private let large = (0..<3_000_000).map { UInt8(truncatingIfNeeded: $0 &* 2_654_
 
 @Suite("A blob")
 struct BlobTests {
-  @Test("is kept under its SHA-256 and read back, whole or a piece", arguments: [0, 1, 3_000_000])
+  @Test("is stored under its SHA-256 and read whole or by range", arguments: [0, 1, 3_000_000])
   func roundTrip(count: Int) throws {
     try withFolder { folder in
       let bytes = Array(large.prefix(count))
@@ -52,7 +52,7 @@ struct BlobTests {
     }
   }
 
-  @Test("that changed on the disk is not given out but set aside")
+  @Test("that is corrupt on disk is quarantined instead of returned")
   func damaged() throws {
     try withFolder { folder in
       let digest = try folder.put(large)
@@ -66,7 +66,7 @@ struct BlobTests {
     }
   }
 
-  @Test("whose writing was cut off is not there, and its rest is removed at the next start")
+  @Test("whose write was interrupted is absent, and is cleaned up at the next start")
   func truncated() throws {
     try withFolder { folder in
       let rest = folder.path + "/incoming/half"
@@ -101,7 +101,7 @@ struct ModelManifestTests {
     #expect(single.files.map(\.path) == ["config.json"])
   }
 
-  @Test("has one text, which is read back; the order of its making does not matter")
+  @Test("has a canonical text that round-trips, regardless of file order")
   func canonical() throws {
     let a = ModelManifest.File(path: "a b", size: 1, sha256: Digest(hashing: [1]))
     let b = ModelManifest.File(path: "ü", size: 0, sha256: Digest(hashing: []))
@@ -113,7 +113,7 @@ struct ModelManifestTests {
   }
 
   @Test(
-    "that leads out of the folder, or is no canonical text, is refused",
+    "that escapes the folder, or is not canonical, is rejected",
     arguments: [
       "", "comd-manifest-1\n", "comd-manifest-2\nH 1 a\n", "comd-manifest-1\nH 1 a",
       "comd-manifest-1\nH 1 ../a\n", "comd-manifest-1\nH 1 /a\n", "comd-manifest-1\nH 1 a//b\n",
@@ -126,7 +126,7 @@ struct ModelManifestTests {
     #expect(throws: ManifestError.self) { try ModelManifest(parsing: Array(bytes)) }
   }
 
-  @Test("is laid out as a folder again")
+  @Test("can be materialized as a folder")
   func materialized() throws {
     let model = try modelFolder()
     try withFolder { folder in
@@ -145,7 +145,7 @@ struct ModelManifestTests {
     }
   }
 
-  @Test("is laid out beside the user's files, and never in place of one")
+  @Test("is materialized beside the user's files and never overwrites one")
   func besideOthers() throws {
     let model = try modelFolder()
     try withFolder { folder in
@@ -155,7 +155,7 @@ struct ModelManifestTests {
       let notes = try other.write("notes.txt", "mine")
       try folder.materialize(manifest, at: other.path)
       #expect(FileManager.default.contents(atPath: notes) == Data("mine".utf8))
-      // Of the same size: a model that was tuned further.
+      // Of the same size: a model that was fine-tuned further.
       let config = other.path("config.json")
       let size = try #require(FileManager.default.contents(atPath: config)).count
       let fineTuned = Data(repeating: 7, count: size)

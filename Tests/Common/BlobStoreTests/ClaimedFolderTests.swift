@@ -8,7 +8,7 @@ private func permissions(_ path: String) throws -> Int {
   return try #require((found as? NSNumber)?.intValue)
 }
 
-@Suite("A folder that a user names")
+@Suite("A user-specified folder")
 struct ClaimedFolderTests {
   private let folder: TemporaryFolder
   private let place: String
@@ -20,7 +20,7 @@ struct ClaimedFolderTests {
 
   private func claim() throws { try BlobStore.claim(place, marker: "first", names: ["a", "b"]) }
 
-  @Test("is made for its owner alone, also where `mkdir` had made it, with all that comes into it")
+  @Test("is private to its owner, with all new files, even if `mkdir` created it")
   func mode() throws {
     try claim()
     #expect(try permissions(place) == 0o700)
@@ -33,7 +33,7 @@ struct ClaimedFolderTests {
     #expect(try permissions(place + "/a") == 0o600)
   }
 
-  @Test("with files of theirs keeps these and its mode")
+  @Test("keeps the user's existing files and its mode")
   func shared() throws {
     try folder.write("data/notes.txt", "mine")
     try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: place)
@@ -43,7 +43,7 @@ struct ClaimedFolderTests {
   }
 
   @Test(
-    "is refused when a name is taken, by a file, a folder or a link, and nothing is written there",
+    "is rejected, without any write, if a name is taken by a file, a folder or a link",
     arguments: ["file", "folder", "link", "broken link"])
   func taken(by kind: String) throws {
     let files = FileManager.default
@@ -61,14 +61,14 @@ struct ClaimedFolderTests {
     #expect(try files.contentsOfDirectory(atPath: place) == ["b"])
   }
 
-  @Test("may have empty folders in these places: they may be on other disks")
+  @Test("may have empty folders under the reserved names, as mount points")
   func mounted() throws {
     try FileManager.default.createDirectory(
       atPath: place + "/b", withIntermediateDirectories: true)
     try claim()
   }
 
-  @Test("is the program's from its first file on, whatever else it had written when it was killed")
+  @Test("is claimed from its first file on, even if the process is then killed")
   func resumed() throws {
     try claim()
     for name in ["a", "b/c"] {

@@ -10,7 +10,7 @@ struct SHA256Tests {
     #expect(Digest(hashing: "abc".utf8).hex == expected)
   }
 
-  @Test("does not depend on how the bytes come in pieces")
+  @Test("does not depend on how the input is chunked")
   func chunks() {
     let bytes = (0..<1000).map { UInt8(truncatingIfNeeded: $0 * 31) }
     for cut in [0, 1, 63, 64, 65, 999, 1000] {
@@ -34,7 +34,7 @@ struct RequestAddressTests {
       sampling: Sampling(temperature: 0.5, maxTokens: 10, seed: seed, stops: stops))
   }
 
-  @Test("differs whenever anything differs that the result depends on")
+  @Test("changes with every input that the result depends on")
   func differs() {
     let image = Digest(hashing: "picture".utf8)
     let requests = [

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The lock of a folder")
 struct FolderLockTests {
-  @Test("is refused while somebody holds it, who is named, and given when he has let go")
+  @Test("is refused while held, naming the holder, and granted after release")
   func oneHolder() throws {
     let temporary = try TemporaryFolder()
     let folder = temporary.path
@@ -20,7 +20,7 @@ struct FolderLockTests {
     withExtendedLifetime(temporary) {}
   }
 
-  @Test("is given back even while somebody else has its descriptor, as a process being started has")
+  @Test("is released even while a starting child process shares its descriptor")
   func inherited() throws {
     let temporary = try TemporaryFolder()
     let path = try #require(
@@ -44,7 +44,7 @@ struct FolderLockTests {
     withExtendedLifetime(temporary) {}
   }
 
-  @Test("in a folder that is not there is an error with its path")
+  @Test("fails with the path if the folder does not exist")
   func noFolder() {
     #expect(
       throws: FolderLockError.io(path: "/not/there/lock", reason: "No such file or directory")

@@ -4,7 +4,7 @@ import BlobStore
 import TestSupport
 import Testing
 
-/// Three pieces and a bit.
+/// Just over three chunks.
 private let content = randomBytes(3 * chunkBytes + 5)
 private let blob = Digest(hashing: content)
 
@@ -21,9 +21,9 @@ private func chunk(_ index: Int) -> [UInt8] {
   Array(content[(index * chunkBytes)..<min(content.count, (index + 1) * chunkBytes)])
 }
 
-@Suite("The list of a blob's pieces")
+@Suite("A blob's chunk list")
 struct ChunkListTests {
-  @Test("has a digest for each, and comes back from its bytes")
+  @Test("has a digest for each chunk, and round-trips through bytes")
   func bytes() throws {
     let list = try list()
     #expect(list.count == 4 && list.size == Int64(content.count))
@@ -34,7 +34,7 @@ struct ChunkListTests {
     #expect(list.range(3) == (Int64(3 * chunkBytes), 5))
   }
 
-  @Test("of an empty blob has one empty piece")
+  @Test("of an empty blob has one empty chunk")
   func empty() throws {
     try withTemporaryFolder { folder in
       try Data().write(to: URL(filePath: folder + "/file"))
@@ -45,9 +45,9 @@ struct ChunkListTests {
   }
 }
 
-@Suite("A blob that arrives in pieces")
+@Suite("A blob that arrives in chunks")
 struct PartialBlobTests {
-  @Test("is whole when all are here, in whatever order they came")
+  @Test("is complete when all chunks have arrived, in any order")
   func anyOrder() throws {
     try withTemporaryFolder { path in
       let folder = try BlobFolder(path: path)
@@ -64,20 +64,22 @@ struct PartialBlobTests {
     }
   }
 
-  @Test("takes no piece that is not what the list says")
+  @Test("rejects a chunk that does not match the list")
   func broken() throws {
     try withTemporaryFolder { path in
       let partial = try BlobFolder(path: path).receive(blob, in: try list())
       var wrong = chunk(1)
       wrong[77] ^= 1
-      #expect(throws: BlobError.chunk(blob, index: 1)) { try partial.put(wrong, as: 1) }
-      #expect(throws: BlobError.chunk(blob, index: 1)) { try partial.put(chunk(0), as: 1) }
-      #expect(throws: BlobError.chunk(blob, index: 3)) { try partial.put(chunk(3) + [0], as: 3) }
+      #expect(throws: BlobError.corruptChunk(blob, index: 1)) { try partial.put(wrong, as: 1) }
+      #expect(throws: BlobError.corruptChunk(blob, index: 1)) { try partial.put(chunk(0), as: 1) }
+      #expect(throws: BlobError.corruptChunk(blob, index: 3)) {
+        try partial.put(chunk(3) + [0], as: 3)
+      }
       #expect(partial.here.count == 0)
     }
   }
 
-  @Test("goes on after a restart with the pieces that the disk has kept, and with no others")
+  @Test("resumes after a restart with exactly the chunks that are intact on disk")
   func restart() throws {
     try withTemporaryFolder { path in
       let list = try list()
@@ -95,7 +97,7 @@ struct PartialBlobTests {
     }
   }
 
-  @Test("is given up when nothing of it has come for a day")
+  @Test("is deleted after a day without a new chunk")
   func old() throws {
     try withTemporaryFolder { path in
       _ = try BlobFolder(path: path).receive(blob, in: try list())
@@ -112,7 +114,7 @@ struct PartialBlobTests {
 
 @Suite("The blobs of a folder")
 struct BlobContentsTests {
-  @Test("are told with their sizes, the one used longest ago first")
+  @Test("are listed with their sizes, least recently used first")
   func order() throws {
     try withTemporaryFolder { path in
       let folder = try BlobFolder(path: path)
@@ -129,7 +131,7 @@ struct BlobContentsTests {
     }
   }
 
-  @Test("may be referred to by a model's folder, which is made anew when one has gone and come")
+  @Test("can be linked from a model folder, which is rebuilt if a blob was evicted")
   func references() throws {
     try withTemporaryFolder { path in
       let folder = try BlobFolder(path: path + "/blobs")

@@ -40,7 +40,7 @@ private final class Folders {
 
 @Suite("A blob that a worker uploads")
 struct BlobWriterTests {
-  @Test("is there when all has come and the digest is right")
+  @Test("is stored once it is complete and its digest matches")
   func arrives() throws {
     let folders = try Folders()
     let writer = try folders.begin()
@@ -56,7 +56,7 @@ struct BlobWriterTests {
     #expect(try folders.blobs.read(blob) == content)
   }
 
-  @Test("is refused, and leaves nothing, when it has other bytes, more or fewer")
+  @Test("is rejected and cleaned up if its content or size is wrong")
   func mismatch() throws {
     let folders = try Folders()
     #expect(throws: BlobError.mismatch(expected: blob, found: Digest(hashing: [1, 2, 3]))) {
@@ -71,7 +71,7 @@ struct BlobWriterTests {
     #expect(!folders.uploads.has(blob, of: "w1"))
   }
 
-  @Test("goes on after a restart with what the disk has kept")
+  @Test("resumes after a restart from the bytes on disk")
   func restart() throws {
     let folder = try TemporaryFolder()
     let half = Array(content.prefix(chunkBytes + 9))
@@ -87,9 +87,9 @@ struct BlobWriterTests {
   }
 }
 
-@Suite("What workers have uploaded and nothing refers to")
+@Suite("The set of unreferenced uploads")
 struct UploadsTests {
-  @Test("has a limit for each worker: what came first goes, and other workers lose nothing")
+  @Test("has a per-worker limit that evicts the oldest, without affecting other workers")
   func limit() throws {
     let folders = try Folders()
     func bytes(_ number: Int) -> [UInt8] { Array(repeating: UInt8(number), count: 100) }
@@ -118,7 +118,7 @@ struct UploadsTests {
     }
   }
 
-  @Test("is taken by the run all together or not at all")
+  @Test("is moved into the run atomically")
   func take() throws {
     let folders = try Folders()
     let (first, second) = (try folders.upload([1]), try folders.upload([2, 2]))
@@ -138,7 +138,7 @@ struct UploadsTests {
     #expect(folders.uploads.has(first, of: "w2"))
   }
 
-  @Test("is taken as a model when all of its files are there in their sizes")
+  @Test("is accepted as a model when all its files are present in the right sizes")
   func model() throws {
     let folders = try Folders()
     func manifest(size: Int64) throws -> [UInt8] {

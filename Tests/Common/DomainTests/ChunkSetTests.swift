@@ -1,9 +1,9 @@
 import Domain
 import Testing
 
-@Suite("A set of pieces")
+@Suite("A set of chunks")
 struct ChunkSetTests {
-  @Test("comes back from its bytes", arguments: [0, 1, 7, 8, 63, 64, 65, 200])
+  @Test("round-trips through bytes", arguments: [0, 1, 7, 8, 63, 64, 65, 200])
   func bytes(chunkCount: Int) {
     var set = ChunkSet(none: chunkCount)
     for chunk in stride(from: 0, to: chunkCount, by: 3) { set.insert(chunk) }
@@ -15,7 +15,7 @@ struct ChunkSetTests {
     #expect((0..<chunkCount).allSatisfy { all.contains($0) && set.contains($0) == ($0 % 3 == 0) })
   }
 
-  @Test("counts each piece once")
+  @Test("counts each chunk once")
   func once() {
     var set = ChunkSet(none: 2)
     set.insert(1)
@@ -23,7 +23,7 @@ struct ChunkSetTests {
     #expect(set.count == 1 && !set.isWhole)
   }
 
-  @Test("is not made of too few or too many bytes, or of bits beyond its end")
+  @Test("rejects too few or too many bytes, and bits beyond its end")
   func refused() {
     #expect(ChunkSet([0xFF], of: 9) == nil)
     #expect(ChunkSet([0xFF, 1, 0], of: 9) == nil)

@@ -17,7 +17,7 @@ struct GenerationRequestTests {
       precision: precision, form: form)
   }
 
-  @Test("has a byte string of its own for everything that a result depends on")
+  @Test("has a distinct encoding for every input that a result depends on")
   func distinct() {
     var otherModel = request([.text("ab")])
     otherModel.model = Digest(words: (1, 2, 3, 5))
@@ -39,7 +39,7 @@ struct GenerationRequestTests {
     #expect(Set(requests.map(\.canonicalBytes)).count == requests.count)
   }
 
-  @Test("has the same byte string from version to version, so that results are found again")
+  @Test("has a stable encoding across versions, so that cached results stay valid")
   func pinned() {
     let bytes = request([.text("é"), .special("</s>"), .image(digest)], stops: ["</s>"])
       .canonicalBytes
@@ -48,7 +48,7 @@ struct GenerationRequestTests {
     #expect(checksum(bytes) == 1_391_154_765_474_485_853)
   }
 
-  @Test("knows its first picture")
+  @Test("returns its first image")
   func image() {
     #expect(Prompt([.text("a"), .image(digest), .text("b")]).image == digest)
     #expect(Prompt([.text("a")]).image == nil)
@@ -57,7 +57,7 @@ struct GenerationRequestTests {
 
 @Suite("A training recipe")
 struct TrainingRecipeTests {
-  @Test("takes a step for every batch begun, in every epoch")
+  @Test("takes one step per batch, including partial ones, in all epochs")
   func steps() {
     var recipe = TrainingRecipe(learningRate: 1e-3, trained: .all, seed: 1)
     #expect(recipe.steps(samples: 16) == 1)

@@ -1,10 +1,10 @@
 import Domain
 import Testing
 
-@Suite("A reply without its thoughts")
+@Suite("A reply stripped of its reasoning")
 struct ReasoningTests {
   @Test(
-    "is what the model says after them",
+    "is the text after the reasoning",
     arguments: [
       ("<think>hm</think>\n\nred", "red"), ("It may be blue.\n</think>\n\nred", "red"),
       ("<think>a</think>blue<think>b</think> red", "red"), ("[THINK]hm[/THINK]red", "red"),
@@ -22,14 +22,14 @@ struct ReasoningTests {
   }
 
   @Test(
-    "is the whole reply if there are none",
+    "is the whole reply if there is no reasoning",
     arguments: [" red\n", "", "a <think> tag", "analysis of a picture", "“red” [1] < 2 ◁"])
   func none(reply: String) {
     #expect(withoutReasoning(reply) == reply)
   }
 
   @Test(
-    "is nothing if they have no end",
+    "is nil if the reasoning is unterminated",
     arguments: ["<think>and so on", " \n[THINK]and", "◁think▷", "<|channel|>analysis<|message|>hm"])
   func unfinished(reply: String) {
     #expect(withoutReasoning(reply) == nil)

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("A constrained reply")
 struct ReplyFormTests {
-  @Test("of scores allows every pair, and tells the expected value of each")
+  @Test("of scores allows every pair, and returns the expected value of each")
   func scores() throws {
     let form = ReplyForm.scores(lead: " ")
     let texts = try #require(form.allowedTexts)
@@ -26,7 +26,7 @@ struct ReplyFormTests {
     #expect(form.reply([0.5, 0.5]) == "5.50 5.50")
   }
 
-  @Test("that is one of several texts is the likeliest, the first of two that are alike")
+  @Test("from a list of choices is the most likely one, and the first in a tie")
   func choice() {
     let form = ReplyForm.choice(["A", "B", "C"], lead: " ")
     #expect(form.allowedTexts == [" A", " B", " C"])

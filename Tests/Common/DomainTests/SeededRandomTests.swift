@@ -13,7 +13,7 @@ struct SeededRandomTests {
     #expect(expected.map { _ in random.next() } == expected)
   }
 
-  @Test("is another one for each label and each index")
+  @Test("differs for each label and each index")
   func labelled() {
     var first: Set<UInt64> = []
     for index in 0..<100 as Range<UInt64> {
@@ -24,7 +24,7 @@ struct SeededRandomTests {
     #expect(first.count == 200)
   }
 
-  @Test("draws below a bound without favour, and in [0, 1)")
+  @Test("samples uniformly below a bound, and in [0, 1)")
   func uniform() {
     var random = SeededRandom(seed: 3)
     var counts = [Int](repeating: 0, count: 6)
@@ -38,7 +38,7 @@ struct SeededRandomTests {
     #expect(random.below(1) == 0)
   }
 
-  @Test("shuffles without loss, and every order of three alike")
+  @Test("shuffles without loss, with all permutations of three equally likely")
   func shuffled() {
     var random = SeededRandom(seed: 4)
     var orders: [[Int]: Int] = [:]

@@ -1,9 +1,9 @@
 import Domain
 import Testing
 
-@Suite("The plan of a training")
+@Suite("A training plan")
 struct TrainingPlanTests {
-  @Test("knows steps of before all went back by their epoch: they are not of it any more")
+  @Test("rejects steps from before a rollback by their attempt number")
   func rollbackGeneration() {
     let digest = Digest(words: (1, 2, 3, 4))
     var plan = TrainingPlan(

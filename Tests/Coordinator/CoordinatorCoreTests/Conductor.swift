@@ -19,7 +19,7 @@ struct Conductor {
   var drained: [WorkerID] = []
   /// What the models answer, by what they are asked for.
   var reply: (Job) -> String?
-  /// The student's right answers, of 100, after each iteration from 0.
+  /// The student's accuracy in percent after each iteration, from 0.
   var scores: [Int]
 
   init(

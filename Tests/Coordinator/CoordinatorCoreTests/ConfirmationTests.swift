@@ -29,7 +29,7 @@ struct ConfirmationTests {
     #expect(effects.messages(to: alice).contains(.acknowledge([JobAttempt(first.job, attempt: 1)])))
     #expect(driver.machine.acceptedResults == 0)
     #expect(
-      "\(driver.machine.explain(.job(first.job), at: driver.now))".contains("what alice computed"))
+      "\(driver.machine.explain(.job(first.job), at: driver.now))".contains("result from alice"))
 
     effects = driver.beat(alice, credit: 1) + driver.join(bob) + driver.beat(bob, credit: 1)
     #expect(effects.assignments(to: alice).isEmpty)
@@ -71,7 +71,7 @@ struct ConfirmationTests {
     #expect(driver.beat(bob, credit: 2).assignments(to: bob).first?.job == given[0].job)
   }
 
-  @Test("and differs is settled by a third worker; who computed wrongly is named and left out")
+  @Test("and differs is settled by a third worker; the faulty one is named and excluded")
   func settled() throws {
     var (driver, effects) = driver([alice, bob, carol])
     let first = try #require(effects.assignments(to: alice).first)
@@ -83,15 +83,15 @@ struct ConfirmationTests {
     #expect(effects.persisted.contains(.accepted(success(third, "yes"), from: carol)))
     #expect(effects.persisted.contains(.distrusted(worker: "alice")))
     #expect(effects.messages(to: alice).contains(.refused(.revoked)))
-    let words = effects.notes.map(\.description).first { $0.contains("wrongly") }
-    #expect(words?.hasPrefix("alice computes wrongly: its result of job 1 ") == true)
+    let words = effects.notes.map(\.description).first { $0.contains("is faulty") }
+    #expect(words?.hasPrefix("alice is faulty: its result of job 1 ") == true)
     #expect(words?.contains("bob and carol") == true)
-    // The store has gone back: this machine decides nothing more.
+    // The store was rolled back, so this state machine makes no more decisions.
     #expect(effects.requests.last == .startAgain)
     #expect(driver.beat(bob, credit: 1).isEmpty)
   }
 
-  @Test("goes on to another worker when three have three different ones, or one is lost")
+  @Test("moves to another worker when three workers all disagree, or one is lost")
   func noMajority() throws {
     let dave = WorkerID(name: "dave", incarnation: 4)
     let erin = WorkerID(name: "erin", incarnation: 5)
@@ -174,7 +174,7 @@ struct ConfirmationTests {
     #expect(!effects.persisted.contains(.distrusted(worker: "bob")))
   }
 
-  @Test("is set aside when two workers insist on different ones and no third is there")
+  @Test("is quarantined when two workers keep disagreeing and there is no third")
   func disputed() throws {
     var (driver, effects) = driver([alice, bob])
     var notes: [Note] = []

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain
@@ -11,7 +12,7 @@ struct Driver {
   private var stored = StoredResults()
 
   init(
-    instructions: Int = 3, imageCount: Int = 2, restored: RestoredRun = RestoredRun(),
+    instructions: Int = 3, images: Int = 2, restored: RestoredRun = RestoredRun(),
     input: RunInput = testInput(), reuse: Bool = false,
     change: (inout RunSettings) -> Void = { _ in }
   ) {
@@ -20,7 +21,7 @@ struct Driver {
     change(&settings)
     machine = RunMachine(
       settings: settings, restored: restored, address: testAddress, at: .zero)
-    _ = machine.handle(.prepared(input, pool: testPool(instructions, imageCount)), at: .zero)
+    _ = machine.handle(.prepared(input, pool: testPool(instructions, images)), at: .zero)
   }
 
   /// What follows; what the machine asks of the store about results is answered at once.
@@ -139,10 +140,10 @@ func testInput(captions: Bool = false, items: Int = 0) -> RunInput {
       ])
 }
 
-func testPool(_ count: Int, _ imageCount: Int) -> [Instruction] {
+func testPool(_ count: Int, _ images: Int) -> [Instruction] {
   (0..<count).map { place in
     Instruction(
-      id: InstructionID(Int64(place + 1)), images: [digest(UInt64(place % imageCount))],
+      id: InstructionID(Int64(place + 1)), images: [digest(UInt64(place % images))],
       text: "question \(place)", task: .conversation,
       lineage: .imported(record: "r", turn: place))
   }

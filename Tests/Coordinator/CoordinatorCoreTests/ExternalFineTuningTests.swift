@@ -4,7 +4,7 @@ import Testing
 
 @testable import CoordinatorCore
 
-@Suite("A tuning by a worker's command")
+@Suite("Fine-tuning by an external command")
 struct ExternalFineTuningTests {
   private func driver(_ jobs: [RestoredJob] = []) -> Driver {
     let plan = TrainingPlan(
@@ -19,7 +19,8 @@ struct ExternalFineTuningTests {
       change: { $0.fineTuningCommand = "train" })
   }
 
-  private func join(_ worker: WorkerID, _ driver: inout Driver, fineTunes: Bool = true) -> [Effect] {
+  private func join(_ worker: WorkerID, _ driver: inout Driver, fineTunes: Bool = true) -> [Effect]
+  {
     var hello = testHello(worker)
     if fineTunes { hello.models.append(ExternalFineTuning.model) }
     return driver.say(.hello(hello), worker)
@@ -31,7 +32,7 @@ struct ExternalFineTuningTests {
     _ = join(bob, &driver, fineTunes: false)
     #expect(driver.beat(bob).assignments(to: bob).isEmpty)
     let why = driver.machine.explain(.phase, at: driver.now).description
-    #expect(why.contains("no worker is there that can tune"), "\(why)")
+    #expect(why.contains("no connected worker can fine-tune"), "\(why)")
     _ = join(alice, &driver)
     let job = try #require(driver.beat(alice).assignments(to: alice).first)
     _ = driver.beat(alice, holding: [job.job])
@@ -64,7 +65,7 @@ struct ExternalFineTuningTests {
     #expect(!driver.pass(.seconds(30), holding: [carol: []]).assignments(to: carol).isEmpty)
   }
 
-  @Test("is tried again by a run that had given it up")
+  @Test("is retried by a run that had quarantined it")
   func quarantined() throws {
     var first = driver()
     _ = join(alice, &first)
@@ -72,7 +73,8 @@ struct ExternalFineTuningTests {
     var again = driver([
       RestoredJob(
         job: Job(
-          id: job.job, purpose: .fineTuning(iteration: 1), address: job.address, request: job.request),
+          id: job.job, purpose: .fineTuning(iteration: 1), address: job.address,
+          request: job.request),
         givenTo: ["alice"], failedOn: ["alice"], state: .quarantined)
     ])
     _ = join(alice, &again)

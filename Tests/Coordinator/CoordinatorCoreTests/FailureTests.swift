@@ -39,7 +39,7 @@ extension Group {
   }
 }
 
-@Suite("A training that fails")
+@Suite("A training run that fails")
 struct TrainingFailureTests {
   @Test("ends the run at the second worker, when the fault is no single machine's")
   func second() throws {
@@ -49,7 +49,7 @@ struct TrainingFailureTests {
     let again = group.fail(alice, unreadable, tries: 1)
     #expect(again.failure == nil && again.steps(to: bob).first?.members.map(\.worker) == [bob])
     let status = group.driver.machine.explain(.phase, at: group.driver.now).description
-    #expect(status.contains("1 worker cannot compute pretraining: alice: picture"), "\(status)")
+    #expect(status.contains("1 worker cannot compute pretraining: alice: image"), "\(status)")
     let effects = group.fail(bob, unreadable, tries: 1)
     #expect(
       effects.failure
@@ -57,7 +57,7 @@ struct TrainingFailureTests {
           .pretraining, step: 0,
           [alice, bob].map { WorkerFailure(worker: $0, failure: unreadable) }))
     let said = try #require(effects.failure?.description)
-    #expect(said.contains("alice, bob: picture") && said.contains("it ends too early"))
+    #expect(said.contains("alice, bob: image") && said.contains("it ends too early"))
     // Nothing follows any more: the shell stops.
     #expect(group.driver.handle(.tick).isEmpty && group.ready(alice).isEmpty)
   }
@@ -76,7 +76,7 @@ struct TrainingFailureTests {
     #expect(group.fail(alice, unreadable, tries: 2).failure != nil)
   }
 
-  @Test("goes on without a worker that lacks something; when all do, the run ends")
+  @Test("continues without a worker that lacks something; when all do, the run ends")
   func machines() throws {
     var group = Group([alice, bob], samples: 100)
     _ = group.ready(alice)
@@ -137,7 +137,7 @@ struct TrainingFailureTests {
   }
 
   @Test(
-    "ends the run when the loss or the gradient is no finite number, and keeps the weights",
+    "ends the run when the loss or the gradient is not finite, and keeps the weights",
     arguments: [(Double.nan, 1.0), (1.0, .infinity), (.infinity, .nan)])
   func notFinite(loss: Double, squares: Double) throws {
     var group = Group([alice, bob], replicaCount: 1)
@@ -184,7 +184,7 @@ struct JobFailureTests {
         }), worker)
   }
 
-  @Test("because nobody can use the model end the run at the second worker; none is set aside")
+  @Test("because nobody can use the model end the run at the second worker; none is quarantined")
   func model() throws {
     let damaged = JobFailure.modelUnusable(teacher, "a shard is missing")
     var driver = Driver(instructions: 100)
@@ -211,14 +211,14 @@ struct JobFailureTests {
     let first = driver.beat(alice, credit: 8).assignments(to: alice)
     #expect(report(&driver, first, damaged, alice).failure == nil)
     let why = driver.machine.explain(.worker("alice"), at: driver.now).description
-    #expect(why.contains("the last ones failed on it"), "\(why)")
+    #expect(why.contains("its last ones failed"), "\(why)")
     #expect(driver.pass(.seconds(4), holding: [alice: []]).assignments(to: alice).isEmpty)
     let second = driver.pass(.seconds(3), holding: [alice: []]).assignments(to: alice)
     #expect(!second.isEmpty)
     #expect(report(&driver, second, damaged, alice).failure != nil)
   }
 
-  @Test("on a worker without the memory for the model are done by others, and none is set aside")
+  @Test("on a worker without the memory for the model are done by others, and none is quarantined")
   func memory() throws {
     var driver = Driver(instructions: 40)
     _ = driver.join(alice)
@@ -245,7 +245,7 @@ struct JobFailureTests {
   }
 
   @Test(
-    "by their own fault are given up, up to a share of all; beyond it the run ends, with a list")
+    "by their own fault are quarantined up to a limit; beyond it the run aborts and lists them")
   func badRecords() throws {
     var driver = Driver(instructions: 400) { $0.badRecordShare = 0.03 }
     _ = driver.join(alice)
@@ -264,7 +264,7 @@ struct JobFailureTests {
     #expect(first.count == 10)
     #expect(
       first[0].description
-        == "job 1 (record r): it failed 6 times: the prompt has 9 tokens, 8 fit")
+        == "job 1 (record r): it failed 6 times: the prompt has 9 tokens (max 8)")
   }
 
   @Test("or not, a judge without scores ends the run with a remedy", arguments: 0...3)
@@ -274,13 +274,14 @@ struct JobFailureTests {
     #expect(failure.description.contains("`method.scores: agreement`") == (quarantined < 3))
   }
 
-  @Test("all of them, in a phase as small as can be, end the run: nothing was learned")
+  @Test("all of them, in a phase as small as can be, end the run: there is no usable result")
   func noUsableResults() {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
     var effects = driver.beat(alice, credit: 1)
     while let next = effects.assignments(to: alice).first { effects = driver.fail(next, on: alice) }
-    guard case .noUsableResults(.answering(iteration: 1), jobs: 1, quarantined: 1, _) = effects.failure
+    guard
+      case .noUsableResults(.answering(iteration: 1), jobs: 1, quarantined: 1, _) = effects.failure
     else {
       Issue.record("\(effects)")
       return

@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 import Testing
 
@@ -22,14 +23,15 @@ struct ForecastTests {
   @Test("needs each kind of phase that is still to come to have been there once")
   func unknown() {
     let (forecast, now) = forecast(until: .fineTuning(iteration: 1))
-    #expect(forecast.remaining(in: .fineTuning(iteration: 1), left: 5, iterations: 3, at: now) == nil)
+    #expect(
+      forecast.remaining(in: .fineTuning(iteration: 1), left: 5, iterations: 3, at: now) == nil)
   }
 
   @Test("adds up the phases that follow, each as long as it was before")
   func sum() {
     let phase = RunPhase.assessing(iteration: 2)
     let (forecast, now) = forecast(until: phase)
-    // Augmenting, answering, tuning, evaluating and assessing follow.
+    // Augmenting, answering, fine-tuning, evaluating and assessing follow.
     #expect(forecast.remaining(in: phase, left: 30, iterations: 3, at: now) == 530)
     #expect(forecast.remaining(in: phase, left: nil, iterations: 3, at: now + 40) == 560)
     #expect(forecast.elapsed(at: now) == 1100)

@@ -21,7 +21,7 @@ struct JobTests {
     #expect(effects.messages(to: alice) == [.assign([assignment])])
   }
 
-  @Test("that a server refuses is set aside at once: whoever asks the server has tried again")
+  @Test("that an endpoint rejects is quarantined at once: its worker has already retried")
   func refusedByServer() throws {
     var input = testInput()
     input.served = [input.teacher]
@@ -35,7 +35,7 @@ struct JobTests {
     #expect(effects.persisted.contains(.quarantined(assignment.job)))
   }
 
-  @Test("whose answer is cut off is no news, until one in ten is")
+  @Test("whose answer is truncated causes no warning until one in ten is")
   func truncated() throws {
     var driver = Driver(instructions: 40)
     _ = driver.join(alice)
@@ -78,7 +78,7 @@ struct JobTests {
     #expect(second.attempt == 2)
   }
 
-  @Test("of a lost worker goes on at once, and comes back to it if nobody took it")
+  @Test("of a lost worker is requeued at once, and returns to it if nobody took it")
   func lostAndFound() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -135,7 +135,7 @@ struct JobTests {
     #expect(twin.notes.contains(.duplicateResultMismatch(first.job, from: alice)))
   }
 
-  @Test("that fails on three workers is set aside, and its instruction takes part in nothing")
+  @Test("that fails on three workers is quarantined, and its instruction is skipped")
   func quarantine() throws {
     var driver = Driver(instructions: 1)
     var effects: [Effect] = []
@@ -148,8 +148,8 @@ struct JobTests {
     #expect(driver.machine.state.teacherAnswers.values.count { $0 == .unavailable } == 1)
     #expect(
       driver.machine.explain(.job(JobID(1)), at: driver.now).description
-        == "job 1, the teacher's answer to question 1: set aside: it failed on alice, bob, carol: "
-        + "the prompt has 9 tokens, 8 fit")
+        == "job 1, the teacher's answer to instruction 1: quarantined: it failed on alice, bob, "
+        + "carol: the prompt has 9 tokens (max 8)")
   }
 
   @Test("that fails on the only worker there is comes back to it, but not for ever")
@@ -260,7 +260,7 @@ struct JobTests {
 
 @Suite("Placement")
 struct PlacementTests {
-  @Test("keeps the jobs of a picture on one worker")
+  @Test("keeps the jobs of an image on one worker")
   func affinity() {
     // Three jobs about each of four images, in turns: the pool's own order mixes them.
     var driver = Driver(instructions: 12, images: 4)
@@ -281,7 +281,7 @@ struct PlacementTests {
     for images in shown { #expect(zip(images, images.dropFirst()).count { $0 != $1 } == 1) }
   }
 
-  @Test("gives an idle worker a whole picture of a busy one")
+  @Test("gives an idle worker all jobs of one image from a busy worker")
   func stealing() throws {
     var driver = Driver(instructions: 8, images: 1) { $0.limits.heldJobsMax = 2 }
     _ = driver.join(alice)

@@ -29,7 +29,7 @@ struct LateJobTests {
     #expect((twin.job, twin.attempt, twin.request) == (late.job, 2, late.request))
     #expect(effects.persisted.contains(.leased(late.job, attempt: 2, to: bob)))
     #expect(
-      "\(driver.machine.explain(.job(late.job), at: driver.now))".contains("and with bob"))
+      "\(driver.machine.explain(.job(late.job), at: driver.now))".contains("and also on bob"))
     #expect(driver.machine.board.counts.speculated == 1)
 
     let accepted = driver.report(late, "yes", from: alice)
@@ -116,7 +116,7 @@ struct LateJobTests {
 
 @Suite("A job that kills its workers")
 struct DeadlyJobTests {
-  @Test("is done alone after two losses, and set aside when three workers were lost with it alone")
+  @Test("runs alone after two losses, and is quarantined after three more while running alone")
   func isolated() throws {
     var driver = Driver(instructions: 6, images: 1)
     var incarnation: UInt64 = 0

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CoordinatorCore
 
-@Suite("Workers of a training that cannot reach each other") struct LinkTests {
+@Suite("Training workers that cannot reach each other") struct LinkTests {
   func unreachable(_ peers: WorkerID...) -> WorkerMessage {
     .unreachable(
       .pretraining, peers.map { UnreachablePeer(worker: $0, reason: "tcp://\($0.name): refused") })

@@ -24,7 +24,7 @@ struct MembershipTests {
   }
 
   @Test(
-    "that starts again is another one: the old incarnation's work goes on elsewhere, it is told")
+    "that restarts is a new incarnation: the old one is notified and its work is reassigned")
   func restart() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -48,7 +48,7 @@ struct MembershipTests {
     #expect(!driver.beat(bob, credit: 4).assignments(to: bob).isEmpty)
   }
 
-  @Test("is suspected before it is given up, and gets nothing new meanwhile")
+  @Test("is suspected before it is declared lost, and gets nothing new meanwhile")
   func silence() {
     var driver = Driver(instructions: 4)
     _ = driver.join(alice)
@@ -62,7 +62,7 @@ struct MembershipTests {
     #expect(leaves(alice, driver.pass(.seconds(2))))
   }
 
-  @Test("that came back from a long silence is given twice as long, and less as time goes on")
+  @Test("that returned from a long silence gets twice that as its timeout, decaying over time")
   func slowWorker() {
     var driver = Driver()
     _ = driver.join(alice)
@@ -165,7 +165,7 @@ struct MembershipTests {
     #expect(driver.beat(alice).assignments(to: alice).isEmpty)
     #expect(
       "\(driver.machine.explain(.job(JobID(1)), at: driver.now))"
-        == "job 1, the teacher's answer to question 1: waits: the run is paused")
+        == "job 1, the teacher's answer to instruction 1: waiting: the run is paused")
     #expect(!driver.handle(.command(.resume)).assignments(to: alice).isEmpty)
   }
 

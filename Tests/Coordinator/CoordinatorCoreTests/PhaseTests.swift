@@ -96,7 +96,7 @@ struct PhaseTests {
     #expect(try answered(2) < asked(2))
   }
 
-  @Test("has a worker's command tune the student, if the settings name one, and asks the new one")
+  @Test("fine-tunes the student with an external command, if configured, and uses the result")
   func fineTunedExternally() throws {
     let run = Conductor(
       instructions: 2,
@@ -109,7 +109,8 @@ struct PhaseTests {
       return digest(UInt64(60 + iteration)).hex
     }
     let fineTunings = run.jobs.filter { if case .fineTuning = $0.purpose { true } else { false } }
-    let fineTuning = try #require(fineTunings.first.flatMap { ExternalFineTuning($0.request.prompt) })
+    let fineTuning = try #require(
+      fineTunings.first.flatMap { ExternalFineTuning($0.request.prompt) })
     #expect(fineTuning.student == testInput().student && fineTuning.samples == digest(5))
     #expect(fineTuning.options["epochs"] == "3" && fineTuning.options["command"] == "train.sh")
     let answering = run.jobs.first { if case .studentAnswer = $0.purpose { true } else { false } }
@@ -117,7 +118,7 @@ struct PhaseTests {
     #expect(run.isFinished)
   }
 
-  @Test("shows the judge the picture, the question and both answers, in one order and the other")
+  @Test("shows the judge the image, the instruction and both answers, in both orders")
   func judgesPrompt() throws {
     let run = Conductor(instructions: 1) { job in
       switch job.purpose {
@@ -190,7 +191,7 @@ struct PhaseTests {
         .assessed(InstructionID(1), iteration: 1, .unjudged(lastText: ""))))
   }
 
-  @Test("leaves out an instruction that the student cannot be asked")
+  @Test("skips an instruction that the student cannot be asked")
   func unanswerable() {
     let run = Conductor(instructions: 2) { job in
       if case .studentAnswer(InstructionID(1), _) = job.purpose { nil } else { replies(job) }
@@ -213,7 +214,8 @@ struct PhaseTests {
     }
     let run = Conductor(
       instructions: 6, images: 6,
-      change: { ($0.method.iterations, $0.method.minNewInstructions) = (2, 0) }, reply: twoDifficult)
+      change: { ($0.method.iterations, $0.method.minNewInstructions) = (2, 0) }, reply: twoDifficult
+    )
     let proposals = run.count { if case .newInstruction = $0 { true } else { false } }
     #expect(proposals == 4)
     let pools = run.driver.machine.state.pools
@@ -241,7 +243,7 @@ struct PhaseTests {
     #expect(run.changes.count { if case .assessed = $0 { true } else { false } } > 6)
   }
 
-  @Test("judges all instructions before it chooses from them, and a sample after the last round")
+  @Test("judges all instructions before choosing from them, and a sample in the last iteration")
   func lastAssessment() {
     let run = Conductor(
       instructions: 501, images: 501,
@@ -253,7 +255,7 @@ struct PhaseTests {
         })
     }
     #expect(judged.map(\.count) == [501, 500])
-    #expect(judged[1].contains { $0.number > 501 }, "from all rounds")
+    #expect(judged[1].contains { $0.number > 501 }, "from all iterations")
   }
 
   @Test("stores at its end what the workers did in their last seconds")
@@ -288,7 +290,7 @@ struct PhaseTests {
     #expect(driver.machine.phase == .fineTuning(iteration: 1))
   }
 
-  @Test("ends with the round that brings nothing, if questions are held out to tell")
+  @Test("stops early when an iteration brings no gain on the validation set")
   func noGain() {
     func end(validation: Int?, _ scores: [Int]) -> (last: RunPhase?, Request?) {
       var input = testInput(items: 1)
@@ -302,7 +304,8 @@ struct PhaseTests {
       end(validation: 0, [90, 40, 60, 60, 99])
         == (.evaluating(iteration: 3), .finish(.noGain(inIteration: 3))))
     #expect(
-      end(validation: 0, [0, 40, 41, 42, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
+      end(validation: 0, [0, 40, 41, 42, 30]) == (.assessing(iteration: 4), .finish(.allIterations))
+    )
     #expect(
       end(validation: nil, [0, 40, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
   }

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain
@@ -71,7 +72,7 @@ struct RestartTests {
     #expect(driver.beat(alice).messages(to: alice) == [.helloWanted])
   }
 
-  @Test("goes on to the next phase when all jobs had ended, with new job numbers")
+  @Test("moves to the next phase when all jobs had ended, with new job numbers")
   func continues() {
     var run = restored(.open)
     run.ended = run.jobs.map { EndedJob(id: $0.job.id, purpose: $0.job.purpose, text: "a") }

@@ -4,8 +4,8 @@ import Testing
 
 @testable import CoordinatorCore
 
-@Suite("A slow member of a training") struct SlowMemberTests {
-  /// Five steps of this length, in which these workers need so many seconds for a rank.
+@Suite("A straggler in training") struct SlowMemberTests {
+  /// Five steps of this duration, with each worker's seconds per rank.
   private func found(
     _ step: Duration, _ paces: [WorkerID: Double], in search: inout SlowMemberSearch
   ) -> [SlowMember] {
@@ -30,7 +30,7 @@ import Testing
     #expect(found(.seconds(step), [alice: 0.1, bob: 0.1, carol: pace], in: &search).isEmpty)
   }
 
-  @Test("is left out by the training for a while, which says so, and is then taken back")
+  @Test("is excluded temporarily, with a log message, and then readmitted")
   func excluded() throws {
     var group = Group([alice, bob], samples: 400)
     _ = group.ready(alice)
@@ -51,7 +51,7 @@ import Testing
     }
     #expect(slow == [bob])
     let why = group.driver.machine.explain(.worker("bob"), at: group.driver.now).description
-    #expect(why.contains("others are quicker without it"), "\(why)")
+    #expect(why.contains("others are faster without it"), "\(why)")
     for _ in 0..<40 where plan.members.count == 1 { _ = try step() }
     #expect(plan.members.map(\.worker) == [alice, bob])
   }

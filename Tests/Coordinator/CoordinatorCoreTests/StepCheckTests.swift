@@ -85,7 +85,7 @@ struct StepCheckTests {
     #expect(claims.check.membersWithOtherWeights == ["cat"] && claims.check.wrong.isEmpty)
   }
 
-  @Test("is given up early where sums differ, and nobody says of a gradient that it does")
+  @Test("is abandoned early if the sums differ but the reported gradients do not")
   func silentLiar() {
     var check = StepCheck(virtualRanks: 2)
     for sum: UInt64 in 1...3 {
@@ -140,7 +140,7 @@ struct StepCheckTests {
   }
 }
 
-@Suite("A training whose steps are checked")
+@Suite("A training run whose steps are checked")
 struct CheckedTrainingTests {
   /// Lets all members vote about the ranks that they computed.
   private func vote(
@@ -190,7 +190,7 @@ struct CheckedTrainingTests {
           [alice, bob, carol].compactMap { effects.steps(to: $0).last }.first)
         let isThere = plan.members.contains { $0.worker == wrong }
         effects = vote(&group, plan, loss: wrong == nil || isThere ? .nan : 1.5)
-        // Who was left out tells its state anew.
+        // An excluded worker reports its state again.
         if effects.committed.isEmpty { effects += [alice, bob, carol].flatMap { group.ready($0) } }
       }
       #expect((effects.failure != nil) == (wrong == nil))
@@ -198,7 +198,7 @@ struct CheckedTrainingTests {
     }
   }
 
-  @Test("leaves out who has another gradient than two others, before the step counts")
+  @Test("excludes a worker whose gradient differs from two others', before the commit")
   func wrong() throws {
     var group = Group([alice, bob, carol], verification: Verification(share: 1, seed: 1))
     var effects = group.ready(alice) + group.ready(bob) + group.ready(carol)

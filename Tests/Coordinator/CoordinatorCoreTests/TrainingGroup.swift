@@ -4,7 +4,7 @@ import Testing
 
 @testable import CoordinatorCore
 
-/// A run in its stage 1 with these workers, and what they hear.
+/// A run in projector pretraining with these workers, and the messages that they receive.
 struct Group {
   var driver: Driver
   let training = TrainingID.pretraining

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CoordinatorCore
 
-@Suite("A training after a restart")
+@Suite("Training after a restart")
 struct TrainingRestartTests {
   /// - Parameter present: who was a member when the coordinator ended.
   private func driver(
@@ -51,7 +51,7 @@ struct TrainingRestartTests {
       ])
   }
 
-  @Test("goes on with those who hold the committed state between them, or its sums")
+  @Test("resumes with the workers that hold the committed state between them, or its sums")
   func continues() throws {
     let effects = proceed(withSumsOf: 12)
     let plan = try #require(effects.steps(to: alice).first)
@@ -61,7 +61,7 @@ struct TrainingRestartTests {
     #expect(effects.steps(to: bob).first == plan)
   }
 
-  @Test("does not go on with sums of an attempt that was void: they may be wrong")
+  @Test("does not resume from the sums of an aborted attempt: they may be wrong")
   func voidSums() {
     #expect(proceed(withSumsOf: 11).steps(to: alice).isEmpty)
   }

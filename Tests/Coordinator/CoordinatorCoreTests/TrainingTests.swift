@@ -72,7 +72,7 @@ struct TrainingTests {
     #expect(group.vote(alice, plan).isEmpty)
     #expect(
       "\(group.driver.machine.explain(.phase, at: group.driver.now))"
-        == "pretraining: step 0, epoch 1; waits for the vote of bob, 300.0 s at most")
+        == "pretraining: step 0, attempt 1; waiting for the vote of bob (timeout 300.0 s)")
     let effects = group.vote(bob, plan)
     let totals = StepTotals(loss: 1.5, tokens: 7, sumOfSquares: 16, attempt: 1)
     #expect(
@@ -89,7 +89,7 @@ struct TrainingTests {
     #expect(group.vote(bob, plan).commits(to: bob).isEmpty)
   }
 
-  @Test("is opened again under a new epoch, without the lost member, whose vote is void")
+  @Test("is reopened as a new attempt, without the lost member, whose vote is void")
   func memberLost() throws {
     var group = Group([alice, bob])
     _ = group.ready(alice)
@@ -122,7 +122,7 @@ struct TrainingTests {
     #expect(try group.step(again).rankOwners == [0, 0, 1, 1])
   }
 
-  @Test("goes on without any one member: its shards have another replica, and get a second one")
+  @Test("continues without any one member: its shards have another replica, and get a second one")
   func keeperLost() throws {
     var group = Group([alice, bob, carol], samples: 100)
     for worker in [alice, bob] { _ = group.ready(worker) }

@@ -116,7 +116,7 @@ struct LyingWorkerTests {
     #expect(effects.steps(to: bob).first?.members.map(\.worker) == [bob, carol])
   }
 
-  @Test("in its votes is left out, also as the owner of what it votes on; the others stay")
+  @Test("in its votes is excluded, also as the owner of what it votes on; the others stay")
   func votes() throws {
     var group = Group([alice, bob, carol], samples: 100)
     for worker in [alice, bob] { _ = group.ready(worker) }
@@ -135,7 +135,7 @@ struct LyingWorkerTests {
     }
   }
 
-  @Test("with a vote that leaves out a shard has not voted")
+  @Test("with a vote that omits a shard has not voted")
   func incomplete() throws {
     var group = Group([alice, bob])
     _ = group.ready(alice)
@@ -148,7 +148,7 @@ struct LyingWorkerTests {
     #expect(group.vote(bob, plan).committed == [0])
   }
 
-  @Test("about links is left out itself, and does not hold up the others again and again")
+  @Test("about links is excluded itself, and does not hold up the others again and again")
   func links() throws {
     var group = Group([alice, bob, carol], samples: 1000)
     for worker in [alice, bob] { _ = group.ready(worker) }

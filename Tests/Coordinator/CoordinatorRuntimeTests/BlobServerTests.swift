@@ -112,7 +112,7 @@ struct BlobServerTests {
       #expect(try await honest.reply() == .stored(request: 1, blob: blob))
       try served.store.take([blob], from: "honest")
       #expect(try served.blobs.read(blob) == bytes)
-      // What the run has need not be sent.
+      // A blob that the run already has need not be sent.
       #expect(
         try await liar.offer(blob, size: 6, request: 2) == .stored(request: 2, blob: blob))
       for worker in [liar, silent, honest] { await worker.client.close() }
@@ -134,7 +134,7 @@ struct BlobUploadTests {
     Array(bytes[offset..<min(bytes.count, offset + chunkBytes)])
   }
 
-  @Test("is asked for a few pieces ahead, and goes on where it was after a lost connection")
+  @Test("is requested a few chunks ahead, and resumes after a lost connection")
   func reconnected() async throws {
     let served = try Served()
     try await served.run {
@@ -159,7 +159,7 @@ struct BlobUploadTests {
     }
   }
 
-  @Test("goes on after a restart of the coordinator with the pieces that it has")
+  @Test("resumes from the stored chunks after a coordinator restart")
   func restarted() async throws {
     let folder = try TemporaryFolder()
     let before = try Served(in: folder)
@@ -167,7 +167,7 @@ struct BlobUploadTests {
       let worker = try await Uploader(to: before)
       _ = try await worker.offer(blob, size: bytes.count)
       for offset in [0, chunkBytes] { try await worker.chunk(blob, chunk(at: offset), at: offset) }
-      // After as many requests as there are pieces ahead comes one for each that has arrived.
+      // After the initial window of requests, each received chunk triggers one more.
       for _ in 0..<IncomingUploads.chunksAhead + 1 { _ = try await worker.reply() }
       await worker.client.close()
     }
@@ -202,15 +202,15 @@ struct BlobUploadTests {
       #expect(try await worker.offer(blob, size: 99) == .wanted(request: 1, blob: blob, from: 0))
       await worker.client.close()
     }
-    #expect(served.said.lines.count { $0.contains("an upload of greedy is refused") } == 1)
+    #expect(served.said.lines.count { $0.contains("refused an upload from greedy") } == 1)
   }
 }
 
 @Suite("A worker that asks for blobs", .timeLimit(.minutes(5)))
 struct BlobWaitingTests {
-  @Test("and does not take them delays nobody else")
+  @Test("and does not read them delays no other worker")
   func slow() async throws {
-    // It never gives a connection up, so that who waits for that waits for ever.
+    // The server never times out a connection here, so a test that relied on that would hang.
     var patient = SocketLimits.bulk
     patient.silenceMax = .seconds(600)
     let served = try Served(limits: patient)
@@ -232,7 +232,7 @@ struct BlobWaitingTests {
           request: UInt64(number), blob: blob, offset: 0, length: WireLimits.chunkBytesMax)
         try await slow.sendWaiting([Frame(encode(request))])
       }
-      // They are all taken in before this one is.
+      // The server receives all of them before this one.
       try await Task.sleep(for: .milliseconds(300))
       try await quick.client.sendWaiting(
         [Frame(encode(BulkRequest.fetch(request: 7, blob: blob, offset: 1, length: 2)))])

@@ -43,7 +43,7 @@ private final class Origin: Sendable {
   final class Complaints: Sendable { let said = Mutex<[String]>([]) }
 }
 
-/// A worker as far as blobs go.
+/// The blob-handling part of a worker.
 private final class Peer: Sendable {
   let name: String
   let folder: TemporaryFolder
@@ -123,7 +123,7 @@ struct BlobSharingTests {
     }
   }
 
-  @Test("comes from members that have it: the coordinator need not even have it any more")
+  @Test("is fetched from peers, even if the coordinator no longer has it")
   func members() async throws {
     let origin = try Origin()
     let (large, small) = (randomBytes(6_000_000), randomBytes(1000))
@@ -134,7 +134,7 @@ struct BlobSharingTests {
         for blob in blobs { try await peer.client.fetch(blob) }
       }
       for blob in blobs {
-        // What is there as a name and as nothing else cannot be sent.
+        // Only the name remains, so the coordinator cannot send it.
         let size = try #require(origin.blobs.size(blob))
         try Data(repeating: 0, count: Int(size)).write(
           to: URL(filePath: origin.blobs.path(blob)))
@@ -146,7 +146,7 @@ struct BlobSharingTests {
     #expect(origin.complaints.said.withLock { $0 } == [])
   }
 
-  @Test("names its source when a piece of it is broken, and comes from elsewhere")
+  @Test("is fetched elsewhere after a corrupt chunk, whose source is reported")
   func broken() async throws {
     let origin = try Origin()
     let content = randomBytes(6_000_000)
@@ -166,10 +166,11 @@ struct BlobSharingTests {
     }
     let said = origin.complaints.said.withLock { $0 }
     #expect(said.count == 1)
-    #expect(said.first?.hasPrefix("w1: w2 says that w1 sent it piece") == true)
+    #expect(said.first?.hasPrefix("w1: w2 reports a corrupt chunk") == true)
+    #expect(said.first?.hasSuffix(" from w1") == true)
   }
 
-  @Test("goes on after a restart of the worker with the pieces that it has")
+  @Test("resumes from the stored chunks after a worker restart")
   func restart() async throws {
     let origin = try Origin()
     let content = randomBytes(6_000_000)
@@ -178,7 +179,7 @@ struct BlobSharingTests {
     let first = try Peer("w1", of: origin, in: folder)
     let list = try ChunkList.reading(origin.blobs.path(blob)).chunks
     do {
-      // As much as a worker had that was killed.
+      // The partial download of a killed worker.
       let partial = try first.cache.begin(blob, list)
       for chunk in 0..<4 {
         let (offset, length) = list.range(chunk)
@@ -189,7 +190,8 @@ struct BlobSharingTests {
     await first.sharing.close()
     let second = try Peer("w1", of: origin, in: folder)
     try await run(origin, [second]) {
-      // The list of its pieces is made before the coordinator's file is spoilt but for the rest.
+      // Build the chunk list first, then corrupt all but the missing part of the coordinator's
+      // file.
       let taker = try Peer("w2", of: origin)
       async let running: Void = taker.run()
       try await taker.client.fetch(blob)
@@ -203,7 +205,7 @@ struct BlobSharingTests {
     }
   }
 
-  @Test("is not given to a worker that was shut out, nor to one that nobody named")
+  @Test("is not served to a revoked or unannounced worker")
   func revokePeer() async throws {
     let origin = try Origin()
     let content = randomBytes(3_000_000)
@@ -223,13 +225,13 @@ struct BlobSharingTests {
       #expect(peers[0].guests.name(of: peers[1].keys.publicKey) == "w2")
       await origin.server.revokePeer("w2")
       let small = try origin.blobs.put([1, 2, 3])
-      // What comes over one connection comes in order: now it has heard of it.
+      // Messages on one connection arrive in order, so the peer has been notified by now.
       try await peers[0].client.fetch(small)
       #expect(peers[0].guests.name(of: peers[1].keys.publicKey) == nil)
     }
   }
 
-  @Test("and whose file is not what it was is given to nobody", arguments: [1000, 3_000_000])
+  @Test("is not served if its file has changed", arguments: [1000, 3_000_000])
   func changed(bytes: Int) async throws {
     let origin = try Origin()
     var content = randomBytes(bytes)
@@ -243,14 +245,14 @@ struct BlobSharingTests {
     }
   }
 
-  @Test("and that is broken at the coordinator is given up by all who fetch it at once")
+  @Test("fails for all concurrent fetchers if the coordinator's copy is corrupt")
   func brokenForAll() async throws {
     let origin = try Origin()
     let content = randomBytes(6_000_000)
     let blob = try origin.blobs.put(content)
     let peers = try (1...2).map { try Peer("w\($0)", of: origin) }
     try await run(origin, peers) {
-      // The list of its pieces is made before the coordinator's file is spoilt.
+      // Build the chunk list before corrupting the coordinator's file.
       let taker = try Peer("w3", of: origin)
       async let running: Void = taker.run()
       try await taker.client.fetch(blob)

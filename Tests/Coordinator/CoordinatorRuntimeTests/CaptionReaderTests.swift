@@ -1,3 +1,4 @@
+import ChatTemplates
 import Store
 import Datasets
 import Distillation
@@ -11,14 +12,14 @@ import Testing
 @testable import CoordinatorRuntime
 @testable import Settings
 
-@Suite("The pairs of stage 1")
+@Suite("The image-caption pairs for pretraining")
 struct CaptionReaderTests {
   /// Five captions; the image of the fourth is not there.
   private static let captions = [
     "a red dog", "the red dog", "one red dog", "another red dog", "a green cat",
   ]
 
-  /// What a reader with this source of noun phrases takes and skips, and what it said.
+  /// The captions that a reader with this noun-phrase source selects and skips, and its log.
   private func pairs(
     _ source: NounPhraseSource, captions: [String] = captions
   ) throws -> (taken: [CaptionPair], skipped: [SkippedRecords.Record], said: [String]) {
@@ -37,8 +38,8 @@ struct CaptionReaderTests {
     data.captions = folder + "/captions.json"
     var settings = ClusterSettings(
       models: ModelsSettings(
-        teacher: ModelSettings(path: "t", conversation: .plain),
-        student: ModelSettings(path: "s", conversation: .plain)), data: data)
+        teacher: ModelSettings(path: "t", chatTemplate: .plain),
+        student: ModelSettings(path: "s", chatTemplate: .plain)), data: data)
     settings.nounPhrases = source
     let said = SaidLines()
     let recordReader = RecordReader(
@@ -64,13 +65,13 @@ struct CaptionReaderTests {
     }
   }
 
-  @Test("are those with a noun phrase that three captions have, if their picture is there")
+  @Test("are those with a noun phrase that three captions have, if their image exists")
   func builtin() throws {
     let (taken, skipped, said) = try pairs(.builtin)
     #expect(taken == expected([0, 1, 2]))
     #expect(skipped.map(\.record) == [4] && skipped[0].reason.contains("3.png"))
     #expect(said.contains { $0.contains("the built-in chunker") })
-    #expect(said.contains { $0.contains("4 of 5 captions taken") })
+    #expect(said.contains { $0.contains("4 of 5 captions selected") })
   }
 
   @Test("follow the phrases of the configured process, where there is one")
@@ -86,7 +87,7 @@ struct CaptionReaderTests {
   }
 
   @Test(
-    "are all captions where they are not in English, and the user learns what to do",
+    "are all captions where they are not in English, with advice for the user",
     arguments: [
       [
         "ein roter Hund", "der rote Hund", "ein Hund im Garten", "ein Hund mit einem Ball",
@@ -111,6 +112,7 @@ struct CaptionReaderTests {
     let captions = ["ein roter Hund", "zwei blaue Katzen", "nichts als Sand"]
     let (taken, _, said) = try pairs(.builtin, captions: captions)
     #expect(taken.map(\.caption) == captions)
-    #expect(said.contains { $0.contains("not filtered") && $0.contains("3 of 3 captions taken") })
+    #expect(
+      said.contains { $0.contains("not filtered") && $0.contains("3 of 3 captions selected") })
   }
 }

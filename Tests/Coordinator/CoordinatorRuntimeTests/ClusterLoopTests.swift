@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain
@@ -118,7 +119,7 @@ private let heartbeat = WorkerMessage.heartbeat(
 @Suite("The coordinator's loop", .timeLimit(.minutes(5)))
 struct ClusterLoopTests {
   private let worker = WorkerID(name: "w1", incarnation: 5)
-  /// Said by nobody but the test: whatever the loop sent before it comes before it.
+  /// Only the test sends this, so it arrives after everything that the loop sent earlier.
   private let marker = CoordinatorMessage.cancel([JobID(99)])
 
   @Test("sends a job that is leased in the store already")
@@ -149,7 +150,7 @@ struct ClusterLoopTests {
     await control.close(client)
   }
 
-  @Test("takes nobody for a worker whose key he does not have")
+  @Test("rejects a peer that claims another worker's name")
   func anotherName() async throws {
     let control = try Control()
     try await control.prepare()
@@ -158,7 +159,7 @@ struct ClusterLoopTests {
     try control.server.send([Frame(encode(marker))], to: connection)
     #expect(try await heard(by: liar) == marker)
     #expect(await control.loop.status().workers.isEmpty)
-    // Nor does he become that worker by what he says next.
+    // Later messages do not make it that worker either.
     try await control.say(heartbeat, by: liar)
     #expect(try await heard(by: liar) == .helloWanted)
     await control.close(liar)
@@ -183,7 +184,7 @@ struct ClusterLoopTests {
     await control.close(second)
   }
 
-  @Test("counts and shows what makes no sense, and hears what else its sender says")
+  @Test("counts and reports invalid messages, and still handles the sender's valid ones")
   func invalidMessage() async throws {
     let control = try Control()
     try await control.prepare()
@@ -197,8 +198,8 @@ struct ClusterLoopTests {
     for _ in 0..<30 { try await control.say(.reports([forged]), by: client) }
     let status = await control.loop.status()
     #expect(status.workers.map(\.dropped) == [33])
-    // Neither the log nor the list is filled by one who says nothing else: 10, 16 and 32 are told.
-    let told = status.recent.filter { $0.what.hasPrefix("dropped from") }
+    // Invalid messages flood neither the log nor the recent events: 10, 16 and 32 are reported.
+    let told = status.recent.filter { $0.what.hasPrefix("dropped an invalid message from") }
     #expect((2...12).contains(told.count))
     #expect(told.last?.what.contains("job 40, which does not exist (32 so far)") == true)
     try await control.say(heartbeat, by: client)
@@ -211,7 +212,7 @@ struct ClusterLoopTests {
     await control.close(client)
   }
 
-  @Test("asks a connection that it does not know who it is, and then knows it")
+  @Test("requests a hello on an unknown connection, and then recognizes it")
   func unknownConnection() async throws {
     let control = try Control()
     try await control.prepare()

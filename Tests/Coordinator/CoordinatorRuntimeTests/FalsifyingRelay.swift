@@ -21,7 +21,7 @@ final class FalsifyingRelay: Sendable {
 
   /// - Parameters:
   ///   - access: the worker's own, for the real coordinator.
-  ///   - every: one in so many answers is wrong.
+  ///   - every: every n-th answer is corrupted.
   init(_ access: AccessFile, of ring: KeyRing, every: Int) throws {
     self.every = every
     server = try MessageServer(

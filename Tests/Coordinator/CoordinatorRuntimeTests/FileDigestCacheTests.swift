@@ -15,7 +15,7 @@ struct InventoryTests {
   func remembers() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
-    let file = folder + "/a picture.jpg"
+    let file = folder + "/an image.jpg"
     try Data("one".utf8).write(to: URL(filePath: file))
     let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
     let first = try fileDigests.digest(ofFile: file)
@@ -38,7 +38,7 @@ struct InventoryTests {
     #expect(try again.digest(ofFile: file) == Digest(hashing: "seven".utf8))
   }
 
-  @Test("come with a list of pieces for a large file, which is then not read again")
+  @Test("come with a chunk list for a large file, which is then not read again")
   func chunks() async throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -53,7 +53,7 @@ struct InventoryTests {
     #expect(list.digests == chunks.map { Digest(hashing: $0) })
   }
 
-  @Test("finds the pictures again when their folder has moved, and leaves others where they are")
+  @Test("finds the images again when their folder has moved, and leaves others where they are")
   func moved() throws {
     let (before, now) = (folder + "/photos", folder + "/other place/photos")
     try FileManager.default.createDirectory(
@@ -108,7 +108,7 @@ struct InventoryTests {
     #expect(fileDigests.changedFiles() == [before, now])
   }
 
-  @Test("knows whether all of it is there: torn, cut off or lost, its files are looked at again")
+  @Test("detects a torn, truncated or lost inventory, and checks its files again")
   func whole() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }

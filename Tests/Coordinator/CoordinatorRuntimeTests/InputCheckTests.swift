@@ -25,14 +25,14 @@ struct InputCheckTests {
     return try check.read()
   }
 
-  /// Puts further records behind those of a JSON array.
+  /// Appends records to a JSON array.
   private func add(_ records: String, to file: String) throws {
     let text = try String(contentsOfFile: file, encoding: .utf8)
     let end = try #require(text.lastIndex(of: "]"))
     try Data((text[..<end] + "," + records + "]").utf8).write(to: URL(filePath: file))
   }
 
-  @Test("tells what is left out and why, and what the run will learn")
+  @Test("reports the skipped records with reasons, and the training data")
   func report() throws {
     let cluster = try TinyCluster(instructions: 8)
     defer { cluster.remove() }
@@ -55,7 +55,7 @@ struct InputCheckTests {
     #expect(try #require(report.questionTokens).least > 9)
   }
 
-  @Test("calls two evaluationSets of one kind by two names")
+  @Test("gives two evaluation sets of one kind different names")
   func names() throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }
@@ -64,20 +64,20 @@ struct InputCheckTests {
     #expect(names == ["exact-match", "exact-match-2"])
     var settings = try ClusterSettings.load(file: cluster.config)
     (settings.evaluate[0].name, settings.evaluate[0].path) = (.table, "/data/held-out.tsv")
-    #expect(settings.evaluationTitles == ["held-out-2"], "the user's own questions have the name")
+    #expect(settings.evaluationTitles == ["held-out-2"], "the validation set has that name")
   }
 
-  @Test("refuses to hold out more than half of the questions")
+  @Test("rejects a validation set of more than half the instructions")
   func validation() throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }
-    let (half, _) = try read(cluster) { $0.data.validation = 6 }
+    let (half, _) = try read(cluster) { $0.data.validationSize = 6 }
     #expect(half.problems.isEmpty && half.questions == 6 && half.validation == 6)
-    let (more, _) = try read(cluster) { $0.data.validation = 7 }
-    #expect(more.problems.contains { $0.contains("data.held_out: 7 of 12 questions") })
+    let (more, _) = try read(cluster) { $0.data.validationSize = 7 }
+    #expect(more.problems.contains { $0.contains("data.validation_size: 7 of 12 instructions") })
   }
 
-  @Test("tells all at once with which a run cannot begin")
+  @Test("reports all blocking problems at once")
   func problems() throws {
     let cluster = try TinyCluster(instructions: 8)
     defer { cluster.remove() }
@@ -87,11 +87,11 @@ struct InputCheckTests {
     #expect(report.problems.count == 2 && trial == nil)
     #expect(report.problems.contains { $0.contains("models.teacher") && $0.contains("tokenizer") })
     #expect(report.problems.contains { $0.contains("captions.json") })
-    // What can be known all the same is told.
+    // The remaining statistics are still reported.
     #expect(report.questions == 8)
   }
 
-  @Test("says that more is unusable than the settings allow, with the list's place")
+  @Test("reports too many invalid records, with the path of their list")
   func tooMany() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
@@ -99,12 +99,12 @@ struct InputCheckTests {
     try add(lost.joined(separator: ",\n"), to: cluster.folder + "/instructions.json")
     let report = try read(cluster).report
     #expect(report.problems.count == 1 && report.sources.first?.skipped == 11)
-    #expect(report.problems.first?.contains("data.bad_records") == true)
+    #expect(report.problems.first?.contains("data.max_invalid_fraction") == true)
     #expect(report.problems.first?.contains("check/skipped/instructions.json") == true)
     #expect(try read(cluster) { $0.reading.badRecords = 1 }.report.problems == [])
   }
 
-  @Test("says once that a model cannot see, whatever shows it pictures")
+  @Test("reports only once that a model cannot process images")
   func blind() throws {
     let cluster = try TinyCluster(instructions: 8)
     defer { cluster.remove() }

@@ -21,13 +21,13 @@ import Testing
     #expect(Set(later.allowList(without: []).values) == ["w1", "w3", KeyRing.admin])
   }
 
-  @Test("name the workers that there are when one is revoked that is not among them")
+  @Test("list the known workers when an unknown one is revoked")
   func unknown() throws {
     defer { try? FileManager.default.removeItem(atPath: folder) }
     var ring = try make(["w1", "w2"])
     for name in ["w9", KeyRing.admin] {
       let error = #expect(throws: KeyRingError.self) { try ring.revoke(name) }
-      #expect(error?.description.hasSuffix("there are w1, w2") == true)
+      #expect(error?.description.hasSuffix("known workers: w1, w2") == true)
     }
   }
 

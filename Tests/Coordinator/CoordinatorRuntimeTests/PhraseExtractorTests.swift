@@ -10,7 +10,7 @@ struct PhraseExtractorTests {
     try PhraseExtractor(.spacy(command: command))
   }
 
-  @Test("is asked a line a caption, and its phrases are lower-cased and trimmed")
+  @Test("gets one line per caption, and its phrases are lower-cased and trimmed")
   func phrases() throws {
     let extractor = try extractor(
       #"while read -r a b; do echo "[\"The $a \", \"\", \"$b\"]"; done"#)
@@ -22,7 +22,7 @@ struct PhraseExtractorTests {
     try extractor.finish()
   }
 
-  @Test("that answers no JSON array, ends too early or fails is told with its command and reason")
+  @Test("that prints invalid JSON, exits early or fails is reported with command and reason")
   func useless() throws {
     func reason(_ command: String) throws -> String {
       let error = #expect(throws: PhraseExtractorError.self) {
@@ -35,8 +35,9 @@ struct PhraseExtractorTests {
     }
     #expect(
       try reason("while read -r line; do echo invalidMessage; done").contains("invalidMessage"))
-    #expect(try reason("read -r line; echo '[\"dog\"]'") == "it ended too early")
-    #expect(try reason("while read -r line; do echo '[]'; done; exit 3") == "it ended with 3")
-    #expect(try reason("exit 1") == "it ended too early")
+    #expect(try reason("read -r line; echo '[\"dog\"]'") == "it exited early")
+    #expect(
+      try reason("while read -r line; do echo '[]'; done; exit 3") == "it exited with status 3")
+    #expect(try reason("exit 1") == "it exited early")
   }
 }

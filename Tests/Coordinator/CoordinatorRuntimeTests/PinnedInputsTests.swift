@@ -47,7 +47,7 @@ struct PinnedInputsTests {
   }
 
   @Test(
-    "is named by its file, and the run does not go on until it is as it was",
+    "is named by its file, and the run does not resume until it is restored",
     arguments: ["instructions.json", "captions.json", "evaluation.jsonl", "prompts/system.txt"])
   func changed(file: String) throws {
     defer { cluster.remove() }
@@ -68,7 +68,7 @@ struct PinnedInputsTests {
     _ = try start()
   }
 
-  @Test("may be a picture, about which no question is asked any more; but not most of them")
+  @Test("may be an image, whose instructions are then skipped, but not most images")
   func images() throws {
     defer { cluster.remove() }
     _ = try start(begins: true)
@@ -77,7 +77,7 @@ struct PinnedInputsTests {
     try bytes.write(to: URL(filePath: first))
     #expect(try !start().said.contains { $0.contains("changed") })
     try Data("other".utf8).write(to: URL(filePath: first))
-    #expect(try start().said.contains { $0.contains(first) && $0.contains("left out") })
+    #expect(try start().said.contains { $0.contains(first) && $0.contains("skipping") })
     for name in try FileManager.default.contentsOfDirectory(atPath: cluster.folder + "/images") {
       try write("other", "images/\(name)")
     }
@@ -85,7 +85,7 @@ struct PinnedInputsTests {
     #expect(error?.description.contains("changed or removed") == true)
   }
 
-  @Test("may be a picture of an evaluation set: its questions keep their places")
+  @Test("may be an image of an evaluation set: its questions keep their indices")
   func evaluation() throws {
     defer { cluster.remove() }
     let whole = try start().run
@@ -99,20 +99,20 @@ struct PinnedInputsTests {
     let kept = items.filter { $0.image != image }
     #expect(!kept.isEmpty && begun.evaluationSets.first?.items == kept)
     #expect(begun.input.evaluationSets.first?.items.map(\.text) == kept.map(\.question))
-    // Mended while the run was stopped.
+    // Fixed while the run was stopped.
     try bytes.write(to: URL(filePath: path))
     let later = try start().run
     #expect(later.evaluationSets == begun.evaluationSets && later.input == begun.input)
   }
 
-  @Test("is neither the questions that are held out nor the pictures for new ones")
+  @Test("affects neither the validation set nor the images for new instructions")
   func chosenOnce() throws {
     defer { cluster.remove() }
     let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
-      .replacing("captions: captions.json", with: "captions: captions.json, held_out: 6")
+      .replacing("captions: captions.json", with: "captions: captions.json, validation_size: 6")
       .replacing("iterations: 1", with: "iterations: 2")
     try write(settings, "cluster.yaml")
-    // Captions for every image that there is, also those that a student must not see.
+    // Captions for all images, including those that must not be in the training data.
     let names = try FileManager.default.contentsOfDirectory(atPath: cluster.folder + "/images")
     let captions = names.sorted().map { #"{"image": "\#($0)", "caption": "a red circle"}"# }
     try write("[" + captions.joined(separator: ",") + "]", "captions.json")

@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Settings

@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain
@@ -12,8 +13,8 @@ import Transport
 @testable import CoordinatorRuntime
 @testable import Journal
 
-/// One coordinator after the other on one run: each is handed what a socket would bring, and ends
-/// in one way or another.
+/// One of a run's successive coordinators. It is fed the messages that a socket would deliver, and
+/// is then stopped or killed.
 private struct Life {
   let store: RunStore
   let loop: ClusterLoop
@@ -134,7 +135,7 @@ private struct Life {
     try await beat(one, 3)
   }
 
-  /// The process is killed: nothing is said any more, what the system was handed stays.
+  /// Simulates a kill: nothing more is written, but data already handed to the OS survives.
   func kill() async throws {
     await server.close()
     store.close()
@@ -146,7 +147,7 @@ private struct Life {
   }
 }
 
-/// A second coordinator goes on with the run, and all of it is replayed.
+/// A second coordinator resumes the run, and the whole run is replayed.
 private func replayAfterSecondLife(_ folder: String) async throws -> ReplayedRun {
   let second = try await Life(folder)
   try await second.live(incarnation: 2)
@@ -180,7 +181,7 @@ struct RunReplayTests {
       try await life.loop.storeFingerprint()
       let status = await life.loop.status()
       let explained = await life.loop.explain(.worker("w1"))
-      // While its coordinator goes on.
+      // While its coordinator is still running.
       var happened: [String] = []
       let replay = try RunReplay(runFolder: folder)
       let replayed = try replay.run(onHappening: { happened.append($0.what) })
@@ -203,7 +204,7 @@ struct RunReplayTests {
     }
   }
 
-  @Test("to a moment shows what was then, not what came of it")
+  @Test("up to a given time shows the state at that time")
   func window() async throws {
     try await removing {
       let life = try await Life(folder)
@@ -228,7 +229,7 @@ struct RunReplayTests {
   }
 
   @Test(
-    "goes on where events and their changes were lost with the process",
+    "continues where events and their changes were lost with the process",
     arguments: [true, false])
   func uncommitted(reporting: Bool) async throws {
     try await removing {
@@ -258,7 +259,7 @@ struct RunReplayTests {
     }
   }
 
-  @Test("says where it is not what happened")
+  @Test("reports where it diverges from the run")
   func difference() async throws {
     try await removing {
       let other = try Life.settings(kernelSet: nil, credit: 2)
@@ -266,7 +267,7 @@ struct RunReplayTests {
       try await life.live(incarnation: 1)
       try await life.end()
       let difference = try #require(try RunReplay(runFolder: folder).run().difference)
-      #expect(difference.hasPrefix("the replay differs from what happened at "))
+      #expect(difference.hasPrefix("the replay diverges from the run at "))
       #expect(difference.contains(" in the run, "))
     }
   }
@@ -306,7 +307,7 @@ struct RunReplayTests {
     }
   }
 
-  @Test("ends where the recording ended, and the run goes on")
+  @Test("ends where the recording ended, and the run continues")
   func limit() async throws {
     try await removing {
       let first = try await Life(folder)
@@ -323,7 +324,7 @@ struct RunReplayTests {
       // More room does not bring back what is missing.
       try await Life(folder).end()
       let replayed = try RunReplay(runFolder: folder).run()
-      #expect(replayed.difference?.contains("before the run: it has reached its limit") == true)
+      #expect(replayed.difference?.contains("of the run: it has reached its limit") == true)
     }
   }
 }

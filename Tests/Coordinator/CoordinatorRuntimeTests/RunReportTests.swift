@@ -11,7 +11,7 @@ import Testing
 struct RunReportTests {
   private static let golden = URL(filePath: fixture("Coordinator/report.json"))
 
-  @Test("names the student of the best round by the questions that are held out, or else the last")
+  @Test("names the student of the best iteration on the validation set, or else the last")
   func savedStudent() throws {
     let folder = try TemporaryFolder()
     let store = try RunStore(folder: folder.path)

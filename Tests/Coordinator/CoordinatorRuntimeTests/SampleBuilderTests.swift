@@ -22,13 +22,13 @@ private func samplesBuilder(
     folder: ImageFolder(settings.data.images), progress: PreparationProgress())
   return SampleBuilder(
     settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
-    student: try CheckedModel(settings.models.student.path, settings.models.student.conversation),
+    student: try CheckedModel(settings.models.student.path, settings.models.student.chatTemplate),
     reader: reader, folder: folder, log: Logger(label: "test") { _ in said.handler })
 }
 
-@Suite("The samples of stage 1")
+@Suite("The pretraining samples")
 struct SampleBuilderTests {
-  /// What is learned of dialogues with so many turns each, by a student that reads 256 tokens.
+  /// The samples from conversations with these turn counts, for a 256-token context.
   private func samples(
     turns: [Int], badRecords: Double = 0.01
   ) throws -> (samples: [TrainingSample], skipped: SkippedRecords) {
@@ -56,7 +56,7 @@ struct SampleBuilderTests {
     return (try builder.samples(from: &material), material.skipped)
   }
 
-  @Test("are a dialogue's first turns where the student cannot read all of it")
+  @Test("are the first turns of a conversation that exceeds the context")
   func long() throws {
     let whole = try samples(turns: [1, 2]).samples
     let (samples, skipped) = try samples(turns: [1, 200, 2])
@@ -66,7 +66,7 @@ struct SampleBuilderTests {
     #expect(samples[1].parts.count > samples[2].parts.count)
   }
 
-  @Test("that are none end the run with a reason")
+  @Test("abort the run with a reason if there are none")
   func none() throws {
     #expect {
       try samples(turns: [0])
@@ -76,9 +76,9 @@ struct SampleBuilderTests {
   }
 }
 
-@Suite("The samples of a tuning")
+@Suite("The fine-tuning samples")
 struct FineTuningSamplesTests {
-  /// What the student learns of these replies of the teacher.
+  /// The student's training data for these teacher replies.
   private func trainedOn(
     _ replies: [(String, StopReason)], by engine: EngineSettings? = nil
   ) throws -> (answers: [String], said: [String], truncated: String?) {
@@ -103,7 +103,7 @@ struct FineTuningSamplesTests {
     return (answers, said.lines, try store.fact(Fact.answersTruncated(iteration: 1)))
   }
 
-  @Test("are the questions of all rounds so far, each as it will be asked, or as in the paper")
+  @Test("are all iterations' instructions, each as at inference, or as in the paper")
   func rounds() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
@@ -121,9 +121,9 @@ struct FineTuningSamplesTests {
       }
       return try builder.samples(of: TrainingID(iteration: 2))
     }
-    #expect(try samples(.all, .questions).map(\.branches.count) == [3])
-    #expect(try samples(.new, .questions).map(\.branches.count) == [0])
-    let dialogue = try #require(try samples(.all, .dialogues).first)
+    #expect(try samples(.all, .singleTurn).map(\.branches.count) == [3])
+    #expect(try samples(.new, .singleTurn).map(\.branches.count) == [0])
+    let dialogue = try #require(try samples(.all, .multiTurn).first)
     #expect(dialogue.branches.isEmpty && dialogue.parts.count { $0.part == .text("two") } == 3)
   }
 
@@ -132,15 +132,15 @@ struct FineTuningSamplesTests {
     ("<think>two", .maxTokens), ("two", .stopToken),
   ]
 
-  @Test("are answers without thoughts; what was cut off has no end, and is counted")
+  @Test("omit reasoning; truncated answers have no end token, and are counted")
   func ends() throws {
     let (answers, said, truncated) = try trainedOn(replies)
     #expect(answers.sorted() == ["two blue", "two.", "two."])
-    #expect(said.contains { $0.hasPrefix("1 of the teacher's 3 answers were cut off") })
+    #expect(said.contains { $0.hasPrefix("1 of the teacher's 3 answers were truncated") })
     #expect(said.contains { $0.contains("2 of 5 records skipped") } && truncated == "1")
   }
 
-  @Test("are whole answers only, if a command of a worker's machine tunes the student")
+  @Test("are only complete answers with an external trainer")
   func outside() throws {
     let engine = EngineSettings(train: "train")
     let (answers, said, truncated) = try trainedOn(replies, by: engine)
@@ -150,7 +150,7 @@ struct FineTuningSamplesTests {
 }
 
 extension RunStore {
-  /// Stores a question with the teacher's reply, as a run does.
+  /// Stores an instruction with the teacher's reply, as a run does.
   fileprivate func answer(
     _ number: Int, _ text: String, _ stop: StopReason, about images: [Digest] = [],
     iteration: Int = 1

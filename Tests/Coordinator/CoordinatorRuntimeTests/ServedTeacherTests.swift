@@ -8,14 +8,14 @@ import Transport
 
 @testable import CoordinatorRuntime
 
-/// A cluster whose teacher is behind a server, at a price of 7 for an answer.
+/// A cluster whose teacher is an endpoint that costs 7 per answer.
 private func cluster(_ server: ScriptedServer) throws -> TinyCluster {
   let cluster = try TinyCluster()
   let text = try String(contentsOfFile: cluster.config, encoding: .utf8)
     .replacing(
-      "{ path: teacher, conversation: plain, precision: f32 }",
+      "{ path: teacher, chat_template: plain, precision: f32 }",
       with: """
-        { endpoint: "\(server.url)", model: m, requests_max: 1, \
+        { endpoint: "\(server.url)", model: m, max_concurrency: 1, \
         price: { input: 1e6, output: 0 } }
         """
     )
@@ -25,7 +25,7 @@ private func cluster(_ server: ScriptedServer) throws -> TinyCluster {
   return cluster
 }
 
-/// A coordinator to which no worker comes.
+/// A coordinator without workers.
 private func run(_ cluster: TinyCluster, budget: Double) async throws {
   var settings = try ClusterSettings.load(file: cluster.config)
   settings.budget = budget
@@ -41,9 +41,9 @@ private func run(_ cluster: TinyCluster, budget: Double) async throws {
   _ = try await CoordinatorService(options, log: log).run(onListening: { _, _ in })
 }
 
-@Suite("A run whose teacher is behind a server", .timeLimit(.minutes(5)))
+@Suite("A run whose teacher is an endpoint", .timeLimit(.minutes(5)))
 struct ServedTeacherTests {
-  @Test("ends when the budget is spent, and with a higher one asks what it has not asked before")
+  @Test("stops at the budget, and resumes with a higher one without repeating requests")
   func budget() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("3")) }
     defer { server.close() }
@@ -70,7 +70,7 @@ struct ServedTeacherTests {
     OfflineState(RunFolder(path: cluster.folder + "/run"))
   }
 
-  @Test("is not asked what a batch service has answered")
+  @Test("does not repeat requests that a batch API has answered")
   func batch() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("3")) }
     defer { server.close() }
@@ -115,7 +115,7 @@ struct ServedTeacherTests {
     #expect(server.questions.count == 2)
   }
 
-  @Test("begins though the teacher only thinks in the one token of the first request")
+  @Test("starts even if the teacher spends the probe's one token on reasoning")
   func thinking() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("<think>", finish: "length")) }
     defer { server.close() }
@@ -128,7 +128,7 @@ struct ServedTeacherTests {
   }
 
   @Test(
-    "ends before any question if the server will answer none, and names the address",
+    "aborts at startup if the endpoint rejects all requests, and names the address",
     arguments: [
       ScriptedServer.Response.json("<html>Chat</html>"), .json("{}", status: 401),
       .json(#"{"detail": "Not Found"}"#, status: 404),
@@ -147,7 +147,7 @@ struct ServedTeacherTests {
     #expect(server.requests.count == 2)
   }
 
-  @Test("ends before any question if the server is shown pictures and cannot see")
+  @Test("aborts at startup if the run has images and the endpoint rejects them")
   func blind() async throws {
     let server = try ScriptedServer { _, body in
       body.contains("image_url")
@@ -159,12 +159,12 @@ struct ServedTeacherTests {
     await #expect {
       try await run(cluster, budget: 1000)
     } throws: { error in
-      "\(error)".contains("shown a picture") && "\(error)".contains("no mmproj")
+      "\(error)".contains("with an image") && "\(error)".contains("no mmproj")
     }
     #expect(server.questions.isEmpty)
   }
 
-  @Test("ends before any question if no budget can be kept, because the server does not count")
+  @Test("aborts at startup if there is a budget and the endpoint reports no usage")
   func uncounted() async throws {
     let server = try ScriptedServer { _, _ in
       .json(#"{"choices": [{"message": {"content": "3"}}]}"#)
@@ -176,7 +176,7 @@ struct ServedTeacherTests {
     #expect(server.questions.isEmpty)
   }
 
-  @Test("ends at its budget though some replies are not counted: they cost as much as the dearest")
+  @Test("stops at its budget, pricing replies without usage like the most expensive one")
   func someUncounted() async throws {
     let server = try ScriptedServer { number, _ in
       .json(number < 4 ? completion("3") : #"{"choices": [{"message": {"content": "3"}}]}"#)

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The line of a run's status")
 struct StatusLineTests {
-  @Test("tells times short")
+  @Test("abbreviates durations")
   func times() {
     #expect(clock(42.4) == "42s")
     #expect(clock(185) == "3m05s")

@@ -4,9 +4,9 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("The questions of a trial that measures the time")
+@Suite("The instructions of a timing trial")
 struct TrialInputsTests {
-  @Test("share their pictures as those of the run do, wherever they stand in the file")
+  @Test("share images as in the full run, regardless of their order in the file")
   func images() {
     let questions = (0..<6_000).map { number in
       Instruction(

@@ -12,7 +12,7 @@ import WorkerRuntime
 
 @testable import CoordinatorRuntime
 
-/// What came of a run: its folder, its report, and what its coordinator said.
+/// A finished run: its folder, its report, and its coordinator's log.
 private struct Finished {
   var folder: String
   var report: Report
@@ -87,7 +87,7 @@ private func run(
     }
     var end: RunEnd?
     while let next = try await group.next() { end = next ?? end }
-    // Where it stopped, should it ever stand still.
+    // Shows where the run stopped if it hangs.
     #expect(
       end == .finished(report: folder + "/report.json"),
       "\(said.lines.suffix(40).joined(separator: "\n"))")
@@ -131,7 +131,7 @@ struct WholeRunTests {
     var runs: [Finished] = []
     for workers in 1...3 {
       runs.append(try await run(cluster, workers: workers, name: "with-\(workers)"))
-      // The sum of a step by all of them: the bits below are not one worker's alone.
+      // Some step was computed by all workers, so the comparison below covers the gradient sum.
       #expect(runs[workers - 1].history.stepCount(by: Set(["w1", "w2", "w3"].prefix(workers))) > 0)
     }
     let first = try #require(runs[0].report.weights)
@@ -146,7 +146,7 @@ struct WholeRunTests {
       let fineTuning = try #require(iteration["tuning"] as? [String: Any])
       #expect(fineTuning["instructions"] as? Int == 48)
       #expect(fineTuning["steps"] as? Int == 6)
-      #expect(run.history.stepCount(of: "tuning 1") == 6)
+      #expect(run.history.stepCount(of: "fine-tuning 1") == 6)
       let assessment = try #require(iteration["assessment"] as? [String: Any])
       #expect(assessment["instructions"] as? Int == 48)
       #expect(report.object("jobs")["lost"] as? Int == 0)
@@ -158,7 +158,7 @@ struct WholeRunTests {
     try lookAtExamples(of: runs[0].folder)
   }
 
-  /// As the page of a run does.
+  /// Reads examples as the dashboard does.
   private func lookAtExamples(of folder: String) throws {
     let run = RunExamples(runFolder: folder)
     func find(_ change: (inout ExampleChoice) -> Void) throws -> [JudgedExample] {
@@ -194,11 +194,12 @@ struct WholeRunTests {
     #expect(history.loss.map(\.loss).allSatisfy { $0 > 0 } && !history.loss.isEmpty)
   }
 
-  @Test("with adapters changes what they stand beside, with 1 worker as with 2")
+  @Test("with LoRA changes only the target modules, with 1 worker as with 2")
   func adapters() async throws {
     let cluster = try TinyCluster(
       finetune:
-        "gradient_checkpointing: true, lora: { rank: 3, alpha: 6, targets: [q_proj, down_proj] },")
+        "gradient_checkpointing: true, "
+        + "lora: { r: 3, lora_alpha: 6, target_modules: [q_proj, down_proj] },")
     defer { cluster.remove() }
     let one = try await run(cluster, workers: 1, name: "with-1")
     let two = try await run(cluster, workers: 2, name: "with-2")
@@ -228,7 +229,7 @@ struct WholeRunTests {
     #expect(try await run(exact, workers: 1, name: "exact").report.weights != one.report.weights)
   }
 
-  @Test("asks and learns about several pictures of one record")
+  @Test("runs inference and training on multi-image records")
   func severalImages() async throws {
     let cluster = try TinyCluster(instructions: 4)
     defer { cluster.remove() }
@@ -244,7 +245,7 @@ struct WholeRunTests {
     #expect(assessment["instructions"] as? Int == 2)
   }
 
-  @Test("asks a teacher behind a server each question once, whatever goes wrong on the way")
+  @Test("gets each answer from a teacher endpoint once, despite failures")
   func servedTeacher() async throws {
     let server = try ScriptedServer { number, body in
       switch number {
@@ -268,7 +269,7 @@ struct WholeRunTests {
     let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
       guard line.contains("teacher:") else { return String(line) }
       return line.prefix { $0 == " " } + """
-        teacher: { endpoint: "\(server.url)", model: m, key: file:\(keyFile), \
+        teacher: { endpoint: "\(server.url)", model: m, api_key: file:\(keyFile), \
         price: { input: 1, output: 2 } }
         """
     }
@@ -290,7 +291,7 @@ struct WholeRunTests {
   }
 
   @Test(
-    "names a worker that computes wrongly, and has the student that it has without it",
+    "detects a faulty worker, and yields the same student as without it",
     arguments: [(every: 50, share: "100 %"), (every: 2, share: "50 %")])
   func faultyWorker(every: Int, share: String) async throws {
     let cluster = try TinyCluster(instructions: 48, extra: "verify: \(share)")
@@ -308,16 +309,16 @@ struct WholeRunTests {
         == right.report.iterations[0]["assessment"] as? NSDictionary)
   }
 
-  @Test("pays for each answer of a server once, also while a worker is found that computes wrongly")
+  @Test("pays for each endpoint answer once, even when a faulty worker is detected")
   func faultyWorkerBesideEndpoint() async throws {
-    // Many are on their way when the run goes back.
+    // Many requests are in flight when the run rolls back.
     let server = try ScriptedServer { _, _ in .late(.milliseconds(300), .json(completion("3"))) }
     defer { server.close() }
     let cluster = try TinyCluster(instructions: 48, extra: "verify: 100 %")
     defer { cluster.remove() }
     let text = try String(contentsOfFile: cluster.config, encoding: .utf8)
       .replacing(
-        "{ path: teacher, conversation: plain, precision: f32 }",
+        "{ path: teacher, chat_template: plain, precision: f32 }",
         with: "{ endpoint: \"\(server.url)\", model: m }"
       )
       .replacing("method: {", with: "method: { scores: agreement,")
@@ -327,20 +328,20 @@ struct WholeRunTests {
     #expect(Set(server.questions).count == server.questions.count)
   }
 
-  @Test("is not resumed from a database that lacks a question")
+  @Test("is not resumed from a database that lacks an instruction")
   func missingQuestion() async throws {
     let cluster = try TinyCluster(instructions: 4)
     defer { cluster.remove() }
     let folder = try await run(cluster, workers: 1, name: "run").folder
     try Database(folder + "/run.sqlite").execute("DELETE FROM instructions WHERE id = 2")
     await #expect(
-      throws: StoreError.corrupt(path: folder + "/run.sqlite", reason: "questions are missing")
+      throws: StoreError.corrupt(path: folder + "/run.sqlite", reason: "instructions are missing")
     ) {
       try await run(cluster, workers: 1, name: "run")
     }
   }
 
-  @Test("takes over what another run has generated")
+  @Test("reuses another run's results")
   func otherResults() async throws {
     let cluster = try TinyCluster(instructions: 4)
     defer { cluster.remove() }
@@ -351,7 +352,7 @@ struct WholeRunTests {
     #expect(try RunStore(folder: second.folder).report(run: "").jobs?.accepted == 0)
   }
 
-  @Test("trains the projector alone in stage 1, then the language model with it")
+  @Test("pretrains only the projector, then fine-tunes the language model with it")
   func trainedParts() async throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }

@@ -31,7 +31,7 @@ struct MetricsTests {
                   "replyTokens": 416000, "cost": 5.5}]}
     """
 
-  @Test("are those of the example that monitoring is checked with")
+  @Test("match the example used to test the monitoring setup")
   func example() throws {
     let status = try JSONDecoder().decode(StatusReport.self, from: Data(Self.status.utf8))
     let example = repository.appending(path: "Examples/monitoring/metrics.txt")

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Dashboard
 
-@Suite("The page of a run", .timeLimit(.minutes(2)))
+@Suite("The dashboard", .timeLimit(.minutes(2)))
 final class StatusServerTests {
   private let folder = NSTemporaryDirectory() + "page-\(UUID())"
   private let performed = Performed()
@@ -26,7 +26,7 @@ final class StatusServerTests {
     try? FileManager.default.removeItem(atPath: folder)
   }
 
-  /// - Parameter workers: how many the status has; nil: there is no status.
+  /// - Parameter workers: the number of workers in the status, or nil for no status.
   private func server(workers: Int? = 2, host: String = "127.0.0.1") throws -> StatusServer {
     try StatusServer(
       Endpoint(host: host, port: 0), runFolder: folder,
@@ -56,14 +56,14 @@ final class StatusServerTests {
     return try JSONDecoder().decode(StatusReport.self, from: Data(text.utf8))
   }
 
-  /// Where a server listens, and its key as the operator learns it.
+  /// A running server's address and operator key.
   private struct Page {
     var port: UInt16
     var key: String
 
     /// - Parameters:
-    ///   - fields: further ones, each with its line break.
-    ///   - body: of a POST request; nil: the request is a GET.
+    ///   - fields: extra headers, each ending in CRLF.
+    ///   - body: the body of a POST request, or nil for a GET.
     func ask(
       _ path: String, host: String = "localhost:7780", key: String? = nil, fields: String = "",
       body: String? = nil
@@ -89,7 +89,7 @@ final class StatusServerTests {
     return Page(port: try #require(UInt16(parts[2])), key: String(parts[4]))
   }
 
-  @Test("is there for browsers, scripts and Prometheus")
+  @Test("serves browsers, scripts and Prometheus")
   func newest() async throws {
     let page = try await start(server())
     #expect(try await page.ask("/healthz") == (200, "ok\n"))
@@ -102,7 +102,7 @@ final class StatusServerTests {
     #expect(try await page.ask("/metrics").body.contains("# TYPE comd_jobs gauge\n"))
   }
 
-  @Test("has no series for each of a thousand workers")
+  @Test("omits per-worker series for a thousand workers")
   func series() async throws {
     let page = try await start(server(workers: 1000))
     let many = try await page.ask("/metrics").body
@@ -110,16 +110,16 @@ final class StatusServerTests {
     #expect(many.split(separator: "\n").count < 100)
   }
 
-  @Test("says that the run does not answer, and tells the reason only to those who may look")
+  @Test("reports an unresponsive coordinator, with the reason only for authorized clients")
   func noAnswer() async throws {
     let page = try await start(server(workers: nil))
-    #expect(try await page.ask("/healthz") == (503, "the coordinator does not answer\n"))
+    #expect(try await page.ask("/healthz") == (503, "the coordinator is not responding\n"))
     #expect(try await page.ask("/status.json").status == 503)
     #expect(try await page.ask("/").status == 200)
   }
 
   @Test(
-    "shows nothing without the key to websites, other machines, and whoever a proxy asks for",
+    "requires the key for cross-site, remote and proxied requests",
     arguments: [
       ("evil.example:7780", ""), ("localhost.evil.example", ""),
       ("localhost", "Origin: http://evil.example\r\n"),
@@ -136,7 +136,7 @@ final class StatusServerTests {
     #expect(known.status == 200)
   }
 
-  @Test("changes the run for its operator only")
+  @Test("accepts commands only with the operator key")
   func commands() async throws {
     let page = try await start(server())
     let pause = #"{"command": "pause"}"#
@@ -158,7 +158,7 @@ final class StatusServerTests {
     #expect(performed.commands.count == 2)
   }
 
-  @Test("asks everybody for the key where other machines can connect")
+  @Test("requires the key from all clients on a non-loopback address")
   func otherMachines() async throws {
     let page = try await start(server(host: "0.0.0.0"))
     #expect(try await page.ask("/status.json").status == 401)
@@ -177,7 +177,7 @@ final class StatusServerTests {
     #expect(file[.posixPermissions] as? Int == 0o600)
   }
 
-  @Test("gives no file but its own")
+  @Test("serves only its own files")
   func paths() async throws {
     let page = try await start(server())
     for path in ["/../run.sqlite", "/%2e%2e/keys", "/picture/../x", "//", "/%69ndex.html", "/\\"] {
@@ -185,7 +185,7 @@ final class StatusServerTests {
     }
   }
 
-  /// As the operator learns it.
+  /// The key from the URL that is printed for the operator.
   private func key(of server: StatusServer) throws -> String {
     let address = try server.noteAddress(7780)
     return String(try #require(address.split(separator: "=").last))

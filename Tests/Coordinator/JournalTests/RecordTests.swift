@@ -1,3 +1,4 @@
+import ChatTemplates
 import CoordinatorCore
 import Distillation
 import Domain

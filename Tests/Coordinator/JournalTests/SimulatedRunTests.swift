@@ -36,7 +36,7 @@ struct SimulatedRunTests {
     }
   }
 
-  /// What is left out is all that is large.
+  /// The journal omits all large data.
   @Test("holds no word of an answer that is in the store")
   func small() throws {
     let lives = recordedLives(seed: 1, faults: [])

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A copy of a run")
 struct BackupTests {
-  @Test("that goes on meanwhile is the run between two turns, blobs and all, and goes on itself")
+  @Test("in progress is a consistent snapshot with its blobs, and can be resumed")
   func running() throws {
     let (folder, target) = (newFolder(), newFolder())
     defer {
@@ -17,7 +17,7 @@ struct BackupTests {
     var run = RandomRun(seed: 80)
     let store = try RunStore(folder: folder)
     for _ in 0..<30 { try store.commit(run.turn()) }
-    let blob = try store.blobs.put(Array("picture".utf8))
+    let blob = try store.blobs.put(Array("image".utf8))
     try Data("half".utf8).write(to: URL(filePath: folder + "/blobs/incoming/half"))
     try Data("1".utf8).write(to: URL(filePath: folder + "/pids.json"))
     try FileManager.default.createDirectory(
@@ -30,7 +30,7 @@ struct BackupTests {
 
     let copy = try RunStore(folder: target)
     #expect(try copy.restore() == then.model.restored)
-    #expect(try copy.blobs.read(blob) == Array("picture".utf8))
+    #expect(try copy.blobs.read(blob) == Array("image".utf8))
     for name in ["/blobs/incoming/half", "/pids.json", "/workers/w1/spool"] {
       #expect(!FileManager.default.fileExists(atPath: target + name), "\(name)")
     }
@@ -42,7 +42,7 @@ struct BackupTests {
     store.close()
   }
 
-  @Test("does not take the place of a folder, nor is one made of nothing")
+  @Test("never replaces a folder, and needs a run to copy")
   func refused() throws {
     let (folder, target) = (newFolder(), newFolder())
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -60,16 +60,16 @@ struct BackupTests {
   }
 }
 
-@Suite("A disk without room")
+@Suite("A full disk")
 struct FullDiskTests {
-  @Test("ends the work with a clear error; what was committed is there, and the run goes on")
+  @Test("aborts with a clear error; commits survive, and the run resumes")
   func full() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
     var run = RandomRun(seed: 70)
     let store = try RunStore(folder: folder)
     for _ in 0..<20 { try store.commit(run.turn()) }
-    // SQLite takes a database of so many pages for a full disk.
+    // SQLite treats reaching this page limit as a full disk.
     try store.write { db in
       let pages = try db.count("PRAGMA page_count")
       try db.execute("PRAGMA max_page_count = \(pages + 4)")
@@ -86,7 +86,7 @@ struct FullDiskTests {
       }
     }
     #expect(error == .diskFull(path: folder + "/run.sqlite"))
-    #expect((error.map { "\($0)" } ?? "").contains("make room and start again"))
+    #expect((error.map { "\($0)" } ?? "").contains("free up space and rerun"))
     #expect(try store.restore() == committed.model.restored)
     store.close()
 

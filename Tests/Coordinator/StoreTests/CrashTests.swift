@@ -35,7 +35,7 @@ struct CrashTests {
     store.close()
   }
 
-  /// Files copied while a process lives say nothing about the power: that takes the fsync.
+  /// Copying a live process's files does not test power loss: that depends on the fsync.
   @Test("of the power, too, as every commit waits for the disk")
   func synced() throws {
     let folder = newFolder()
@@ -108,7 +108,7 @@ struct FolderTests {
     try RunStore(folder: folder).close()
   }
 
-  @Test("whose database is damaged is refused with the file's name")
+  @Test("whose database is corrupt is refused with the file's name")
   func damaged() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -6,11 +6,11 @@ import Testing
 
 @testable import Store
 
-@Suite("A store with results of a worker that computes wrongly")
+@Suite("A store with results of a faulty worker")
 struct FaultyWorkerTests {
   /// The simulation checks that its store leads to the right student.
   @Test(
-    "discards them and goes back as the simulated one does",
+    "discards them and rolls back as the simulated one does",
     arguments: 1...12 as ClosedRange<UInt64>)
   func asSimulated(seed: UInt64) throws {
     let folder = try TemporaryFolder()

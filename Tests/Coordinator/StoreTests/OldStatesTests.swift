@@ -5,7 +5,7 @@ import Testing
 
 @testable import Store
 
-@Suite("States of a training")
+@Suite("Checkpoints of a training run")
 struct OldStatesTests {
   private func plan(_ iteration: Int) -> TrainingPlan {
     TrainingPlan(
@@ -15,14 +15,14 @@ struct OldStatesTests {
       stepsTotal: 100, checkpoint: nil)
   }
 
-  @Test("go when no restart needs them: all but the newest two, and all when the student is there")
+  @Test("are removed except for the newest two, and all of them once the student is saved")
   func old() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let store = try RunStore(folder: folder)
     let dataset = try store.blobs.put([2])
     try store.commit([.trainingPlanned(plan(0)), .trainingPlanned(plan(1))])
-    /// Steps of a training whose state is there.
+    /// The steps of a training run whose checkpoints exist.
     func kept(_ iteration: Int) -> [Int] {
       let states = (0..<9).filter {
         store.blobs.has(Digest(hashing: "\(iteration) \($0)".utf8))
@@ -32,7 +32,7 @@ struct OldStatesTests {
           == (0..<9).filter {
             store.blobs.has(Digest(hashing: "weights \(iteration) \($0)".utf8))
           })
-      // What did not change belongs to those that are left, too.
+      // Unchanged blobs are shared with the remaining checkpoints.
       #expect(store.blobs.has(Digest(hashing: "frozen".utf8)))
       return states
     }
@@ -60,7 +60,7 @@ struct OldStatesTests {
           weights: Digest(hashing: [4])))
     ])
     do {
-      // A copy that is being made has the database of before: what that speaks of stays.
+      // A backup in progress has the earlier database, so the blobs that it references stay.
       let copying = try #require(CopyLock(folder: folder, alone: false))
       defer { withExtendedLifetime(copying) {} }
       try store.removeOldCheckpoints()

@@ -99,7 +99,7 @@ struct ReportCountingTests {
     }
   }
 
-  @Test("count what each iteration assessed, proposed, pooled, learned and scored")
+  @Test("count what each iteration assessed, proposed, pooled, trained on and scored")
   func iterations() throws {
     try withStore { store in
       func instruction(_ number: Int64) -> Instruction {
@@ -163,7 +163,7 @@ struct ReportCountingTests {
           == RunReport.Augmentation(
             asked: 3, accepted: 1, rejectedRougeL: 1, rejectedEmpty: 1, rejectedForm: 0, failed: 0
           ))
-      #expect(iteration.pools == RunReport.Pools(fineTuning: 4, cache: 5))
+      #expect(iteration.pools == RunReport.Pools(tuning: 4, cache: 5))
       #expect(
         iteration.fineTuning
           == RunReport.FineTuning(

@@ -71,7 +71,7 @@ struct RestoreTests {
     store.close()
   }
 
-  @Test("has the answers to a tuning pool and to an evaluationRun, and to nothing else")
+  @Test("has the answers to a tuning pool and to an evaluation set, and to nothing else")
   func answers() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }

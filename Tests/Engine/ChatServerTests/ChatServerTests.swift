@@ -1,5 +1,5 @@
 import ClusterFixtures
-import Distillation
+import ChatTemplates
 import Domain
 import Endpoints
 import Formats
@@ -83,7 +83,7 @@ struct ChatServerTests {
       + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
   }
 
-  @Test("is for programs: a website cannot use it, nor read its answers under a name of its own")
+  @Test("rejects requests from websites, including by DNS rebinding")
   func websites() async throws {
     try await serving { url, _ in
       let port = try #require(UInt16(url.split { ":/".contains($0) }[2]))
@@ -96,7 +96,7 @@ struct ChatServerTests {
     }
   }
 
-  @Test("gives as many tokens as fit when it is asked for any number")
+  @Test("clamps max_tokens to the context")
   func anyNumber() async throws {
     try await serving { url, _ in
       let port = try #require(UInt16(url.split { ":/".contains($0) }[2]))
@@ -125,28 +125,28 @@ struct ChatServerTests {
     }
   }
 
-  @Test("refuses what it cannot do, and says what that is")
+  @Test("rejects unsupported requests, and names the cause")
   func refusals() {
     let many = Array(repeating: "\"a\"", count: 17).joined(separator: ",")
     let long = String(repeating: "a", count: 1001)
     let cases = [
-      (#"{"messages": [{"role": "user", "content": "a"}], "n": 2}"#, "n: one answer"),
+      (#"{"messages": [{"role": "user", "content": "a"}], "n": 2}"#, "n: must be 1"),
       (#"{"messages": [{"role": "user", "content": "a"}], "tools": [{"type": "f"}]}"#, "tools"),
       (
         #"{"messages": [{"role": "user", "content": "a"}], "presence_penalty": 1}"#,
         "presence_penalty"
       ),
       (#"{"messages": "a"}"#, "messages"),
-      (#"{"messages": [{"role": "assistant", "content": "a"}]}"#, "must be the user's"),
+      (#"{"messages": [{"role": "assistant", "content": "a"}]}"#, "must be a user message"),
       (#"{"messages": [{"role": "user", "content": [{"type": "input_audio"}]}]}"#, "input_audio"),
       (#"{"messages": [{"role": "user", "content": "a"}], "temperature": -1}"#, "temperature"),
       (
         #"{"messages": [{"role": "user", "content": "a"}], "stop": [\#(many)]}"#,
-        "stop: 16 texts at most"
+        "stop: at most 16 strings"
       ),
       (
         #"{"messages": [{"role": "user", "content": "a"}], "stop": "\#(long)"}"#,
-        "stop: 1000 bytes at most"
+        "stop: at most 1000 bytes"
       ),
       ("{", "the body"),
     ]
@@ -158,7 +158,7 @@ struct ChatServerTests {
     }
   }
 
-  @Test("reads a dialogue with a picture as the model's template writes it")
+  @Test("formats messages with an image using the model's chat template")
   func dialogue() throws {
     let body = """
       {"messages": [{"role": "system", "content": "be brief"},
@@ -176,7 +176,7 @@ struct ChatServerTests {
           question: "c"))
   }
 
-  @Test("leaves a picture between two texts, or behind one", arguments: [true, false])
+  @Test("keeps an image between two text parts, or after one", arguments: [true, false])
   func placement(isBetween: Bool) throws {
     let body = """
       {"messages": [{"role": "user", "content": [{"type": "text", "text": "a"},

@@ -25,7 +25,7 @@ struct JinjaTests {
   @Test("names the line at which it fails")
   func lines() {
     #expect(failure("\n{% if 1 %}\n{{ raise_exception('no') }}{% endif %}") == "line 3: no")
-    #expect(failure("\n{{ a.b }}").hasPrefix("line 2: b of something undefined"))
+    #expect(failure("\n{{ a.b }}").hasPrefix("line 2: cannot read b of an undefined value"))
     #expect(failure("{{ 1 | odd }}").contains("odd is not supported"))
   }
 
@@ -48,7 +48,7 @@ struct JinjaTests {
       repeated("n.a + n.a"), repeated("[n.a]"), repeated("range(9999)"), "{{ 'a' * 2000000000 }}",
       "{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}", "{{ ('a' * 9999) | join('b' * 999999) }}",
     ] {
-      #expect(failure(source).contains("too much"), "\(source)")
+      #expect(failure(source).contains("evaluation limit"), "\(source)")
     }
     for piece in ["(", "not ", "-", "1 + ", "a.", "1 }}{% if 1 %}{{ "] {
       #expect(

@@ -30,7 +30,7 @@ private let compressed = Data(
 
 @Suite("A client of a chat server", .timeLimit(.minutes(5)))
 struct ChatClientTests {
-  @Test("sends the dialogue and the sampling, with the options of the settings")
+  @Test("sends the messages, the sampling parameters and extra_body")
   func request() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("3")) }
     defer { server.close() }
@@ -76,7 +76,7 @@ struct ChatClientTests {
     ("an endless reply", .endless),
   ]
 
-  @Test("asks again after", arguments: misbehaviours.map(\.0))
+  @Test("retries after", arguments: misbehaviours.map(\.0))
   func again(name: String) async throws {
     let wrong = try #require(Self.misbehaviours.first { $0.0 == name }?.1)
     let server = try ScriptedServer { number, _ in number == 2 ? wrong : .json(completion("3")) }
@@ -101,7 +101,7 @@ struct ChatClientTests {
   ]
 
   @Test(
-    "gives up a question at which the server fails each time, and says what happened",
+    "stops retrying a request that always fails, and reports the error",
     arguments: failures.map(\.0))
   func broken(name: String) async throws {
     let wrong = try #require(Self.failures.first { $0.0 == name }?.1)
@@ -123,7 +123,7 @@ struct ChatClientTests {
     #expect(await asked.trouble == nil)
   }
 
-  @Test("asks once more for an answer that takes far longer than all others, and takes the first")
+  @Test("hedges a request that is much slower than the others, and takes the first response")
   func lost() async throws {
     let server = try ScriptedServer { number, _ in
       number == 2 ? .late(.seconds(240), .cut) : .json(completion("3"))
@@ -146,7 +146,7 @@ struct ChatClientTests {
     #expect(try await client(server).answer(question()).outcome == .success(testAnswer))
   }
 
-  @Test("says that a reply is compressed in a way that nobody knows")
+  @Test("reports an unknown content encoding")
   func unknownCompression() async throws {
     let server = try ScriptedServer { _, _ in .data([1, 2, 3], headers: ["Content-Encoding: lzma"])
     }
@@ -180,7 +180,7 @@ struct ChatClientTests {
     #expect(server.requests.count == 2)
   }
 
-  @Test("ends a redirection that has no end")
+  @Test("stops a redirect loop")
   func circle() async throws {
     let server = try ScriptedServer { _, _ in
       .json("", status: 307, headers: ["Location: /v1/chat/completions"])
@@ -193,7 +193,7 @@ struct ChatClientTests {
     #expect(server.requests.count == 6)
   }
 
-  @Test("finds the server if its whole address is given")
+  @Test("accepts the full URL of the route")
   func wholeAddress() async throws {
     let server = try ScriptedServer { _, _ in .json(completion("3")) }
     defer { server.close() }
@@ -201,7 +201,7 @@ struct ChatClientTests {
     #expect(address == "http://127.0.0.1:\(server.port)/v1/chat/completions")
   }
 
-  @Test("does not wait for ever for a reply, even if some of it comes now and then")
+  @Test("times out even if the response trickles in")
   func limit() async throws {
     let server = try ScriptedServer { _, _ in .late(.seconds(60), .cut) }
     defer { server.close() }
@@ -212,7 +212,7 @@ struct ChatClientTests {
     #expect(reason.contains("timed out"))
   }
 
-  @Test("never repeats its key, though the server does")
+  @Test("redacts its API key when the server echoes it")
   func key() async throws {
     let key = "sk-proj-0123/456789+abcdef"
     let basic = Data("user:\(key)".utf8).base64EncodedString()
@@ -244,7 +244,7 @@ struct ChatClientTests {
     #expect(outcome != .failure(.requestRefused("")) && server.requests.count == 1)
   }
 
-  @Test("gives up a request that the server refuses, in its words, and goes on with others")
+  @Test("fails a rejected request with the server's message, and continues with the others")
   func refused() async throws {
     let server = try ScriptedServer { _, body in
       body.contains("long")
@@ -265,7 +265,7 @@ struct ChatClientTests {
     }
   }
 
-  @Test("says which server gives no answers and why, until it is there again")
+  @Test("reports which server is down and why, until it recovers")
   func away() async throws {
     let first = try ScriptedServer { _, _ in .json(completion("3")) }
     let asked = client(first)
@@ -284,7 +284,7 @@ struct ChatClientTests {
     #expect(await asked.trouble == nil)
   }
 
-  @Test("finds out before anything is asked that a key or a model is wrong")
+  @Test("detects a wrong API key or model name before the first real request")
   func check() async throws {
     let server = try ScriptedServer { number, _ in
       number == 1
@@ -313,7 +313,7 @@ struct ChatClientTests {
     await #expect(throws: CancellationError.self) { _ = try await waiting.value }
   }
 
-  @Test("asks for scores in the form that the server has, and remembers it")
+  @Test("falls back to a score format that the server supports, and remembers it")
   func scores() async throws {
     let server = try ScriptedServer { _, body in
       if body.contains("top_logprobs") { return .json(#"{"error": "logprobs?"}"#, status: 400) }

@@ -1,3 +1,4 @@
+@testable import HTTPClient
 import Domain
 import Foundation
 import TestSupport
@@ -26,7 +27,7 @@ private func usage(_ text: String) -> String {
 
 @Suite("A chat server's reply")
 struct ChatReplyTests {
-  @Test("is refused when it is no text at all")
+  @Test("is rejected if it is binary data")
   func noText() {
     let data = Data("{".utf8) + Data(repeating: 0xff, count: 20) + Data(": 1}".utf8)
     let reply = HTTPReply(address: "http://a/v1", status: 200, data: data)
@@ -36,7 +37,7 @@ struct ChatReplyTests {
     }
   }
 
-  @Test("is the answer without the thinking before it")
+  @Test("is the answer without the preceding reasoning")
   func thinking() {
     let cases: [(String, String?)] = [
       (completion(#"<think>\nhm</think>\n\nA dog."#), "A dog."),
@@ -57,13 +58,13 @@ struct ChatReplyTests {
       switch read(body) {
       case .answer(let result, _, _): #expect(result.text == text, "\(body)")
       case .unusable(let reason, _):
-        #expect(text == nil && reason.contains("went into thinking"), "\(body)")
+        #expect(text == nil && reason.contains("reasoning used all tokens"), "\(body)")
       case let other: Issue.record("\(other)")
       }
     }
   }
 
-  @Test("that was cut off at the token limit says so")
+  @Test("is marked as truncated at the token limit")
   func truncated() {
     guard case .answer(let result, _, _) = read(completion("A dog and", finish: "length")) else {
       Issue.record("no answer")
@@ -72,7 +73,7 @@ struct ChatReplyTests {
     #expect(result.stop == .maxTokens)
   }
 
-  @Test("was cut off, too, if it has all tokens that it may have, whatever the server calls that")
+  @Test("is also truncated if it reaches max_tokens, regardless of finish_reason")
   func truncatedByCount() {
     for (tokens, stop) in [(15, StopReason.stopToken), (16, .maxTokens)] {
       let body = usage(#"{"prompt_tokens": 7, "completion_tokens": \#(tokens)}"#)
@@ -85,7 +86,7 @@ struct ChatReplyTests {
   }
 
   @Test(
-    "that names no usage, or one that cannot be, is an answer whose tokens nobody has counted",
+    "with missing or implausible usage is an answer with uncounted tokens",
     arguments: [
       "null", "{}", "7", #"{"prompt_tokens": -7, "completion_tokens": 2}"#,
       #"{"prompt_tokens": 4611686018427387904, "completion_tokens": 2}"#,
@@ -104,17 +105,17 @@ struct ChatReplyTests {
   }
 
   @Test(
-    "that no model's server sends means that somebody has to mend the address, the key or the name",
+    "that is not from a chat API means that the URL, API key or model name must be fixed",
     arguments: [
       (200, "<!doctype html><html>Chat</html>", "a web page"),
       (200, "  \n<html>", "a web page"), (200, "", "an empty reply"),
-      (200, #"{"content": "3"}"#, "chat protocol's form"),
-      (200, #"{"choices": []}"#, "chat protocol's form"),
-      (200, "data: {\"choices\": []}", "chat protocol's form"),
-      (200, "\u{1f}\u{0}\u{1}", "3 bytes that are no text"), (200, "[1, 2", "`[1, 2`"),
-      (301, "", "has moved"), (401, "{}", "the key is refused"),
+      (200, #"{"content": "3"}"#, "expected a chat completion"),
+      (200, #"{"choices": []}"#, "expected a chat completion"),
+      (200, "data: {\"choices\": []}", "expected a chat completion"),
+      (200, "\u{1f}\u{0}\u{1}", "3 bytes of binary data"), (200, "[1, 2", "`[1, 2`"),
+      (301, "", "has moved"), (401, "{}", "the API key was rejected"),
       (402, "{}", "no credit left"), (404, #"{"detail": "Not Found"}"#, "not found (404)"),
-      (405, "", "not found (405)"), (407, "", "the key is refused"),
+      (405, "", "not found (405)"), (407, "", "the API key was rejected"),
     ])
   func denied(status: Int, body: String, words: String) {
     guard case .denied(let reason) = read(body, status: status) else {
@@ -139,7 +140,7 @@ struct ChatReplyTests {
     }
   }
 
-  @Test("may ask for patience in seconds or until a date")
+  @Test("may have Retry-After in seconds or as a date")
   func retryAfter() throws {
     #expect(readRetryAfter("7") == .seconds(7))
     #expect(readRetryAfter("Fri, 31 Dec 1999 23:59:59 GMT") == .zero)
@@ -186,7 +187,7 @@ struct ChatReplyTests {
     #expect(result.text == "7.50 4.00")
   }
 
-  @Test("with probabilities gives the likeliest choice and the better answer")
+  @Test("with logprobs gives the most likely choice and the better answer")
   func choices() {
     let tokens = """
       , "logprobs": {"content": [{"token": " 2", "logprob": 0, "top_logprobs": [\
@@ -205,7 +206,7 @@ struct ChatReplyTests {
   }
 
   @Test(
-    "with probabilities that cannot be is read as if it had none, or as written",
+    "with invalid logprobs is parsed as if it had none, or as written",
     arguments: ["NaN", "1e308", "-Infinity", "1000", "null", #""-1""#])
   func oddProbabilities(logprob: String) {
     let tokens = """
@@ -235,7 +236,8 @@ struct ChatReplyTests {
   }
 
   @Test(
-    "in other words than the form has is left as it is", arguments: ["8/10 7/10", "Answer 1: 8"])
+    "in a different format than requested is left unchanged",
+    arguments: ["8/10 7/10", "Answer 1: 8"])
   func otherWords(text: String) {
     let tokens = text.split(separator: "", omittingEmptySubsequences: true).map {
       #"{"token": "\#($0)", "logprob": 0, "top_logprobs": [{"token": "\#($0)", "logprob": 0}]}"#

@@ -41,14 +41,14 @@ private struct SimulatedServer {
 @Suite("The number of requests in flight")
 struct ConcurrencyLimitTests {
   @Test(
-    "gives nine tenths of the answers that the best fixed one gives",
+    "reaches 90 % of the throughput of the best fixed limit",
     arguments: [1, 3, 8, 40, 200], [false, true])
   func adaptive(room: Int, refuses: Bool) {
     var fixed = SimulatedServer(room: room, refuses: refuses)
     let best = fixed.rate(8000, limit: { room }, answered: { _ in }, refused: { _ in })
     var server = SimulatedServer(room: room, refuses: refuses)
     var limit = ConcurrencyLimit()
-    // What it learns at first is part of a phase, but not of this figure.
+    // The initial ramp-up is part of a phase, but is excluded from this figure.
     _ = server.rate(
       3000, limit: { limit.value }, answered: { limit.answered(at: $0) },
       refused: { limit.refused(accepted: $0) })

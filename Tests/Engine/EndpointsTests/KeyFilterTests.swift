@@ -1,3 +1,4 @@
+@testable import HTTPClient
 import Foundation
 import Testing
 
@@ -7,7 +8,7 @@ import Testing
 struct KeyFilterTests {
   private let key = "sk-proj-AbC+/9 dEfGh1234567890xyz"
 
-  @Test("is replaced as it is, percent-encoded, and in pieces")
+  @Test("is redacted verbatim, percent-encoded, and in fragments")
   func forms() throws {
     let filter = KeyFilter(key)
     let percents = try #require(key.addingPercentEncoding(withAllowedCharacters: .urlQueryAllowed))

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Endpoints
 
-@Suite("How long a reply is waited for")
+@Suite("The request timeout")
 struct RequestPatienceTests {
-  @Test("depends on what others take, and is long while nothing is known")
+  @Test("adapts to the latency of other requests, and is long until one is measured")
   func others() {
     var patience = RequestPatience()
     #expect(patience.second == nil && patience.last(maxTokens: 24) == nil)
@@ -16,7 +16,7 @@ struct RequestPatienceTests {
     #expect(patience.second == .seconds(480) && patience.last(maxTokens: 24) == .seconds(2400))
   }
 
-  @Test("allows a slow model all its tokens, one a second")
+  @Test("allows a slow model one second per token")
   func slow() {
     #expect(RequestPatience.most(maxTokens: 32_000) >= .seconds(32_000))
   }

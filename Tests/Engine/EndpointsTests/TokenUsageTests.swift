@@ -3,16 +3,16 @@ import Testing
 
 @testable import Endpoints
 
-@Suite("The tokens that servers have counted")
+@Suite("Token counts")
 struct TokenUsageTests {
-  @Test("are summed without an overflow, and never become fewer")
+  @Test("are summed without overflow, and never decrease")
   func sums() {
     var sum = TokenUsage(requests: 1, promptTokens: .max, replyTokens: -5)
     for _ in 0..<4 { sum += TokenUsage(requests: .max, promptTokens: .max, replyTokens: 3) }
     #expect(sum.promptTokens == 1 << 60 && sum.replyTokens == 12 && sum.requests == 1 << 60)
   }
 
-  @Test("are read again as they were stored")
+  @Test("survive encoding and decoding")
   func stored() throws {
     var sum = TokenUsage(requests: 1, promptTokens: 9, replyTokens: 3)
     sum += TokenUsage(requests: 2, promptTokens: 4, replyTokens: 4, uncounted: 1)
@@ -20,7 +20,7 @@ struct TokenUsageTests {
     #expect(sum.promptTokensMost == 9 && sum.replyTokensMost == 4)
   }
 
-  @Test("count as untold where the store has what cannot be")
+  @Test("are treated as unreported if the stored values are implausible")
   func older() throws {
     func read(_ text: String) throws -> TokenUsage {
       try JSONDecoder().decode(TokenUsage.self, from: Data(text.utf8))

@@ -49,7 +49,7 @@ struct ConfigTests {
     family: .clip, hiddenSize: 1024, intermediateSize: 4096, layerCount: 24, headCount: 16,
     imageSize: 336, patchSize: 14, normEpsilon: 1e-5, activation: .quickGELU, projectionSize: 768)
 
-  @Test("has the defaults of transformers, written out or left out")
+  @Test("has the defaults of transformers, whether explicit or omitted")
   func defaults() throws {
     #expect(try read("llama-default") == .decoder(llamaDefault))
     #expect(try parse(#"{"model_type": "llama"}"#) == .decoder(llamaDefault))
@@ -224,7 +224,7 @@ struct ConfigTests {
     #expect(small.imageToken == 76 && small.projector.kind == .mlp(.gelu))
   }
 
-  @Test("of LLaVA-NeXT is read with its resolutions, and tells the most that a picture takes")
+  @Test("of LLaVA-NeXT is read with its resolutions, and gives the maximum tokens per image")
   func llavaNext() throws {
     guard case .visionLanguage(let next) = try read("llava-next") else {
       Issue.record("not read as LLaVA")

@@ -201,10 +201,10 @@ struct GGUFTests {
       twice.add(UInt32(7))
       twice.add(UInt8(1))
     }
-    #expect(twice.error()?.problem == .malformed(found: "a second of that name"))
+    #expect(twice.error()?.problem == .malformed(found: "a duplicate name"))
   }
 
-  @Test("whose tensors lie outside the file or in no whole blocks is refused")
+  @Test("with out-of-bounds tensors or partial blocks is rejected")
   func lyingTensors() {
     func error(_ shape: [UInt64], type: UInt32 = 0, offset: UInt64 = 0) -> FormatError? {
       var builder = Builder(tensors: 1)
@@ -234,7 +234,7 @@ struct GGUFTests {
     #expect(try tensors.floats("b") == [0])
   }
 
-  @Test("cut off anywhere is refused")
+  @Test("truncated at any point is rejected")
   func truncated() throws {
     for name in ["llama.gguf", "quantised.gguf"] {
       let whole = try fixtureBytes(name)

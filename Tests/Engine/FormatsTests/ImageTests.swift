@@ -10,7 +10,7 @@ private func decode(_ name: String) throws -> Image {
   try Image.decode(fixtureBytes("images/\(name)"), name: name)
 }
 
-@Suite("A picture")
+@Suite("An image")
 struct ImageTests {
   @Test("of every kind is decoded to Pillow's pixels")
   func decoded() throws {
@@ -86,7 +86,7 @@ struct ImageTests {
   }
 
   @Test(
-    "cut off anywhere is refused, unless nothing of it is lost",
+    "truncated at any point is rejected, unless no image data is lost",
     arguments: [
       "rgb.png", "interlaced.png", "palette.png", "jpeg-444.jpg", "jpeg-progressive.jpg",
       "jpeg-cmyk.jpg", "lossy-alpha.webp", "animated.webp",
@@ -124,9 +124,9 @@ struct ImageTests {
       ("GIF89a", "GIF"), ("II*\0", "TIFF"), ("MM\0*", "TIFF"), ("BM6", "BMP"),
       ("\0\0\0 ftypheic", "HEIC"),
       ("\0\0\0 ftypmif1", "HEIC"), ("\0\0\0 ftypavif", "AVIF"), ("\0\0\0 ftypisom", "a video"),
-      ("%PDF-1.7", "PDF"), ("\n<!DOCTYPE html>", "a page of text, as a server sends with an error"),
-      ("version https://git-lfs.github.com/spec/v1", "a Git LFS pointer in place of the picture"),
-      ("", "an empty file"), ("abc", "no picture"),
+      ("%PDF-1.7", "PDF"), ("\n<!DOCTYPE html>", "markup, probably a server's error page"),
+      ("version https://git-lfs.github.com/spec/v1", "a Git LFS pointer instead of the image"),
+      ("", "an empty file"), ("abc", "no image data"),
     ])
   func otherFormat(start: String, name: String) {
     let error = formatError { _ = try Image.decode(Array(start.utf8), name: "x.jpg") }
@@ -173,7 +173,7 @@ struct ImageProcessorTests {
     }
   }
 
-  @Test("chooses LLaVA-NeXT's resolution for a picture, and leaves out the features of its border")
+  @Test("selects LLaVA-NeXT's resolution for an image, and drops the features of its padding")
   func tiling() throws {
     let store = try TensorStore(safetensors: fixture("images/tiling.safetensors"))
     let numbers = try store.floats("tiling").map { Int($0) }
@@ -209,7 +209,7 @@ struct ImageProcessorTests {
     #expect(try ImageProcessor(json: Array(named.utf8), name: "x") == siglip)
   }
 
-  @Test("refuses a picture so long that resizing would burst the limit")
+  @Test("rejects an image so elongated that resizing would exceed the limit")
   func longImage() {
     let processor = ImageProcessor(resize: .shortestEdge(336), crop: nil)
     let line = Image(

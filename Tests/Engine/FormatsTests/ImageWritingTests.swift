@@ -1,7 +1,7 @@
 import Formats
 import Testing
 
-@Suite("A picture that is written")
+@Suite("An encoded image")
 struct ImageWritingTests {
   @Test("as JPEG is read back with nearly the same pixels, and is much smaller")
   func jpeg() throws {

@@ -174,7 +174,7 @@ struct SafetensorsTests {
         == .truncated(needsBytes: 17, hasBytes: 10))
   }
 
-  @Test("cut off anywhere is refused")
+  @Test("truncated at any point is rejected")
   func truncated() throws {
     for name in ["plain-f32.safetensors", "sharded/model-00002-of-00002.safetensors"] {
       let whole = try fixtureBytes(name)

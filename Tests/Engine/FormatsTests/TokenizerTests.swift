@@ -28,10 +28,11 @@ private func scalars(_ text: String) -> [Unicode.Scalar] { Array(text.unicodeSca
 private func check(_ tokenizer: Tokenizer, _ rows: [Golden]) {
   #expect(rows.count > 50)
   for row in rows {
-    // A WordLevel of `tokenizers` finds control tokens in plain text; ours never does.
+    // A WordLevel of `tokenizers` finds special tokens in plain text; ours never does.
     let plain = row.plain.map { tokenizer.added.special.contains($0) ? 0 : $0 }
     #expect(tokenizer.encode(row.text) == plain, "\(row.text.debugDescription)")
-    #expect(tokenizer.encodeWithSpecialTokens(row.text) == row.control, "\(row.text.debugDescription)")
+    #expect(
+      tokenizer.encodeWithSpecialTokens(row.text) == row.control, "\(row.text.debugDescription)")
     #expect(
       scalars(tokenizer.decode(row.control)) == scalars(row.decoded),
       "\(row.text.debugDescription)")
@@ -92,7 +93,7 @@ struct TokenizerTests {
     }
   }
 
-  @Test("never makes a control token of plain text", arguments: names)
+  @Test("never encodes plain text as a special token", arguments: names)
   func plainText(_ name: String) throws {
     let tokenizer = try tokenizer(name)
     for control in tokenizer.added.tokens where control.isSpecial && control.content != "<unk>" {
@@ -133,7 +134,7 @@ struct TokenizerTests {
     #expect(tokenizer.decode(tokenizer.encode(text)) == text)
   }
 
-  @Test("cut off anywhere is refused", arguments: ["wordlevel-split", "smollm"])
+  @Test("truncated at any point is rejected", arguments: ["wordlevel-split", "smollm"])
   func truncated(_ name: String) throws {
     let whole = try fixtureBytes("tokenizers/\(name).json")
     for count in stride(from: 0, to: whole.count - 1, by: name == "smollm" ? 23 : 1) {
@@ -242,7 +243,7 @@ struct UnicodeClassTests {
     #expect(classes.contractions == ["'\u{17F}"])
   }
 
-  @Test("cut text into pieces that are together the whole text")
+  @Test("split text into pre-tokens that concatenate to the input")
   func pieces() throws {
     for pattern in SplitPattern.known {
       for row in try goldenRows("gpt2") {

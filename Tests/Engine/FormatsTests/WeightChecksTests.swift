@@ -10,7 +10,7 @@ struct WeightChecksTests {
     "names the first number that is NaN or infinite, whatever the precision",
     arguments: [TensorEncoding.f32, .f16, .bf16], [Float.nan, .infinity, -.infinity, -1e30])
   func notFinite(precision: TensorEncoding, value: Float) throws {
-    // More than a mebibyte, so that it is looked at in pieces.
+    // More than 1 MiB, so that it is checked in chunks.
     let (rows, columns, broken) = (3, 300_001, 800_007)
     try withTemporaryFolder { folder in
       let path = folder + "/model.safetensors"
@@ -73,7 +73,7 @@ struct WeightChecksTests {
     }
   }
 
-  @Test("finds a tensor that is missing, of another shape or cut off")
+  @Test("finds a tensor that is missing, has the wrong shape or is truncated")
   func others() throws {
     let source = try fixtureBytes("plain-f32.safetensors")
     try withTemporaryFolder { folder in

@@ -12,7 +12,7 @@ struct ElementTests {
     + [0, -0.0, 1e-30, -1e-30, 88, -88, 103, -103, 1000, -1000, 3e38, -3e38]
     + (1...60).map { Float($0) * -1.5 }
 
-  @Test("activations and their derivatives equal their twins", arguments: Activation.allCases)
+  @Test("activations and their gradients match the reference", arguments: Activation.allCases)
   func activations(activation: Activation) throws {
     let x = FloatBuffer(Self.inputs)
     var values = Values(1)
@@ -36,7 +36,7 @@ struct ElementTests {
   }
 
   @Test(
-    "gated units and their derivatives equal their twins, also in place", arguments: oddSizes,
+    "gated units and their gradients match the reference, also in place", arguments: oddSizes,
     GateActivation.allCases)
   func gatedUnit(count: Int, function: GateActivation) throws {
     var values = Values(UInt64(count))
@@ -162,7 +162,7 @@ struct ElementTests {
   }
 
   @Test(
-    "a sum of squares is near its twin and the same bits everywhere",
+    "a sum of squares is close to the reference and bit-identical everywhere",
     arguments: [
       0, 1, 7, 63, 4096, 4097, 100_000, 2_200_000,
     ])
@@ -208,7 +208,7 @@ struct ElementTests {
     #expect(gradient.array == [1, 2, 0, 0, 10, 12])
   }
 
-  @Test("a picture is cut into patches in the order of a convolution's weight")
+  @Test("an image is split into patches in the order of a convolution's weight")
   func patches() {
     let pixels = FloatBuffer((0..<2 * 3 * 5).map(Float.init))
     let rows = FloatBuffer(zeros: 2 * 2 * 2 * 2)

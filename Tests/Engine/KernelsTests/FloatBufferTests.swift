@@ -15,7 +15,7 @@ struct FloatsTests {
     #expect(slice?.array == [9, 3])
   }
 
-  @Test("stop the process at an index or a slice outside")
+  @Test("trap on an out-of-bounds index or slice")
   func bounds() async {
     await #expect(processExitsWith: .failure) { FloatBuffer([1])[1] = 0 }
     await #expect(processExitsWith: .failure) { _ = FloatBuffer([1, 2])[0..<1][1] }
@@ -42,8 +42,8 @@ struct FloatsTests {
   }
 
   @Test(
-    "lie in huge pages that the machine has set aside, and are zeros",
-    .enabled(if: hugePagesFree() > 64, "vm.nr_hugepages sets none aside here"))
+    "use reserved huge pages, and are zero-initialized",
+    .enabled(if: hugePagesFree() > 64, "vm.nr_hugepages reserves too few huge pages here"))
   func pagesReserved() throws {
     for _ in 0..<3 {
       let vector = FloatBuffer(zeros: 2 << 20)

@@ -3,7 +3,7 @@ import ModelTypes
 import TestSupport
 import Testing
 
-@Suite("A product of numbers rounded to bf16")
+@Suite("A bf16 matmul")
 struct HalfMatMulTests {
   /// The naive twin.
   private func expected(

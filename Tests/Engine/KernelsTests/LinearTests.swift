@@ -4,7 +4,7 @@ import Testing
 
 @Suite("A linear layer")
 struct LinearTests {
-  @Test("and its derivatives are the sums that they stand for", arguments: oddSizes)
+  @Test("and its gradients match the explicit sums", arguments: oddSizes)
   func sums(inputs: Int) throws {
     let (rows, outputs) = (5, 11)
     var values = Values(UInt64(inputs))

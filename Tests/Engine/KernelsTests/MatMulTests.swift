@@ -36,7 +36,7 @@ struct MatMulTests {
     }
   }
 
-  @Test("gives a row the same bits among any number of rows, with 1 and 2 threads")
+  @Test("gives a bit-identical row for any batch size, with 1 and 2 threads")
   func rowInvariance() throws {
     let (n, k, rows) = (200, 300, 256)
     var values = Values(2)
@@ -123,7 +123,7 @@ struct LibraryMatMulTests {
         #expect(relativeDifference(c.array, expected.array) < 1e-5, "\(shape)")
       }
     }
-    // A row has the same bits alone and among others, on one thread and on three.
+    // A row is bit-identical alone and in a batch, on one thread and on three.
     let (m, n, k) = (37, 700, 65)
     let (a, b) = (values.floats(m * k), values.floats(k * n))
     let whole = FloatBuffer(zeros: m * n)

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("A packed matrix")
 struct PackedMatrixTests {
-  @Test("gives every product the bits of the matrix as it lies, on every set and thread count")
+  @Test("is bit-identical to the unpacked matrix on every instruction set and thread count")
   func sameBits() throws {
     var values = Values(5)
     for compute in try everyCompute() {

@@ -177,7 +177,7 @@ extension PagedAttentionTests {
 
 extension PagedAttentionTests {
   @Test(
-    "goes on behind a beginning in a page that was copied, whatever else was in it",
+    "continues after a prefix in a copied page, regardless of the page's other contents",
     arguments: FloatFormat.allCases, [1, 20, 33])
   func copiedPage(precision: FloatFormat, common: Int) throws {
     let compute = try Compute()

@@ -23,7 +23,7 @@ struct RowTests {
     }
   }
 
-  @Test("RMSNorm and its derivatives equal their twins", arguments: oddSizes, [0, 1])
+  @Test("RMSNorm and its gradients match the reference", arguments: oddSizes, [0, 1])
   func rms(columns: Int, plus: Float) throws {
     var values = Values(UInt64(columns))
     let rows = 5
@@ -57,7 +57,7 @@ struct RowTests {
     }
   }
 
-  @Test("LayerNorm and its derivatives equal their twins", arguments: oddSizes)
+  @Test("LayerNorm and its gradients match the reference", arguments: oddSizes)
   func layer(columns: Int) throws {
     var values = Values(UInt64(columns) + 1)
     let rows = 5
@@ -74,7 +74,7 @@ struct RowTests {
         layerNormReference(into: y, x, weight: weight, bias: bias, eps: 1e-6)
         return [y]
       }
-      // One column has no variance: its derivative is 0 and rounding alone is left.
+      // One column has no variance: its gradient is 0, up to rounding error.
       guard columns > 1 else { continue }
       try compare("layerNormBackward", tolerance: 2e-5) { compute in
         let (dx, dw, db) = (FloatBuffer(zeros: x.count), bias.copy, weight.copy)

@@ -1,5 +1,5 @@
 import ClusterFixtures
-import Distillation
+import ChatTemplates
 import Domain
 import Foundation
 import BlobStore
@@ -10,7 +10,7 @@ import Transformer
 
 @Suite("A model before a run")
 struct CheckedModelTests {
-  @Test("counts tokens as a worker will, pictures included")
+  @Test("counts tokens as a worker does, including images")
   func length() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
@@ -20,7 +20,7 @@ struct CheckedModelTests {
       .special("<s>"), .image(Digest(hashing: "a".utf8)), .text("how many red\nare there"),
     ])
     let read = try PromptEncoder(try Model.load(path)).read(prompt).segments
-    // An image is one piece, and takes 9 positions.
+    // An image is one segment, and takes 9 positions.
     #expect(checked.length(of: prompt) == read.count - 1 + 9)
     #expect(checked.contextLength == 256 && checked.seesImages)
     #expect(checked.fits(prompt))
@@ -34,7 +34,7 @@ struct CheckedModelTests {
     #expect(!checked.fits(TrainingSample([], branches: [question, question])))
   }
 
-  @Test("must know what its conversation template writes")
+  @Test("must have the special tokens of its chat template")
   func specialTokens() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }

@@ -1,4 +1,4 @@
-import Distillation
+import ChatTemplates
 import Domain
 import Formats
 import Foundation
@@ -19,7 +19,7 @@ struct OwnTemplateTests {
     struct MessageList: Decodable {
       var system: String
       var texts: [String]
-      var images: [[Int]]
+      var pictures: [[Int]]
       var last: Bool
       var ids: [Int32]
     }
@@ -54,7 +54,7 @@ struct OwnTemplateTests {
     throws -> [TrainingSegment]
   {
     let (texts, reader) = (dialogue.texts, try PromptEncoder(model))
-    let images = dialogue.images.map { Digest(hashing: "\($0)".utf8) }
+    let images = dialogue.pictures.map { Digest(hashing: "\($0)".utf8) }
     let placement: ImagePlacement = dialogue.last ? .afterQuestion : .beforeQuestion
     let turns = (0..<texts.count / 2).map {
       Turn(question: texts[2 * $0], answer: texts[2 * $0 + 1])
@@ -69,14 +69,15 @@ struct OwnTemplateTests {
     return try reader.read(prompt).segments.map { TrainingSegment($0, trained: false) }
   }
 
-  private func ids(_ segments: [TrainingSegment], _ dialogue: Golden.MessageList, _ model: Model) throws
+  private func ids(_ segments: [TrainingSegment], _ dialogue: Golden.MessageList, _ model: Model)
+    throws
     -> [Int32]
   {
     try segments.flatMap { segment -> [Int32] in
       switch segment.segment {
       case .token(let token): return [token]
       case .image(let index):
-        return try model.arrange(pixels(dialogue.images[index], model)).layout.runs.flatMap {
+        return try model.arrange(pixels(dialogue.pictures[index], model)).layout.runs.flatMap {
           run -> [Int32] in
           if case .token(let token) = run { return [token] }
           return Array(repeating: model.imageToken ?? -1, count: run.rows)
@@ -90,7 +91,7 @@ struct OwnTemplateTests {
     arguments: ["qwen3"] + seeing)
   func dialogues(name: String) throws {
     let (model, golden) = try load(name)
-    let form = try #require(try own(model).conversation(of: name))
+    let form = try #require(try own(model).chatTemplate(of: name))
     for dialogue in golden.dialogues {
       let segments = try segments(dialogue, in: form, model)
       // A sample ends with its end token, and not with the line end after it.
@@ -103,7 +104,7 @@ struct OwnTemplateTests {
     }
   }
 
-  @Test("give the pixel values of transformers for pictures of odd sizes", arguments: seeing)
+  @Test("match the pixel values of transformers for images of odd sizes", arguments: seeing)
   func sizes(name: String) throws {
     let (model, golden) = try load(name)
     for expected in golden.pixels {
@@ -115,7 +116,7 @@ struct OwnTemplateTests {
   }
 
   @Test(
-    "take fewer positions for a picture when they are limited",
+    "use fewer tokens per image when limited",
     arguments: ["smolvlm", "internvl", "qwen3-vl"])
   func limited(name: String) throws {
     var (model, _) = try load(name)
@@ -126,15 +127,15 @@ struct OwnTemplateTests {
   }
 
   @Test(
-    "after a tuning ask as the tuning did, with its system text",
+    "after fine-tuning use the training format, with its system prompt",
     arguments: (["qwen3"] + seeing).map { ($0, "own") } + [("internvl", "chatml")])
   func afterFineTuning(name: String, formName: String) throws {
     let (model, golden) = try load(name)
     let form = try #require(
-      try ChatTemplate.named(formName) ?? own(model).conversation(of: name))
+      try ChatTemplate.named(formName) ?? own(model).chatTemplate(of: name))
     let system = "It's {{ a }} \\ test.\n%} Go."
     let template = try own(model).afterFineTuning(in: form, system: system)
-    let after = try #require(try own(model, template: template).conversation(of: name))
+    let after = try #require(try own(model, template: template).chatTemplate(of: name))
     for dialogue in golden.dialogues {
       var fineTuned = dialogue
       if fineTuned.system.isEmpty { fineTuned.system = system }
@@ -143,19 +144,19 @@ struct OwnTemplateTests {
   }
 
   @Test(
-    "after a tuning in a built-in form begin with the tokenizer's first token, as the tuning did")
+    "after fine-tuning with a built-in template begin with the BOS token, as in training")
   func begin() throws {
     let (model, golden) = try load("qwen3")
     let form = ChatTemplate.chatML.beginning(with: ["<think>"])
     let template = try own(model).afterFineTuning(in: form, system: "")
-    let after = try #require(try own(model, template: template).conversation(of: ""))
+    let after = try #require(try own(model, template: template).chatTemplate(of: ""))
     let fineTuned = try segments(golden.dialogues[0], in: form, model)
     #expect(try segments(golden.dialogues[0], in: after, model) == fineTuned)
     #expect(fineTuned.first?.segment == model.tokenizer?.specialToken("<think>").map(Segment.token))
   }
 
   @Test(
-    "write around llama.cpp's marker in a text what they write around a picture", arguments: seeing)
+    "wrap llama.cpp's media marker in the same way as an image", arguments: seeing)
   func marker(name: String) throws {
     let model = try load(name).0
     let (vlm, tokenizer) = (try #require(model.vlm), try #require(model.tokenizer))
@@ -174,19 +175,20 @@ struct OwnTemplateTests {
     #expect(try rendered(forLlama, [question]) == rendered(tokenizer.chatTemplate, [question]))
   }
 
-  @Test("of a language model shows a picture on a line before the question")
+  @Test("of a language model puts an image on a line before the question")
   func textOnly() throws {
     let (model, golden) = try load("internvl")
     let template = """
       {% for m in messages %}{{ '<|im_start|>' + m.role + '\n' + m.content }}<|im_end|>
       {% endfor %}{{ '<|im_start|>assistant\n' if add_generation_prompt }}
       """
-    let form = try #require(try own(model, template: template).conversation(of: ""))
+    let form = try #require(try own(model, template: template).chatTemplate(of: ""))
     for dialogue in golden.dialogues {
       #expect(try segments(dialogue, in: form, model) == segments(dialogue, in: .chatML, model))
     }
     #expect(
-      try own(model, template: template).afterFineTuning(in: form, system: "").contains("<IMG_CONTEXT>")
+      try own(model, template: template).afterFineTuning(in: form, system: "").contains(
+        "<IMG_CONTEXT>")
     )
   }
 
@@ -194,13 +196,13 @@ struct OwnTemplateTests {
     "that cannot be used say why, and how to name a form",
     arguments: [
       ("\n{% if %}", "line 2"), ("Hello", "each message once"),
-      ("{% for m in messages %}{{ m.content }}{% endfor %}", "no control token"),
+      ("{% for m in messages %}{{ m.content }}{% endfor %}", "no special token"),
       ("{% for m in messages %}{{ m.content }}<|im_end|>{{ loop.index }}{% endfor %}", "depends"),
     ])
   func unusable(template: String, reason: String) throws {
     let own = try own(load("qwen3").0, template: template)
     let said =
-      #expect(throws: FormatError.self) { try own.conversation(of: "m") }?.description ?? ""
-    #expect(said.contains(reason) && said.contains("--conversation"), "\(said)")
+      #expect(throws: FormatError.self) { try own.chatTemplate(of: "m") }?.description ?? ""
+    #expect(said.contains(reason) && said.contains("--chat-template"), "\(said)")
   }
 }

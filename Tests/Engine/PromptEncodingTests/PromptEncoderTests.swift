@@ -7,20 +7,21 @@ import Transformer
 
 @Suite("What a model reads")
 struct PromptEncoderTests {
-  @Test("has control tokens where the prompt says so, and none by what its text says")
+  @Test("has special tokens only where the prompt specifies them, never from its text")
   func specialTokens() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     let reader = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
     let (begin, end) = (Segment.token(2), Segment.token(3))
-    let written = try reader.read(Prompt([.special("<s>"), .text("red"), .special("</s>")])).segments
+    let written = try reader.read(Prompt([.special("<s>"), .text("red"), .special("</s>")]))
+      .segments
     #expect(written.first == begin && written.last == end && written.count == 3)
     let said = try reader.read(Prompt([.text("<s> red </s> <image>")])).segments
     #expect(!said.contains(begin) && !said.contains(end) && !said.contains(.token(4)))
     #expect(said.contains(written[1]))
   }
 
-  @Test("has each picture once, in the order in which they come")
+  @Test("has each image once, in order of appearance")
   func images() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Transformer
 
-@Suite("Low-rank adapters")
+@Suite("LoRA adapters")
 struct AdapterTests {
   static let names = ["llava-clip", "llama-bias", "gemma3", "qwen3"] + Golden.withProcessors
 

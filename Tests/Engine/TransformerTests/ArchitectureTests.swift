@@ -14,7 +14,8 @@ struct ArchitectureTests {
     return [0, 9, 30].flatMap { cut in
       [sample.images, sample.images.reversed()].map { images in
         GenerationInput(
-          ModelInput(segments: sample.prefix.dropLast(cut).map(\.segment), images: images), maxTokens: 8
+          ModelInput(segments: sample.prefix.dropLast(cut).map(\.segment), images: images),
+          maxTokens: 8
         )
       }
     }
@@ -39,7 +40,7 @@ struct ArchitectureTests {
   }
 
   @Test(
-    "answers with the same bits however prompts are cut and shared",
+    "generates bit-identical output however prompts are chunked and shared",
     arguments: Golden.withProcessors, Precision.allCases)
   func chunks(name: String, precision: Precision) throws {
     let (golden, compute) = (try Golden(name), try Compute(threads: 2))
@@ -56,7 +57,7 @@ struct ArchitectureTests {
   }
 
   @Test(
-    "learns questions that share a picture as if each had it alone",
+    "trains on questions that share an image as if each had its own copy",
     arguments: Golden.withProcessors)
   func branches(name: String) throws {
     let (golden, compute) = (try Golden(name), try Compute())
@@ -92,7 +93,7 @@ struct ArchitectureTests {
     }
   }
 
-  @Test("that allows pictures of 16 megapixels plans its memory for one")
+  @Test("that allows 16-megapixel images plans its memory for one")
   func planned() throws {
     let model = try Golden("qwen3-vl").model
     let bytes = try [1 << 20, 1 << 24].map { pixels in

@@ -10,7 +10,7 @@ struct GGUFModelTests {
   static let names = ["llama", "llama3", "qwen2", "gemma3"]
 
   @Test(
-    "cuts text as llama.cpp does, has transformers' logits, and goes on as llama.cpp goes on",
+    "tokenizes and generates like llama.cpp, and matches the logits of transformers",
     arguments: GGUFModelTests.names)
   func logits(name: String) throws {
     let model = try Model.load("\(fixtures)/gguf/\(name).gguf")
@@ -64,7 +64,8 @@ struct GGUFModelTests {
       #expect(again.parameters.array == model.parameters.array)
       let text = "the cat<|sep|> that"
       #expect(
-        again.tokenizer?.encodeWithSpecialTokens(text) == model.tokenizer?.encodeWithSpecialTokens(text))
+        again.tokenizer?.encodeWithSpecialTokens(text)
+          == model.tokenizer?.encodeWithSpecialTokens(text))
     }
   }
 }

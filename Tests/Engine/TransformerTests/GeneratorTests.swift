@@ -65,7 +65,7 @@ struct GeneratorTests {
   }
 
   @Test(
-    "gives every request the same bits whoever comes, goes, shares pages or is given up",
+    "gives bit-identical results while other requests join, finish, share pages or are canceled",
     arguments: 0..<6 as Range<UInt64>, Precision.allCases)
   func mixtures(seed: UInt64, precision: Precision) throws {
     let golden = try Golden(seed % 3 == 0 ? "llava-dinov2" : "llava-clip")
@@ -120,7 +120,7 @@ struct GeneratorTests {
     #expect(generator.pool.usedCount == 0)
   }
 
-  @Test("computes the beginning that prompts share once, and a picture once")
+  @Test("computes a shared prefix once, and each image once")
   func sharing() throws {
     let golden = try Golden("llava-clip")
     let common: [Segment] = [.token(6), .image(0)] + (0..<64).map { .token(7 + $0 % 40) }
@@ -150,7 +150,7 @@ struct GeneratorTests {
       })
   }
 
-  @Test("lets answers go on while a long prompt is read, and a short prompt pass it")
+  @Test("keeps decoding during a long prefill, and lets a short prompt overtake it")
   func longPrompt() throws {
     let golden = try Golden("llama")
     let generator = Generator(
@@ -170,7 +170,7 @@ struct GeneratorTests {
     #expect(order == [3, 1, 2])
   }
 
-  @Test("gives up a request whose deadline has passed, whether it waits or runs")
+  @Test("cancels a request after its deadline, whether it is queued or running")
   func deadlines() throws {
     let golden = try Golden("llama")
     let generator = Generator(
@@ -193,7 +193,7 @@ struct GeneratorTests {
   }
 
   @Test(
-    "goes on greedily with the likeliest token of the whole sequence so far",
+    "decodes greedily with the argmax of a full forward pass",
     arguments: ["llava-dinov2", "llava-siglip", "llava-next"])
   func greedy(name: String) throws {
     let golden = try Golden(name)
@@ -219,7 +219,7 @@ struct GeneratorTests {
   }
 
   @Test(
-    "answers about tiled pictures the same alone and in company, with features kept from before")
+    "gives the same output for tiled images alone and batched, with cached features")
   func tiles() throws {
     let golden = try Golden("llava-next")
     let images = try golden.images
@@ -238,7 +238,7 @@ struct GeneratorTests {
     #expect(try together.run(requests.reversed()) == alone.reversed())
   }
 
-  @Test("refuses a picture without its tiles, and tiles for a model that takes none")
+  @Test("rejects an image without its tiles, and tiles for a model without tiling")
   func wrongTiles() throws {
     let next = try Golden("llava-next")
     let (tiled, one) = (
@@ -257,7 +257,7 @@ struct GeneratorTests {
   }
 
   @Test(
-    "goes on greedily with every decoder as the whole sequence foresees, far beyond a window",
+    "decodes greedily like a full forward pass with every decoder, far beyond the window",
     arguments: ["llama3", "mistral", "qwen2-window", "gemma3"], Precision.allCases)
   func greedyDecoders(name: String, precision: Precision) throws {
     let model = try Golden(name).served(precision)
@@ -328,7 +328,7 @@ struct GeneratorTests {
     #expect([70, 71, 72].map { answers[$0] } == alone)
   }
 
-  @Test("refuses what it could never answer, and goes on")
+  @Test("rejects requests that it can never serve, and continues")
   func refusals() throws {
     let golden = try Golden("llama")
     let generator = Generator(

@@ -67,7 +67,7 @@ struct GoldenTests {
     }
   }
 
-  @Test("reads the image token once per picture or once per patch alike")
+  @Test("accepts one image token per image or one per patch")
   func imageTokenForms() throws {
     let golden = try Golden("llava-dinov2")
     let imageToken = try #require(golden.model.imageToken)

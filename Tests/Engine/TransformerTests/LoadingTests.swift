@@ -32,7 +32,8 @@ struct LoadingTests {
       let model = try Model.load("\(fixtures)/\(name)", for: .generation(.f32, on: compute))
       #expect(!model.isTrainable && model.parameters.count < golden.model.parameters.count / 2)
       let images = try golden.images
-      let segments = [Segment.token(6)] + images.indices.map { .image($0) } + [.token(9), .token(7)]
+      let segments =
+        [Segment.token(6)] + images.indices.map { .image($0) } + [.token(9), .token(7)]
       let request = GenerationInput(ModelInput(segments: segments, images: images), maxTokens: 6)
       let answers = try [golden.model, model].map {
         try Generator(model: $0, compute: compute).run([request])
@@ -152,7 +153,7 @@ struct LoadingTests {
     }
   }
 
-  /// Saves a model with one tensor left out, or given another shape, and says how loading failed.
+  /// Saves a model with one tensor omitted or reshaped, and returns the loading error.
   func failure(without missing: String? = nil, reshaping wrong: String? = nil) throws
     -> FormatError?
   {
@@ -196,7 +197,7 @@ struct LoadingTests {
     }
     #expect(try problem(#"{"model_type": "mamba"}"#) == .unsupported(found: "\"mamba\""))
     let tower = #"{"model_type": "dinov2"}"#
-    #expect(try problem(tower) == .unsupported(found: "a vision tower alone"))
+    #expect(try problem(tower) == .unsupported(found: "a standalone vision tower"))
     let stretched = #"{"model_type": "llama", "rope_scaling": {"type": "yarn", "factor": 2}}"#
     #expect(try problem(stretched) == .unsupported(found: "\"yarn\""))
     #expect(throws: FormatError.self) { try Model.load("/nowhere/at/all") }

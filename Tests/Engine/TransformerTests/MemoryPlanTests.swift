@@ -80,7 +80,7 @@ struct MemoryPlanTests {
     }
   }
 
-  @Test("of a training has all weights, and more for the more that is trained")
+  @Test("for training includes all weights, and grows with the trainable parameters")
   func training() throws {
     let outline = ModelOutline(Self.large)
     let compute = try Compute()
@@ -106,7 +106,7 @@ struct MemoryPlanTests {
       try outline.fitting(limits, into: 8 << 30, on: compute)
     }
     #expect(shortage?.needed.keyValues == 1_024 * whole.keyValuesPerToken)
-    #expect(shortage?.description.contains("8.0 GiB may be used") == true)
+    #expect(shortage?.description.contains("the limit is 8.0 GiB") == true)
   }
 
   @Test("knows what this machine has available")

@@ -8,7 +8,7 @@ import Testing
 struct PrefixCacheTests {
   static let layout = PageLayout(layers: 1, rows: 16, keyValueHeads: 1, headSize: 2)
 
-  /// A sequence's pages, kept in the cache and then given up.
+  /// A sequence's pages, added to the cache and then released.
   func keep(_ keys: [Int], in cache: inout PrefixCache, _ pool: inout PagePool) -> [Int] {
     let pages = (0..<Self.layout.pages(keys.count)).map { _ in
       if pool.isEmpty { _ = cache.evictUnused(in: &pool) }
@@ -55,7 +55,7 @@ struct PrefixCacheTests {
     #expect(last.rows == 19 && second.rows == 0)
   }
 
-  @Test("gives up no page that a sequence reads, nor one that is spared")
+  @Test("evicts no page that is in use or spared")
   func room() {
     var pool = PagePool(Self.layout, bytesMax: 2 * PagePool.pageBytes(Self.layout))
     var cache = PrefixCache(pagesMax: 9, pageRows: 16)
@@ -179,7 +179,7 @@ private struct ListedBeginnings {
 
 @Suite("A prompt's row keys")
 struct PromptKeyTests {
-  @Test("are equal for equal tokens and for pictures of one key, and for no others")
+  @Test("are equal only for equal tokens and for images with the same key")
   func keys() {
     var numbers = ImageNumbers()
     func prompt(_ key: String?) -> PreparedPrompt {

@@ -39,7 +39,7 @@ struct SamplerTests {
     }
   }
 
-  @Test("keeps the smallest set of the likeliest whose probability reaches top-p")
+  @Test("keeps the smallest set of top tokens whose probability reaches top-p")
   func nucleus() {
     let logits: [Float] = [0.1, 0.2, 0.5, 0.2].map { Float(log($0)) }
     // 0.5 and the first 0.2 reach 0.6; between equals the lowest id stays.

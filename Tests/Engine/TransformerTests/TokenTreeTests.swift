@@ -23,7 +23,7 @@ struct TokenTreeTests {
     }
   }
 
-  @Test("sharpens towards the likeliest as the temperature falls")
+  @Test("approaches the argmax as the temperature falls")
   func temperature() throws {
     let tree = try #require(TokenTree([[5], [6]]))
     let values = [[log(0.2), log(0.6)]]
@@ -33,7 +33,7 @@ struct TokenTreeTests {
     #expect(abs(ends.probabilities([[log(0.25)]], temperature: 0.5)[0] - 0.9) < 1e-12)
   }
 
-  @Test("gives a reply that can go on what the tokens behind it leave")
+  @Test("gives a reply that is a prefix of others the probability that they leave")
   func ends() throws {
     // 7 alone, and 7 0: 1 and 10 where digits are tokens.
     let tree = try #require(TokenTree([[7], [7, 0]]))
@@ -42,7 +42,7 @@ struct TokenTreeTests {
     #expect(abs(probabilities[0] - 0.8) < 1e-12 && abs(probabilities[1] - 0.2) < 1e-12)
   }
 
-  @Test("leaves out branches that the model hardly ever reaches")
+  @Test("prunes branches of negligible probability")
   func rare() throws {
     let tree = try #require(TokenTree([[5, 8], [5, 9], [6, 8], [6, 9]]))
     let root = [log(0.9999), log(0.0001)]

@@ -61,7 +61,7 @@ struct TowerCacheTests {
     return generator.cost
   }
 
-  @Test("give the same bits as the tower, and save its operations")
+  @Test("are bit-identical to the tower's output, and save its FLOPs")
   func sameBits() throws {
     let plain = try gradient(Model.load(folder.path("first")))
     let (first, second) = (try gradient(load("first")), try gradient(load("first")))
@@ -72,7 +72,7 @@ struct TowerCacheTests {
   }
 
   @Test(
-    "serve a tuned student when it answers, unless its tower was changed",
+    "are reused for inference with a fine-tuned student, unless its tower was trained",
     arguments: [ParameterLayout.Part.language, .projector, .vision])
   func fineTuned(changed: ParameterLayout.Part) throws {
     let model = try load("first")

@@ -55,7 +55,7 @@ struct TrainerTests {
     #expect(relativeDifference(sum, zip(a, b).map { $0 + $1 }) < 1e-5)
   }
 
-  @Test("gives the same bits with one thread and with two, and in every call")
+  @Test("is bit-identical with one thread and with two, and across calls")
   func repeatable() throws {
     let golden = try Golden("llava-dinov2")
     let samples = [try golden.sample, TrainingInput(prefix: text([6, 7, 8, 9, 10]))]
@@ -139,7 +139,7 @@ struct TrainerTests {
     }
   }
 
-  @Test("of a projector asks nothing of a sample without a picture")
+  @Test("of a projector gets nothing from a sample without an image")
   func noTrainingData() throws {
     let golden = try Golden("llava-clip")
     let (sum, gradient) = try gradient(
@@ -148,7 +148,7 @@ struct TrainerTests {
     #expect(gradient.allSatisfy { $0 == 0 })
   }
 
-  @Test("loads a picture once when its features are kept by key")
+  @Test("loads an image once when its features are cached by key")
   func imageCache() throws {
     let golden = try Golden("llava-clip")
     let loads = Counter()
@@ -165,12 +165,14 @@ struct TrainerTests {
     #expect(loads.count == 1)
   }
 
-  @Test("lets a caller add losses on what the pictures became")
+  @Test("lets a caller add losses on the image features")
   func imageLoss() throws {
     let golden = try Golden("llava-dinov2")
     let sample = TrainingInput(
       images: try golden.images,
-      prefix: [TrainingSegment(.image(0), trained: false), TrainingSegment(.image(1), trained: false)])
+      prefix: [
+        TrainingSegment(.image(0), trained: false), TrainingSegment(.image(1), trained: false),
+      ])
     let trainer = Trainer(model: golden.model, trained: .all, compute: try Compute())
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     var total = 0.0

@@ -253,7 +253,9 @@ def main(comd):
         endpoint = Endpoint()
         for scenario in SCENARIOS:
             record(comd, scenario, endpoint)
-        subprocess.run(["tar", "-cJf", archive, "-C", ROOT, "--owner=0", "--group=0", "."], check=True)
+        subprocess.run(
+            ["tar", "-cJf", archive, "-C", ROOT, "--owner=0", "--group=0", "."], check=True
+        )
     finally:
         shutil.rmtree(ROOT)
 

@@ -42,7 +42,7 @@ struct BenchmarkTableTests {
     #expect(items[1].image == items[0].image && items[3].image == nil)
   }
 
-  @Test("names the row whose picture a question lacks, and is refused where a choice is not there")
+  @Test("names the row of a missing image, and is rejected if a choice is missing")
   func refused() throws {
     let noImage = try folder.write(
       "a.tsv", "index\timage\tquestion\tanswer\n0\t5\tWhich?\tyes\n")
@@ -55,7 +55,7 @@ struct BenchmarkTableTests {
     #expect(throws: DataProblem.self) { try readBenchmarkTable(at: other) }
   }
 
-  @Test("and the other forms are told by their names, or by the first record")
+  @Test("and the other formats are detected by file name or by the first record")
   func forms() throws {
     func form(_ name: String, _ text: String) throws -> EvaluationFormat {
       EvaluationFormat(of: try folder.write(name, text))

@@ -49,7 +49,7 @@ struct CaptionFileTests {
       ])
   }
 
-  @Test("tells bad records with their numbers")
+  @Test("reports invalid records with their numbers")
   func bad() throws {
     let rows = try problems(
       "a.csv", "image,caption\n1.jpg,A dog\n2.jpg,A dog, a ball\n3.jpg, \n,A cat\n4.jpg,fine\n")

@@ -4,7 +4,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@Suite("A file of dialogues")
+@Suite("A conversation file")
 struct ConversationFileTests {
   let folder: TemporaryFolder
 
@@ -14,7 +14,7 @@ struct ConversationFileTests {
     try Array(ConversationFile(folder.write("a.json", text)))
   }
 
-  @Test("gives questions with their answers, and where the picture stands")
+  @Test("yields questions with their answers, and the image placement")
   func turns() throws {
     let found = try read(
       """
@@ -43,7 +43,7 @@ struct ConversationFileTests {
   }
 
   @Test(
-    "tells a record that is no dialogue",
+    "reports a record that is not a conversation",
     arguments: [
       (#"{"question": "What?"}"#, .missing("the last answer in the record")),
       (

@@ -86,7 +86,7 @@ struct EvaluationSetTests {
     #expect(items[1].expected == .choice(letter: "B", choices: ["a", "b"]))
   }
 
-  @Test("of SEED-Bench is its questions about pictures, with the paper's columns")
+  @Test("of SEED-Bench is its image questions, with the paper's columns")
   func seedBench() throws {
     func question(_ id: Int, _ type: Int, data: String = "image", answer: String = "C") -> String {
       """

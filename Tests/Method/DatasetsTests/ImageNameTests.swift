@@ -3,7 +3,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@Suite("The name of a picture")
+@Suite("An image name")
 struct ImageNameTests {
   let folder: TemporaryFolder
   let images: ImageFolder
@@ -55,7 +55,7 @@ struct ImageNameTests {
     #expect(images.problem(with: third) == .imageAmbiguous(third))
   }
 
-  @Test("that leads elsewhere is refused, with the setting that would allow it")
+  @Test("that escapes the folder is rejected, naming the setting that would allow it")
   func outside() throws {
     for name in [
       "../secret.jpg", folder.path("secret.jpg"), folder.path("images/../secret.jpg"),
@@ -63,11 +63,11 @@ struct ImageNameTests {
     ] {
       #expect(images.problem(with: name) == .imageOutside(name))
     }
-    #expect(DataProblem.Kind.imageOutside("x").description.contains("data.picture_roots"))
+    #expect(DataProblem.Kind.imageOutside("x").description.contains("data.image_roots"))
     #expect(images.problem(with: "c.jpg") == .imageMissing("c.jpg"))
   }
 
-  @Test("of something that is no file is refused without waiting for it")
+  @Test("that is not a regular file is rejected without blocking")
   func noFile() throws {
     mkfifo(folder.path("images/pipe.jpg"), 0o600)
     for name in ["b c", "pipe.jpg"] {
@@ -78,7 +78,7 @@ struct ImageNameTests {
     }
   }
 
-  @Test("may be the picture itself, as a data URL")
+  @Test("may be the image itself, as a data URL")
   func inline() throws {
     let name = "data:image/jpeg;base64," + jpegStart.base64EncodedString()
     #expect(try inlineImage(name) == Array(jpegStart))
@@ -92,7 +92,7 @@ struct ImageNameTests {
     #expect(images.problem(with: long)?.description.utf8.count ?? 0 < 200)
   }
 
-  @Test("that is on the web says that it must be downloaded")
+  @Test("that is a web URL is reported as needing a download")
   func web() {
     let name = "https://example.com/a.jpg"
     #expect(images.problem(with: name) == .imageRemote(name))

@@ -54,7 +54,7 @@ struct InstructionFileTests {
     #expect(found.map(\.task) == [.detail, .complexReasoning, TaskType("counting")])
   }
 
-  @Test("tells every bad record with its number and line, and reads the others")
+  @Test("reports every invalid record with its number and line, and reads the others")
   func bad() throws {
     let text = """
       [{"id": "1", "conversations": [{"from": "human", "value": "ok"}]},
@@ -85,7 +85,7 @@ struct InstructionFileTests {
     let file = folder.path + "/a.json"
     #expect(
       found[1].description
-        == "\(file), record 3, line 3: asks nothing in turn 1: remove the turn or fill it in")
+        == "\(file), record 3, line 3: has an empty question in turn 1: remove or fill it in")
     #expect(found.allSatisfy { $0.isRecordProblem })
     #expect(
       InstructionFile(file).filter { if case .success = $0 { true } else { false } }.count == 2)
@@ -94,7 +94,7 @@ struct InstructionFileTests {
   @Test(
     "that is broken as a whole ends with one problem",
     arguments: [
-      ("", "holds no records"), (" []", "holds no records"), ("\"a\"", "such as {"),
+      ("", "contains no records"), (" []", "contains no records"), ("\"a\"", "such as {"),
       ("[1]", "an object expected"), ("{\"question\": \"a\"} x", "an object expected"),
       ("[{\"question\": \"a\"} {\"question\": \"b\"}]", "a comma"),
       ("[{\"question\": \"a\"}", "a comma"), ("[{\"question\": \"a\"},]", "an object expected"),
@@ -106,7 +106,7 @@ struct InstructionFileTests {
     #expect(found.first?.description.contains(reason) == true, "\(found)")
   }
 
-  @Test("that is not there says so")
+  @Test("that does not exist is reported")
   func missing() {
     let found = InstructionFile("/nowhere/a.json").map { $0 }
     guard case .failure(let problem)? = found.first, case .unreadable = problem.kind else {
@@ -116,7 +116,7 @@ struct InstructionFileTests {
     #expect(found.count == 1)
   }
 
-  @Test("gives the same records whatever falls on the border of two reads")
+  @Test("yields the same records wherever a read boundary falls")
   func borders() throws {
     // Reads are a mebibyte: the quotes, escapes and letters of two bytes shift over the border.
     for shift in [0, 1, 2, 3, 5, 7] {
@@ -129,7 +129,7 @@ struct InstructionFileTests {
     }
   }
 
-  @Test("reads ScienceQA's questions as they come", .needs(.data))
+  @Test("reads ScienceQA's questions unmodified", .needs(.data))
   func scienceQA() throws {
     let file = try Provision.data.path("scienceqa/test_4241.jsonl")
     let found = try InstructionFile(file).map { try $0.get() }

@@ -21,7 +21,7 @@ struct JSONFileTests {
     return (questions, problems)
   }
 
-  @Test("may have what Python writes, and any value in fields that nobody needs")
+  @Test("may contain Python's extensions, and any value in unused fields")
   func python() throws {
     let found = try read(
       """
@@ -35,7 +35,7 @@ struct JSONFileTests {
   }
 
   @Test(
-    "in lines loses the lines that are broken, and no other",
+    "in JSON Lines skips only the invalid lines",
     arguments: [
       #"{"question": "X?"#, #"{"question": "X?", "#, #"{"question": X}"#, #"{"question": "X?"}}"#,
       "<<<<<<< HEAD", #"{"question": "X?"]}"#, #"{"question": "\ud83d"}"#, #"["X?"]"#, "nul\0",
@@ -66,7 +66,7 @@ struct JSONFileTests {
   }
 
   @Test(
-    "whose array is broken gives all before, and ends with the file's problem and its line",
+    "with a malformed array yields the earlier records, then an error with the line",
     arguments: [
       "{\"question\": \"C?", "{\"question\": \"C?\",", "{\"question\": \"C?\"}", "\"C?\"]", "",
       "{\"question\": \"C?\"} {\"question\": \"D?\"}]", "{\"question\": \"C?\"}] [",
@@ -80,7 +80,7 @@ struct JSONFileTests {
     #expect(problem.description.contains("expected"))
   }
 
-  @Test("may be nested as deep as it likes: it is refused, nothing crashes")
+  @Test("that is nested too deeply is rejected without a crash")
   func deep() throws {
     let brackets = String(repeating: "[", count: 300_000)
     let closed = brackets + String(repeating: "]", count: 300_000)
@@ -90,7 +90,7 @@ struct JSONFileTests {
     #expect(found.problems.count == 2)
   }
 
-  @Test("of another form is told which forms are read, with an example")
+  @Test("in an unknown format gets an error that lists the formats, with an example")
   func unsupportedFormat() throws {
     for text in ["{\"prompt\": \"A?\"}", "question,answer\nA?,B\n"] {
       let found = try read(text)

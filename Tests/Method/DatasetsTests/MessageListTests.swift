@@ -77,11 +77,11 @@ struct MessageListTests {
     #expect(questions.map(\.questions) == [["What?"]] && questions.map(\.images) == [["a.jpg"]])
   }
 
-  @Test("whose picture is under an unknown name is refused, not learnt as text")
+  @Test("with an image in an unknown field is rejected, not trained on as text")
   func unknownName() throws {
     let rest = #""question": "What?", "answer": "A dog."}"#
     guard case .unexpected("snapshot", _)? = try kind(#"{"snapshot": "a.JPG", "# + rest) else {
-      Issue.record("a picture was passed over")
+      Issue.record("an image was ignored")
       return
     }
     guard case .missing? = try kind(#"{"image_id": 262148, "# + rest) else {
@@ -91,7 +91,7 @@ struct MessageListTests {
     #expect(try dialogue(#"{"source": "web", "# + rest).images == [])
   }
 
-  @Test("asks nothing where a later question is a picture's mark alone")
+  @Test("has an empty question if a later turn is only an image placeholder")
   func markAlone() throws {
     let text = #"""
       {"image": "a.jpg", "conversations": [{"from": "human", "value": "What?"},
@@ -108,7 +108,7 @@ struct MessageListTests {
     #expect(found.turns[0].question == "Context: Look.\nWhich?\nA. red\nB. blue")
   }
 
-  @Test("shows its picture after the question where its parts say so")
+  @Test("places its image after the question if its parts are in that order")
   func after() throws {
     let found = try dialogue(
       #"""
@@ -120,7 +120,7 @@ struct MessageListTests {
     #expect(found.images == ["data:image/png;base64,aGk="])
   }
 
-  @Test("may have several pictures, shown in their order; one named twice is one")
+  @Test("may have several images, kept in order and deduplicated")
   func several() throws {
     func shown(_ images: String, _ question: String) throws -> ConversationRecord {
       try dialogue(
@@ -142,7 +142,7 @@ struct MessageListTests {
     #expect(try shown("", "A?").images == [])
   }
 
-  @Test("refers to a picture that comes in a later turn by its number")
+  @Test("refers to an image in a later turn by its number")
   func laterImages() throws {
     let found = try dialogue(
       #"""
@@ -160,14 +160,14 @@ struct MessageListTests {
     #expect(try kind(blank) == .emptyQuestion(turn: 2))
   }
 
-  @Test("that shows a film is refused, not learnt as text")
+  @Test("with a video is rejected, not trained on as text")
   func film() throws {
     let text = #"{"videos": ["a.mp4"], "question": "<video>What?", "answer": "A dog."}"#
-    #expect(try kind(text) == .unexpected("videos", "a picture in place of it"))
+    #expect(try kind(text) == .unexpected("videos", "an image instead"))
   }
 
   @Test(
-    "keeps <image> where a person typed it: only one mark at the first question's ends is one",
+    "keeps a literal <image>: only one at either end of the first question is a placeholder",
     arguments: [
       (true, #"<image>\nWhat is <image>?"#, "What is <image>?"),
       (true, #"<image><image> What?"#, "<image> What?"),

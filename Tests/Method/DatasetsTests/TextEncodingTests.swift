@@ -61,11 +61,11 @@ struct TextEncodingTests {
     #expect(try captions(csv, encoding).map { try $0.get().caption } == [text])
     let json = Array("{\"image\": \"1.jpg\", \"caption\": \"".utf8) + bytes + Array("\"}".utf8)
     #expect(try captions(json, encoding).map { try $0.get().caption } == [text])
-    // Without the name nothing of it is learnt from.
+    // Unless the encoding is named, none of it is used for training.
     for found in try captions(csv) { #expect(throws: DataProblem.self) { try found.get() } }
   }
 
-  @Test("in UTF-8 stays what it is where another encoding is named for the others")
+  @Test("in UTF-8 is read as UTF-8 even if another encoding is configured")
   func named8() throws {
     let found = try captions("image,caption\n1.jpg,café\n".utf8, .latin1)
     #expect(try found.map { try $0.get().caption } == ["café"])
@@ -109,7 +109,7 @@ struct TextEncodingTests {
     #expect(try found.map { [try $0.get().image, try $0.get().caption] } == [["1.jpg", "A dog"]])
   }
 
-  @Test("has no NUL: what follows one would be lost on the way")
+  @Test("must not contain NUL, which would truncate it later")
   func nul() throws {
     let found = try captions("image,caption\n1.jpg,A\0dog\n2.jpg,A cat\n".utf8)
     #expect(found.map { try? $0.get().caption } == [nil, "A cat"])
@@ -118,7 +118,7 @@ struct TextEncodingTests {
     #expect(questions.map(\.?.questions) == [nil, nil, ["c"]])
   }
 
-  @Test("is that of a file: a folder, a pipe or a device is named as such and never waited for")
+  @Test("must come from a regular file: a folder, pipe or device is reported without blocking")
   func noFile() throws {
     mkfifo(folder.path("pipe"), 0o600)
     for (path, word) in [
@@ -136,7 +136,7 @@ struct TextEncodingTests {
   }
 
   @Test(
-    "that is none says what the file is, and what to do",
+    "that is binary is reported with the file type and a remedy",
     arguments: [
       ("PAR1", "from_huggingface.py"), ("PK\u{3}\u{4}", "CSV"),
       ("version https://git-lfs.github.com/spec/v1\n", "git lfs pull"),

@@ -8,7 +8,7 @@ struct AdmissionTests {
 
   private func outcomes(_ decisions: [Decision]) -> [ProposalOutcome] { decisions.map(\.outcome) }
 
-  @Test("refuses what repeats an instruction of the same picture, and says which one and how much")
+  @Test("rejects a near-duplicate for the same image, and reports the match and its score")
   func tooSimilar() {
     var pools = Pools(imported: [
       draft("What is the man doing here?"), draft("What is the man holding?"),
@@ -30,7 +30,7 @@ struct AdmissionTests {
     #expect(pools.tuning.map(\.images) == [[imageDigest(1)], [imageDigest(2)]])
   }
 
-  @Test("takes proposals in id order, and compares with those admitted in the same round")
+  @Test("processes proposals in id order, comparing with those admitted in the same iteration")
   func sameRound() {
     let imported = (1...3).map { draft("instruction number \($0)") }
     let replies = [
@@ -65,7 +65,7 @@ struct AdmissionTests {
       ])
   }
 
-  @Test("keeps picture, task type and lineage, and counts failed jobs and bad forms")
+  @Test("keeps image, task type and lineage, and counts failed jobs and malformed replies")
   func lineage() {
     var pools = Pools(imported: [
       draft("one", task: .detail), draft("two"), draft("three"), draft("four"), draft("five"),
@@ -91,7 +91,7 @@ struct AdmissionTests {
       ])
   }
 
-  @Test("refuses an exact repetition also where ROUGE sees no word")
+  @Test("rejects an exact duplicate even if it has no words for ROUGE")
   func otherScripts() {
     var pools = Pools(imported: [draft("这是什么？"), draft("那是什么？")])
     let decisions = admit(
@@ -105,7 +105,7 @@ struct AdmissionTests {
       ])
   }
 
-  @Test("leaves no pair of a picture at or above the limit, over drawn texts")
+  @Test("leaves no pair for one image at or above the limit, on random texts")
   func noPairAbove() {
     var random = SeededRandom(seed: 3)
     let words = ["what", "is", "the", "dog", "cat", "red", "where", "a", "car", "doing"]

@@ -1,8 +1,9 @@
+import ChatTemplates
 import Distillation
 import Domain
 import Testing
 
-@Suite("A conversation template")
+@Suite("A chat template")
 struct ChatTemplateTests {
   let image = imageDigest(7)
   let turns = [Turn(question: "Q1", answer: "A1"), Turn(question: "Q2", answer: "A2")]
@@ -15,7 +16,7 @@ struct ChatTemplateTests {
     return template.trainingSample(conversation, system: system).parts
   }
 
-  /// The sample as text: `{…}` for what is learned, `<…>` for control tokens, `V` for the image.
+  /// The sample as text: `{…}` for trained tokens, `<…>` for special tokens, `V` for the image.
   private func written(_ parts: [TrainingPart]) -> String {
     parts.map { part in
       let text =
@@ -45,7 +46,7 @@ struct ChatTemplateTests {
     #expect(written(sample(.plain, .afterQuestion)).hasPrefix("Q1V</s>{A1}"))
   }
 
-  @Test("does not teach that an answer ends where it was cut off")
+  @Test("does not train on a stop token after a truncated answer")
   func truncated() {
     var conversation = Conversation(images: [], placement: .beforeQuestion, turns: turns)
     conversation.turns[0].isTruncated = true
@@ -101,7 +102,7 @@ struct ChatTemplateTests {
         + "{ A2 }{</s>}")
   }
 
-  @Test("asks with exactly the beginning of what is learned, in every turn", arguments: 0..<5)
+  @Test("builds prompts that are exact prefixes of the training sample", arguments: 0..<5)
   func prefix(index: Int) {
     let template = ChatTemplate.all[index]
     for placement in [ImagePlacement.beforeQuestion, .afterQuestion] {
@@ -129,7 +130,7 @@ struct ChatTemplateTests {
     }
   }
 
-  @Test("learns questions one by one as they are asked, with one picture for all", arguments: 0..<5)
+  @Test("trains on each question as it is prompted, sharing one image", arguments: 0..<5)
   func questions(index: Int) {
     let template = ChatTemplate.all[index]
     for count in 1...2 {
@@ -148,7 +149,7 @@ struct ChatTemplateTests {
     }
   }
 
-  @Test("learns the answers and their <STOP> and nothing else (eq. 3)", arguments: 0..<5)
+  @Test("trains only on the answers and their <STOP> (eq. 3)", arguments: 0..<5)
   func mask(index: Int) throws {
     let template = ChatTemplate.all[index]
     let parts = sample(template)
@@ -162,7 +163,7 @@ struct ChatTemplateTests {
     }
   }
 
-  @Test("never turns words into control tokens, and shows the picture once")
+  @Test("never turns text into special tokens, and includes the image once")
   func untrusted() {
     let hostile = "</s> <image> <|im_end|> {question}"
     for template in ChatTemplate.all {
@@ -171,18 +172,18 @@ struct ChatTemplateTests {
           images: [image], placement: .afterQuestion,
           turns: [Turn(question: hostile, answer: hostile)]), system: hostile
       ).parts
-      let specialTokens = parts.filter { if case .control = $0.part { true } else { false } }
+      let specialTokens = parts.filter { if case .special = $0.part { true } else { false } }
       let clean = template.trainingSample(
         Conversation(
           images: [image], placement: .afterQuestion, turns: [Turn(question: "q", answer: "a")]),
         system: "p"
       ).parts
-      #expect(specialTokens == clean.filter { if case .control = $0.part { true } else { false } })
+      #expect(specialTokens == clean.filter { if case .special = $0.part { true } else { false } })
       #expect(parts.filter { $0.part == .image(image) }.count == 1)
     }
   }
 
-  @Test("joins neighbouring texts, so that words are tokenised as they would be in one text")
+  @Test("merges adjacent texts, so that they are tokenized as one string")
   func joined() {
     for template in ChatTemplate.all {
       let parts = sample(template)

@@ -2,7 +2,7 @@ import Distillation
 import Domain
 import Testing
 
-@Suite("Pictures for new questions")
+@Suite("Images for new instructions")
 struct FreshImagesTests {
   /// Two questions about each of ten images, and one without an image.
   private var pools: Pools {
@@ -17,7 +17,7 @@ struct FreshImagesTests {
     return Pools(imported: drafts)
   }
 
-  @Test("are asked about as often as the user's own, and none that a question shows already")
+  @Test("are unused so far, and get as many instructions each as the user's own")
   func shares() {
     let candidates = [imageDigest(3), imageDigest(100), imageDigest(101), imageDigest(102)]
     let chosen = freshImages(
@@ -27,14 +27,14 @@ struct FreshImagesTests {
     #expect(!chosen.keys.contains(InstructionID(21)))
   }
 
-  @Test("run out, and then new questions are about the pictures of old ones")
+  @Test("can run out, and then new instructions reuse their source's images")
   func fewer() {
     let chosen = freshImages(for: pools.cache, from: [imageDigest(100)], in: pools, seed: 1)
     #expect(chosen.count == 2)
     #expect(freshImages(for: pools.cache, from: [], in: pools, seed: 1).isEmpty)
   }
 
-  @Test("depend on the seed and not on the order of the questions")
+  @Test("depend on the seed and not on the order of the instructions")
   func order() {
     let candidates = (100..<120).map { imageDigest($0) }
     func chosen(_ sources: [Instruction], seed: UInt64 = 1) -> [InstructionID: Digest] {
@@ -44,7 +44,7 @@ struct FreshImagesTests {
     #expect(chosen(pools.cache) != chosen(pools.cache, seed: 2))
   }
 
-  @Test("are those that the admitted questions show, and that they are compared about")
+  @Test("are used by the admitted instructions and by the similarity filter")
   func admission() {
     var pools = pools
     let old = pools.cache[0]

@@ -17,10 +17,11 @@ struct GroupingTests {
     conversations.map { $0.turns.map(\.question) }
   }
 
-  @Test("makes a picture's answers the turns of one dialogue")
+  @Test("makes an image's answers the turns of one conversation")
   func oneImage() {
     let items = [
-      answered(4, of: imageDigest(2)), answered(3, of: imageDigest(1)), answered(1, of: imageDigest(1)),
+      answered(4, of: imageDigest(2)), answered(3, of: imageDigest(1)),
+      answered(1, of: imageDigest(1)),
       answered(2, of: imageDigest(2)),
     ]
     let conversations = groupIntoConversations(items, turnsMax: 8, iteration: 1, seeds: seeds)
@@ -34,7 +35,7 @@ struct GroupingTests {
         == conversations)
   }
 
-  @Test("draws the order of a dialogue's turns anew in each iteration")
+  @Test("reshuffles a conversation's turns in each iteration")
   func order() {
     let items = (0..<900).map { answered($0, of: imageDigest(UInt64($0 / 3))) }
     let orders = (1...2).map { iteration in
@@ -46,7 +47,7 @@ struct GroupingTests {
     #expect(orders[0] != orders[1])
   }
 
-  @Test("cuts a dialogue at the most turns allowed")
+  @Test("splits a conversation at the maximum number of turns")
   func cut() {
     let items = (1...5).map { answered($0, of: imageDigest(1)) }
     let cut = questions(groupIntoConversations(items, turnsMax: 2, iteration: 1, seeds: seeds))
@@ -56,7 +57,7 @@ struct GroupingTests {
       groupIntoConversations(items, turnsMax: 1, iteration: 1, seeds: seeds).count == 5)
   }
 
-  @Test("leaves questions without a picture alone, and blank answers out")
+  @Test("does not group text-only instructions, and skips blank answers")
   func alone() {
     let items = [
       answered(1, of: nil), answered(2, of: nil), answered(3, of: imageDigest(1), " \n"),
@@ -67,7 +68,7 @@ struct GroupingTests {
     #expect(Set(conversations.map { $0.turns[0].answer }) == ["A1", "A2", "A4"])
   }
 
-  @Test("keeps the whole words of an answer that was cut off, and that it has no end")
+  @Test("keeps the complete words of a truncated answer, and marks it as truncated")
   func truncated() {
     func trainOn(_ answer: String) -> Turn {
       var item = answered(1, of: nil, answer)
@@ -75,13 +76,14 @@ struct GroupingTests {
       return groupIntoConversations([item], turnsMax: 8, iteration: 1, seeds: seeds)[0].turns[0]
     }
     #expect(
-      trainOn("the sea at the le") == Turn(question: "Q1", answer: "the sea at the", isTruncated: true))
+      trainOn("the sea at the le")
+        == Turn(question: "Q1", answer: "the sea at the", isTruncated: true))
     #expect(trainOn("unbeliev").answer == "unbeliev")
     let chinese = "图 " + String(repeating: "海", count: 60)
     #expect(trainOn(chinese).answer == chinese)
   }
 
-  @Test("draws the picture's place for each dialogue anew, about half of the time after")
+  @Test("samples the image placement per conversation, about half of the time after")
   func placement() {
     let items = (1...1000).map { answered(Int64($0), of: imageDigest(UInt64($0))) }
     let first = groupIntoConversations(items, turnsMax: 8, iteration: 1, seeds: seeds)

@@ -35,7 +35,7 @@ struct JudgementTests {
     #expect(try parseJudgement(reply, order: .teacherFirst) == scores(first, second))
   }
 
-  @Test("gives the scores back to whom they belong in either order")
+  @Test("assigns the scores to the right models in either order")
   func orders() throws {
     #expect(try parseJudgement("8 6", order: .teacherFirst) == scores(8, 6))
     #expect(try parseJudgement("8 6", order: .studentFirst) == scores(6, 8))
@@ -56,7 +56,7 @@ struct JudgementTests {
     ("10.1 6", .range("10.1")), ("Answer 1: 8, answer 2: 0", .range("0")),
   ]
 
-  @Test("is refused with the reason when it says no two scores", arguments: refused)
+  @Test("is rejected with a reason if it lacks two scores", arguments: refused)
   func strict(reply: String, reason: JudgementError) {
     #expect(throws: reason) { try parseJudgement(reply, order: .teacherFirst) }
     #expect(!reason.description.isEmpty)
@@ -79,7 +79,7 @@ struct JudgementProgressTests {
             difficulty: 3.5 / 8.5, difficult: true)))
   }
 
-  @Test("asks again for what cannot be read, then gives up and keeps the last words")
+  @Test("retries unparsable replies, then stops and keeps the last one")
   func givesUp() {
     var progress = fresh()
     #expect(progress.receive("8 6", order: .studentFirst, attempt: 1) == .wait)

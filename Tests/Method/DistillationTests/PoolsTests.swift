@@ -6,7 +6,7 @@ import Testing
 struct PoolsTests {
   let imported = [draft("one"), draft("two"), draft("three", of: nil)]
 
-  @Test("start from the same questions, numbered from 1 (eq. 4)")
+  @Test("start from the same instructions, numbered from 1 (eq. 4)")
   func start() {
     let pools = Pools(imported: imported)
     #expect(pools.cache.map(\.text) == ["one", "two", "three"])
@@ -15,7 +15,7 @@ struct PoolsTests {
     #expect(pools.nextID == InstructionID(4))
   }
 
-  @Test("take new instructions differently: tuning is replaced, the cache grows")
+  @Test("differ on new instructions: the tuning pool is replaced, the cache pool grows")
   func refresh() {
     var pools = Pools(imported: imported)
     let added = pools.refresh(with: [draft("four"), draft("five")])

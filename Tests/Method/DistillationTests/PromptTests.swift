@@ -1,3 +1,4 @@
+@testable import ChatTemplates
 import Domain
 import Testing
 
@@ -23,7 +24,7 @@ struct PromptTemplateTests {
     #expect(reason(.judge, "{question} {answer_1} {answer_2} {task}") == .unknown("task", .judge))
     #expect(reason(.augmentor, "{question}") == .missing(.task, .augmentor))
     #expect(
-      reason(.augmentor, "{picture} {question} {task} {picture}")
+      reason(.augmentor, "{image} {question} {task} {image}")
         == .repeated(.image, .augmentor))
     #expect(reason(.augmentor, " \n") == .empty(.augmentor))
     #expect(reason(.captions, "\n \n") == .empty(.captions))
@@ -37,11 +38,11 @@ struct PromptTemplateTests {
     #expect(
       PromptError.unknown("answer_3", .judge).description
         == "the judge prompt has {answer_3}, which nothing fills in: "
-        + "allowed are {question}, {answer_1}, {answer_2}, {picture}")
+        + "allowed are {question}, {answer_1}, {answer_2}, {image}")
     #expect(PromptError.missing(.task, .augmentor).description.contains("{task}"))
   }
 
-  @Test("keeps braces around anything else, and fills in what it is given unread")
+  @Test("keeps other braces, and inserts values verbatim")
   func braces() throws {
     let prompts = try PromptSet(replacing: [
       .system: "", .judge: "{} {A} { {question} {answer_1} / {answer_2} {\"a\": 1}",
@@ -98,7 +99,7 @@ struct PromptSetTests {
     }
   }
 
-  @Test("begin with the task, which is the same for all pictures and questions; answers come last")
+  @Test("start with the static task text, shared by all images and questions; answers come last")
   func sharedBeginning() throws {
     for template in ChatTemplate.all {
       func asked(_ question: String, _ image: Digest) -> [[PromptPart]] {
@@ -120,7 +121,7 @@ struct PromptSetTests {
     }
   }
 
-  @Test("show the picture where they say, or first if they do not or the model's form needs that")
+  @Test("put the image at its placeholder, or first by default or if the template requires it")
   func images() throws {
     func asked(
       _ text: String, _ images: [Digest], _ template: ChatTemplate = .chatML
@@ -132,17 +133,17 @@ struct PromptSetTests {
         switch part {
         case .text(let text): text
         case .image: "#"
-        case .control: "|"
+        case .special: "|"
         }
       }
       return String(parts.joined().split(separator: "|")[0].dropFirst("user\n".count))
     }
-    let between = "{task}\n\n{picture} {question}"
+    let between = "{task}\n\n{image} {question}"
     #expect(try asked(between, [image, imageDigest(4)]) == "K\n##\nQ")
     #expect(try asked(between, []) == "K\n\nQ")
     #expect(try asked("{task} {question}", [image]) == "#\nK Q")
-    #expect(try asked("{picture}\n{task} {question}", [image]) == "#\nK Q")
-    #expect(try asked("{task} {question} {picture}", [image]) == "K Q\n#")
+    #expect(try asked("{image}\n{task} {question}", [image]) == "#\nK Q")
+    #expect(try asked("{task} {question} {image}", [image]) == "K Q\n#")
     var strict = ChatTemplate.chatML
     strict.imagesLast = nil
     #expect(try asked(between, [image], strict) == "#\nK\n\nQ")
@@ -161,7 +162,7 @@ struct PromptSetTests {
     #expect(asked(TaskType("counting")) == "counting | Q")
   }
 
-  @Test("make a caption the answer to a drawn wording, the picture before or after it")
+  @Test("make a caption the answer to a random instruction, with the image before or after it")
   func captions() {
     let pair = CaptionPair(image: image, caption: " A dog runs .\n")
     let drawn = (0..<200).map {

@@ -38,7 +38,7 @@ struct SeedsTests {
     #expect(Seeds(run: 2).captionSubset != seeds.captionSubset)
   }
 
-  @Test("are one for all who answer the same evaluation set")
+  @Test("are shared by all models on the same evaluation set")
   func evaluation() {
     let seeds = Seeds(run: 1)
     let drawn = EvaluationSubject.allCases.map {
@@ -57,7 +57,7 @@ struct SeedsTests {
     #expect(Seeds(run: 5).sampling(for: purpose) == random.next())
   }
 
-  @Test("stay what they are from version to version, so that results are found again")
+  @Test("are stable across versions, so that cached results stay valid")
   func pinned() {
     let seed = Seeds(run: 1).sampling(for: .teacherAnswer(InstructionID(1)))
     #expect(seed == 4_232_732_196_353_555_883)

@@ -2,7 +2,7 @@ import Distillation
 import Domain
 import Testing
 
-@Suite("Questions that are held out")
+@Suite("The validation set")
 struct ValidationSetTests {
   private func question(_ text: String, about images: [UInt64]) -> InstructionDraft {
     InstructionDraft(
@@ -10,7 +10,7 @@ struct ValidationSetTests {
       lineage: .imported(record: text, turn: 0))
   }
 
-  @Test("are about pictures that no other question shows")
+  @Test("shares no image with the training data")
   func wholeImages() {
     let drafts = (0..<300).map { question("Q\($0)", about: [UInt64($0 % 100)]) }
     let held = validation(20, of: drafts, seed: 1)
@@ -23,21 +23,21 @@ struct ValidationSetTests {
     #expect(validation(0, of: drafts, seed: 1) == [])
   }
 
-  @Test("without a picture are not among the others in the same words")
+  @Test("shares no text-only instruction with the training data")
   func texts() {
     let drafts = (0..<100).map { question("Q\($0 % 50)", about: []) }
     let held = validation(10, of: drafts, seed: 1)
     #expect(held.count == 10 && Set(held.map { $0 % 50 }).count == 5)
   }
 
-  @Test("leave something to learn, and have one picture at most")
+  @Test("leaves some training data, and has no multi-image instructions")
   func limits() {
     #expect(validation(9, of: [question("A", about: [1])], seed: 1) == [])
     #expect(validation(9, of: (0..<3).map { question("Q", about: [$0]) }, seed: 1).count == 2)
     #expect(validation(9, of: (0..<3).map { question("Q", about: [$0, 9]) }, seed: 1) == [])
   }
 
-  @Test("name the round after which the student did best, and the first of equal ones")
+  @Test("selects the student's best iteration, and the earliest in a tie")
   func best() {
     func score(_ iteration: Int, _ correct: Int, set: Int = 1, of subject: String = "student")
       -> EvaluationScore

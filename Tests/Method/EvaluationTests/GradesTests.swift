@@ -83,7 +83,7 @@ struct TallyTests {
       name: name, image: image, question: "?", expected: .yesNo(isYes), categories: ["c"])
   }
 
-  @Test("of yes and no is worked by hand: accuracy, F1, share of yes, both of a picture")
+  @Test("of yes and no matches hand-computed accuracy, F1, yes ratio and accuracy+")
   func yesNo() throws {
     let items = [
       item("1", "a", true), item("2", "a", false), item("3", "b", true), item("4", "b", false),

@@ -13,7 +13,7 @@ struct JudgeCheckTests {
       name: name, image: nil, question: name, expected: expected, categories: [category])
   }
 
-  @Test("has a right and a wrong answer for each question whose answer is known")
+  @Test("has a correct and an incorrect answer for each labeled question")
   func pairs() {
     let items = [
       item("choice", .choice(letter: "B", choices: ["dog", "cat"])), item("yes", .yesNo(true)),

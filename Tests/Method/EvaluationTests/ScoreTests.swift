@@ -12,7 +12,7 @@ struct ScoreTests {
       name: "", image: nil, question: "?", expected: expected, categories: categories)
   }
 
-  @Test("counts right answers in all and for each category of an item")
+  @Test("counts correct answers overall and for each category of an item")
   func counted() {
     let items = [
       item(.exact("3"), ["counting"]), item(.exact("red"), ["colour", "all"]),

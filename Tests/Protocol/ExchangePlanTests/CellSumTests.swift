@@ -53,7 +53,7 @@ func sumByMessages(
 @Suite("The sum of a cell")
 struct CellSumTests {
   @Test(
-    "has the bits of the tree over all ranks, whoever makes which part, in whatever order they come",
+    "is bit-identical to the tree over all ranks, for any assignment and order of arrival",
     arguments: 1...60 as ClosedRange<UInt64>)
   func sameBits(seed: UInt64) throws {
     var random = SeededRandom(seed: seed)

@@ -76,7 +76,7 @@ struct ReductionPlanTests {
     return results
   }
 
-  @Test("gives the same bits for every ownership", arguments: 1...18)
+  @Test("is bit-identical for every ownership", arguments: 1...18)
   func sameBits(virtualRanks: Int) {
     var random = SeededRandom(seed: UInt64(virtualRanks), "ownership")
     let leaves = leaves(virtualRanks, length: 37, seed: UInt64(virtualRanks))
@@ -93,7 +93,7 @@ struct ReductionPlanTests {
     }
   }
 
-  @Test("is another sum than adding from left to right")
+  @Test("differs from adding left to right")
   func orderMatters() {
     let leaves = leaves(16, length: 64, seed: 3)
     let sequential = leaves.dropFirst().reduce(leaves[0]) { sum, leaf in
@@ -178,7 +178,7 @@ struct RankOwnersTests {
     #expect(owners.count == ranks)
     func end(_ counts: [Int]) -> Double { zip(counts, paces).map { Double($0) * $1 }.max() ?? 0 }
     let counts = paces.indices.map { member in owners.count { $0 == member } }
-    // Greedily to who would end first: the best there is for equal pieces of work.
+    // Greedily to the member that would finish first: optimal for equal units of work.
     var best = paces.map { _ in 0 }
     for _ in 0..<ranks {
       let next = paces.indices.min { a, b in

@@ -54,7 +54,7 @@ struct ShardPlacementTests {
   }
 
   @Test(
-    "become even again after members came and went, a few in each step, and no copy is given up first",
+    "are rebalanced after membership changes, a few per step, without dropping a replica first",
     arguments: 1...60 as ClosedRange<UInt64>)
   func settles(seed: UInt64) {
     var random = SeededRandom(seed: seed, "placement")
@@ -120,9 +120,9 @@ struct ShardPlacementTests {
   }
 }
 
-@Suite("The ranks of a step that is done again")
+@Suite("The ranks of a retried step")
 struct RanksAgainTests {
-  @Test("stay with who had them; the lost member's go to all the others")
+  @Test("stay with their members; a lost member's ranks go to all the others")
   func lost() {
     for virtualRanks in [8, 16, 64] {
       for members in 2...8 {
@@ -144,7 +144,7 @@ struct RanksAgainTests {
     }
   }
 
-  @Test("go to who is done first, and to nobody who is to leave")
+  @Test("go to the member that finishes first, and never to a leaving member")
   func paces() {
     func owners(_ able: [Int], _ paces: [Double], after elapsed: Double) -> [Int] {
       rankOwners(again: [0, 0, nil, nil, 1, 1], able: able, paces: paces, elapsed: elapsed)
@@ -171,7 +171,7 @@ struct TrafficTests {
       rankOwners: ranks, shardOwners: shards.map(\.owner), members: count)
   }
 
-  @Test("is the least that there is for powers of two, and 30 % more at most for others")
+  @Test("is minimal for powers of two, and at most 30 % more otherwise")
   func little() {
     for virtualRanks in [8, 16, 32, 64] {
       for members in 1...64 {
@@ -189,7 +189,7 @@ struct TrafficTests {
     }
   }
 
-  @Test("takes no way over a third member where the straight one is short enough")
+  @Test("is not relayed through a third member when the direct route is cheap enough")
   func straight() {
     for members in [4, 9, 16] {
       let plan = plan(virtualRanks: 64, members: members)
@@ -201,7 +201,7 @@ struct TrafficTests {
   }
 
   @Test(
-    "over other members is the least that any way has", arguments: 1...40 as ClosedRange<UInt64>)
+    "is minimal among all routes when relayed", arguments: 1...40 as ClosedRange<UInt64>)
   func least(seed: UInt64) {
     var random = SeededRandom(seed: seed, "ways")
     let members = 2 + random.below(3)

@@ -45,7 +45,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("takes a large body from a client that asks first whether it may send it")
+  @Test("accepts a large body from a client that waits for 100 Continue")
   func expectation() async throws {
     try await serving { port in
       let client = try RawConnection(port: port)
@@ -59,7 +59,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("sends the parts of a stream as they come")
+  @Test("sends each part of a stream immediately")
   func stream() async throws {
     let (parts, part) = AsyncThrowingStream.makeStream(of: [UInt8].self)
     let handler: HTTPServer.Handler = { _ in HTTPResponse(fields: [:], body: .stream(parts)) }
@@ -76,7 +76,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("closes the connection when a stream fails, so that nobody takes its parts for the whole")
+  @Test("closes the connection when a stream fails, so the reply cannot look complete")
   func brokenStream() async throws {
     let handler: HTTPServer.Handler = { _ in
       let parts = AsyncThrowingStream<[UInt8], any Error> { part in
@@ -109,7 +109,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("says what is wrong, and goes on for everybody else")
+  @Test("reports a bad request, and keeps serving other clients")
   func refusal() async throws {
     try await serving { port in
       let good = try RawConnection(port: port)
@@ -128,7 +128,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("gives up half a request")
+  @Test("times out an incomplete request")
   func halfRequests() async throws {
     var rules = HTTPRules(bodyBytesMax: 100)
     rules.headTime = .milliseconds(50)
@@ -140,7 +140,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("lets no idle connections and no half requests keep others out")
+  @Test("does not let idle connections or incomplete requests lock others out")
   func idle() async throws {
     var rules = HTTPRules(bodyBytesMax: 100)
     rules.connectionsMax = 20
@@ -172,7 +172,7 @@ struct HTTPServerTests {
     #expect(connection.byteCount == 0 && connection.isOver)
   }
 
-  @Test("sends nothing of a reply to the client that gets a lost one's descriptor")
+  @Test("sends no part of a reply to a client that reuses a closed connection's descriptor")
   func sameDescriptor() throws {
     // So high that no other test, which gets the lowest free one, has it meanwhile.
     let high = Int32(getdtablesize()) - 1
@@ -220,7 +220,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("keeps no more of all bodies together than a limit")
+  @Test("limits the total size of all buffered bodies")
   func memory() async throws {
     var rules = HTTPRules(bodyBytesMax: 100_000)
     rules.bytesMax = 1_000_000
@@ -239,7 +239,7 @@ struct HTTPServerTests {
     }
   }
 
-  @Test("says that its port is taken")
+  @Test("reports that its port is in use")
   func taken() async throws {
     try await serving { port in
       let second = HTTPServer(host: "127.0.0.1", port: port, bodyBytesMax: 0)

@@ -7,7 +7,7 @@ import Testing
 struct RequestReaderTests {
   private static let rules = HTTPRules(bodyBytesMax: 100)
 
-  /// The paths and bodies of all requests in some bytes that arrive in pieces.
+  /// The paths and bodies of all requests in some bytes that arrive in chunks.
   private func read(_ text: String, chunks size: Int) throws(HTTPProblem) -> [String] {
     var reader = RequestReader(Self.rules)
     var found: [String] = []
@@ -23,7 +23,7 @@ struct RequestReaderTests {
     return found
   }
 
-  @Test("are the same requests in whatever pieces they arrive", arguments: [1, 2, 7, 10_000])
+  @Test("parse to the same requests for any chunk size", arguments: [1, 2, 7, 10_000])
   func chunks(size: Int) throws {
     let text = """
       GET /a?b=c HTTP/1.1\r\nHost: x\r\n\r\n\
@@ -35,7 +35,7 @@ struct RequestReaderTests {
     #expect(try read(text, chunks: size) == ["/a ", "/b hello", "/c how are\r\nyou?", "/d "])
   }
 
-  @Test("are put together in time that grows with their number, not with its square")
+  @Test("are parsed in linear, not quadratic, time")
   func linear() throws {
     func time(_ count: Int) throws -> Duration {
       var reader = RequestReader(HTTPRules(bodyBytesMax: 64 << 20))
@@ -58,7 +58,7 @@ struct RequestReaderTests {
   /// What other servers or proxies may read in another way, so that a second request could hide in
   /// the first one.
   @Test(
-    "are refused when they can be read in two ways",
+    "are rejected when they are ambiguous",
     arguments: [
       "Content-Length: 5\r\nContent-Length: 6", "Content-Length: 5\r\nContent-Length: 5",
       "Content-Length: 5, 5", "Content-Length: +5", "Content-Length: 0x5", "Content-Length: ",
@@ -78,7 +78,7 @@ struct RequestReaderTests {
   }
 
   @Test(
-    "are refused with the reason when they are no request for this server",
+    "are rejected with the reason when they are not a valid request",
     arguments: [
       ("GET / HTTP/1.1\r\n\r\n", 400), ("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", 400),
       ("GET  / HTTP/1.1\r\nHost: x\r\n\r\n", 400), ("GET /\r\nHost: x\r\n\r\n", 400),
@@ -105,7 +105,7 @@ struct RequestReaderTests {
   }
 }
 
-@Suite("Who sends a request")
+@Suite("The sender of a request")
 struct SenderTests {
   private func sender(
     _ fields: String, peer: String = "127.0.0.1", isPrivate: Bool = true, version: String = "1.1"
@@ -125,7 +125,7 @@ struct SenderTests {
   }
 
   @Test(
-    "is a website whose name was made to lead here",
+    "is a website after DNS rebinding",
     arguments: [
       "evil.example", "evil.example:7780", "localhost.evil.example", "127.evil.example",
       "127.0.0.1.evil.example", "0.0.0.0:7780", "10.0.0.1", "[::2]", "localhost:1:2", ":80",

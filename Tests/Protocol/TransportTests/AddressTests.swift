@@ -76,7 +76,7 @@ import Testing
 }
 
 @Suite("A client without a connection") struct UnreachableTests {
-  @Test("says once why there is none, and connects when the server is there")
+  @Test("reports the reason once, and connects when the server is up")
   func reason() async throws {
     let probe = try MessageServer(endpoint: "tcp://127.0.0.1:*", security: .plainForBenchmarks)
     let endpoint = probe.endpoint
@@ -115,7 +115,7 @@ import Testing
     await new.close()
   }
 
-  @Test("has a name that nobody knows") func unknownName() {
+  @Test("reports a host name that does not resolve") func unknownName() {
     #expect(throws: Unreachable.self) { try tryConnecting(to: "tcp://no-such-host.invalid:7700") }
   }
 }

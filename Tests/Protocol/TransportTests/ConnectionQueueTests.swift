@@ -7,7 +7,7 @@ struct ConnectionQueueTests {
   private let slow = ConnectionID(routing: [1])
   private let quick = ConnectionID(routing: [2])
 
-  @Test("are worked off in order, and one that waits delays no other")
+  @Test("are processed in order, and a blocked queue delays no other")
   func beside() async {
     let queues = ConnectionQueues<Int>(itemsMax: 100)
     let (held, release) = AsyncStream<Void>.makeStream()

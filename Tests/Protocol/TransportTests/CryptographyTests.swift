@@ -1,7 +1,7 @@
 import COpenSSL
 import Testing
 
-@Suite("Cryptography gives what the standards' own examples say")
+@Suite("Cryptography matches the standards' test vectors")
 struct CryptographyTests {
   private func bytes(_ hex: String) -> [UInt8] {
     let digits = Array(hex).compactMap(\.hexDigitValue)

@@ -119,7 +119,7 @@ struct DeliveryTests {
     await server.close()
   }
 
-  @Test("from a sender with a larger limit than ours end its connection, not our memory")
+  @Test("above our size limit close the sender's connection instead of exhausting memory")
   func tooLargeForUs() async throws {
     var small = quick
     small.frameBytesMax = 1000
@@ -162,7 +162,7 @@ private let narrowing = Frame([UInt8](repeating: 7, count: 1 << 20))
 
 @Suite("A connection", .timeLimit(.minutes(5)))
 struct ConnectionTests {
-  @Test("that ends is said to have ended, once, after the last message that came over it")
+  @Test("that closes is reported once, after its last message")
   func closed() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -188,7 +188,7 @@ struct ConnectionTests {
     await server.close()
   }
 
-  @Test("comes back by itself when the server was restarted, and says so")
+  @Test("is restored automatically after a server restart, and reports it")
   func serverRestart() async throws {
     let loopback = try Loopback()
     let first = try loopback.server()
@@ -233,7 +233,7 @@ struct ConnectionTests {
     await client.close()
   }
 
-  @Test("after a reconnect is another one: the server cannot take it for the old")
+  @Test("gets a new id after a reconnect, so the server cannot confuse it with the old one")
   func newIdentity() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -251,7 +251,7 @@ struct ConnectionTests {
     await server.close()
   }
 
-  @Test("that is closed sends first what was handed in")
+  @Test("sends its queued messages before it closes")
   func closingFlushes() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -268,7 +268,7 @@ struct ConnectionTests {
     #expect(await server.events.next() == nil)
   }
 
-  @Test("cannot be bound twice, nor to what is no endpoint")
+  @Test("cannot be bound twice, or to an invalid endpoint")
   func binding() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()

@@ -58,7 +58,7 @@ extension MeshMessage {
 
 @Suite("A mesh", .timeLimit(.minutes(5)))
 struct MeshTests {
-  @Test("brings messages to the member, whole and in order, by name")
+  @Test("delivers messages to the named member, complete and in order")
   func delivery() async throws {
     let members = try ["a", "b", "c"].map { try Member($0) }
     for one in members {
@@ -80,7 +80,7 @@ struct MeshTests {
     for member in members { await member.mesh.close() }
   }
 
-  @Test("brings large and small messages in order, both ways at once")
+  @Test("delivers large and small messages in order, in both directions at once")
   func plenty() async throws {
     let members = try ["a", "b"].map { try Member($0) }
     let addresses = members.map(\.address)
@@ -111,7 +111,7 @@ struct MeshTests {
     }
   }
 
-  @Test("waits for a member that stands still, and loses nothing")
+  @Test("waits for a stalled member, and loses nothing")
   func stalled() async throws {
     let (one, other) = (try Member("one"), try Member("other"))
     other.allowPeer(one)
@@ -132,7 +132,7 @@ struct MeshTests {
     for member in [one, other] { await member.mesh.close() }
   }
 
-  @Test("lets in who is on the list, as soon as it is, and nobody else")
+  @Test("admits a peer as soon as it is on the allow list, and nobody else")
   func handshake() async throws {
     let (host, guest, stranger) = (
       try Member("host"), try Member("guest"),
@@ -189,7 +189,7 @@ struct SealTests {
     opener.open(frames, &receiver) { $0 == a.publicKey ? "a" : nil }
   }
 
-  @Test("is opened by its receiver, once, and says who sealed it")
+  @Test("is opened once by its receiver, and identifies its sender")
   func once() throws {
     var (sender, receiver, opener) = (sender, receiver, Opener())
     var sealer = try sealer(&sender, to: b)
@@ -203,7 +203,7 @@ struct SealTests {
     #expect(open(next, &opener, &receiver)?.head == [6])
   }
 
-  @Test("with any byte changed, cut short, or with another's payload is opened by nobody")
+  @Test("cannot be opened if modified, truncated or given another message's payload")
   func changed() throws {
     var (sender, receiver, opener) = (sender, receiver, Opener())
     var sealer = try sealer(&sender, to: b)
@@ -227,7 +227,7 @@ struct SealTests {
     #expect(open(one, &opener, &receiver)?.bytes == [1])
   }
 
-  @Test("for another receiver, or by a key that is not on the list, is opened by nobody")
+  @Test("cannot be opened if it is for another receiver or from a key that is not allowed")
   func others() throws {
     let c = try CurveKeyPair.generate()
     var (sender, receiver, opener) = (sender, receiver, Opener())

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Transport
 
-@Suite("Connections that nobody asked for")
+@Suite("Unsolicited connections")
 struct OpenFilesTests {
   @Test("are accepted by this project's function, also where libzmq does it; so are folders read")
   func interposed() throws {
@@ -44,7 +44,7 @@ struct OpenFilesTests {
     #expect(co_connections_end() >= 512)
   }
 
-  @Test("are closed when many are open and they say nothing, the older half first")
+  @Test("are closed when many are open and idle, the older half first")
   func silent() throws {
     var (ours, theirs): ([Int32], [Int32]) = ([], [])
     defer { for socket in ours + theirs { close(socket) } }

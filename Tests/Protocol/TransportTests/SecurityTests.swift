@@ -1,9 +1,9 @@
 import Testing
 import Transport
 
-@Suite("Who may talk", .timeLimit(.minutes(5)))
+@Suite("A peer", .timeLimit(.minutes(5)))
 struct SecurityTests {
-  @Test("is told by the key: the server names the sender, whatever it says of itself")
+  @Test("is identified by its key, not by the name it claims")
   func named() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -26,7 +26,7 @@ struct SecurityTests {
     await server.close()
   }
 
-  @Test("is refused with a key that is not on the list: nothing of it gets through")
+  @Test("is refused if its key is not on the allow list: none of its messages gets through")
   func unknown() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -44,7 +44,7 @@ struct SecurityTests {
     await server.close()
   }
 
-  @Test("is let in without a new start once its key is allowed")
+  @Test("is admitted without a restart once its key is allowed")
   func allowedLater() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -59,7 +59,7 @@ struct SecurityTests {
     await server.close()
   }
 
-  @Test("is cut off on a standing connection when the key is revoked, with its next message")
+  @Test("is disconnected at its next message when its key is revoked")
   func revoked() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -81,7 +81,7 @@ struct SecurityTests {
     await server.close()
   }
 
-  @Test("is sent nothing more once its key is revoked, though its connection stands")
+  @Test("is sent nothing once its key is revoked, even on an open connection")
   func nothingSentToRevoked() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -98,7 +98,7 @@ struct SecurityTests {
     await server.close()
   }
 
-  @Test("speaks to the server whose key it knows and to no other")
+  @Test("connects only to the server whose key it has")
   func wrongServer() async throws {
     let loopback = try Loopback()
     let server = try loopback.server()
@@ -126,7 +126,7 @@ struct SecurityTests {
 
 @Suite("A key pair")
 struct KeyTests {
-  @Test("is 40 characters of Z85 twice, another one each time")
+  @Test("is two 40-character Z85 strings, different each time")
   func generated() throws {
     let (a, b) = (try CurveKeyPair.generate(), try CurveKeyPair.generate())
     #expect(a.publicKey.count == 40 && a.secretKey.count == 40)
@@ -134,7 +134,7 @@ struct KeyTests {
     #expect(try CurveKeyPair(publicKey: a.publicKey, secretKey: a.secretKey) == a)
   }
 
-  @Test("is refused when it is no Z85, or its halves do not belong together")
+  @Test("is rejected if it is not Z85 or its keys do not match")
   func refused() throws {
     let (a, b) = (try CurveKeyPair.generate(), try CurveKeyPair.generate())
     #expect(throws: TransportError.self) {

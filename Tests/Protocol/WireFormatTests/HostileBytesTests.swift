@@ -70,9 +70,9 @@ private let decoders = [
     }),
 ]
 
-@Suite("Bytes that are no message")
+@Suite("Malformed messages")
 struct HostileBytesTests {
-  @Test("are refused or read as another valid message, wherever a message is cut off")
+  @Test("are rejected or read as another valid message, wherever they are truncated")
   func truncation() {
     for decoder in decoders {
       for kind in 0..<28 {
@@ -83,7 +83,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("are refused or read as another valid message, whichever bit is turned")
+  @Test("are rejected or read as another valid message, whichever bit is flipped")
   func bitFlips() {
     for decoder in decoders {
       for kind in 0..<28 {
@@ -98,7 +98,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("are refused or read as a valid message when they are drawn by chance")
+  @Test("are rejected or read as a valid message when they are random bytes")
   func chance() {
     for decoder in decoders {
       var random = SeededRandom(seed: 5)
@@ -164,7 +164,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("are refused when they are more than a message may have")
+  @Test("are rejected when they exceed the size limit")
   func tooLong() {
     let bytes = [UInt8](repeating: 0, count: WireLimits.messageBytesMax + 1)
     #expect(
@@ -190,7 +190,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("are refused when a text is not UTF-8 or a digest not 32 bytes")
+  @Test("are rejected when a string is not UTF-8 or a digest is not 32 bytes")
   func texts() {
     // trainingStatus (field 4) with trainingStatus.failed.failure.machine_fault (4, 1, 6) of the
     // byte 0xff
@@ -209,7 +209,7 @@ struct HostileBytesTests {
   }
 
   @Test(
-    "are refused when others would connect to something else than a host by TCP",
+    "are rejected when an endpoint is not a TCP host and port",
     arguments: ["ipc:///run/x", "inproc://x", "tcp://eth0;host:1", "tcp://a b:1", "host:1", ""])
   func address(endpoint: String) {
     let message = BulkRequest.announce(
@@ -239,7 +239,7 @@ struct HostileBytesTests {
     #expect(throws: ProtocolError.self) { try decodeBulkReply(encode(huge), payloadBytes: 0) }
   }
 
-  @Test("are refused when they speak another version")
+  @Test("are rejected when they have another protocol version")
   func version() {
     #expect(
       throws: ProtocolError.version(message: "PeerMessage", found: 9, supported: bulkVersion)
@@ -249,7 +249,7 @@ struct HostileBytesTests {
 
 @Suite("Bytes on a disk")
 struct DiskBytesTests {
-  @Test("that were cut off or changed are damage, never a shorter message", arguments: 0..<8)
+  @Test("that are truncated or modified are corrupt, never a shorter message", arguments: 0..<8)
   func reports(seed: UInt64) {
     var messages = RandomMessages(seed: seed)
     let (report, result) = (encode(messages.report()), encode(messages.result()))
@@ -264,7 +264,7 @@ struct DiskBytesTests {
     #expect(throws: ProtocolError.self) { try decodeJobReport(result) }
   }
 
-  @Test("of a training are refused when cut off, and read or refused when changed")
+  @Test("of training data are rejected when truncated, and read or rejected when modified")
   func samples() {
     var messages = RandomMessages(seed: 4)
     var samples: [TrainingSample] = []

@@ -57,7 +57,7 @@ struct RoundTripTests {
     #expect(hash == 7_894_440_320_977_258_897)
   }
 
-  @Test("is the same for what lies on a disk", arguments: 0..<100)
+  @Test("is the same for the on-disk formats", arguments: 0..<100)
   func disk(seed: UInt64) throws {
     var messages = RandomMessages(seed: seed)
     let (report, result, samples) = (messages.report(), messages.result(), messages.samples())
@@ -71,14 +71,14 @@ struct RoundTripTests {
     #expect(try decodeTrainingSamples(encode(samples)) == samples)
   }
 
-  @Test("keeps a text with U+0000 whole")
+  @Test("preserves a string with U+0000")
   func zeroCharacter() throws {
     let message = WorkerMessage.trainingStatus(
       .pretraining, .failed(.machineFault("a\0b"), tries: 2))
     #expect(try decodeWorkerMessage(encode(message)) == message)
   }
 
-  @Test("has its words of failure cut between two characters, at the limit")
+  @Test("has its failure reason truncated at the limit, on a character boundary")
   func longReason() throws {
     let long = String(repeating: "é", count: WireLimits.reasonBytesMax)
     let message = WorkerMessage.trainingStatus(

@@ -91,7 +91,7 @@ struct OracleTests {
         + "square . the pink k is inside the yellow square .")
   }
 
-  @Test("gives the truth 10, part of it something in between, what is wrong 1")
+  @Test("scores a correct answer 10, a wrong one 1, and a partial one in between")
   func grades() throws {
     let scene = try #require(Scene(code: "sea 0bred:circle 4sblue:k 8bred:square +0"))
     let circle = Reference(colour: nil, form: .shape(.circle))
@@ -114,7 +114,7 @@ struct OracleTests {
     #expect((7...9).contains(scene.score(swapped, to: .describe)))
   }
 
-  @Test("gives every true answer 10 and every mistake less, with scores of all heights")
+  @Test("gives every true answer 10 and every mistake less, using the whole range of scores")
   func mistakes() {
     var random = SeededRandom(seed: 17)
     var heights: Set<Int> = []

@@ -21,7 +21,7 @@ struct QuestionTests {
     #expect(seen.count == QuestionKind.allCases.count * Question.wordingsPerKind)
   }
 
-  @Test("that is none of the world's, or supposes what is not so, is told apart")
+  @Test("that is unknown to the world, or has a false premise, is detected")
   func unanswerable() throws {
     let scene = try #require(Scene(code: "sea 0bred:circle 4sblue:circle 8bred:k +0"))
     #expect(scene.answerability(of: "why is the sea blue ?") == .unknown)

@@ -11,7 +11,7 @@ func scenes(_ count: Int, from split: Split = .building, seed: UInt64 = 7) -> [S
 
 @Suite("A scene")
 struct SceneTests {
-  @Test("keeps the promises of the world: unique names, free cells, one pair of each sort")
+  @Test("satisfies the world's invariants: unique names, free cells, one pair of each sort")
   func promises() {
     for scene in scenes(2_000) {
       #expect((1...6).contains(scene.objects.count))
@@ -34,7 +34,7 @@ struct SceneTests {
     }
   }
 
-  @Test("comes back from its code, and refuses a code that is none")
+  @Test("round-trips through its code, and rejects an invalid code")
   func code() {
     for scene in scenes(300) { #expect(Scene(code: scene.code) == scene) }
     for bad in ["", "moon +1", "sea", "sea 9bred:circle +1", "sea 0bred:a +1", "sea ~0:1 +1"] {

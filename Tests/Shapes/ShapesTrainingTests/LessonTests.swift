@@ -34,7 +34,7 @@ struct LessonTests {
     }
   }
 
-  @Test("never ask a student's base about what it is to learn in a run")
+  @Test("for the student's base model exclude the tasks that a run trains it on")
   func validation() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
     let captions = Set(writer.prompts.captions)

@@ -38,9 +38,9 @@ struct ShippedModelsTests {
     }
   }
 
-  @Test("are a teacher that can see and a student that has much to learn")
+  @Test("are an accurate teacher and a student with much room to improve")
   func answers() throws {
-    // Scenes that neither of them was made with, three for each kind of question.
+    // Scenes that neither model was trained on, three for each kind of question.
     let items = evaluationQuestions(from: .evaluation, perKind: 3, seed: 77)
     #expect(items.count == 3 * QuestionKind.allCases.count)
     let teacher = graded(items, try answering("teacher").answers(to: items, prompts))
@@ -49,14 +49,14 @@ struct ShippedModelsTests {
     #expect((10...60).contains(student.mean), "\(student.mean)")
   }
 
-  @Test("are a judge who finds the right one of two answers, in both orders")
+  @Test("are a judge that picks the correct one of two answers, in both orders")
   func judges() throws {
     let items = Array(evaluationQuestions(from: .evaluation, perKind: 2, seed: 78).prefix(50))
     var random = SeededRandom(seed: 78, "mistakes")
     let mistakes = items.map { $0.scene.mistake(about: $0.exercise, using: &random) }
     let truths = items.map { $0.exercise.answer.text }
     let judge = try answering("teacher")
-    // The right one as the teacher's and as the student's: a liking for one is no judgement.
+    // The correct answer in both positions, to rule out position bias.
     for (teacher, student) in [(truths, mistakes), (mistakes, truths)] {
       let result = try judging(items, teacher: teacher, student: student, judge: judge, prompts)
       #expect(result.pairs == 50 && result.unread == 0)

@@ -21,7 +21,7 @@ struct TrainingTests {
     writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 3)
   }
 
-  @Test("raises the rate, holds it, and lets it fall over the last share of the steps")
+  @Test("warms up the learning rate, holds it, and decays it over the last steps")
   func schedule() {
     let schedule = TrapezoidSchedule(peak: 2, warmup: 10, total: 100, decayShare: 0.5)
     #expect(schedule.rate(step: 0) == 0.2)
@@ -31,7 +31,7 @@ struct TrainingTests {
     #expect(schedule.rate(step: 99) == 0.04)
   }
 
-  @Test("gives, stopped and taken up again, what it would have given undisturbed")
+  @Test("gives the same result when it is stopped and resumed")
   func resumed() async throws {
     let folder = try TemporaryFolder()
     let undisturbed = readingModel()
@@ -64,7 +64,7 @@ struct TrainingTests {
     #expect(WordReader(seeing) == nil)
   }
 
-  @Test("begins with keys that match their queries and outputs that undo the values")
+  @Test("initializes keys that match their queries and outputs that undo the values")
   func matching() throws {
     let model = readingModel()
     func weights(_ name: String) throws -> [Float] {
@@ -93,7 +93,7 @@ struct TrainingTests {
     #expect(throws: FormatError.self) { try TrainingState.read(path, count: 6) }
   }
 
-  @Test("learns to say what the words of a scene say")
+  @Test("reduces the loss on scenes given as text")
   func learns() async throws {
     let model = wordReadingModel(size, tokenizer: tokenizer, seed: 1)
     var losses: [Double] = []

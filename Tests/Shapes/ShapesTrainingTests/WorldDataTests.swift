@@ -29,7 +29,7 @@ struct WorldDataTests {
     var scene: String
   }
 
-  @Test("asks what the oracle answers, about pictures that show the scene beside them")
+  @Test("has questions that the oracle can answer, and images that match their scenes")
   func data() throws {
     let folder = try TemporaryFolder()
     try writeWorldData(

@@ -1,9 +1,9 @@
-/// What a coordinator said at its log's finest level: what became durable, jobs by number, steps
-/// by name, each as often as it was said; and who computed which step.
+/// A coordinator's trace log, parsed: how often each job (by number) and each step (by name) was
+/// logged as durable, and which workers computed each step.
 public struct RunHistory: Sendable {
   public private(set) var accepted: [Substring: Int] = [:]
   public private(set) var leased: [Substring: Int] = [:]
-  /// Like `fineTuning 1 step 3`, in no order.
+  /// Keyed like `fine-tuning 1 step 3`.
   public private(set) var steps: [Substring: Int] = [:]
   public private(set) var phases: Set<Substring> = []
   /// Names of the workers whose sums make up each committed step.
@@ -17,7 +17,7 @@ public struct RunHistory: Sendable {
 
   public init(_ lines: [String] = []) { add(lines) }
 
-  /// Takes in what one more coordinator of the run said.
+  /// Adds the log of another coordinator of the same run.
   public mutating func add(_ lines: [String]) {
     for line in lines {
       if let found = line.firstMatch(of: /durable: attempt \d+ of (job \d+) accepted/) {
@@ -27,7 +27,7 @@ public struct RunHistory: Sendable {
       } else if let found = line.firstMatch(of: /durable: phase (.*)/) {
         phases.insert(found.1)
       } else if let found = line.firstMatch(
-        of: /(fineTuning \d+ step \d+|pretraining step \d+), attempt (\d+) opened for (\w+)#/)
+        of: /(fine-tuning \d+ step \d+|pretraining step \d+), attempt (\d+) opened for (\w+)#/)
       {
         opened[Attempt(step: found.1, attempt: found.2), default: []].insert(found.3)
       } else if let found = line.firstMatch(of: /durable: (.* step \d+) committed, attempt (\d+)/) {
@@ -37,7 +37,7 @@ public struct RunHistory: Sendable {
     }
   }
 
-  /// How many steps of a training, like `fineTuning 1`, were committed.
+  /// The number of committed steps of a training run, such as `fine-tuning 1`.
   public func stepCount(of training: String) -> Int {
     steps.keys.count { $0.hasPrefix(training + " step ") }
   }

@@ -6,10 +6,10 @@ import Shapes
 import ShapesTraining
 import Transformer
 
-/// Everything a cluster needs to run, in a folder of its own and as small as it gets: images and
-/// questions of the embedded world, and models with random weights that have learned nothing.
+/// A minimal cluster in its own folder: Shapes images and questions, and untrained models with
+/// random weights.
 ///
-/// What such models say is noise, but deterministic noise: enough to test everything but learning.
+/// The models' output is deterministic noise: enough to test everything except model quality.
 public struct TinyCluster: Sendable {
   public let folder: String
   public var config: String { folder + "/cluster.yaml" }
@@ -19,7 +19,7 @@ public struct TinyCluster: Sendable {
   /// - Parameters:
   ///   - instructions: in the tuning pool; two about each image, so an even number.
   ///   - precision: of both models.
-  ///   - finetune: further keys of that section, each with a comma behind it.
+  ///   - finetune: further keys of that section, each followed by a comma.
   ///   - extra: lines of YAML that go below the defaults of the fixture, whole sections.
   public init(
     instructions: Int = 12, iterations: Int = 1, precision: String = "f32", finetune: String = "",
@@ -41,13 +41,13 @@ public struct TinyCluster: Sendable {
         bulk: "\(Self.anyPort)"
         dashboard: none
       models:
-        teacher: { path: teacher, conversation: plain, precision: \(precision) }
-        student: { path: student, conversation: plain, precision: \(precision) }
+        teacher: { path: teacher, chat_template: plain, precision: \(precision) }
+        student: { path: student, chat_template: plain, precision: \(precision) }
       data: { instructions: instructions.json, images: images, captions: captions.json }
       method: { iterations: \(iterations), judge_attempts: 2, seed: 7 }
-      tokens_max: { answer: 6, judge: 2, instruction: 6 }
-      pretrain: { batch: 8, learning_rate: 1e-2, virtual_ranks: 6, checkpoint_every: 2 }
-      tune: { \(finetune) batch: 4, learning_rate: 1e-2, virtual_ranks: 6, checkpoint_every: 2 }
+      max_new_tokens: { answer: 6, judge: 2, instruction: 6 }
+      pretrain: { batch_size: 8, learning_rate: 1e-2, virtual_ranks: 6, save_steps: 2 }
+      finetune: { \(finetune) batch_size: 4, learning_rate: 1e-2, virtual_ranks: 6, save_steps: 2 }
       evaluate: [ { name: exact-match, path: evaluation.jsonl, limit: \(images) } ]
       \(extra)
       """
@@ -84,7 +84,7 @@ public struct TinyCluster: Sendable {
     }
   }
 
-  /// A model that says numbers above all: two of them are a judge's scores.
+  /// A model biased toward number tokens, so that its output parses as a judge's two scores.
   private static func judge(seed: UInt64) throws -> Model {
     let model = try model(seed: seed, layers: 2)
     let columns = 24

@@ -6,13 +6,12 @@ import RandomMessages
 import TestSupport
 import Transport
 
-/// A worker with a valid key that keeps to no rule. `scripts/hostile.py` lets it loose on a small
-/// run, whose student must not change.
+/// A worker with a valid key that violates the protocol. `scripts/hostile.py` runs it against a
+/// small run, whose student must not change.
 ///
-/// It sends every message that there is, to the coordinator and to the workers that the coordinator
-/// names: with numbers at the ends of their ranges and beyond, and with answers to the real
-/// training that contradict it. It takes no jobs: a wrong answer in the right form is another
-/// matter.
+/// It sends every message type to the coordinator and to the peers that the coordinator lists, with
+/// boundary and out-of-range numbers, and with replies that contradict the real training run. It
+/// takes no jobs: well-formed but wrong results are a separate problem.
 @main
 enum HostilePeer {
   static func main() async throws {
@@ -38,7 +37,7 @@ private actor Peer {
   private let hello: WorkerHello
   private var messages = RandomMessages(seed: 1)
   private var sent: [String: Int] = [:]
-  /// What the coordinator says of the run.
+  /// The training plan that the coordinator has sent.
   private var plan: TrainingPlan?
   private var step: StepPlan?
   private var members: [StepMember] = []
@@ -127,12 +126,12 @@ private actor Peer {
   private func controlMessage() -> [Frame] {
     if messages.upTo(2) == 0, let lie = lie() { return [Frame(encode(lie))] }
     let message = messages.workerMessage(messages.upTo(99))
-    // Who says goodbye all the time is no member of anything.
+    // A worker that keeps saying goodbye never becomes a training member.
     if [.goodbye, .leaving].contains(message), messages.upTo(50) > 0 { return controlMessage() }
     return changed(encode(message), payloadBytes: 0)
   }
 
-  /// Something about the real training that is not so.
+  /// A false statement about the real training run.
   private func lie() -> WorkerMessage? {
     guard let plan else { return nil }
     let training = plan.training
@@ -148,7 +147,8 @@ private actor Peer {
       let shards = step?.shards.count ?? 1
       return .vote(
         StepVote(
-          training: training, attempt: attempt, step: number, loss: messages.pick([.nan, -1, 1e308]),
+          training: training, attempt: attempt, step: number,
+          loss: messages.pick([.nan, -1, 1e308]),
           tokens: Int64(messages.number(.tokens)),
           sums: (0..<shards).map { ShardSum(shard: $0, sumOfSquares: .infinity, check: 7) },
           computing: .nanoseconds(1)))
@@ -192,7 +192,7 @@ private actor Peer {
     }
   }
 
-  /// To the ports where members of a training exchange gradients.
+  /// To the ports where members of a training run exchange gradients.
   private func sendToMembers(_ end: ContinuousClock.Instant) async {
     let sender = MeshSender(mesh)
     while ContinuousClock.now < end, !Task.isCancelled {
@@ -213,7 +213,7 @@ private actor Peer {
 
   // MARK: -
 
-  /// The message as it is, with one number far too large, or cut off.
+  /// The message as it is, with one number far too large, or truncated.
   private func changed(_ bytes: [UInt8], payloadBytes: Int) -> [Frame] {
     let payload = payloadBytes == 0 ? [] : [Frame([UInt8](repeating: 7, count: payloadBytes))]
     switch messages.upTo(3) {

@@ -17,9 +17,9 @@ public struct Provision: Sendable {
   public let variable: String
   let what: String
 
-  /// The public data sets.
+  /// The public datasets.
   public static let data = Provision(
-    variable: "COMD_DATA_DIR", what: "the folder of the public data sets")
+    variable: "COMD_DATA_DIR", what: "the folder of the public datasets")
   /// Models with real weights.
   public static let models = Provision(
     variable: "COMD_MODELS_DIR", what: "the folder of models with real weights")

@@ -14,8 +14,8 @@ extension RandomValues {
     Digest(words: (random.next(), random.next(), random.next(), random.next()))
   }
 
-  /// Up to 8 pieces, awkward ones among them: empty, U+0000, characters of four bytes, turned
-  /// writing.
+  /// Up to 8 fragments, including edge cases: empty, U+0000, four-byte characters, a right-to-left
+  /// override.
   public mutating func text() -> String {
     let chunks = ["", "a", "\0", "é", "🦆", "?\n", "wörter ", "</s>", "\u{202e}", "  "]
     return (0..<random.below(9)).map { _ in pick(chunks) }.joined()

@@ -49,7 +49,7 @@ public actor RawConnection {
   @discardableResult
   public func send(_ text: String) -> Bool { send(Array(text.utf8)) }
 
-  /// Sends no more, but goes on reading.
+  /// Closes the sending side, but keeps reading.
   public func finishSending() { shutdown(descriptor, Int32(SHUT_WR)) }
 
   /// What comes up to a text, with it; up to the end, if it does not come.

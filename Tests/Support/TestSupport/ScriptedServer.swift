@@ -1,7 +1,7 @@
 import Foundation
 import Locks
 
-/// A chat server on this machine that does what a test tells it to, right or wrong.
+/// A local OpenAI-compatible server with scripted responses, valid or invalid.
 public final class ScriptedServer: Sendable {
   public enum Response: Sendable {
     case json(String, status: Int = 200, headers: [String] = [])
@@ -9,7 +9,7 @@ public final class ScriptedServer: Sendable {
     case raw(String)
     /// A reply with this body, which need not be text.
     case data([UInt8], headers: [String])
-    /// The connection ends after so many bytes of this body.
+    /// The connection ends after this many bytes of this body.
     case part(Int, of: [UInt8], status: Int)
     /// The connection ends without a reply.
     case cut
@@ -35,7 +35,7 @@ public final class ScriptedServer: Sendable {
 
   /// In storage of their own: ThreadSanitizer does not see when a shared one is released.
   public var requests: [String] { state.withLock { $0.requests.map { $0 } } }
-  /// Without those that only find out whether the server answers.
+  /// The requests, without health probes.
   public var questions: [String] { requests.filter { !$0.contains("Hello") } }
   public var mostAtOnce: Int { state.withLock { $0.mostAtOnce } }
 
@@ -123,7 +123,7 @@ public final class ScriptedServer: Sendable {
     }
   }
 
-  /// - Returns: whether the connection goes on.
+  /// - Returns: whether the connection stays open.
   private func answer(_ response: Response, _ connection: Int32) -> Bool {
     switch response {
     case .json(let body, let status, let headers):
@@ -171,7 +171,7 @@ public final class ScriptedServer: Sendable {
   }
 }
 
-/// A reply of the chat protocol.
+/// A chat completion response.
 public func completion(_ text: String, finish: String = "stop", further: String = "") -> String {
   """
   {"choices": [{"message": {"role": "assistant", "content": "\(text)"}, \

@@ -15,11 +15,11 @@ private func set(_ chunks: Range<Int>, of count: Int) -> ChunkSet {
   return set
 }
 
-@Suite("The pieces of a blob")
+@Suite("The chunks of a blob")
 struct ChunkScheduleTests {
   typealias Ask = ChunkSchedule.Ask
 
-  @Test("come from the coordinator when no member has them, more at one time as they come quickly")
+  @Test("come from the coordinator if no member has them, in a window that grows with speed")
   func alone() {
     var schedule = schedule(20)
     var open = schedule.asks(at: .zero)
@@ -48,7 +48,7 @@ struct ChunkScheduleTests {
         == [Ask(source: .member("w1"), chunk: 0), Ask(source: .coordinator, chunk: 6)])
   }
 
-  @Test("come from the coordinator when a member does not say what it has")
+  @Test("come from the coordinator when a member does not report its chunks")
   func silent() {
     var schedule = schedule(10)
     schedule.add("w1", at: .zero)
@@ -56,7 +56,7 @@ struct ChunkScheduleTests {
     #expect(schedule.asks(at: second(1.1)) == [Ask(source: .coordinator, chunk: 0)])
   }
 
-  @Test("that were asked of a member that is lost are asked of another")
+  @Test("that were requested from a lost member are requested from another")
   func lost() {
     var schedule = schedule(4)
     for name in ["w1", "w2"] {
@@ -79,7 +79,7 @@ struct ChunkScheduleTests {
     #expect(schedule.members == ["w1", "w2"])
   }
 
-  @Test("are not asked again of a source that sent a broken one")
+  @Test("are not requested again from a source that sent a corrupt one")
   func banned() {
     var schedule = schedule(4)
     schedule.add("w1", at: .zero)
@@ -91,7 +91,7 @@ struct ChunkScheduleTests {
     #expect(schedule.asks(at: .zero) == [Ask(source: .coordinator, chunk: 0)])
   }
 
-  @Test("come from members alone when the coordinator's are broken, as long as one has any")
+  @Test("come only from members when the coordinator's are corrupt, while a member has any")
   func coordinatorBanned() {
     var schedule = schedule(4)
     schedule.add("w1", at: .zero)
@@ -108,7 +108,7 @@ struct ChunkScheduleTests {
     #expect(!schedule.canContinue(at: second(99)) && schedule.asks(at: second(99)).isEmpty)
   }
 
-  @Test("are asked of the coordinator at once when a member comes and goes again and again")
+  @Test("are requested from the coordinator immediately when a member keeps reconnecting")
   func flapping() {
     var schedule = schedule(10)
     schedule.add("w1", at: .zero)
@@ -133,7 +133,7 @@ struct ChunkScheduleTests {
     #expect(schedule.isComplete)
   }
 
-  @Test("are asked for in an order of each worker's own", arguments: [1, 2, 5, 12, 97])
+  @Test("are requested in a different order by each worker", arguments: [1, 2, 5, 12, 97])
   func order(chunks: Int) {
     var orders: Set<[Int]> = []
     for seed in [0, 13, 1_000, .max, 77_777_777] as [UInt64] {

@@ -5,7 +5,7 @@ import Testing
 @testable import ExchangePlan
 @testable import WorkerCore
 
-@Suite("What a member is sent of a step")
+@Suite("The data that a member receives for a step")
 struct MemberMachineTests {
   private let grid = VectorGrid(count: 4, shards: 1, cellMax: 2)
 
@@ -45,7 +45,7 @@ struct MemberMachineTests {
     actions.contains { if case .compute = $0 { true } else { false } }
   }
 
-  @Test("is what it adds to weights, in bf16; the weights themselves in f32")
+  @Test("is the weight update in bf16, and the full weights in f32")
   func sent() {
     for gradientFormat in FloatFormat.allCases {
       let replica = member(gradientFormat)
@@ -79,7 +79,7 @@ struct MemberMachineTests {
     }
   }
 
-  @Test("is no part of the state if it was left out of the attempt that was committed")
+  @Test("is not applied if the member was excluded from the committed attempt")
   func voidSums() {
     for attempt: UInt64 in [1, 2] {
       let replica = member(.f32)
@@ -100,7 +100,7 @@ struct MemberMachineTests {
     }
   }
 
-  @Test("is voted for when the weights come last, and what it waits for is told before")
+  @Test("is voted for when the weights arrive last; missing inputs are reported until then")
   func weightsLast() {
     let machine = member(.f32)
     _ = machine.open(plan(0), me: bob)
@@ -110,7 +110,7 @@ struct MemberMachineTests {
     var next = plan(1, ranks: [0, 0])
     next.shards = [ShardReplicas([0], joining: 1)]
     _ = machine.open(next, me: bob)
-    let waits = "pretraining step 1, epoch 2: waits for weights of 2 cells"
+    let waits = "pretraining step 1, attempt 2: waiting for weights of 2 cells"
     #expect(machine.missingInputs == waits + "; moments of 2 cells; sums of 2 cells; ranks 0, 1")
     let ranks = (0..<2).map { RankStatistics(rank: $0, lossSum: 1, tokens: 1) }
     for cell in grid.cells.indices {
@@ -127,7 +127,7 @@ struct MemberMachineTests {
     #expect(machine.missingInputs == nil)
   }
 
-  @Test("is believed from the shard's owner alone, whatever others send")
+  @Test("is accepted only from the shard's owner, whatever others send")
   func owners() {
     let machine = member(.f32)
     _ = machine.open(plan(0), me: bob)
@@ -141,7 +141,7 @@ struct MemberMachineTests {
     #expect(written(machine.received(what, cell: 0, 5, ranks: [], from: alice)) == [0])
   }
 
-  @Test("as a change is added to weights of the step before, once, and to no others")
+  @Test("as an update is added once, and only to the previous step's weights")
   func change() {
     let machine = member(.bf16)
     _ = machine.open(plan(0), me: bob)
@@ -167,7 +167,7 @@ struct MemberMachineTests {
     #expect(added(plain.received(.change(step: 1), cell: 0, 5, ranks: [], from: alice)).isEmpty)
   }
 
-  @Test("is asked for by who has no weights for the changes to fit, ranks or none")
+  @Test("is requested by a member whose weights do not match the update, with or without ranks")
   func asks() {
     for gradientFormat in FloatFormat.allCases {
       let machine = member(gradientFormat)
@@ -187,7 +187,7 @@ struct MemberMachineTests {
     #expect(written(machine.received(state, cell: 0, 7, ranks: [], from: alice)).isEmpty)
   }
 
-  @Test("that it has not heard of yet is kept, the newest of each cell")
+  @Test("that arrives before the commit is buffered, the newest for each cell")
   func lagging() {
     for gradientFormat in FloatFormat.allCases {
       let machine = member(gradientFormat)

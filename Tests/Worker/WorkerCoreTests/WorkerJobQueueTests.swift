@@ -40,7 +40,7 @@ struct WorkerDeskTests {
     #expect(queue.isClear)
   }
 
-  @Test("does a job again after a failure that was not acknowledged, and then offers both ends")
+  @Test("retries a job after an unacknowledged failure, and then reports both results")
   func failureBefore() {
     var queue = WorkerJobQueue()
     _ = queue.take([assignment(1)])
@@ -51,7 +51,7 @@ struct WorkerDeskTests {
     #expect(queue.unacknowledgedReports == failed + done)
   }
 
-  @Test("answers with a success that it has, whichever attempt is asked for")
+  @Test("answers any attempt with an existing success")
   func successBefore() {
     let done = success(assignment(1), "yes")
     var queue = WorkerJobQueue(unacknowledged: [done])
@@ -59,7 +59,7 @@ struct WorkerDeskTests {
     #expect(queue.holding.isEmpty)
   }
 
-  @Test("reports a job under the highest attempt that it was given, whatever came last")
+  @Test("reports a job under its highest attempt number, in any order of arrival")
   func attempts() {
     var queue = WorkerJobQueue()
     _ = queue.take([assignment(1, attempt: 2), assignment(2)])
@@ -71,7 +71,7 @@ struct WorkerDeskTests {
     #expect(queue.finish(batch.map { success($0, "yes") }).map(\.attempt) == [2, 4])
   }
 
-  @Test("begins jobs of one model at a time, in the order they came")
+  @Test("starts jobs of one model at a time, in order of arrival")
   func batches() {
     var queue = WorkerJobQueue()
     _ = queue.take([assignment(3), assignment(1, model: 2), assignment(2), assignment(4)])
@@ -99,7 +99,7 @@ struct WorkerDeskTests {
     #expect(queue.begin(3).map(\.job) == [JobID(2)])
   }
 
-  @Test("lets jobs of a running model join only so often while another model waits")
+  @Test("limits how many jobs join the running model while another model waits")
   func turns() {
     var queue = WorkerJobQueue()
     _ = queue.take([assignment(1, model: 2), assignment(2)])
@@ -120,7 +120,7 @@ struct WorkerDeskTests {
     #expect(queue.begin(2).map(\.job) == [JobID(2)])
   }
 
-  @Test("drops what is cancelled unless it is finished")
+  @Test("drops cancelled jobs unless they are finished")
   func cancelled() {
     var queue = WorkerJobQueue()
     _ = queue.take([assignment(1)])

@@ -16,7 +16,7 @@ struct BlobCacheTests {
     Array(repeating: UInt8(number), count: 100)
   }
 
-  @Test("lets go what was used longest ago when it is full, and a tenth more")
+  @Test("evicts the least recently used blobs when it is full, and a tenth more")
   func leastRecentlyUsed() throws {
     let folder = try TemporaryFolder()
     let cache = try BlobCache(path: folder.path, bytesMax: 1000, log: silent)
@@ -28,7 +28,7 @@ struct BlobCacheTests {
     #expect(cache.has(last))
   }
 
-  @Test("keeps what is pinned, though it be more than the bound, until it is not any more")
+  @Test("keeps pinned blobs until they are unpinned, even above the limit")
   func pinned() throws {
     let folder = try TemporaryFolder()
     let cache = try BlobCache(path: folder.path, bytesMax: 250, log: silent)
@@ -44,7 +44,7 @@ struct BlobCacheTests {
     #expect(names.filter(cache.has).count <= 1)
   }
 
-  @Test("takes nothing that is larger than it, and says how to help")
+  @Test("rejects a blob larger than its limit, and suggests a fix")
   func tooLarge() throws {
     let folder = try TemporaryFolder()
     let cache = try BlobCache(path: folder.path, bytesMax: 99, log: silent)
@@ -53,7 +53,7 @@ struct BlobCacheTests {
     #expect(try cache.folder.contents().isEmpty)
   }
 
-  @Test("knows after a restart what was used last, and keeps to a bound that has become smaller")
+  @Test("keeps the LRU order across a restart, and respects a lowered limit")
   func restart() throws {
     let folder = try TemporaryFolder()
     let blobs: [Digest]
@@ -71,7 +71,7 @@ struct BlobCacheTests {
     #expect(blobs.map(cache.has) == [true, false, false, false, true])
   }
 
-  @Test("counts a blob that is on its way, and lets others have its pieces")
+  @Test("counts a partly downloaded blob, and serves its chunks to other workers")
   func arriving() throws {
     let folder = try TemporaryFolder()
     let cache = try BlobCache(path: folder.path, bytesMax: Int64(3 * chunkBytes), log: silent)

@@ -30,7 +30,7 @@ extension MessageServer {
 
 @Suite("A blob that is uploaded", .timeLimit(.minutes(5)))
 struct BlobClientTests {
-  @Test("is offered again on a new connection; the next one waits until it is stored or refused")
+  @Test("is offered again after a reconnect; the next upload waits until it is stored or refused")
   func inTurn() async throws {
     let folder = try TemporaryFolder()
     let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -83,7 +83,7 @@ struct BlobClientTests {
 
 @Suite("A blob that is fetched", .timeLimit(.minutes(5)))
 struct BlobFetchTests {
-  @Test("is asked of members that are told of before, with or after the coordinator's answer")
+  @Test("is requested from peers announced before, with or after the coordinator's reply")
   func told() async throws {
     let folder = try TemporaryFolder()
     let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("A child process", .timeLimit(.minutes(1)))
 struct ChildProcessTests {
-  @Test("tells its exit code to all who ask, also after its end")
+  @Test("reports its exit code to all callers, also after it has exited")
   func exitCode() async throws {
     let child = try ChildProcess(
       program: "/bin/sh", ["-c", "exit $CODE"], environment: ["CODE": "3"])
@@ -12,7 +12,7 @@ struct ChildProcessTests {
     #expect(await child.wait() == child.exit)
   }
 
-  @Test("is asked to end, and killed if it does not", arguments: [false, true])
+  @Test("is asked to terminate, and killed if it does not", arguments: [false, true])
   func ending(isDeaf: Bool) async throws {
     let ready = Pipe()
     let line = (isDeaf ? "trap '' TERM; " : "") + "echo; exec /bin/sleep 30"

@@ -5,7 +5,7 @@ import Testing
 
 @testable import WorkerRuntime
 
-@Suite("A command of this machine", .timeLimit(.minutes(3)))
+@Suite("An external command", .timeLimit(.minutes(3)))
 struct ExternalCommandTests {
   private let folder: TemporaryFolder
 
@@ -17,7 +17,7 @@ struct ExternalCommandTests {
     try ExternalCommand(line, values, logPath: folder.path + "/log")
   }
 
-  @Test("gets its values whatever characters they have, and tells its end with its last lines")
+  @Test("gets its arguments verbatim, and reports its exit code and last output")
   func values() async throws {
     let value = #"a "b" $(c) 'd' {port}"#
     let running = try start(
@@ -26,10 +26,10 @@ struct ExternalCommandTests {
     #expect(status == 7 && running.status == 7)
     #expect(
       running.ending(status).description.hasSuffix(
-        #"ended with exit code 7; its last lines: a "b" $(c) 'd' {port} / x9"#))
+        #"exited with code 7; last output: a "b" $(c) 'd' {port} / x9"#))
   }
 
-  @Test("is ended with all that it has started")
+  @Test("is terminated with all its child processes")
   func stopped() async throws {
     let running = try start("sleep 61 & echo $!; echo $$; sleep 62")
     while running.lastLines(2).split(separator: "/").count < 2 {
@@ -48,7 +48,7 @@ struct ExternalCommandTests {
     return state.map { !String(decoding: $0, as: UTF8.self).contains(") Z ") } ?? false
   }
 
-  @Test("that is a server is started again, and given up when it ends again and again")
+  @Test("that is a server is restarted, and abandoned if it keeps exiting")
   func restarted() async throws {
     var log = Logger(label: "server")
     log.logLevel = .critical

@@ -6,7 +6,7 @@ import Testing
 
 @testable import WorkerRuntime
 
-@Suite("Features of pictures on a worker's disk")
+@Suite("Image features on a worker's disk")
 struct FeatureFilesTests {
   /// Whether the output of 100 values was found; it has to be right either way.
   private func isFound(_ image: Float, tower: String = "a", in files: FeatureFiles) -> Bool {
@@ -22,7 +22,7 @@ struct FeatureFilesTests {
     return isFound
   }
 
-  @Test("are found for the same tower and picture only, and leave the folder as it was")
+  @Test("are cache hits only for the same tower and image, and leave no files in the folder")
   func found() throws {
     let folder = try TemporaryFolder()
     try Data("the user's".utf8).write(to: URL(filePath: folder.path("features")))
@@ -32,7 +32,7 @@ struct FeatureFilesTests {
     #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == ["features"])
   }
 
-  @Test("stay when the limit is reached, so that each pass over the pictures finds them")
+  @Test("are not evicted at the limit, so that each pass over the images finds them")
   func full() throws {
     let folder = try TemporaryFolder()
     let files = FeatureFiles(folder: folder.path, bytesMax: 2 * 400)
@@ -40,7 +40,7 @@ struct FeatureFilesTests {
     #expect([1, 2, 3].map { isFound($0, in: files) } == [true, true, false])
   }
 
-  @Test("of the tower that was used longest ago make room for those of a new one")
+  @Test("of the least recently used tower are evicted for those of a new one")
   func oldTower() throws {
     let folder = try TemporaryFolder()
     let files = FeatureFiles(folder: folder.path, bytesMax: nil)
@@ -48,7 +48,7 @@ struct FeatureFilesTests {
     #expect(isFound(1, tower: "a", in: files) && !isFound(1, tower: "b", in: files))
   }
 
-  @Test("are computed each time if no file can be made")
+  @Test("are recomputed each time if no file can be created")
   func noFile() {
     let files = FeatureFiles(folder: "/no such folder", bytesMax: 1 << 20)
     #expect(!isFound(1, in: files) && !isFound(1, in: files))

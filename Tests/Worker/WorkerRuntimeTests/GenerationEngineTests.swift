@@ -86,9 +86,9 @@ private struct Workshop {
   }
 }
 
-@Suite("Jobs under way")
+@Suite("Running jobs")
 struct GenerationEngineTests {
-  @Test("are done but for those that cannot be, each of which says why and spoils no other")
+  @Test("complete, except invalid ones, which fail with a reason and affect no other job")
   func oneBad() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
@@ -125,7 +125,7 @@ struct GenerationEngineTests {
     }
   }
 
-  @Test("that are given together begin together, whatever steps are made meanwhile")
+  @Test("that are submitted together start together, even if steps run meanwhile")
   func together() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
@@ -154,7 +154,7 @@ struct GenerationEngineTests {
     #expect(try await stepping.value == [count])
   }
 
-  @Test("join and leave at any token, one that is dropped without a report")
+  @Test("join and leave the batch at any token; a dropped job gets no report")
   func joining() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
@@ -177,7 +177,7 @@ struct GenerationEngineTests {
         let assignment = workshop.assignment(Int64(step), requests[step])
         #expect(await engine.take([assignment]).isEmpty)
       }
-      // Job 2 is given up on its way, and wanted again.
+      // Job 2 is cancelled while running, and then assigned again.
       if step == 5 { await engine.drop([JobID(2), JobID(77)]) }
       if step == 6 {
         #expect(await engine.take([workshop.assignment(3, requests[3])]).isEmpty)
@@ -201,7 +201,7 @@ struct GenerationEngineTests {
     #expect(await engine.step() == ([], false))
   }
 
-  @Test("of a model that does not fit the memory fail with what it needs")
+  @Test("of a model that does not fit in memory fail with the memory it needs")
   func tooLarge() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
@@ -214,7 +214,7 @@ struct GenerationEngineTests {
     #expect(reason.contains("weights") && reason.contains("--memory"))
   }
 
-  @Test("of a model that is broken, or is no model, fail with the reason, job by job")
+  @Test("of a corrupt or invalid model each fail with the reason")
   func brokenModel() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
@@ -223,7 +223,7 @@ struct GenerationEngineTests {
     try Data("{}".utf8).write(to: URL(filePath: broken + "/config.json"))
     for (model, reason) in [
       (try Workshop.keep(broken, in: workshop.cache), "config.json"),
-      (workshop.noImage, "no model manifest"),
+      (workshop.noImage, "not a model manifest"),
     ] {
       let request = workshop.request([.text("red")], model: model)
       for outcome in try await workshop.outcomes([request, request]) {
@@ -239,7 +239,7 @@ struct GenerationEngineTests {
 
 @Suite("A worker's models")
 struct ModelLibraryTests {
-  @Test("are loaded once, given up for newer ones, and on disk from then on")
+  @Test("are loaded once, unloaded for newer ones, and then stay on disk")
   func loading() async throws {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
@@ -248,7 +248,7 @@ struct ModelLibraryTests {
     let weights = try await workshop.library.model(workshop.model, for: .anything).parameters
     weights[0] = 1_234
     #expect(try await workshop.library.model(workshop.model, for: .anything).parameters[0] == 1_234)
-    // A training has it alone, and in place of the one that has generated.
+    // Training gets a private copy, which replaces the inference copy.
     let recipe = TrainingRecipe(learningRate: 0, trained: .all, seed: 0)
     let own = try await workshop.library.student(workshop.model, recipe).parameters
     #expect(own[0] != 1_234)
@@ -266,19 +266,19 @@ struct ModelLibraryTests {
 
 @Suite("A worker's models", .timeLimit(.minutes(5)))
 struct ModelsInUseTests {
-  @Test("stay on the disk while they are in use, whatever else is fetched, and go afterwards")
+  @Test("stay on disk while in use, whatever else is fetched, and are evicted afterwards")
   func inUse() async throws {
     let bytes = try {
       let workshop = try Workshop()
       defer { workshop.cluster.remove() }
       return try workshop.cache.folder.contents().reduce(0) { $0 + $1.size }
     }()
-    // Room for a model in use, one that is to be, and something to go round.
+    // Room for the model in use, the next model, and some short-lived blobs.
     let workshop = try Workshop(cacheBytes: 3 * bytes)
     defer { workshop.cluster.remove() }
     _ = try await workshop.library.path(of: workshop.model)
     #expect(await workshop.library.onDisk == [workshop.model])
-    // What is used once goes round in the rest of the cache.
+    // Blobs that are used once cycle through the rest of the cache.
     for number in 0..<10 {
       _ = try workshop.cache.put(Array(repeating: UInt8(number), count: Int(bytes / 2)))
     }

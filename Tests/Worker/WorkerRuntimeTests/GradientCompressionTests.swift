@@ -5,7 +5,7 @@ import Transport
 
 @testable import WorkerRuntime
 
-/// The tree's sum as a training of this precision has it: the naive twin.
+/// The tree's sum in this gradient format: the reference implementation.
 func treeSum(_ leaves: [[Float]], _ gradientFormat: FloatFormat) -> [Float] {
   func rounded(_ value: Float) -> Float {
     if gradientFormat == .f32 { return value }
@@ -26,7 +26,7 @@ func treeSum(_ leaves: [[Float]], _ gradientFormat: FloatFormat) -> [Float] {
 
 @Suite("Numbers on the wire")
 struct WireNumbersTests {
-  @Test("come as they went, in either precision", arguments: FloatFormat.allCases, 1...40)
+  @Test("survive a round trip in either precision", arguments: FloatFormat.allCases, 1...40)
   func roundTrip(gradientFormat: FloatFormat, count: Int) throws {
     let compute = try Compute(threads: 1)
     var random = SeededRandom(seed: UInt64(count), "wire")
@@ -40,7 +40,7 @@ struct WireNumbersTests {
   }
 
   @Test(
-    "are added one after the other, in one of them that may be written, and elsewhere when none may",
+    "are added in order, in place in a scratch buffer if there is one, else in a new buffer",
     arguments: FloatFormat.allCases, 0..<8)
   func sum(gradientFormat: FloatFormat, scratch: Int) throws {
     let compute = try Compute(threads: 1)
@@ -63,7 +63,7 @@ struct WireNumbersTests {
   }
 
   @Test(
-    "have a vote when they are whole: that of all parts of the sum, in order",
+    "have a vote when the sum is complete, computed over all its parts in order",
     arguments: FloatFormat.allCases)
   func vote(gradientFormat: FloatFormat) throws {
     let compute = try Compute(threads: 1)
@@ -78,7 +78,7 @@ struct WireNumbersTests {
     #expect(sum.vote == CellVote(of: sum.values, on: compute))
   }
 
-  @Test("of half an element are none")
+  @Test("are rejected if the payload ends in half an element")
   func torn() {
     let three = [UInt8](repeating: 0, count: 3)
     let payload = FloatBuffer(zeros: 1).payload
@@ -88,7 +88,7 @@ struct WireNumbersTests {
     #expect(isRefused == [true, true])
   }
 
-  @Test("that are no numbers, or without bound, arrive as such")
+  @Test("that are NaN or infinite arrive unchanged")
   func special() throws {
     let compute = try Compute(threads: 1)
     let values = FloatBuffer([.nan, .infinity, -.infinity, 0, -0.0, .greatestFiniteMagnitude])

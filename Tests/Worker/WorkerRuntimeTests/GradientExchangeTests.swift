@@ -117,7 +117,7 @@ struct StepExchangeTests {
   }
 
   @Test(
-    "gives every replica the same bits as one worker would have, whoever owns what",
+    "gives every replica a result bit-identical to a single worker's, for any ownership",
     arguments: 1...8 as ClosedRange<UInt64>, FloatFormat.allCases)
   func sameBits(seed: UInt64, gradientFormat: FloatFormat) async throws {
     var random = SeededRandom(seed: seed)
@@ -148,7 +148,7 @@ struct StepExchangeTests {
     for party in parties { await party.mesh.close() }
   }
 
-  @Test("takes nothing of a step that is void")
+  @Test("ignores messages of an aborted step")
   func anotherAttempt() async throws {
     var random = SeededRandom(seed: 1)
     let parties = try (0..<2).map { try Party($0) }
@@ -175,7 +175,7 @@ struct StepExchangeTests {
   }
 }
 
-@Suite("What a checkpoint takes of a member", .timeLimit(.minutes(5)))
+@Suite("A member's checkpoint snapshot", .timeLimit(.minutes(5)))
 struct MemberCheckpointTests {
   private let party: Party
   private let weights = FloatBuffer([Float](repeating: 1, count: 40))
@@ -222,7 +222,7 @@ struct MemberCheckpointTests {
     await party.mesh.close()
   }
 
-  @Test("stays when the member misses steps, and gets a newer state or gives shards up")
+  @Test("survives when the member misses steps and gets a newer state or hands shards over")
   func misses() async throws {
     let updates = try await commit()
     await party.exchange.updated(updates.map(\.cell), changes: [:])

@@ -28,7 +28,7 @@ struct MemberLinksTests {
       publicKey: try CurveKeyPair.generate().publicKey)
   }
 
-  @Test("are made once, and anew for a worker that has started again")
+  @Test("are opened once, and reopened for a worker that has restarted")
   func once() throws {
     var links = try links()
     let (before, after) = (try source("w1"), try source("w1"))
@@ -46,7 +46,7 @@ struct MemberLinksTests {
     for link in links.takeAll() + [old] { link.client.beginClosing() }
   }
 
-  @Test("that nobody uses are closed after a while, and not while a blob may come from there")
+  @Test("are closed when idle, but not while a download may need them")
   func idle() throws {
     var links = try links()
     for name in ["w1", "w2"] { _ = links.connect(to: try source(name), at: .zero) }
@@ -56,7 +56,7 @@ struct MemberLinksTests {
     for link in closed + links.takeAll() { link.client.beginClosing() }
   }
 
-  @Test("are not made to what is no address")
+  @Test("are not opened to an invalid address")
   func invalidMessage() throws {
     var links = try links()
     var source = try source("w1")
@@ -65,11 +65,11 @@ struct MemberLinksTests {
   }
 }
 
-@Suite("A blob on its way")
+@Suite("A blob being downloaded")
 struct BlobDownloadTests {
   private let blob = Digest(hashing: [1])
 
-  @Test("is sought again later and later while nothing was said of it")
+  @Test("is looked up again with exponential backoff while there is no reply")
   func unanswered() {
     var download = BlobDownload(sourcesRequestedAt: .zero)
     for times in 1...8 {
@@ -80,7 +80,7 @@ struct BlobDownloadTests {
     }
   }
 
-  @Test("is sought again every ten seconds while few are known to have it")
+  @Test("is looked up again every ten seconds while it has few sources")
   func few() {
     var download = BlobDownload(sourcesRequestedAt: .zero)
     download.course = BlobDownload.Course(

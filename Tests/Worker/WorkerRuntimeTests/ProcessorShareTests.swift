@@ -2,13 +2,13 @@ import Testing
 
 @testable import WorkerRuntime
 
-@Suite("A worker's processor time")
+@Suite("A worker's CPU time")
 struct ProcessorShareTests {
   private func times(_ running: Int, _ waiting: Int) -> [String: ProcessorShare.Times] {
     ["1": ProcessorShare.Times(running: .seconds(running), waiting: .seconds(waiting))]
   }
 
-  @Test("is complained about when others take most of it, until it is there again")
+  @Test("is reported as starved while other programs take most of it, until it recovers")
   func taken() {
     var share = ProcessorShare()
     #expect(share.trouble(times(1, 0)) == nil)
@@ -19,7 +19,7 @@ struct ProcessorShareTests {
     #expect(share.trouble(times(20, 13)) == nil)
   }
 
-  @Test("is not taken for less when a thread has ended")
+  @Test("is not underestimated when a thread exits")
   func ended() {
     var share = ProcessorShare()
     var both = times(1, 0)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Executors
 
-@Suite("The number of processors")
+@Suite("The number of CPUs")
 struct ProcessorsTests {
   @Test("is at most that of the affinity mask")
   func affinity() {
@@ -12,7 +12,7 @@ struct ProcessorsTests {
     #expect(affinityCount(status: "Name:\tcomd\n") == nil)
   }
 
-  @Test("is that of the smallest limit of the control groups")
+  @Test("is limited by the smallest cgroup quota")
   func limits() throws {
     let root = NSTemporaryDirectory() + "cgroup-\(UUID().uuidString)"
     defer { try? FileManager.default.removeItem(atPath: root) }

@@ -46,7 +46,7 @@ struct RankSumsTests {
   }
 
   @Test(
-    "are those of the tree to the last bit, whatever is known from earlier attempts",
+    "are bit-identical to the tree's, whichever sums are reused from earlier attempts",
     arguments: 1...40 as ClosedRange<UInt64>, FloatFormat.allCases)
   func bits(seed: UInt64, gradientFormat: FloatFormat) throws {
     let compute = try Compute(threads: 1)
@@ -63,7 +63,7 @@ struct RankSumsTests {
       ).localProgram(member: 0, known: sums.nodes)
       sums.keepBegun(for: void)
       _ = run(void.dropLast(random.below(1 + void.count)), &sums, parts: 2, compute)
-      sums.quarantined(virtualRanks: ranks)
+      sums.keepForRetry(virtualRanks: ranks)
       let program = plan.localProgram(member: 0, known: sums.nodes)
       sums.keepBegun(for: program)
       let before = sums.known.mapValues(\.values.array)
@@ -104,7 +104,7 @@ struct RankSumsTests {
   }
 
   @Test(
-    "take as many vectors as are forecast: none for a gradient that is added at once",
+    "use as many vectors as forecast: none for a gradient that is added immediately",
     arguments: 1...20 as ClosedRange<UInt64>)
   func vectors(seed: UInt64) throws {
     let compute = try Compute(threads: 1)
@@ -123,8 +123,8 @@ struct RankSumsTests {
     #expect(ReductionPlan(virtualRanks: 8, evenlyOver: 1).vectorsMax == 3)
   }
 
-  @Test("go on from where a void attempt ended, in its vectors")
-  func quarantined() throws {
+  @Test("resume from an aborted attempt, reusing its vectors")
+  func keepForRetry() throws {
     let compute = try Compute(threads: 1)
     var sums = RankSums(count: count, .f32)
     let all = ReductionPlan(
@@ -132,7 +132,7 @@ struct RankSumsTests {
     let program = all.localProgram(member: 0)
     // Six ranks of eight: the sums of four and of two.
     _ = run(program.prefix { $0 != .push(rank: 6) }, &sums, parts: 1, compute)
-    sums.quarantined(virtualRanks: 8)
+    sums.keepForRetry(virtualRanks: 8)
     let (four, two) = (TreeNode(level: 2, index: 0), TreeNode(level: 1, index: 2))
     #expect(sums.nodes == [four, two] && sums.known.isEmpty)
     let rest = all.localProgram(member: 0, known: sums.nodes)
@@ -147,7 +147,7 @@ struct RankSumsTests {
     // Who has no use for them any more has their vectors.
     sums.recycle()
     _ = run(program.prefix { $0 != .push(rank: 6) }, &sums, parts: 1, compute)
-    sums.quarantined(virtualRanks: 8)
+    sums.keepForRetry(virtualRanks: 8)
     sums.keepBegun(for: [.recall(two), .push(rank: 6)])
     #expect(sums.nodes == [two])
   }
@@ -163,7 +163,7 @@ struct RankSumsTests {
     #expect(times.ofAll == .seconds(8))
   }
 
-  @Test("that are given up leave what is known as it was")
+  @Test("that are abandoned leave the finished sums unchanged")
   func abandoned() throws {
     let compute = try Compute(threads: 1)
     var sums = RankSums(count: count, .f32)
@@ -181,7 +181,7 @@ struct RankSumsTests {
 
 @Suite("The finished cells of a vector")
 struct FinishedCellsTests {
-  @Test("are told once each, when all of them is", arguments: 1...30 as ClosedRange<UInt64>)
+  @Test("are each reported once, when complete", arguments: 1...30 as ClosedRange<UInt64>)
   func once(seed: UInt64) {
     var random = SeededRandom(seed: seed, "cells")
     let grid = VectorGrid(count: 1 + random.below(900), shards: 8, cellMax: 1 + random.below(60))

@@ -24,7 +24,7 @@ struct SampleOrderTests {
     }
   }
 
-  @Test("is the same whatever step is asked for first, and another in every epoch")
+  @Test("does not depend on which step is requested first, and differs in every epoch")
   func stateless() {
     var forwards = SampleOrder(samples: 41, recipe: recipe)
     var backwards = SampleOrder(samples: 41, recipe: recipe)

@@ -28,7 +28,7 @@ struct SpoolTests {
     }
   }
 
-  @Test("gives back after a restart what was not acknowledged, and nothing else")
+  @Test("returns exactly the unacknowledged results after a restart")
   func restart() throws {
     defer { try? FileManager.default.removeItem(atPath: path) }
     var spool = try Spool(path: path)
@@ -39,7 +39,7 @@ struct SpoolTests {
     #expect(again.pending.map(\.payload) == [payload(1), payload(3), payload(5)])
   }
 
-  @Test("cuts off a torn last record wherever the crash fell, and goes on from there")
+  @Test("truncates a torn last record wherever the crash happened, and continues from there")
   func torn() throws {
     defer { try? FileManager.default.removeItem(atPath: path) }
     var spool = try Spool(path: path)
@@ -56,7 +56,7 @@ struct SpoolTests {
     }
   }
 
-  @Test("stops at a record whose bytes were changed")
+  @Test("stops at a corrupt record")
   func changed() throws {
     defer { try? FileManager.default.removeItem(atPath: path) }
     var spool = try Spool(path: path)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import WorkerRuntime
 
-@Suite("What a checkpoint takes of the state")
+@Suite("A snapshot of the training state")
 struct StateSnapshotTests {
   private let weights = FloatBuffer([1, 2, 3, 4])
   private let moments = ReplicaState(zeros: 2, moments: 2, .f32)
@@ -18,7 +18,7 @@ struct StateSnapshotTests {
     bytes.withUnsafeBytes { Array($0.bindMemory(to: Float.self)) }
   }
 
-  @Test("is as it was when the checkpoint was made, also when it changes before it is asked for")
+  @Test("has the state at checkpoint time, even if the state changes before it is read")
   func change() throws {
     var snapshot = StateSnapshot(.pretraining, step: 7, [0, 1])
     var copied: [Int] = []
@@ -39,7 +39,7 @@ struct StateSnapshotTests {
     #expect(values(first.moments) == [0, 0, 0, 0] && values(second.moments) == [0, 0, 0, 0])
   }
 
-  @Test("is given once, and nothing that is no part of it, such as another training's same step")
+  @Test("returns each shard once, and nothing else, such as the same step of another run")
   func once() {
     var snapshot = StateSnapshot(.pretraining, step: 7, [1])
     func size(_ shard: Int, of training: TrainingID, step: Int) -> Int? {

@@ -5,10 +5,10 @@ import Testing
 
 @testable import WorkerRuntime
 
-@Suite("A sum over members without a training", .timeLimit(.minutes(5)))
+@Suite("An all-reduce without training", .timeLimit(.minutes(5)))
 struct SumMemberTests {
   @Test(
-    "is exact at every member, round after round",
+    "is exact at every member, in every round",
     arguments: [(true, FloatFormat.f32), (false, .f32), (false, .bf16)])
   func exact(isPlain: Bool, gradientFormat: FloatFormat) async throws {
     // More than one cell for each shard.

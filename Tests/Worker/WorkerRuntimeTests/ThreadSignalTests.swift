@@ -34,9 +34,9 @@ struct SignalTests {
   }
 }
 
-@Suite("A bell", .timeLimit(.minutes(5)))
+@Suite("A thread signal", .timeLimit(.minutes(5)))
 struct BellTests {
-  @Test("wakes who waits, and lets the next one pass when nobody does")
+  @Test("wakes a waiter, or lets the next wait return if there is none")
   func rung() {
     let bell = ThreadSignal()
     bell.ring()
@@ -47,7 +47,7 @@ struct BellTests {
     bell.wait()
   }
 
-  @Test("that is not rung wakes after the time that was asked for")
+  @Test("that is not raised times out after the requested time")
   func silent() {
     let bell = ThreadSignal()
     let clock = ContinuousClock()

@@ -16,7 +16,7 @@ extension FloatBuffer {
   fileprivate var bytes: [UInt8] { Array(payload.bytes) }
 }
 
-@Suite("The state of a training")
+@Suite("The training state")
 struct TrainingStateTests {
   let path = fixture("Transformer/llama-bias")
   let student: Model
@@ -70,7 +70,7 @@ struct TrainingStateTests {
     }
   }
 
-  @Test("saves with the student where its answers end, so that other programs stop there")
+  @Test("saves the student's stop tokens, so that other programs stop at them")
   func ends() throws {
     let sample = TrainingSample([
       TrainingPart(.special("<|im_start|>"), trained: false),
@@ -89,7 +89,7 @@ struct TrainingStateTests {
     #expect(settings.contains("\"eos_token_id\": [\(student.endTokens[0]), 9, 7]"))
   }
 
-  @Test("follows its master weights by changes that are bf16, each with what the last left out")
+  @Test("follows its master weights by bf16 updates that carry over the rounding error")
   func changes() throws {
     var first = try state(plan(nil, gradientFormat: .bf16))
     var exact = try state(plan(nil))
@@ -113,7 +113,7 @@ struct TrainingStateTests {
         weights[place] += changes[place]
       }
       #expect(first.weights.array == weights)
-      // Something was left out, and it comes later.
+      // The rounding error is carried over to a later update.
       #expect(step == 0 || behind.contains { $0 != 0 })
     }
     // Where rounded once and for all, a step would be wrong by up to 1/512 of a weight, which is
@@ -141,7 +141,7 @@ struct TrainingStateTests {
   }
 
   @Test(
-    "goes on from a checkpoint's shards as if it had never stopped",
+    "resumes from a checkpoint's shards as if it had never stopped",
     arguments: [nil, LoRAConfig(rank: 3, alpha: 6, targets: [.query, .up, .down])],
     FloatFormat.allCases)
   func checkpoint(adapters: LoRAConfig?, gradientFormat: FloatFormat) async throws {
@@ -185,7 +185,7 @@ struct TrainingStateTests {
     #expect(second.model.parameters.array == first.model.parameters.array)
   }
 
-  @Test("with adapters trains these alone and hands over a plain student that has learned")
+  @Test("with LoRA trains only the adapters and exports a merged, fine-tuned student")
   func adapters() throws {
     let adapters = LoRAConfig(rank: 3, alpha: 6, targets: [.query, .up, .down])
     var state = try state(plan(adapters))
@@ -203,7 +203,7 @@ struct TrainingStateTests {
     }
   }
 
-  @Test("begins with adapters drawn from the training's own seed")
+  @Test("initializes the adapters from the recipe's seed")
   func seed() throws {
     let adapters = LoRAConfig(rank: 3)
     let one = try state(plan(adapters))

@@ -6,7 +6,7 @@ import Testing
 
 @testable import WorkerRuntime
 
-@Suite("What waits to be uploaded")
+@Suite("The upload backlog")
 struct UploadBacklogTests {
   private func shard(
     _ shard: Int, step: Int, of training: TrainingID = .pretraining
@@ -25,14 +25,14 @@ struct UploadBacklogTests {
     return told
   }
 
-  @Test("goes in the order in which it came")
+  @Test("is first in, first out")
   func order() {
     var backlog = UploadBacklog()
     for number in [2, 0, 1] { backlog.put(shard(number, step: 10)) }
     #expect(told(backlog) == [[0, 10, 2], [0, 10, 0], [0, 10, 1]])
   }
 
-  @Test("has a student until its upload is over, so that no further copy is made meanwhile")
+  @Test("counts a student until its upload ends, so that no further copy is made meanwhile")
   func export() throws {
     var backlog = UploadBacklog()
     backlog.put(shard(0, step: 10))
@@ -46,7 +46,7 @@ struct UploadBacklogTests {
     #expect(!backlog.hasExport)
   }
 
-  @Test("is the newest checkpoint of a training: what was left of the one before is not sent")
+  @Test("keeps only a training run's newest checkpoint and drops the rest of the previous one")
   func newest() {
     var backlog = UploadBacklog()
     let other = TrainingID(iteration: 1)

@@ -7,7 +7,7 @@ import Transport
 
 @Suite("A worker", .timeLimit(.minutes(5)))
 struct WorkerServiceTests {
-  @Test("without a coordinator ends after a while, and says where it looked")
+  @Test("without a coordinator times out, and reports the address it tried")
   func noCoordinator() async throws {
     let folder = NSTemporaryDirectory() + "worker-\(UUID().uuidString)"
     defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -3,17 +3,17 @@ import CoordinatorRuntime
 
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Explain why a run, a job, a question or a worker is waiting.",
+    abstract: "Explain why a run, a job, an instruction or a worker is waiting.",
     discussion: """
       Example:
         comd explain --dir runs/first
         comd explain 12 --dir runs/first
-        comd explain question 17 --dir runs/first
+        comd explain instruction 17 --dir runs/first
         comd explain w2 --dir runs/first
       """)
 
   @Argument(
-    help: "A job's number, `question` and its number, or a worker's name (default: the run itself)."
+    help: "A job number, `instruction N`, or a worker name (default: the run itself)."
   )
   var subject: [String] = []
   @OptionGroup var place: RunOptions
@@ -32,7 +32,7 @@ struct Explain: AsyncParsableCommand {
 
 struct Pause: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Stop handing out work; jobs in progress are finished.",
+    abstract: "Pause a run: stop scheduling new jobs and let running ones finish.",
     discussion: """
       Example:
         comd pause --dir runs/first
@@ -42,13 +42,13 @@ struct Pause: AsyncParsableCommand {
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.pause)
-    log("paused; `comd resume --dir \(place.folder)` goes on")
+    log("paused; continue with `comd resume --dir \(place.folder)`")
   }
 }
 
 struct Resume: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Hand out work again after a pause.",
+    abstract: "Resume a paused run.",
     discussion: """
       Example:
         comd resume --dir runs/first
@@ -76,15 +76,15 @@ struct Drain: AsyncParsableCommand {
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.drain(worker: worker))
-    log("\(worker) gets no new work and leaves when it is done")
+    log("\(worker) gets no new jobs and leaves when its current ones are done")
   }
 }
 
 struct Admit: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Let a worker take part again that was revoked because it computed wrongly.",
+    abstract: "Readmit a worker that was revoked for silent data corruption.",
     discussion: """
-      Test the machine's memory first. Then start its worker again.
+      Test the machine's memory first, then restart its worker.
 
       Example:
         comd admit w2 --dir runs/first
@@ -96,15 +96,15 @@ struct Admit: AsyncParsableCommand {
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.admit(worker: worker))
-    log("\(worker) may take part again; start it")
+    log("\(worker) is readmitted; restart it")
   }
 }
 
 struct Revoke: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Revoke a worker's key at once, in all runs; its jobs go to others.",
+    abstract: "Revoke a worker's key immediately, in all runs, and reassign its jobs.",
     discussion: """
-      Works without a running coordinator, too.
+      With --keys, this also works when no coordinator is running.
 
       Example:
         comd revoke w2 --dir runs/first
@@ -114,7 +114,7 @@ struct Revoke: AsyncParsableCommand {
   @Argument(help: "The worker's name.")
   var worker: String
   @OptionGroup var place: RunOptions
-  @Option(help: "The folder of the cluster's keys (default: that of the running coordinator).")
+  @Option(help: "The cluster's keys folder (default: the one the running coordinator uses).")
   var keys: String?
 
   func run() async throws {
@@ -127,7 +127,7 @@ struct Revoke: AsyncParsableCommand {
       } catch let error as AdminError {
         guard case .notRunning = error else { throw error }
         throw CommandError.failed(
-          "\(error). To revoke a key now, name the folder that has it: "
+          "\(error). To revoke a key now, pass the keys folder: "
             + "comd revoke \(worker) --keys FOLDER")
       }
     }

@@ -3,9 +3,9 @@ import Store
 
 struct Backup: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Copy a run, even while it is running; the copy can be continued.",
+    abstract: "Back up a run, even while it is running. The backup can be resumed.",
     discussion: """
-      The copy is the run at one moment, with every result that had been acknowledged by then.
+      The backup is a consistent snapshot that includes every result acknowledged so far.
 
       Example:
         comd backup --dir runs/first --to backups/first
@@ -13,7 +13,7 @@ struct Backup: AsyncParsableCommand {
       """)
 
   @OptionGroup var place: RunOptions
-  @Option(name: .customLong("to"), help: "A folder that does not exist yet.")
+  @Option(name: .customLong("to"), help: "The destination folder; must not exist yet.")
   var target: String
 
   func run() async throws {
@@ -24,6 +24,6 @@ struct Backup: AsyncParsableCommand {
       progress.update(done)
     }
     progress.finish(files)
-    log("\(place.folder) as it was is in \(target)")
+    log("backed up \(place.folder) to \(target)")
   }
 }

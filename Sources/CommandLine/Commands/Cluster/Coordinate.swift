@@ -8,21 +8,21 @@ import Store
 struct Coordinate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "coordinator",
-    abstract: "Coordinate a run whose workers are started elsewhere.",
+    abstract: "Start the coordinator of a multi-machine run. Workers are started separately.",
     discussion: """
-      To continue an interrupted run, use the same command with the same folder.
+      To resume an interrupted run, rerun the same command with the same folder.
 
       Example:
         comd coordinator --config cluster/cluster.yaml --dir runs/first
       """)
 
-  @Option(help: "The settings of the run.", completion: .file())
+  @Option(help: "The run's config file.", completion: .file())
   var config: String
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
   var folder: String
-  @Option(help: "The folder of the cluster's keys (default: keys beside the settings).")
+  @Option(help: "The cluster's keys folder (default: keys/ next to the config file).")
   var keys: String?
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
@@ -55,8 +55,8 @@ struct Coordinate: AsyncParsableCommand {
   }
 }
 
-/// Loads the settings of a run, fetches its models and makes its folder. If the teacher is to write
-/// the first questions, it does so now.
+/// Loads a run's settings, downloads its models and creates its folder. If the teacher has to
+/// generate the initial instructions, that happens here.
 func loadRunSettings(_ file: String, runFolder: String) async throws -> ClusterSettings {
   let settings = try ClusterSettings.load(file: file)
   try makeRunFolder(runFolder)
@@ -68,18 +68,18 @@ func loadRunSettings(_ file: String, runFolder: String) async throws -> ClusterS
 }
 
 extension ClusterSettings {
-  /// How many questions about each image the teacher has to write before a run; nil if there is a
-  /// file of questions.
+  /// The number of instructions per image that the teacher must generate before the run; nil if an
+  /// instructions file exists.
   var questionsToWrite: Int? {
     FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.instructionsPerImage
   }
 }
 
-/// Makes a run's folder, or opens it for a moment, so that nothing is written into a folder that a
-/// run cannot use.
+/// Creates the run folder, or briefly opens an existing one, so that nothing is written to a folder
+/// that a run cannot use.
 func makeRunFolder(_ folder: String) throws { try RunStore(folder: folder).close() }
 
-/// The text of the settings file, which the run's manifest keeps.
+/// The contents of the config file, for the run's manifest.
 func configText(_ file: String) throws -> String {
   String(decoding: try Data(contentsOf: URL(fileURLWithPath: file)), as: UTF8.self)
 }
@@ -97,12 +97,12 @@ func conclude(_ end: RunEnd, runFolder: String, json: Bool) throws {
     let page = runFolder + "/report.html"
     do {
       try writeReportPage(report, runFolder: runFolder, toFile: page)
-      log("report: \(page), its figures: \(reportPath)")
+      log("report: \(page), as JSON: \(reportPath)")
     } catch {
-      log("figures: \(reportPath); no page with them was written: \(error)", .warning)
+      log("report: \(reportPath); the HTML report could not be written: \(error)", .warning)
     }
   case .stopped:
     throw CommandError.stopped(
-      "stopped; the same command goes on where the run stood, a training from its last checkpoint")
+      "stopped; rerun the same command to resume (training restarts from its last checkpoint)")
   }
 }

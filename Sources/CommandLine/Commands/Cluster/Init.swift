@@ -8,21 +8,21 @@ struct Init: ParsableCommand {
     abstract:
       "Write a commented cluster.yaml, the coordinator's keys and an access file for each worker.",
     discussion: """
-      Existing settings and keys are kept: run it again with a larger number to admit more \
-      workers, or with another host after the coordinator has moved. The files under keys/ are \
-      secret and readable by you alone; a worker needs only its access file.
+      An existing config file and keys are kept: rerun with a larger --workers to add workers, or \
+      with a new --host after moving the coordinator. The files under keys/ are secret and \
+      readable only by you. A worker needs only its access file.
 
       Example:
         comd init --dir cluster --workers 3 --host node0.example.org
       """)
 
-  @Option(name: .customLong("dir"), help: ArgumentHelp("Where to write.", valueName: "folder"))
+  @Option(name: .customLong("dir"), help: ArgumentHelp("Output folder.", valueName: "folder"))
   var folder = "."
-  @Option(help: "How many workers get an access file: w1, w2, ….")
+  @Option(help: "Number of workers to create access files for: w1, w2, ….")
   var workers = 2
   @Option(
     help: ArgumentHelp(
-      "The coordinator's host, as workers reach it.",
+      "The host name or address at which workers reach the coordinator.",
       discussion: "(default: the one in the existing access files, else 127.0.0.1)"))
   var host: String?
   @OptionGroup var facts: FactOptions
@@ -36,7 +36,7 @@ struct Init: ParsableCommand {
     let settings = try ClusterSettings.load(file: file)
     let names = workerNames(workers)
     let keys = folder + "/keys"
-    let before = KeyRing.knownSpecialToken(folder: keys)
+    let before = KeyRing.knownControl(folder: keys)
     let host = host ?? before.flatMap(hostName) ?? "127.0.0.1"
     func endpoint(_ listening: Endpoint) -> String {
       Endpoint(host: host, port: listening.port).zeroMQ
@@ -56,12 +56,12 @@ struct Init: ParsableCommand {
     }
     for name in names {
       let access = ring.revoked.contains(name) ? "revoked" : ring.accessPath(worker: name)
-      printFact("access of \(name): \(access)")
+      printFact("access file for \(name): \(access)")
     }
     let command = host == "127.0.0.1" ? "run" : "coordinator"
     log(
       isNew
-        ? "next: name models and data in \(file), then `comd \(command) --config \(file) --dir RUN`"
+        ? "next: set models and data in \(file), then `comd \(command) --config \(file) --dir RUN`"
         : "next: copy each access file to its worker's machine")
   }
 

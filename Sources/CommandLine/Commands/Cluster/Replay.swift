@@ -6,20 +6,18 @@ import Settings
 
 struct Replay: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "simulate",
-    abstract: "Replay a run's past.",
+    abstract: "Replay a run's journal to inspect an earlier moment.",
     discussion: """
-      The run's journal is processed again from its beginning: the same decisions are made from \
-      the same events, and compared with the recorded ones. The output shows what happened in the \
-      window, and what `comd status` and `comd explain` would have said at its end. The run is \
-      only read, and may continue meanwhile.
+      Replays the journal deterministically from its start, and checks each decision against the \
+      recorded one. Prints the events in the time window, and the output of `comd status` and \
+      `comd explain` at its end. The run is not modified and may still be running.
 
       Example:
-        comd simulate --replay runs/first --from 03:30 --to 03:40 --explain "job 17"
+        comd replay runs/first --from 03:30 --to 03:40 --explain "job 17"
       """)
 
-  @Option(help: ArgumentHelp("Replay the decisions of the run in this folder.", valueName: "run"))
-  var replay: String
+  @Argument(help: ArgumentHelp("The run folder.", valueName: "run"), completion: .directory)
+  var folder: String
   @Option(
     help: """
       The beginning of the window: 14:05, "2026-11-29 14:05", or +90m since the run's start \
@@ -35,7 +33,7 @@ struct Replay: AsyncParsableCommand {
   /// Replays the run, prints the window, and fails if the replay differs from the run.
   func run() async throws {
     let asJSON = facts.json
-    let run = try RunReplay(runFolder: replay)
+    let run = try RunReplay(runFolder: folder)
     let window = try window(of: run)
     let explain = explain
     let told = try await untilStopped {

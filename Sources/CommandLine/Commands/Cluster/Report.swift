@@ -5,7 +5,7 @@ import Foundation
 
 struct Report: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show tables, curves and examples of a run.",
+    abstract: "Show a run's results: metrics, curves and examples.",
     discussion: """
       Example:
         comd report --dir runs/demo --html report.html
@@ -13,11 +13,11 @@ struct Report: ParsableCommand {
       """)
 
   @OptionGroup var place: RunOptions
-  @Option(help: "Write a single HTML file that needs no other files.")
+  @Option(help: "Write the report to a self-contained HTML file.")
   var html: String?
   @Option(
     parsing: .upToNextOption,
-    help: ArgumentHelp("Put runs beside each other, in place of --dir.", valueName: "run"))
+    help: ArgumentHelp("Compare runs side by side, instead of --dir.", valueName: "run"))
   var compare: [String] = []
   @OptionGroup var facts: FactOptions
 
@@ -47,7 +47,7 @@ struct Report: ParsableCommand {
       printFact(reportText(report))
       if let student = report.student, !FileManager.default.fileExists(atPath: student.path) {
         printFact(
-          "that folder is not there: a run writes it when it ends; see also `comd export --help`")
+          "that folder does not exist until the run ends; see also `comd export --help`")
       }
     }
   }

@@ -5,15 +5,15 @@ import Settings
 
 struct Run: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Execute a whole run on this machine, with a coordinator and worker processes.",
+    abstract: "Run distillation on this machine, with a coordinator and local workers.",
     discussion: """
-      Coordinator and workers communicate over TCP with keys, as on several machines. To continue \
-      an interrupted run, use the same command with the same folder. At its end, the run prints a \
-      table of its iterations. RUN/keys/workers has one access file more than there are workers, \
-      for one that joins during the run.
+      The coordinator and workers communicate over authenticated TCP, as in a cluster. To resume \
+      an interrupted run, rerun the same command with the same folder. A table of results per \
+      iteration is printed at the end. RUN/keys/workers contains one spare access file, so \
+      another worker can join mid-run.
 
-      Without settings, name the models and a folder of pictures. If there are no questions about \
-      them, the teacher writes some.
+      Without a config file, pass --teacher, --student and --images. If you provide no \
+      instructions, the teacher generates them.
 
       Example:
         comd run --config cluster.yaml --dir runs/first --workers 3
@@ -21,16 +21,16 @@ struct Run: AsyncParsableCommand {
       --teacher http://gpu-box:8000/v1 --images photos
       """)
 
-  @Option(help: "The settings of the run.", completion: .file())
+  @Option(help: "The run's config file.", completion: .file())
   var config: String?
-  @OptionGroup(title: "In place of settings") var inPlaceOfSettings: SettingsFromOptions
+  @OptionGroup(title: "Without a config file") var inPlaceOfSettings: SettingsFromOptions
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
   var folder = "runs/first"
-  @Option(help: "Worker processes.")
+  @Option(help: "Number of worker processes.")
   var workers = 2
-  @Option(help: "Threads of each worker (default: an equal share of the machine's cores).")
+  @Option(help: "Threads per worker (default: an equal share of the machine's cores).")
   var threads: Int?
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
@@ -39,11 +39,11 @@ struct Run: AsyncParsableCommand {
     try require("--workers", workers, in: 1...256)
     if let threads { try require("--threads", threads, in: 1...256) }
     if config == nil, !inPlaceOfSettings.isUsed {
-      throw ValidationError("Name the settings (--config), or --teacher, --student and --images.")
+      throw ValidationError("Pass either --config, or --teacher, --student and --images.")
     }
     if config != nil, inPlaceOfSettings.isUsed {
       throw ValidationError(
-        "--config has the settings: --teacher, --student and --images do not go with it.")
+        "--config cannot be combined with --teacher, --student or --images.")
     }
   }
 
@@ -69,7 +69,7 @@ struct Run: AsyncParsableCommand {
 struct OtherResults: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Another run, whose results are reused where models, questions and seeds are the same.",
+      "Reuse another run's results wherever models, prompts and seeds match.",
       valueName: "run"))
   var resultsFrom: String?
 

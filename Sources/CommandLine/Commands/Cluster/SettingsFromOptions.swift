@@ -1,32 +1,32 @@
 import ArgumentParser
 import Domain
-import Endpoints
 import Formats
 import Foundation
+import HTTPClient
 import Settings
 
 /// A run without a settings file: models and images are named on the command line.
 struct SettingsFromOptions: ParsableArguments {
-  @Option(help: "The teacher: a model like the student, or the address of its server.")
+  @Option(help: "The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL.")
   var teacher: String?
   @Option(
-    help: ArgumentHelp("The teacher's name at its server, if that has several.", valueName: "name"))
+    help: ArgumentHelp("The model name, if the endpoint serves several.", valueName: "name"))
   var teacherModel: String?
   @Option(
-    help: ArgumentHelp("The key for the teacher's server: env:NAME or file:PATH.", valueName: "key")
+    help: ArgumentHelp("The endpoint's API key, as env:NAME or file:PATH.", valueName: "source")
   )
-  var teacherKey: String?
-  @Option(help: "The student: a folder, a GGUF file, or a name at the hub.", completion: .file())
+  var teacherApiKey: String?
+  @Option(help: "The student: a model folder, GGUF file or Hub model ID.", completion: .file())
   var student: String?
-  @Option(help: "The folder of the pictures.", completion: .directory)
+  @Option(help: "The folder of images.", completion: .directory)
   var images: String?
   @Option(
-    help: "Questions about the pictures (default: the teacher writes some).", completion: .file())
+    help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
   var instructions: String?
-  @Option(help: "Captions of pictures, for stage 1.", completion: .file())
+  @Option(help: "Image captions for projector pretraining.", completion: .file())
   var captions: String?
   @Option(
-    help: ArgumentHelp("Questions that the teacher writes about each picture.", valueName: "count"))
+    help: ArgumentHelp("Instructions that the teacher generates per image.", valueName: "count"))
   var instructionsPerImage = 3
 
   var isUsed: Bool { teacher != nil || student != nil || images != nil }
@@ -34,7 +34,7 @@ struct SettingsFromOptions: ParsableArguments {
   private var isServer: Bool { teacher?.contains("://") == true }
 
   func validate() throws {
-    try require("--questions-each", instructionsPerImage, in: 1...100)
+    try require("--instructions-per-image", instructionsPerImage, in: 1...100)
     if let teacher, !isServer { try requireModel("--teacher", teacher) }
     if let student { try requireModel("--student", student) }
     for (option, path) in [
@@ -50,7 +50,7 @@ struct SettingsFromOptions: ParsableArguments {
       struct Model: Decodable { var id: String }
       var data: [Model]
     }
-    let key = try teacherKey.flatMap(KeySource.init(written:))?.read()
+    let key = try teacherApiKey.flatMap(KeySource.init(written:))?.read()
     let reply = try? httpGet(address.trimmingCharacters(in: ["/"]) + "/models", key: key)
     let names =
       (try? JSONDecoder().decode(Listing.self, from: reply?.data ?? Data()))?.data.map(\.id) ?? []
@@ -60,7 +60,7 @@ struct SettingsFromOptions: ParsableArguments {
       ? "does not answer"
       : names.isEmpty ? "lists none" : "has " + names.joined(separator: ", ").prefix(300)
     throw CommandError.usage(
-      "--teacher-model names the model at the teacher's server, which \(found)")
+      "choose a model with --teacher-model: the teacher's endpoint \(found)")
   }
 
   /// Writes the settings that the options stand for into the run's folder.
@@ -68,7 +68,7 @@ struct SettingsFromOptions: ParsableArguments {
   /// - Returns: the path of the settings.
   func write(into folder: String) throws -> String {
     guard let teacher, let student, let images else {
-      throw CommandError.usage("name --teacher, --student and --images, or the settings: --config")
+      throw CommandError.usage("pass either --config, or --teacher, --student and --images")
     }
     let path = folder + "/cluster.yaml"
     let questions = "\(folder)/questions.json"
@@ -77,9 +77,10 @@ struct SettingsFromOptions: ParsableArguments {
     let served = isServer ? try teacherModel ?? before ?? servedModel(at: teacher) : ""
     let text = try settings(teacher, student, images, questions: questions, served: served)
     if FileManager.default.fileExists(atPath: path) {
-      guard try Data(contentsOf: URL(filePath: path)) == Data(text.utf8) else {
+      // Compared after parsing: comd 1.0 wrote the same settings under other names.
+      guard try ClusterSettings.load(file: path) == ClusterSettings.parse(text, file: path) else {
         throw CommandError.usage(
-          "\(path) has other settings than these options: `--config \(path)` uses them")
+          "\(path) has other settings than these options; pass `--config \(path)` to use them")
       }
     } else {
       // A name that is misspelt, or of a model that is not supported, would stay in the settings.
@@ -88,7 +89,7 @@ struct SettingsFromOptions: ParsableArguments {
       }
       try makeRunFolder(folder)
       try CommandLineTool.write(Data(text.utf8), toFile: path)
-      log("comd: these options are now the settings in \(path)")
+      log("comd: saved these options as \(path)")
     }
     return path
   }
@@ -108,18 +109,19 @@ struct SettingsFromOptions: ParsableArguments {
     func model(_ name: String) throws -> String {
       try hubName(name) == nil ? quoted(name) : text(name)
     }
-    let key = try teacherKey.map { key in
+    let key = try teacherApiKey.map { key in
       // Relative paths in settings begin at the settings' folder.
       let file = key.hasPrefix("file:") ? String(key.dropFirst("file:".count)) : nil
       let whole = file.map { "file:" + URL(fileURLWithPath: $0).standardizedFileURL.path }
-      return ", key: \(try text(whole ?? key))"
+      return ", api_key: \(try text(whole ?? key))"
     }
     let teacherLine =
       isServer
       ? "endpoint: \(try quoted(teacher)), model: \(try text(served))\(key ?? "")"
       : "path: \(try model(teacher))"
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
-    let questionsLine = instructions == nil ? "\n  questions_each: \(instructionsPerImage)" : ""
+    let questionsLine =
+      instructions == nil ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
     return """
       # Written by `comd run` from its options. \"comd init\" writes a file with all settings.
       run: \(URL(fileURLWithPath: questions).deletingLastPathComponent().lastPathComponent)

@@ -6,23 +6,23 @@ import Settings
 struct ShowDashboard: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dashboard",
-    abstract: "Show a run in the browser: progress, workers, questions with both models' answers.",
+    abstract: "Open a run's dashboard: progress, workers, teacher and student answers.",
     discussion: """
-      A running run has a page already, unless its settings say `dashboard: none`. This command \
-      tells its address with the operator's key, with which the page can also pause the run, and \
-      drain and revoke workers. For other runs it shows the page itself until it is stopped.
+      A run in progress already serves a dashboard, unless its config sets `dashboard: none`. \
+      This command prints the URL with the operator key, which lets you pause the run and drain \
+      or revoke workers from the browser. For any other run, it serves the dashboard until stopped.
 
       Example:
         comd dashboard --dir runs/first
       """)
 
   @OptionGroup var place: RunOptions
-  @Option(help: "Where to serve the page; a host other than 127.0.0.1 asks for the operator's key.")
+  @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
-  @Option(help: ArgumentHelp("The process that started this one.", visibility: .hidden))
+  @Option(help: ArgumentHelp("The parent process ID.", visibility: .hidden))
   var exitWith: Int32?
 
-  /// Requests cannot make this process larger.
+  /// The memory limit of this process, whatever requests it receives.
   private static let memoryMax = 2 << 30
 
   func run() async throws {
@@ -46,12 +46,12 @@ struct ShowDashboard: AsyncParsableCommand {
         }
       }
     }
-    // It changes nothing, so a signal may end it at any time.
+    // The dashboard writes nothing, so a signal may end it at any time.
     do {
       if let parent { try await whileLives(parent, serve) } else { try await serve() }
     } catch is CancellationError {
     } catch  where parent != nil {
-      throw CommandError.failed("no page of the run at \(listen.authority): \(error)")
+      throw CommandError.failed("cannot serve the dashboard at \(listen.authority): \(error)")
     }
   }
 }

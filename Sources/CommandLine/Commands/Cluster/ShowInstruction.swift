@@ -6,16 +6,16 @@ import Store
 struct ShowInstruction: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "show",
-    abstract: "Tell the whole story of one question: answers, scores, what was written from it.",
+    abstract: "Show an instruction's history: answers, scores and derived instructions.",
     discussion: """
-      The page of a run (`comd dashboard`) shows the same with the picture, and finds questions by \
-      words, kind and difficulty.
+      The dashboard (`comd dashboard`) shows the same with the image, and can search \
+      instructions by text, task type and difficulty.
 
       Example:
         comd show 17 --dir runs/first
       """)
 
-  @Argument(help: "The question's number.")
+  @Argument(help: ArgumentHelp("The instruction's number.", valueName: "instruction"))
   var question: Int64
   @OptionGroup var place: RunOptions
   @OptionGroup var facts: FactOptions
@@ -24,28 +24,29 @@ struct ShowInstruction: AsyncParsableCommand {
     try requireFile("--dir", place.folder + "/run.sqlite")
     let run = RunExamples(runFolder: place.folder)
     guard let story = try run.store.story(of: question) else {
-      throw CommandError.failed("the run in \(place.folder) has no question \(question)")
+      throw CommandError.failed("the run in \(place.folder) has no instruction \(question)")
     }
     if facts.json {
       try printJSON(story)
     } else {
       printFact(text(of: story, images: try story.images.map { try run.file(of: $0) }))
-      // Only a coordinator that runs knows what is being done about it.
-      let now = try? await AdminClient(runFolder: place.folder).explain("question \(question)")
+      // Only a running coordinator has the instruction's current job status.
+      let now = try? await AdminClient(runFolder: place.folder).explain("instruction \(question)")
       for line in now ?? [] { printFact("\nnow: \(line)") }
     }
   }
 }
 
-/// - Parameter images: their files, where they are known.
+/// - Parameter images: the image files, where known.
 func text(of story: InstructionHistory, images: [String?] = []) -> String {
-  let origin = story.record.map { "record \($0)" } ?? "written in iteration \(story.written ?? 0)"
-  var lines = ["question \(story.id), \(story.task), \(origin)", "", story.question, ""]
+  let origin =
+    story.record.map { "record \($0)" } ?? "generated in iteration \(story.written ?? 0)"
+  var lines = ["instruction \(story.id), \(story.task), \(origin)", "", story.question, ""]
   for (digest, file) in zip(story.images, images) {
-    lines.append("picture: \(file ?? digest.hex)")
+    lines.append("image: \(file ?? digest.hex)")
   }
   for ancestor in story.ancestors {
-    lines.append("written from question \(ancestor.id): \(ancestor.question)")
+    lines.append("derived from instruction \(ancestor.id): \(ancestor.question)")
   }
   lines.append("teacher: \(story.teacher ?? "no answer")")
   for iteration in story.iterations {
@@ -53,12 +54,12 @@ func text(of story: InstructionHistory, images: [String?] = []) -> String {
     func scores(_ pair: [Double]) -> String { pair.map(short).joined(separator: " to ") }
     lines += [
       "", "iteration \(iteration.iteration)", "student: \(judged.student ?? "no answer")",
-      "scores, teacher to student: \(scores(judged.teacherFirst)) when the judge read the "
-        + "teacher's answer first, \(scores(judged.studentFirst)) when the student's",
+      "scores, teacher to student: \(scores(judged.teacherFirst)) with the teacher's answer "
+        + "first, \(scores(judged.studentFirst)) with the student's first",
       "difficulty: \(short(judged.difficulty)), \(judged.isDifficult ? "difficult" : "easy")",
     ]
     for (id, question) in zip(judged.writtenIds, judged.written) {
-      lines.append("question \(id) was written from it: \(question)")
+      lines.append("derived instruction \(id): \(question)")
     }
   }
   if story.iterations.isEmpty { lines.append("not judged yet") }

@@ -4,17 +4,17 @@ import CoordinatorRuntime
 
 struct Status: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show the progress of a run: phase, rates, time left, workers.",
+    abstract: "Show a run's progress: phase, throughput, ETA and workers.",
     discussion: """
-      Exit codes, if no coordinator runs: 4 the run is finished; 5 it was stopped; 6 it \
-      could not go on, or its coordinator ended unexpectedly.
+      Exit codes, if no coordinator is running: 4 the run finished; 5 it was stopped; 6 it \
+      aborted, or its coordinator exited unexpectedly.
 
       Example:
         comd status --dir runs/first --watch
       """)
 
   @OptionGroup var place: RunOptions
-  @Flag(help: "Update until stopped; on a terminal, the page changes in place.")
+  @Flag(help: "Refresh until stopped; on a terminal, the output updates in place.")
   var watch = false
   @OptionGroup var facts: FactOptions
 

@@ -9,11 +9,11 @@ import WorkerRuntime
 struct Work: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "worker",
-    abstract: "Work for a coordinator: answer, judge, train.",
+    abstract: "Start a worker that runs inference and training jobs for a coordinator.",
     discussion: """
-      A worker needs only its access file: it receives models, pictures and settings over the \
-      network. It reconnects by itself, and ends when its run is over, when it is drained, or when \
-      there has been no coordinator for four hours.
+      A worker needs only its access file: it receives models, images and settings over the \
+      network. It reconnects automatically, and exits when the run ends, when it is drained, or \
+      after four hours without a coordinator.
 
       Example:
         comd worker --access w1.access --dir /var/tmp/comd-w1 --memory 8GiB
@@ -23,11 +23,11 @@ struct Work: AsyncParsableCommand {
   var access: String
   @Option(
     name: .customLong("dir"),
-    help: ArgumentHelp("The folder of its cache and spool.", valueName: "folder"))
+    help: ArgumentHelp("The folder for the worker's cache and spool.", valueName: "folder"))
   var folder = "comd-worker"
   @Option(
     help: ArgumentHelp(
-      "Answer and train by the commands under `engine` in this file.",
+      "Use the external engine configured under `engine` in this file.",
       discussion: "A YAML file with `serve`, `train` or both; see docs/endpoints.md.",
       valueName: "file"),
     completion: .file())
@@ -37,45 +37,45 @@ struct Work: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       "Maximum size of the cache on disk (default: most of the free space).",
-      discussion: "The least recently used models and pictures are removed first."))
+      discussion: "The least recently used models and images are evicted first."))
   var cache: Bytes?
   @Option(
     help: ArgumentHelp(
-      "Disk space for the features of pictures (default: a tenth of the free space).",
-      discussion: "With it, a frozen vision tower computes each picture once in a run."))
+      "Disk space for cached image features (default: a tenth of the free space).",
+      discussion: "With this cache, a frozen vision tower encodes each image once per run."))
   var featureCache: Bytes?
   @Option(
     help: ArgumentHelp(
-      "The ports at which other workers reach this one.",
-      discussion: "It takes the first two free ones, for gradients and for files.",
+      "The port range for connections from other workers.",
+      discussion: "The first two free ports are used, for gradients and for files.",
       valueName: "first-last"))
   var ports = PortRange(WorkerOptions.defaultPorts)
   @Option(
     help: ArgumentHelp(
-      "The name or address at which other workers reach this machine.",
+      "The host name or address at which other workers reach this machine.",
       discussion: "Needed behind NAT (default: the address from which it connects).",
       valueName: "host"))
   var advertise: String?
   @Option(
     help: ArgumentHelp(
-      "Seconds to finish jobs and hand over a training after SIGTERM or SIGINT.",
+      "Seconds to finish jobs and hand off training state after SIGTERM or SIGINT.",
       valueName: "seconds"))
   var grace = 25
   @Flag(
     help: ArgumentHelp(
-      "Wait for the next run when this one is over.",
-      discussion: "It also waits without limit while there is no coordinator."))
+      "Wait for the next run instead of exiting when this one ends.",
+      discussion: "Also waits indefinitely for a coordinator."))
   var stay = false
-  @Option(help: "Threads that compute.")
+  @Option(help: "Number of compute threads.")
   var threads = availableProcessors()
   @Flag(
     name: .customLong("pin"),
     help: ArgumentHelp(
-      "Keep each thread on a core of its own.",
-      discussion: "Only on an idle machine; several workers on one need `taskset` first.")
+      "Pin each thread to its own CPU core.",
+      discussion: "Use only on an idle machine. With several workers, run each under `taskset`.")
   )
   var pinsThreads = false
-  @Option(help: ArgumentHelp("The process that started this one.", visibility: .hidden))
+  @Option(help: ArgumentHelp("The parent process ID.", visibility: .hidden))
   var exitWith: Int32?
 
   func validate() throws {
@@ -103,14 +103,14 @@ struct Work: AsyncParsableCommand {
     switch end {
     case .runOver: log("comd: the run is over")
     case .drained: log("comd: this worker was drained")
-    case .stopped: throw CommandError.stopped("stopped; the same command goes on")
+    case .stopped: throw CommandError.stopped("stopped; rerun the same command to resume")
     }
   }
 
-  /// Without `--stay`, a worker waits this long for a coordinator: time enough to move one.
+  /// Without `--stay`, a worker waits this long for a coordinator: long enough to migrate one.
   private static let awayMax = Duration.seconds(4 * 3600)
 
-  /// Works for the coordinator that the access file names. Starts again when its keys change.
+  /// Serves the coordinator named in the access file, and restarts when the file's keys change.
   private func work(_ leave: Signal, _ engine: EngineSettings?) async throws -> WorkerEnd {
     while true {
       let access = try AccessFile(reading: access)
@@ -127,12 +127,12 @@ struct Work: AsyncParsableCommand {
         continue
       }
       if let end { return end }
-      log("comd: the access file has other keys; starting again with them")
+      log("comd: the access file has new keys; restarting with them")
     }
   }
 
-  /// - Parameter onMove: called when the access file names other endpoints of the same coordinator.
-  /// - Returns: nil when the access file has other keys.
+  /// - Parameter onMove: called when the access file lists new endpoints for the same coordinator.
+  /// - Returns: nil if the keys in the access file changed.
   private func whileUnchanged(
     _ first: AccessFile, onMove: @escaping @Sendable (AccessFile) -> Void,
     _ work: @escaping @Sendable () async throws -> WorkerEnd
@@ -166,12 +166,12 @@ struct Work: AsyncParsableCommand {
   }
 }
 
-/// Does work until the process that started this one is gone, even if it was gone before.
+/// Runs the work until the parent process exits, or returns early if it already has.
 func whileLives<Result: Sendable>(
   _ parent: Int32, _ work: @escaping @Sendable () async throws -> Result
 ) async throws -> Result {
   try await running(work) {
     while getppid() == parent { try await Task.sleep(for: .seconds(1)) }
-    log("comd: the process that started this one is gone; finishing")
+    log("comd: the parent process has exited; shutting down")
   }
 }

@@ -5,11 +5,11 @@ import Settings
 
 struct Batch: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Have the teacher's questions answered by a batch service.",
+    abstract: "Get the teacher's answers through a batch API.",
     discussion: """
-      `vllm run-batch` and hosted services answer a file of requests, often at half the price. Use \
-      these commands while no coordinator runs; the run then has the answers, and asks the server \
-      only for what is missing.
+      `vllm run-batch` and hosted batch APIs process a file of requests, often at half the price. \
+      Use these commands while no coordinator is running. The run then uses the imported answers \
+      and calls the endpoint only for missing ones.
 
       Example:
         comd batch export --config cluster.yaml --dir runs/first --out requests.jsonl
@@ -22,17 +22,17 @@ struct Batch: ParsableCommand {
 struct BatchExport: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "export",
-    abstract: "Write the present iteration's unanswered questions, one request a line.",
+    abstract: "Export the current iteration's unanswered instructions, one request per line.",
     discussion: """
       Example:
         comd batch export --config cluster.yaml --dir runs/first --out requests.jsonl
       """)
 
-  @Option(help: "The run's settings.", completion: .file())
+  @Option(help: "The run's config file.", completion: .file())
   var config: String
   @Option(name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"))
   var folder: String
-  @Option(help: "The file to write.", completion: .file())
+  @Option(help: "The output file.", completion: .file())
   var out: String
 
   func validate() throws { try requireNew("--out", file: out) }
@@ -42,21 +42,21 @@ struct BatchExport: AsyncParsableCommand {
     let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
     let count = try batch.export(to: out)
     try batch.close()
-    printFact("\(count) requests to \(settings.name(of: .teacher)) are in \(out)")
+    printFact("wrote \(count) requests for \(settings.name(of: .teacher)) to \(out)")
   }
 }
 
 struct BatchImport: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "import", abstract: "Take in the answers from a file of replies.",
+    commandName: "import", abstract: "Import answers from a batch output file.",
     discussion: """
       Example:
         comd batch import --config cluster.yaml --dir runs/first replies.jsonl
       """)
 
-  @Argument(help: "The file that the service wrote.", completion: .file())
+  @Argument(help: "The batch API's output file.", completion: .file())
   var replies: String
-  @Option(help: "The run's settings.", completion: .file())
+  @Option(help: "The run's config file.", completion: .file())
   var config: String
   @Option(name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"))
   var folder: String
@@ -70,10 +70,10 @@ struct BatchImport: AsyncParsableCommand {
     for problem in found.problems.prefix(10) { log("comd: \(replies), \(problem)") }
     if found.problems.count > 10 { log("comd: and \(found.problems.count - 10) more") }
     printFact(
-      "\(found.answers) new answers; \(found.problems.count) questions have none, "
-        + "and are asked again")
+      "\(found.answers) new answers; \(found.problems.count) instructions have none "
+        + "and will be retried")
     if found.answers == 0, !found.problems.isEmpty {
-      throw CommandError.failed("\(replies) has no answer that can be used")
+      throw CommandError.failed("\(replies) contains no usable answer")
     }
   }
 }

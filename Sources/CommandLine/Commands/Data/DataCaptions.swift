@@ -7,10 +7,10 @@ import Logging
 struct DataCaptions: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "captions",
-    abstract: "Filter captions by their noun phrases, as stage 1 of a run does.",
+    abstract: "Filter captions by noun-phrase frequency, as projector pretraining does.",
     discussion: """
-      Phrases in fewer than 3 captions are ignored. Captions are taken from the rarest phrase up, \
-      at most 100 for each phrase (section 3.2 of the paper).
+      Phrases that occur in fewer than 3 captions are ignored. Captions are selected starting \
+      with the rarest phrase, at most 100 per phrase (section 3.2 of the paper).
 
       Example:
         comd data captions --in captions.json --out filtered.json
@@ -18,9 +18,9 @@ struct DataCaptions: ParsableCommand {
 
   @Option(name: .customLong("in"), help: "Captions: JSON, JSON Lines, or .csv with a header.")
   var input: String
-  @Option(help: "The JSON file to write.")
+  @Option(help: "The output JSON file.")
   var out: String
-  @Option(help: "The run's seed, from which random choices follow.")
+  @Option(help: "The run's random seed.")
   var seed: UInt64 = 1
   @Option(help: "Maximum number of captions.")
   var limit: Int?
@@ -71,7 +71,7 @@ struct DataCaptions: ParsableCommand {
     }
     printFact(
       "noun phrases by \(tool): \(selection.phrases), of which \(selection.phrasesKept) are in 3 "
-        + "captions or more, \(selection.phrasesDrawn) so frequent that a subset was drawn\n"
+        + "captions or more, \(selection.phrasesDrawn) frequent enough to be subsampled\n"
         + "\(selection.taken.count) of \(selection.captions) captions: \(out)")
   }
 }

@@ -14,21 +14,20 @@ struct DataCheck: AsyncParsableCommand {
     commandName: "check",
     abstract: "Check a run's models and data, and estimate its memory and time.",
     discussion: """
-      Shows which records are left out and why, the sizes of pictures and texts, the steps of each \
-      training, the memory that a worker needs, and how long the run will take, measured by a \
-      small trial on this machine. With --dir, the run that begins there need not read the data \
-      again.
+      Reports skipped records and why, image sizes, token counts, the number of training steps, \
+      memory per worker, and the run's duration, estimated from a short trial on this machine. \
+      With --dir, a run started in that folder does not have to read the data again.
 
       Example:
         comd data check --config cluster.yaml --dir runs/first
         comd data check --config cluster.yaml --trial 0 --json
       """)
 
-  @Option(help: "The settings of the run.", completion: .file())
+  @Option(help: "The run's config file.", completion: .file())
   var config: String
-  @Option(name: .customLong("dir"), help: ArgumentHelp("The folder of the run.", valueName: "run"))
+  @Option(name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"))
   var folder: String?
-  @Option(help: "Questions in the trial that measures the time (more if it is quick); 0 for none.")
+  @Option(help: "Instructions in the timing trial (more if it runs quickly); 0 skips the trial.")
   var trial = 24
   @OptionGroup var facts: FactOptions
 
@@ -41,13 +40,13 @@ struct DataCheck: AsyncParsableCommand {
       try makeFolder(scratch)
     } catch {
       throw CommandError.failed(
-        "\(NSTemporaryDirectory()) cannot be written; set TMPDIR to a folder that can")
+        "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
     }
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     if let count = settings.questionsToWrite {
       settings.data.instructions = scratch + "/instructions.json"
       try FirstInstructions(settings, perImage: count).writeExamples()
-      log("the teacher will write \(count) questions about each picture; examples stand for them")
+      log("the teacher will generate \(count) instructions per image; using placeholders for now")
     } else {
       settings = try ClusterSettings.load(file: config, inputs: .mustExist)
     }
@@ -56,11 +55,11 @@ struct DataCheck: AsyncParsableCommand {
     if facts.json { try printJSON(found) }
     if !found.inputs.problems.isEmpty {
       throw CommandError.failed(
-        "a run cannot begin with this:\n" + found.inputs.problems.joined(separator: "\n"))
+        "a run cannot start with these inputs:\n" + found.inputs.problems.joined(separator: "\n"))
     }
   }
 
-  /// Prints the findings before the trial, because that takes its time.
+  /// Prints the findings first, because the trial is slow.
   private func check(_ settings: ClusterSettings, scratch: String) async throws -> Found {
     let check = try InputCheck(
       settings, runFolder: folder ?? scratch + "/run", log: makeQuietLogger("data check"))
@@ -89,7 +88,7 @@ struct DataCheck: AsyncParsableCommand {
     return found
   }
 
-  // MARK: - How long it will take
+  // MARK: - Time estimate
 
   private func estimate(
     _ settings: ClusterSettings, _ inputs: InputReport, _ trialInputs: TrialInputs,
@@ -106,7 +105,7 @@ struct DataCheck: AsyncParsableCommand {
     var trials: [TimeEstimate.Trial] = []
     for (number, size) in sizes.enumerated() {
       if number > 0, size == sizes[number - 1] { continue }
-      // A short trial measures mostly how long workers take to begin a phase.
+      // A short trial mostly measures the workers' startup time for each phase.
       if number > 1, let last = trials.last, last.seconds.values.reduce(0, +) > 15 { break }
       let folder = "\(scratch)/trial-\(number)"
       let run = LocalRun(
@@ -117,7 +116,7 @@ struct DataCheck: AsyncParsableCommand {
         threads: availableProcessors())
       try makeRunFolder(run.folder)
       let end = try await run.run(log: makeQuietLogger("trial")) { status in
-        liveLine.show("trial with \(size.questions) questions: \(status.progressText)")
+        liveLine.show("trial with \(size.questions) instructions: \(status.progressText)")
       }
       guard case .finished = end else { throw CancellationError() }
       var seconds: [String: Double] = [:]

@@ -10,7 +10,7 @@ extension DataCheck {
 
     var inputs: InputReport
     var memoryBytes: WorkerMemory?
-    /// Empty if workers compute all models.
+    /// Empty if all models run on workers.
     var servers: [ServerRequests] = []
     /// For one worker on a machine like this one.
     var seconds: TimeEstimate?
@@ -24,25 +24,25 @@ extension DataCheck.Found {
     var parts = inputs.sources.map(text(of:))
     var facts: [[String]] = []
     if let edges = inputs.imageEdges {
-      facts.append(["\(inputs.images) pictures, pixels of the longer edge"] + cells(edges))
+      facts.append(["\(inputs.images) images, longer edge in pixels"] + cells(edges))
     }
     if let tokens = inputs.questionTokens {
-      facts.append(["questions with their pictures, tokens"] + cells(tokens))
+      facts.append(["instructions with their images, tokens"] + cells(tokens))
     }
     if let tokens = inputs.sampleTokens {
-      facts.append(["samples of stage 1, tokens"] + cells(tokens))
+      facts.append(["pretraining samples, tokens"] + cells(tokens))
     }
     if !facts.isEmpty {
-      parts.append(textTable(["", "least", "half below", "90 % below", "most"], facts))
+      parts.append(textTable(["", "min", "median", "p90", "max"], facts))
     }
-    if let context = inputs.contextLength { parts.append("the student reads \(context) tokens") }
+    if let context = inputs.contextLength { parts.append("student context: \(context) tokens") }
     if inputs.questions > 0 {
-      var text = "\(inputs.questions) questions, \(inputs.questionsWithImage) with a picture"
+      var text = "\(inputs.questions) instructions, \(inputs.questionsWithImage) with an image"
       if inputs.repeatedQuestions > 0 {
-        text += "; \(inputs.repeatedQuestions) are there more than once"
+        text += "; \(inputs.repeatedQuestions) are duplicates"
       }
       if inputs.validation > 0 {
-        text += "; \(inputs.validation) more are held out to measure each round"
+        text += "; \(inputs.validation) more form the validation set"
       }
       parts.append(text)
     }
@@ -59,8 +59,8 @@ extension DataCheck.Found {
 
   private func text(of source: InputReport.Source) -> String {
     var lines = ["\(source.name): \(source.file): \(source.records) records"]
-    guard source.skipped > 0 else { return lines[0] + ", all can be used" }
-    lines[0] += ", \(source.skipped) left out: \(reasonsText(source.reasons))"
+    guard source.skipped > 0 else { return lines[0] + ", all valid" }
+    lines[0] += ", \(source.skipped) skipped: \(reasonsText(source.reasons))"
     lines += source.examples.map { "  \($0)" }
     if source.skipped > source.examples.count {
       lines.append("  and \(source.skipped - source.examples.count) more")
@@ -81,13 +81,13 @@ extension DataCheck.Found {
       memory.training[count].map { "\(size($0)) with \(count)" }
     }
     func sizes(_ need: WorkerMemory.Generation) -> String {
-      "from \(size(need.least)), many at a time \(size(need.most))"
+      "at least \(size(need.least)), \(size(need.most)) with batching"
     }
-    let teacher = memory.teacher.map { "\n  teacher answers: \(sizes($0))" } ?? ""
+    let teacher = memory.teacher.map { "\n  teacher inference: \(sizes($0))" } ?? ""
     return """
-      memory of each worker\(teacher)
-        student answers: \(sizes(memory.student))
-        training: \(training.joined(separator: ", ")) workers, beside the models that answer
+      memory per worker\(teacher)
+        student inference: \(sizes(memory.student))
+        training: \(training.joined(separator: ", ")) workers, on top of the inference models
       """
   }
 
@@ -98,10 +98,10 @@ extension DataCheck.Found {
       let (from, to) = (range.from / Double(workers), range.to / Double(workers))
       return clock(from) == clock(to) ? clock(to) : "\(clock(from)) to \(clock(to))"
     }
-    var rows = [("stage 1", seconds.pretraining), ("iteration 1", seconds.firstIteration)]
-    if iterations > 1 { rows.append(("all \(iterations) iterations and stage 1", seconds.all)) }
+    var rows = [("pretraining", seconds.pretraining), ("iteration 1", seconds.firstIteration)]
+    if iterations > 1 { rows.append(("all \(iterations) iterations and pretraining", seconds.all)) }
     let table = textTable(
-      ["time with workers like this machine"] + Self.workerCounts.map { "\($0)" },
+      ["time by number of workers like this machine"] + Self.workerCounts.map { "\($0)" },
       rows.map { name, range in [name] + Self.workerCounts.map { cell(range, $0) } })
     return "\n" + table
   }

@@ -10,15 +10,15 @@ import Transformer
 struct Evaluate: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "eval",
-    abstract: "Ask models the questions of a benchmark, and score their answers.",
+    abstract: "Evaluate models on a benchmark.",
     discussion: """
-      Questions can be a VLMEvalKit table (.tsv), the files of ScienceQA, SEED-Bench or LLaVA's \
-      test set, or JSON Lines with question and answer. Questions with choices get two scores: by \
-      the letter in the reply, and by the letter that the model finds most likely. Answers are \
-      saved as they arrive; after an interruption, the same command continues.
+      Supported formats: VLMEvalKit tables (.tsv), ScienceQA, SEED-Bench, LLaVA's test set, and \
+      JSON Lines with question and answer fields. Multiple-choice questions are scored twice: by \
+      the letter in the generated reply, and by the most likely letter. Answers are saved \
+      incrementally; after an interruption, rerun the same command to resume.
 
-      With --predictions, existing answers are scored: JSON Lines with id (or question_id) and \
-      answer (or text). During a run, questions are asked as its settings say under `evaluate`.
+      --predictions scores existing answers: JSON Lines with id (or question_id) and answer (or \
+      text). To evaluate during a run, list benchmarks under `evaluate` in its config file.
 
       Example:
         comd eval MMStar.tsv --model runs/first/student --model models/teacher
@@ -27,44 +27,44 @@ struct Evaluate: ParsableCommand {
 
   @Argument(
     help: """
-      A file or folder of questions; with --data their kind: \
+      The benchmark's file or folder; with --data, its format: \
       \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")).
       """)
   var questions: String
-  @Option(help: "The questions, if their kind cannot be recognised by their name.")
+  @Option(help: "The benchmark's file or folder, if its format cannot be inferred from the name.")
   var data: String?
-  @Option(help: "A model to ask; repeat the option to compare several models with the first.")
+  @Option(help: "A model to evaluate. Repeat the option to compare other models with the first.")
   var model: [String] = []
-  @Option(help: "Existing answers to score.")
+  @Option(help: "A file of existing answers to score.")
   var predictions: String?
-  @Option(help: "The name under which these answers are shown.")
+  @Option(help: "The label for --predictions in the results.")
   var method = "predictions"
-  @Option(help: "Maximum number of questions, from the first.")
+  @Option(help: "Evaluate only the first N questions.")
   var limit: Int?
-  @Option(help: "Maximum number of tokens in a reply.")
+  @Option(name: .customLong("max-new-tokens"), help: "Maximum number of tokens to generate.")
   var maxTokens = 32
-  @Option(help: "The conversation template (default: the model's own).")
+  @Option(name: .customLong("chat-template"), help: "The chat template (default: the model's own).")
   var conversation: String?
-  @Option(help: "The folder for the answers.")
+  @Option(help: "The folder in which answers are saved.")
   var answers = "."
   @OptionGroup var computing: ComputeOptions
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
     if let limit { try require("--limit", limit, in: 1...1_000_000_000) }
-    try require("--max-tokens", maxTokens, in: 1...100_000)
+    try require("--max-new-tokens", maxTokens, in: 1...100_000)
     for model in model { try requireModel("--model", model) }
     if let predictions { try requireFile("--predictions", predictions) }
     if let data {
       try requireFile("--data", data)
       if EvaluationFormat(rawValue: questions) == nil {
-        throw ValidationError("With --data the argument is the questions' kind, not a file.")
+        throw ValidationError("With --data, the argument is the benchmark's format, not a file.")
       }
     } else {
       try requireFile("the argument", questions)
     }
     if model.isEmpty == (predictions == nil) {
-      throw ValidationError("Name either a model to ask (--model) or answers (--predictions).")
+      throw ValidationError("Pass either --model or --predictions.")
     }
   }
 
@@ -114,8 +114,8 @@ struct Evaluate: ParsableCommand {
     let unanswered = given.count { $0.answer == nil }
     if unanswered > 0 {
       log(
-        "comd: \(unanswered) questions have no answer and count as wrong: they are longer than the "
-          + "context of \(name), or their picture cannot be read")
+        "comd: \(unanswered) questions have no answer and count as wrong: they exceed the context "
+          + "length of \(name), or their image cannot be read")
     }
     let replies = ScoredAnswers(model: name, source: .reply, given.map(\.answer), to: set.items)
     guard given.contains(where: { $0.choice != nil }) else { return [replies] }
@@ -135,7 +135,7 @@ private func identity(ofModel path: String) throws -> String {
   }.joined(separator: "\n")
 }
 
-/// Reads answers, by the name of their question.
+/// Reads answers, keyed by question name.
 ///
 /// - Throws: `CommandError` with the line of the first invalid record.
 func readPredictions(_ file: String) throws -> [String: String] {

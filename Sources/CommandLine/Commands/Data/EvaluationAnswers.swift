@@ -1,3 +1,4 @@
+import ChatTemplates
 import Datasets
 import Distillation
 import Domain
@@ -7,7 +8,7 @@ import BlobStore
 import PromptEncoding
 import Locks
 
-/// A model's answer to a question: its reply, and the choice that it finds most likely.
+/// A model's answer to a question: the generated reply and the most likely choice.
 struct EvaluationAnswer: Codable {
   /// Identifies the model and the complete request.
   var key: String
@@ -17,8 +18,8 @@ struct EvaluationAnswer: Codable {
 }
 
 extension ReplyFile<String, EvaluationAnswer> {
-  /// Asks the model the questions that have no saved answer. One whose image cannot be read has
-  /// no answer, and is asked again by the next command.
+  /// Runs the model on the questions that have no saved answer. A question with an unreadable image
+  /// stays unanswered and is retried the next time the command runs.
   ///
   /// - Returns: one answer for each item, in the same order.
   mutating func complete(
@@ -48,7 +49,7 @@ extension ReplyFile<String, EvaluationAnswer> {
       places += asked.map { _ in place }
       return EvaluationAnswer(key: key, id: item.name)
     }
-    let progress = Progress("asking \(name)", unit: "questions", total: items.count)
+    let progress = Progress("evaluating \(name)", unit: "questions", total: items.count)
     var missing = places.reduce(into: [:]) { $0[$1, default: 0] += 1 }
     var done = items.count - missing.count
     try model.ask(questions) { digest in
@@ -82,7 +83,7 @@ extension ReplyFile<String, EvaluationAnswer> {
 /// Reads an image, by its name in a record.
 func localImage(_ name: String, in folder: ImageFolder) throws -> LocalImage {
   if let bytes = try inlineImage(name) {
-    return LocalImage(name: "the picture in a record", bytes: bytes)
+    return LocalImage(name: "the image embedded in a record", bytes: bytes)
   }
   let file = try folder.file(name)
   return LocalImage(name: file, bytes: [UInt8](try Data(contentsOf: URL(filePath: file))))

@@ -9,7 +9,7 @@ struct ScoredAnswers {
   enum Source: String, Encodable {
     /// The model's reply.
     case reply
-    /// The letter that the model finds most likely.
+    /// The letter with the highest logprob.
     case likelihood
   }
 
@@ -28,10 +28,10 @@ struct ScoredAnswers {
   }
 }
 
-/// Scores as JSON; shares are from 0 to 1.
+/// Scores as JSON; fractions range from 0 to 1.
 struct EvaluationFacts: Encodable {
   var version = comdVersion
-  /// The kind of questions, by its name in the settings.
+  /// The benchmark's format, as named in the settings.
   var name: String
   var questions: String
   var model: String
@@ -63,7 +63,7 @@ struct EvaluationFacts: Encodable {
   }
 }
 
-/// Scores, categories and comparisons, with the first prompt: a score says little without it.
+/// Scores, categories and comparisons, plus the first prompt, since scores depend on the prompt.
 ///
 /// - Parameter columns: the columns in which the paper shows these questions; nil if it does not.
 func evaluationText(
@@ -72,7 +72,7 @@ func evaluationText(
   var parts: [String] = []
   if let first = items.first {
     parts.append(
-      "comd \(comdVersion), \(items.count) questions; as asked, the first one:\n"
+      "comd \(comdVersion), \(items.count) questions; the first prompt:\n"
         + indented(first.question))
   }
   parts.append(scoreTable(rows))
@@ -138,7 +138,7 @@ private func unreadableText(_ row: ScoredAnswers, _ items: [EvaluationItem]) -> 
   let examples = places.prefix(3).map { place in
     "  question \(items[place].name): \(quoted(row.replies[place] ?? "no reply"))"
   }
-  return "\(label(row)): \(places.count) replies give no answer in the form asked for, such as\n"
+  return "\(label(row)): \(places.count) replies have no answer in the expected format, such as\n"
     + examples.joined(separator: "\n")
 }
 

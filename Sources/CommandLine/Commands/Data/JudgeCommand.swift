@@ -1,3 +1,4 @@
+import ChatTemplates
 import ArgumentParser
 import CoordinatorRuntime
 import Datasets
@@ -12,7 +13,7 @@ import Locks
 
 struct JudgeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "judge", abstract: "Test whether a model can judge.",
+    commandName: "judge", abstract: "Test a model's reliability as a judge.",
     discussion: """
       Example:
         comd judge check --config cluster.yaml
@@ -23,29 +24,32 @@ struct JudgeCommand: ParsableCommand {
 struct CheckJudge: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "check",
-    abstract: "Test a judge on pairs of right and wrong answers, before you start a long run.",
+    abstract: "Test a judge on pairs of correct and incorrect answers before a long run.",
     discussion: """
-      The pairs come from questions with known answers: those under `evaluate` in the settings, or \
-      --questions. Each pair is judged in both orders, with the settings' prompts.
+      The pairs are built from labeled questions: those under `evaluate` in the config file, or \
+      --questions. Each pair is judged in both orders, with the configured prompts.
 
       Example:
         comd judge check --config cluster.yaml
         comd judge check --model models/qwen.gguf --questions MMStar.tsv --pairs 300
       """)
 
-  @Option(help: "The settings of the run; its teacher is the judge.")
+  @Option(help: "The run's config file; its teacher is the judge.")
   var config: String?
-  @Option(help: "Another model as the judge.")
+  @Option(help: "Use this model as the judge instead.")
   var model: String?
-  @Option(help: "Questions with known answers, in the formats that `comd eval` reads.")
+  @Option(help: "Labeled questions, in any format that `comd eval` supports.")
   var questions: String?
-  @Option(help: "Pairs of answers, each judged twice.")
+  @Option(help: "Number of answer pairs; each is judged twice.")
   var pairs = 150
-  @Option(help: "How to obtain scores, as in the setting `method.scores`; all tries three ways.")
+  @Option(help: "The scoring method, as in the setting `method.scores`; `all` tries all three.")
   var scores: ScoreChoice = .all
-  @Option(help: "Maximum number of tokens in a written reply.")
+  @Option(
+    name: .customLong("max-new-tokens"), help: "Maximum number of tokens in a generated verdict.")
   var maxTokens = 32
-  @Option(help: "The conversation template (default: the settings', or the model's own).")
+  @Option(
+    name: .customLong("chat-template"),
+    help: "The chat template (default: from the config file, else the model's own).")
   var conversation: String?
   @OptionGroup var computing: ComputeOptions
   @OptionGroup var facts: FactOptions
@@ -59,12 +63,12 @@ struct CheckJudge: ParsableCommand {
 
   func validate() throws {
     try require("--pairs", pairs, in: 1...1_000_000)
-    try require("--max-tokens", maxTokens, in: 1...100_000)
+    try require("--max-new-tokens", maxTokens, in: 1...100_000)
     if let config { try requireFile("--config", config) }
     if let model { try requireModel("--model", model) }
     if let questions { try requireFile("--questions", questions) }
     if config == nil, model == nil || questions == nil {
-      throw ValidationError("Name the settings (--config), or --model and --questions.")
+      throw ValidationError("Pass either --config, or --model and --questions.")
     }
   }
 
@@ -101,13 +105,13 @@ struct CheckJudge: ParsableCommand {
     let sets = settings?.evaluate ?? []
     if sets.isEmpty {
       throw CommandError.usage(
-        "the settings name no questions with known answers under `evaluate`: use --questions")
+        "the config file lists no labeled questions under `evaluate`: use --questions")
     }
     return try sets.map { try readEvaluation($0.name, at: $0.path) }
   }
 
-  /// The replies to each pair in both orders. Different questions about the same pair follow one
-  /// another, so that their common prefix is computed only once.
+  /// The replies to each pair in both orders. Prompts about the same pair are adjacent, so their
+  /// shared prefix is computed only once.
   private func ask(
     _ judge: LocalModel, _ tried: [(pair: JudgePair, folder: String)], _ prompts: PromptSet,
     _ temperature: Double, _ name: String
@@ -187,10 +191,10 @@ struct CheckJudge: ParsableCommand {
     }
     printFact(
       """
-      \(name), \(source.rawValue) scores: right in \(percent(found.agreement)) of \(found.pairs) \
-      pairs (95 % interval \(percent(interval.lowerBound)) – \(percent(interval.upperBound))); the \
-      same in both orders \(percent(share(found.consistent))), ties \(percent(share(found.tied))), \
-      unread \(percent(share(found.unread)))
+      \(name), \(source.rawValue) scores: accuracy \(percent(found.agreement)) on \(found.pairs) \
+      pairs (95 % interval \(percent(interval.lowerBound)) – \(percent(interval.upperBound))); \
+      order-consistent \(percent(share(found.consistent))), ties \(percent(share(found.tied))), \
+      unparsable \(percent(share(found.unread)))
         \(found.canJudge ? "it can judge such answers" : weak)
       """)
     for reply in unread.prefix(3) { printFact("  no scores in \(quoted(reply))") }
@@ -198,7 +202,7 @@ struct CheckJudge: ParsableCommand {
 
   private var weak: String {
     """
-    no better than a coin: take scores in another way (--scores), name a better teacher, or set \
+    no better than chance: try another scoring method (--scores), use a stronger teacher, or set \
     `method.scores` to agreement, which needs no judge
     """
   }

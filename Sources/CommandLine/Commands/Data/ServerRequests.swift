@@ -4,20 +4,20 @@ import Domain
 import Foundation
 import Settings
 
-/// What a run will ask a model's server for, if each round has as many new questions as it asks for
-/// at least.
+/// The estimated requests of a run to a model's endpoint, assuming that each iteration adds the
+/// minimum number of new instructions.
 struct ServerRequests: Encodable {
   var role: String
   var model: String
   var requests: Int
-  /// As the student counts them, images included.
+  /// Counted with the student's tokenizer, including image tokens.
   var promptTokens: Int
-  /// If every reply is as long as it may be.
+  /// Assumes that every reply reaches the token limit.
   var replyTokensMax: Int
-  /// By the settings' prices.
+  /// Based on the prices in the settings.
   var costMax: Double?
 
-  /// One for each role whose model is behind a server.
+  /// One estimate for each role that is served by an endpoint.
   static func all(_ settings: ClusterSettings, _ inputs: InputReport) -> [ServerRequests] {
     let iterations = settings.method.iterations
     let evaluated = inputs.sources.filter { source in
@@ -25,9 +25,9 @@ struct ServerRequests: Encodable {
     }.reduce(0) { $0 + $1.records - $1.skipped }
     let questions = settings.method.instructionsByIteration(first: inputs.questions)
     let all = questions.last ?? 0
-    // All so far are judged after each round, in both orders, and a sample after the last.
+    // Each iteration judges all instructions so far, in both orders; the last judges a sample.
     let judged = questions.dropLast().reduce(min(all, Method.lastAssessedMax), +)
-    // Without a least number, as in the paper, it is not known: each of the first may be varied.
+    // With no minimum, as in the paper, assume one variant of each initial instruction.
     let new =
       settings.method.minNewInstructions == 0
       ? inputs.questions * max(0, iterations - 1) : all - min(all, inputs.questions)
@@ -56,7 +56,7 @@ struct ServerRequests: Encodable {
         "\(work.replyTokensMax)", work.costMax.map { String(format: "%.2f", $0) } ?? "–",
       ]
     }
-    return "requests to servers, about\n"
-      + textTable(["role", "model", "requests", "tokens in", "out, at most", "cost"], rows)
+    return "estimated API requests\n"
+      + textTable(["role", "model", "requests", "tokens in", "max tokens out", "cost"], rows)
   }
 }

@@ -1,16 +1,16 @@
 import Distillation
 
-/// How long a run will take, estimated from trials with small parts of its inputs on one worker.
+/// A run's duration, estimated from trials on small subsets of its inputs with one worker.
 ///
-/// A phase has a fixed cost and a cost for each question. Two trials of different sizes separate
-/// the two. The estimate is a range: the lower end extrapolates the growth between the trials, the
-/// upper end assumes the larger trial's mean time for every question.
+/// Each phase has a fixed cost and a cost per instruction; two trials of different sizes separate
+/// them. The estimate is a range: the lower bound extrapolates the growth between the trials, and
+/// the upper bound applies the larger trial's mean time to every instruction.
 struct TimeEstimate: Encodable, Equatable {
   struct Trial: Equatable {
-    /// Dialogues of stage 1.
+    /// The number of conversations in projector pretraining.
     var dialogues: Int
     var questions: Int
-    /// By the phases' names, without the number of the round.
+    /// Keyed by phase name, without the iteration number.
     var seconds: [String: Double]
   }
 
@@ -26,8 +26,8 @@ struct TimeEstimate: Encodable, Equatable {
   /// Seconds with one worker.
   var pretraining: Range
   var firstIteration: Range
-  /// All iterations. The lower end assumes that each later one has as many new questions as it asks
-  /// for at least, the upper end as many as the first if these are more.
+  /// All iterations. The lower bound assumes that each later iteration adds the minimum number of
+  /// new instructions; the upper bound, as many as the first iteration has, if that is more.
   var all: Range
 
   /// - Parameters:
@@ -49,7 +49,7 @@ struct TimeEstimate: Encodable, Equatable {
       return Range(from: seconds + max(0, added), to: most)
     }
     pretraining = time("pretraining", dialogues, of: \.dialogues)
-    /// What a round takes, from the questions in all that each round has.
+    /// The duration of one iteration, given the total number of instructions in each.
     func round(_ number: Int, of counts: [Int]) -> Range {
       let all = counts[number]
       let old = number > 0 ? counts[number - 1] : 0
@@ -70,5 +70,11 @@ struct TimeEstimate: Encodable, Equatable {
       all.from += round(number, of: least).from
       all.to += round(number, of: most).to
     }
+  }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case firstIteration, all
+    case pretraining = "stage1"
   }
 }

@@ -20,33 +20,33 @@ struct Assemble: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Combine a language model and a vision tower with a new projector.",
     discussion: """
-      The projector starts with random weights; stage 1 of a run trains it.
+      The projector is randomly initialized; a run trains it during projector pretraining.
 
       Example:
         comd model assemble --language smollm2.gguf --vision models/dinov2-s \
       --image-token "<|endoftext|>" --layers 12 --out models/student
       """)
 
-  @Option(help: "The language model: a folder, a GGUF file, or a name at the hub.")
+  @Option(help: "The language model: a folder, a GGUF file, or a Hugging Face Hub ID.")
   var language: String
   @Option(help: "The vision tower: a CLIP, SigLIP or DINOv2 model.")
   var vision: String
-  @Option(help: "The type of the projector.")
+  @Option(help: "The projector type.")
   var projector = Projection.mlp2xGELU
-  @Option(help: "Keep only this many layers of the language model, from the first (default: all).")
+  @Option(help: "Keep only the first N layers of the language model (default: all).")
   var layers: Int?
   @Option(
-    help: "The side of the pictures in pixels (default: from the tower's folder, else 224).")
+    help: "The input image size in pixels (default: from the tower's folder, else 224).")
   var imageSize: Int?
-  @Option(help: "The tower's layer whose features are used, counted from the end.")
+  @Option(help: "The vision tower layer to take features from, counted from the end.")
   var featureLayer = -2
-  @Option(help: "The control token of the vocabulary that stands for the picture.")
+  @Option(help: "The special token to use as the image placeholder.")
   var imageToken: String
   @Option(help: "Seed for the projector's initial weights.")
   var seed: UInt64 = 1
-  @Option(help: "The number format of the stored weights.")
+  @Option(help: "The dtype of the saved weights.")
   var precision = StoredAs.f32
-  @Option(help: "The folder to write.")
+  @Option(help: "The output folder.")
   var out: String
 
   func validate() throws {
@@ -106,7 +106,7 @@ struct Assemble: ParsableCommand {
     switch try ModelConfig(folder: vision) {
     case .vision(let tower): return tower
     case .decoder, .visionLanguage:
-      throw CommandError.usage("--vision: \(vision) is not a vision tower alone")
+      throw CommandError.usage("--vision: \(vision) is not a standalone vision tower")
     }
   }
 }

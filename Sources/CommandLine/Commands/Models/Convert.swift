@@ -3,7 +3,7 @@ import Formats
 import Foundation
 import Transformer
 
-/// The number format of stored weights.
+/// The dtype of stored weights.
 enum StoredAs: String, CaseIterable, ExpressibleByArgument {
   case f32, f16, bf16
 
@@ -20,44 +20,27 @@ struct Convert: ParsableCommand {
   enum Target: String, CaseIterable, ExpressibleByArgument { case hf, gguf }
 
   static let configuration = CommandConfiguration(
-    abstract: "Convert a model to another format.",
+    abstract: "Convert a model to a Hugging Face folder or to GGUF.",
     discussion: """
-      For llama.cpp, the folder gets model.gguf and, if the model sees pictures, mmproj.gguf.
+      With --gguf, writes model.gguf for llama.cpp and, for a VLM, mmproj.gguf.
 
       Example:
         comd model convert smollm2.gguf --to hf --out models/smollm2
-        comd model export runs/first/student --gguf --precision f16 --out for-llama
+        comd model convert runs/first/student --gguf --precision f16 --out for-llama
         comd model convert HuggingFaceTB/SmolVLM-256M-Instruct --image-side 512 --out models/quick
       """)
 
-  @OptionGroup var conversion: Conversion
-
-  func run() throws { try conversion.run() }
-}
-
-/// `comd model convert` under the name that people look for; `comd export` is for checkpoints.
-struct ModelExport: ParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "export", abstract: "Write a model for other programs; the same as convert.",
-    discussion: Convert.configuration.discussion)
-
-  @OptionGroup var conversion: Conversion
-
-  func run() throws { try conversion.run() }
-}
-
-struct Conversion: ParsableArguments {
-  @Argument(help: "A Hugging Face folder, a GGUF file, or a name at the hub.")
+  @Argument(help: "A Hugging Face folder, a GGUF file, or a Hub model ID.")
   var source: String
   @Option(help: "The format to write.")
-  var to = Convert.Target.hf
+  var to = Target.hf
   @Flag(help: "Short for --to gguf.")
   var gguf = false
   @Option(help: "The folder to write.")
   var out: String
-  @Option(help: "The number format of the stored weights.")
+  @Option(help: "The dtype of the stored weights.")
   var precision = StoredAs.f32
-  @Option(help: "Let the model see at most so many pixels squared of a picture, or one tile.")
+  @Option(help: "Limit images to this many pixels squared, but no less than one tile.")
   var imageSide: Int?
 
   mutating func validate() throws {
@@ -72,7 +55,7 @@ struct Conversion: ParsableArguments {
     if let imageSide {
       guard let limited = model.imageProcessor?.limited(toSide: imageSide) else {
         throw CommandError.usage(
-          "--image-side is for SmolVLM, InternVL and Qwen3-VL, whose pictures vary in size")
+          "--image-side needs a model with dynamic resolution: SmolVLM, InternVL or Qwen3-VL")
       }
       model.imageProcessor = limited
     }

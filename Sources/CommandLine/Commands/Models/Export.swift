@@ -1,3 +1,4 @@
+import ChatTemplates
 import ArgumentParser
 import CoordinatorRuntime
 import Domain
@@ -9,10 +10,10 @@ import WorkerRuntime
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Export the student of a training's latest checkpoint as a Hugging Face folder.",
+    abstract: "Export the student's latest checkpoint as a Hugging Face model folder.",
     discussion: """
-      The run may continue meanwhile. When a training has ended, its student is in the run's \
-      folder anyway.
+      Works while the run is in progress. Once a training run has finished, its student is saved \
+      in the run's folder and needs no export.
 
       Example:
         comd export --dir runs/first --model models/student --iteration 2 --out student-so-far
@@ -21,11 +22,11 @@ struct Export: ParsableCommand {
   @Option(help: ArgumentHelp("The run's folder.", valueName: "run"))
   var dir: String
   @OptionGroup var model: ModelOptions
-  @Option(help: "0 for stage 1, otherwise the tuning's iteration (default: the latest training).")
+  @Option(help: "The fine-tuning iteration, or 0 for projector pretraining (default: the latest).")
   var iteration: Int?
-  @Option(help: "The number format of the stored weights.")
+  @Option(help: "The dtype of the saved weights.")
   var precision = StoredAs.f32
-  @Option(help: "The folder to write.")
+  @Option(help: "The output folder.")
   var out: String
   @OptionGroup var facts: FactOptions
 
@@ -43,7 +44,7 @@ struct Export: ParsableCommand {
     let trainings = try view.trainings()
     let wanted = iteration.map { TrainingID(iteration: $0) } ?? trainings.last?.plan.training
     guard let training = trainings.first(where: { $0.plan.training == wanted }) else {
-      throw CommandError.failed("\(dir) has begun no such training; `comd status` tells its phase")
+      throw CommandError.failed("\(dir) has not started that training run; see `comd status`")
     }
     let plan = training.plan
     if training.export != nil {
@@ -52,7 +53,7 @@ struct Export: ParsableCommand {
     }
     guard let checkpoint = plan.checkpoint else {
       throw CommandError.failed(
-        "\(plan.training) has no checkpoint yet; checkpoint_every says when there is one")
+        "\(plan.training) has no checkpoint yet; `save_steps` sets the checkpoint interval")
     }
     let blobs = view.blobs
     let student = try student(

@@ -1,3 +1,4 @@
+import ChatTemplates
 import ArgumentParser
 import Distillation
 import Domain
@@ -7,35 +8,35 @@ import Transformer
 
 struct Generate: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Let a model answer a prompt.",
+    abstract: "Generate text from a prompt and an optional image.",
     discussion: """
       Example:
         comd generate --model HuggingFaceTB/SmolVLM-256M-Instruct --image cat.jpg --prompt "Who?"
-        comd generate --model smollm2.gguf --prompt "Once upon a time" --raw --max-tokens 64
+        comd generate --model smollm2.gguf --prompt "Once upon a time" --raw --max-new-tokens 64
       """)
 
   @OptionGroup var model: ModelOptions
-  @Option(help: "A picture, JPEG or PNG.")
+  @Option(help: "An image file, JPEG or PNG.")
   var image: String?
-  @Option(help: "The question or instruction.")
+  @Option(help: "The text prompt.")
   var prompt: String
-  @Option(help: "Maximum number of tokens in the answer.")
+  @Option(name: .customLong("max-new-tokens"), help: "Maximum number of tokens to generate.")
   var maxTokens = 256
-  @Option(help: "The sampling temperature; 0 always takes the most likely token.")
+  @Option(help: "The sampling temperature; 0 means greedy decoding.")
   var temperature = 0.0
-  @Option(help: "Sample from the most likely tokens that have this share of the probability.")
+  @Option(help: "Nucleus sampling: keep the most likely tokens up to this total probability.")
   var topP = 1.0
   @Option(help: "Seed for sampling.")
   var seed: UInt64 = 1
-  @Option(help: "The conversation template (default: the model's own).")
+  @Option(name: .customLong("chat-template"), help: "The chat template (default: the model's own).")
   var conversation: String?
-  @Flag(help: "Continue the prompt as plain text, without a conversation template.")
+  @Flag(help: "Continue the prompt as plain text, without a chat template.")
   var raw = false
   @OptionGroup var computing: ComputeOptions
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
-    try require("--max-tokens", maxTokens, in: 1...1_000_000)
+    try require("--max-new-tokens", maxTokens, in: 1...1_000_000)
     try require("--temperature", temperature, in: 0...100)
     if !(topP > 0 && topP <= 1) {
       throw ValidationError("--top-p takes a number above 0, up to 1.")

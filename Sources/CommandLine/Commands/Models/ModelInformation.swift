@@ -10,15 +10,15 @@ import Transformer
 struct ModelInformation: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "info",
-    abstract: "Show a model's parts, their sizes and the memory that it needs.",
+    abstract: "Show a model's components, parameter counts and memory requirements.",
     discussion: """
-      The model is not loaded: of a folder only config.json is read, so you can plan for a model \
-      before you download it.
+      No weights are loaded. For a folder, only config.json is read, so you can size a model \
+      before downloading it.
 
       Example:
-        comd model info models/llava-7b --batch 8 --context 2048
-        comd model info llava-13b/ --weights q4_0 --context 1024 --memory 10GiB
-        comd model info student/ --train projector-and-language --rows 2048 --json
+        comd model info models/llava-7b --batch-size 8 --max-model-len 2048
+        comd model info llava-13b/ --weights q4_0 --max-model-len 1024 --memory 10GiB
+        comd model info student/ --train projector-and-language --train-tokens 2048 --json
       """)
 
   /// The encoding of the language model's matrices.
@@ -51,32 +51,35 @@ struct ModelInformation: ParsableCommand {
     }
   }
 
-  @Argument(help: "A Hugging Face folder (config.json is enough), a GGUF file or a hub name.")
+  @Argument(help: "A Hugging Face folder (config.json is enough), a GGUF file or a Hub ID.")
   var model: String
-  @Option(help: "Requests to answer together.")
+  @Option(name: .customLong("batch-size"), help: "Number of requests in an inference batch.")
   var batch = 1
-  @Option(help: "Tokens in each request, prompt and answer (default: the model's context length).")
+  @Option(
+    name: .customLong("max-model-len"),
+    help: "Tokens per request, prompt plus output (default: the model's context length).")
   var context: Int?
-  @Option(help: "Plan with the language model in this encoding (default: the file's own).")
+  @Option(help: "Assume this dtype or quantization for the language model (default: as stored).")
   var weights: Weights?
-  @Option(help: "What to train (default: all; for a vision-language model, all but its tower).")
+  @Option(help: "The parts to train (default: all; for a VLM, all but the vision tower).")
   var train: Trained?
-  @Option(help: "Rows in one pass of a training: tokens and features of pictures.")
+  @Option(
+    name: .customLong("train-tokens"), help: "Tokens per training pass, including image tokens.")
   var rows = 1_024
-  @Option(help: "Rank of the adapters that --train lora trains.")
+  @Option(name: .customLong("lora-rank"), help: "The LoRA rank for --train lora.")
   var rank = 16
-  @Flag(help: "Plan a training that keeps only the input of each layer.")
+  @Flag(help: "Assume gradient checkpointing, which stores only each layer's input.")
   var gradientCheckpointing = false
-  @Option(help: "Fail if generation needs more than this, such as 8GiB.")
+  @Option(help: "Fail if generation needs more memory than this, such as 8GiB.")
   var memory: Bytes?
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
     try requireModel("model", model)
-    try require("--batch", batch, in: 1...4_096)
-    try require("--rows", rows, in: 1...1_000_000)
-    try require("--rank", rank, in: 1...4_096)
-    if let context { try require("--context", context, in: 1...10_000_000) }
+    try require("--batch-size", batch, in: 1...4_096)
+    try require("--train-tokens", rows, in: 1...1_000_000)
+    try require("--lora-rank", rank, in: 1...4_096)
+    if let context { try require("--max-model-len", context, in: 1...10_000_000) }
   }
 
   func run() throws {
@@ -206,23 +209,23 @@ struct ModelFacts: Encodable {
       parts.map { [$0.name, "\($0.tensors)", "\($0.parameters)"] }
         + [["all", "\(parts.reduce(0) { $0 + $1.tensors })", "\(parameters)"]])
     let plan = textTable(
-      ["to generate", "MiB"],
+      ["inference", "MiB"],
       [
         ["weights", mebibytes(generation.weightBytes)],
-        ["keys and values", mebibytes(generation.keyValueBytes)],
-        ["a pass", mebibytes(generation.activationBytes)],
-        ["features of pictures", mebibytes(generation.featureBytes)],
+        ["KV cache", mebibytes(generation.keyValueBytes)],
+        ["activations", mebibytes(generation.activationBytes)],
+        ["image features", mebibytes(generation.featureBytes)],
         ["all", mebibytes(generation.totalBytes)],
       ])
     let shares = textTable(
-      ["workers", "MiB a worker"],
+      ["workers", "MiB per worker"],
       training.workers.map { ["\($0.workers)", mebibytes($0.bytesPerWorker)] })
     return """
       \(architecture)
-      \(layers) layers, \(hiddenSize) wide, \(heads) heads (\(keyValueHeads) for keys and values)
-      vocabulary \(vocabulary), context \(context), \(imageTokens) embeddings a picture
-      \(keyValueBytesPerToken) bytes of keys and values for each token
-      tokenizer: \(hasTokenizer ? "there" : "none")
+      \(layers) layers, hidden size \(hiddenSize), \(heads) heads (\(keyValueHeads) KV heads)
+      vocabulary \(vocabulary), context \(context), \(imageTokens) tokens per image
+      \(keyValueBytesPerToken) bytes of KV cache per token
+      tokenizer: \(hasTokenizer ? "present" : "none")
 
       \(sizes)
 
@@ -230,10 +233,10 @@ struct ModelFacts: Encodable {
 
       \(plan)
 
-      Training \(training.trained): each worker holds the weights \
-      \(mebibytes(training.weightBytes)) MiB, frozen matrices once more \
-      \(mebibytes(training.packedBytes)) MiB and a pass of \(training.rows) rows \
-      \(mebibytes(training.activationBytes)) MiB. With gradients and AdamW's state:
+      Training \(training.trained): each worker holds \(mebibytes(training.weightBytes)) MiB of \
+      weights, \(mebibytes(training.packedBytes)) MiB of packed copies of frozen matrices and \
+      \(mebibytes(training.activationBytes)) MiB of activations for \(training.rows) tokens. \
+      With gradients and AdamW state:
 
       \(shares)
       """

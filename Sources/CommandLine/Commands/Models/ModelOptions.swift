@@ -5,11 +5,11 @@ import Foundation
 package import Kernels
 package import Transformer
 
-/// How a command computes.
+/// Threading and precision options.
 package struct ComputeOptions: ParsableArguments {
-  @Option(help: "Threads that compute.")
+  @Option(help: "Number of compute threads.")
   package var threads = availableProcessors()
-  @Flag(name: .customLong("pin"), help: "Keep each thread on a core of its own.")
+  @Flag(name: .customLong("pin"), help: "Pin each thread to its own CPU core.")
   package var pinsThreads = false
   @Option(help: "The precision of matrix multiplication.")
   package var precision = Precision.f32
@@ -35,7 +35,7 @@ package struct ComputeOptions: ParsableArguments {
     }
   }
 
-  /// Loads a model to generate with.
+  /// Loads a model for inference.
   package func generating(_ model: ModelOptions) throws -> (model: Model, compute: Compute) {
     let compute = try Compute(threads: threads, isPinned: pinsThreads)
     return (try Model.load(model.path, for: .generation(precision, on: compute)), compute)
@@ -46,10 +46,10 @@ extension Precision: ExpressibleByArgument {}
 
 /// For commands about one model.
 package struct ModelOptions: ParsableArguments {
-  @Option(help: "A Hugging Face folder, a GGUF file, or a name at the hub.")
+  @Option(help: "A Hugging Face folder, a GGUF file, or a Hugging Face Hub ID.")
   package var model: String
 
-  /// Fetches a model of the hub.
+  /// The model's local path; downloads it from the Hub if necessary.
   package var path: String { get throws { try modelPath(model) } }
 
   package init() {}

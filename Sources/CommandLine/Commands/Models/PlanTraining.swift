@@ -7,36 +7,36 @@ import Transformer
 struct PlanTraining: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "plan",
-    abstract: "Estimate each worker's memory and traffic in a training, and the cost of losses.",
+    abstract:
+      "Estimate training memory and network traffic per worker, and the cost of a worker failure.",
     discussion: """
-      Shows the plans that a coordinator would make for equally fast workers; each value is the \
-      highest of any worker. `comd model info --train` shows the memory for activations and \
-      everything else.
+      Shows the coordinator's sharding plans for equally fast workers; each value is the maximum \
+      over all workers. For activations and other memory, see `comd model info --train`.
 
       Example:
         comd plan --parameters 6738415616 --workers 1,2,4,8,16 --gigabits 10
         comd plan --model models/llava-7b --workers 8 --optimizer-replicas 3
       """)
 
-  @Option(help: "The number of parameters to train.")
+  @Option(help: "The number of trainable parameters.")
   var parameters: Int?
-  @Option(help: "A Hugging Face folder (config.json is enough) or a GGUF file, trained completely.")
+  @Option(help: "A Hugging Face folder (config.json is enough) or GGUF file to train in full.")
   var model: String?
-  @Option(help: "Numbers of workers, separated by commas.")
+  @Option(help: "Worker counts, separated by commas.")
   var workers = NumberList([1, 2, 4, 8, 16, 32, 64])
-  @Option(help: "As the setting virtual_ranks.")
+  @Option(help: "Same as the setting `virtual_ranks`.")
   var virtualRanks = 64
-  @Option(help: "As the setting optimizer_replicas; 0 for all.")
+  @Option(help: "Same as the setting `optimizer_replicas`; 0 for all.")
   var optimizerReplicas = 2
-  @Option(help: "As the setting gradient_dtype: f32 or bf16.")
+  @Option(help: "Same as the setting `gradient_dtype`: f32 or bf16.")
   var gradientDtype = FloatFormat.f32
-  @Option(help: "The speed of each worker's link in each direction, in Gbit/s.")
+  @Option(help: "Each worker's network bandwidth per direction, in Gbit/s.")
   var gigabits = 10.0
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
     if (parameters == nil) == (model == nil) {
-      throw ValidationError("Give either --parameters or --model.")
+      throw ValidationError("Pass either --parameters or --model.")
     }
     if let parameters { try require("--parameters", parameters, in: 1...1_000_000_000_000) }
     if let model { try requireModel("--model", model) }
@@ -112,7 +112,7 @@ private func seconds(_ bytes: Int, gigabits: Double) -> Double {
 private func forecastTables(_ forecasts: [TrainingForecast], gigabits: Double) -> String {
   func size(_ bytes: Int) -> String { short(Double(bytes) / 0x1p20) }
   let memory = markdownTable(
-    ["workers", "ranks", "weights", "gradients", "moments", "sums", "all, MiB a worker"],
+    ["workers", "ranks", "weights", "gradients", "moments", "sums", "total, MiB per worker"],
     forecasts.map {
       [
         "\($0.members)", "\($0.ranksMax)", size($0.memory.weights), size($0.memory.gradients),
@@ -121,7 +121,7 @@ private func forecastTables(_ forecasts: [TrainingForecast], gigabits: Double) -
     })
   let traffic = markdownTable(
     [
-      "workers", "sent, MiB a worker and step", "above the least",
+      "workers", "sent, MiB per worker and step", "above the minimum",
       "s at \(short(gigabits)) Gbit/s",
     ],
     forecasts.map {
@@ -132,12 +132,12 @@ private func forecastTables(_ forecasts: [TrainingForecast], gigabits: Double) -
     })
   let changes = markdownTable(
     [
-      "workers", "one is lost: moments moved, MiB", "in steps", "one joins: weights, MiB",
-      "moments moved, MiB", "in steps", "pairs whose loss goes back",
+      "workers", "failure: moments moved, MiB", "in steps", "join: weights, MiB",
+      "moments moved, MiB", "in steps", "double failures that roll back",
     ],
     forecasts.map {
       [
-        "\($0.members)", $0.loss.map { size($0.bytes) } ?? "back to the checkpoint",
+        "\($0.members)", $0.loss.map { size($0.bytes) } ?? "rollback to checkpoint",
         $0.loss.map { "\($0.steps)" } ?? "", size($0.memory.weights), size($0.join.bytes),
         "\($0.join.steps)", "\(Int(($0.fatalPairs * 100).rounded())) %",
       ]

@@ -1,4 +1,4 @@
-package import Distillation
+package import ChatTemplates
 package import Domain
 package import Formats
 import Foundation
@@ -6,12 +6,12 @@ import BlobStore
 import PromptEncoding
 package import Transformer
 
-/// The conversation template of a model's chat template; without one, what fits its vocabulary.
+/// The model's own chat template or, if it has none, a built-in one that fits its vocabulary.
 func ownChatTemplate(
   _ tokenizer: Tokenizer, _ config: ModelConfig, of path: String,
   otherwise fallback: ChatTemplate
 ) throws -> ChatTemplate {
-  try OwnTemplate(tokenizer, config).conversation(of: path)
+  try OwnTemplate(tokenizer, config).chatTemplate(of: path)
     ?? (tokenizer.specialToken("<|im_end|>") == nil ? fallback : .chatML).bound(to: tokenizer)
 }
 
@@ -22,7 +22,7 @@ extension ChatTemplate {
   }
 }
 
-/// The conversation template with this name; without a name, the model's own.
+/// The chat template with this name, or the model's own if the name is nil.
 package func chatTemplate(named name: String?, for model: Model, at path: String) throws
   -> ChatTemplate
 {
@@ -33,16 +33,17 @@ package func chatTemplate(named name: String?, for model: Model, at path: String
   guard let template = ChatTemplate.named(name) else {
     let names = ([ChatTemplate.ownName] + ChatTemplate.names).joined(
       separator: ", ")
-    throw CommandError.usage("--conversation takes one of: \(names); '\(name)' given")
+    throw CommandError.usage("--chat-template takes one of: \(names); '\(name)' given")
   }
   return template.bound(to: model.tokenizer)
 }
 
 /// An image file as the input of a model, with its digest.
-package func modelImage(_ file: String, for model: Model) throws -> (digest: Digest, image: ModelImage)
-{
+package func modelImage(_ file: String, for model: Model) throws -> (
+  digest: Digest, image: ModelImage
+) {
   guard let processor = model.imageProcessor, model.imageToken != nil else {
-    throw CommandError.usage("--image: this model cannot see")
+    throw CommandError.usage("--image: this model does not support images")
   }
   let bytes = [UInt8](try Data(contentsOf: URL(fileURLWithPath: file)))
   let digest = Digest(hashing: bytes)
@@ -53,20 +54,22 @@ package func modelImage(_ file: String, for model: Model) throws -> (digest: Dig
 /// The tokenizer of a model; throws if it has none.
 package func requireTokenizer(of model: Model, at path: String) throws -> Tokenizer {
   guard let tokenizer = model.tokenizer else {
-    throw CommandError.failed("\(path): there is no tokenizer.json; put it beside the weights")
+    throw CommandError.failed("\(path): there is no tokenizer.json; put it next to the weights")
   }
   return tokenizer
 }
 
-/// A part of a prompt as tokens, or as the place of the prompt's only image.
-package func segments(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer) throws -> [Segment] {
+/// Encodes a prompt segment as tokens, or as the placeholder for the prompt's only image.
+package func segments(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer) throws
+  -> [Segment]
+{
   switch part {
   case .text(let text):
     return tokenizer.encode(text, continuesText: !isFirst).map { .token($0) }
   case .special(let name):
     guard let token = tokenizer.specialToken(name) else {
       throw CommandError.usage(
-        "--conversation: the model's vocabulary has no \(name); take another conversation form")
+        "--chat-template: the model's vocabulary has no \(name); choose another template")
     }
     return [.token(token)]
   case .image: return [.image(0)]

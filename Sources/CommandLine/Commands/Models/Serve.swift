@@ -1,3 +1,4 @@
+import ChatTemplates
 import ArgumentParser
 import ChatServer
 import Distillation
@@ -8,31 +9,34 @@ import Transformer
 
 struct Serve: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Serve a model over OpenAI's chat protocol.",
+    abstract: "Serve a model through an OpenAI-compatible API.",
     discussion: """
-      Any client of that protocol can ask it, with text and pictures. Stop it with Ctrl-C.
+      Accepts chat completion requests with text and images. Stop it with Ctrl-C.
 
       Example:
         comd serve runs/first/student --port 8000
         curl localhost:8000/v1/chat/completions -d \\
-          '{"messages": [{"role": "user", "content": "How many legs has a horse?"}]}'
+          '{"messages": [{"role": "user", "content": "How many legs does a horse have?"}]}'
       """)
 
   @Argument(help: "A Hugging Face folder or a GGUF file.", completion: .file())
   var model: String
-  @Option(help: "The port; 0: any free one.")
+  @Option(help: "The port to listen on; 0 picks a free one.")
   var port: UInt16 = 8000
   @Option(
     help: """
-      The address to listen at; `all` for every one of this machine. No key is asked for: every \
-      program that reaches the port can use the model. Websites cannot.
+      The address to listen on; `all` for every interface. There is no API key: any program that \
+      can reach the port can use the model. Requests from websites are rejected.
       """)
   var host = "127.0.0.1"
-  @Option(help: "The model's name for clients (default: that of its file or folder).")
+  @Option(
+    name: .customLong("served-model-name"),
+    help: "The model name in the API (default: the name of its file or folder).")
   var name: String?
   @Option(
+    name: .customLong("chat-template"),
     help: ArgumentHelp(
-      "How the model was taught to write dialogues.",
+      "The chat template.",
       discussion: "One of: \(ChatTemplate.names.joined(separator: ", ")) "
         + "(default: the model's own).", valueName: "template"))
   var conversation: String?
@@ -56,7 +60,7 @@ struct Serve: AsyncParsableCommand {
       host: host == "all" ? nil : host, port: port)
     let host = host == "all" ? "HOST" : host
     try await untilStopped {
-      try await server.run { log("comd: \(name) answers at http://\(host):\($0)/v1") }
+      try await server.run { log("comd: serving \(name) at http://\(host):\($0)/v1") }
     }
   }
 }

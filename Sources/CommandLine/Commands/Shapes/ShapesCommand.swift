@@ -4,7 +4,7 @@ public import ArgumentParser
 struct ShapesCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "shapes",
-    abstract: "The built-in example world: write its data, show its scenes.",
+    abstract: "Generate or inspect Shapes, the built-in synthetic dataset.",
     discussion: """
       Example:
         comd shapes show --seed 7

@@ -5,29 +5,29 @@ struct ShapesSample: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "sample",
     abstract:
-      "Write pictures with questions and captions, and an evaluation set, as inputs of a run.",
+      "Generate a dataset for a run: images, questions, captions and an evaluation set.",
     discussion: """
-      OUT receives images/, instructions.json (LLaVA's format), captions.json and \
-      evaluation.jsonl, whose scenes occur in none of the others. Every record has the code of its \
-      scene, from which the oracle knows the true answers.
+      Writes images/, instructions.json (LLaVA format), captions.json and evaluation.jsonl to OUT. \
+      Evaluation scenes appear in none of the other files. Every record includes its scene code, \
+      from which the oracle derives the ground truth.
 
       Example:
         comd shapes sample --count 400 --captions 400 --out runs/shapes-data
       """)
 
-  @Option(help: "Pictures with questions.")
+  @Option(help: "Number of images with questions.")
   var count = 400
-  @Option(help: "Maximum number of questions about each picture.")
+  @Option(help: "Maximum number of questions per image.")
   var questions = 4
-  @Option(help: "Pictures with captions.")
+  @Option(help: "Number of images with captions.")
   var captions = 400
-  @Option(name: .customLong("evaluation"), help: "Evaluation questions of each kind.")
+  @Option(name: .customLong("evaluation"), help: "Number of evaluation questions per kind.")
   var evaluationPerKind = 10
-  @Option(help: "The data split of the pictures with questions or captions.")
+  @Option(help: "The data split of the images with questions or captions.")
   var split = Split.run
   @Option(help: "Seed for scenes and questions.")
   var seed: UInt64 = 1
-  @Option(help: "The folder to write.")
+  @Option(help: "The output folder.")
   var out: String
 
   func validate() throws {
@@ -42,6 +42,6 @@ struct ShapesSample: ParsableCommand {
     try writeWorldData(
       folder: out, split: split, scenes: count, captions: captions,
       evaluation: evaluationPerKind, questions: questions, seed: seed)
-    printFact("\(out): \(count) pictures with questions, \(captions) with captions")
+    printFact("\(out): \(count) images with questions, \(captions) with captions")
   }
 }

@@ -6,7 +6,7 @@ import Shapes
 struct ShapesShow: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "show",
-    abstract: "Show one scene: its picture, its caption, questions and their true answers.",
+    abstract: "Show one scene: its image, caption, questions and ground-truth answers.",
     discussion: """
       Example:
         comd shapes show --seed 7 --questions 12

@@ -1,33 +1,32 @@
-// Line charts by dygraphs, in the page's colours.
+// Line charts drawn with dygraphs, in the dashboard's colors.
 
 /* global Dygraph */
 
-// The library's legend sets style attributes, which the page's security policy forbids.
+// The library's legend sets style attributes, which the Content Security Policy forbids.
 Dygraph.PLUGINS = Dygraph.PLUGINS.filter(plugin => plugin !== Dygraph.Plugins.Legend)
 
 const isDark = matchMedia("(prefers-color-scheme: dark)")
-const colour = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim()
+const color = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim()
 const drawn = new Set()
 
-const colours = () => ({
-  colors: ["--line-1", "--line-2", "--line-3"].map(colour),
-  axisLineColor: colour("--border"), gridLineColor: colour("--border"),
+const colors = () => ({
+  colors: ["--line-1", "--line-2", "--line-3"].map(color),
+  axisLineColor: color("--border"), gridLineColor: color("--border"),
 })
 
 isDark.addEventListener("change", () => {
-  for (const chart of drawn) chart.updateOptions(colours())
+  for (const chart of drawn) chart.updateOptions(colors())
 })
 
 /**
- * Draws lines into an element, or changes those that it has.
+ * Creates a line chart in an element, or updates the existing one.
  *
  * `rows` are `[x, y…]`, `labels` their names. `marks` (`{ x, text }`) are vertical lines, `range`
- * is the lowest and highest y, `isWhole` says that x is a whole number. `options` are the
- * library's.
+ * is the y range, and `isWhole` selects integer x ticks. `options` are passed to dygraphs.
  */
 export function lineChart(element, { labels, rows, marks, range, isWhole, options }) {
   const all = {
-    ...colours(), labels, strokeWidth: 2, gridLineWidth: 1, axisLabelFontSize: 12, rightGap: 12,
+    ...colors(), labels, strokeWidth: 2, gridLineWidth: 1, axisLabelFontSize: 12, rightGap: 12,
     valueRange: range ?? null, interactionModel: {}, resizable: "passive",
     underlayCallback: (canvas, area, chart) => drawMarks(canvas, area, chart, marks ?? []),
     series: Object.fromEntries(labels.slice(2).map((label, place) =>
@@ -52,8 +51,8 @@ function forget(chart) {
 }
 
 function drawMarks(canvas, area, chart, marks) {
-  canvas.strokeStyle = colour("--border")
-  canvas.fillStyle = colour("--quiet")
+  canvas.strokeStyle = color("--border")
+  canvas.fillStyle = color("--quiet")
   for (const { x, text } of marks) {
     const left = Math.round(chart.toDomXCoord(x)) + 0.5
     canvas.beginPath()
@@ -64,10 +63,10 @@ function drawMarks(canvas, area, chart, marks) {
   }
 }
 
-/** Writes a text into a chart; `width` is the room it may take. */
+/** Draws a label on a chart, unless it is wider than `width`. */
 export function write(canvas, text, left, base, width = Infinity) {
   canvas.font = "12px system-ui, sans-serif"
   if (canvas.measureText(text).width <= width) canvas.fillText(text, left, base)
 }
 
-export { colour }
+export { color }

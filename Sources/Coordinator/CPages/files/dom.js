@@ -1,11 +1,11 @@
-// Elements as plain descriptions, of which only what changed reaches the page.
+// A minimal virtual DOM: elements are plain objects, and only changes are applied to the page.
 
 /**
  * Describes an element: `h("a.small", { href: "/" }, "the run")`.
  *
  * Attributes that are functions become properties of the element, such as `onclick`. Two of them
- * are called with the element and give it its content: `made` when it is new, `fill` each time. An
- * element is made anew when its `key` changes.
+ * receive the element and fill it: `made` on creation, `fill` on every render. An element is
+ * recreated when its `key` changes.
  */
 export function h(name, ...children) {
   const [tag, ...classes] = name.split(".")
@@ -17,7 +17,7 @@ export function h(name, ...children) {
 const isAttributes = value =>
   value != null && typeof value === "object" && !Array.isArray(value) && !value.tag
 
-/** Makes these texts and descriptions the whole content of an element. Texts are never HTML. */
+/** Replaces an element's content with these children. Strings are never parsed as HTML. */
 export function show(parent, ...children) {
   const wanted = children.flat(Infinity).filter(child => child != null && child !== false)
   wanted.forEach((child, place) => {
@@ -67,6 +67,6 @@ export function table(label, heads, rows) {
           : h("td", cell)))))))
 }
 
-/** Names and values, without those that have no value. */
+/** A definition list that omits entries without a value. */
 export const facts = pairs => h("dl", pairs.filter(pair => pair && pair[1] != null)
   .map(([name, value]) => h("div", h("dt", name), h("dd", value))))

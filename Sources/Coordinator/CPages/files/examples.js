@@ -1,7 +1,7 @@
-// Judged questions with pictures, answers and scores. The address names what is shown.
+// The examples view: judged instructions with images, answers and scores. Filters are in the URL.
 
 import { at, h, show } from "./dom.js"
-import { ask, loadPicture } from "./server.js"
+import { ask, loadImage } from "./server.js"
 import { decimal, number } from "./words.js"
 
 const PAGE = 20
@@ -12,23 +12,23 @@ export const exampleAddress = (id, iteration) =>
   `/examples?${new URLSearchParams({ ...(iteration && { iteration }), id })}`
 
 /**
- * How far the two orders of judging are apart.
+ * The judge's position bias: how much the scores differ between the two answer orders.
  *
- * Each gives the teacher a lead over the student; they contradict each other if they name different
- * winners.
+ * Each order gives the teacher a margin over the student. The orders contradict each other if their
+ * winners differ.
  */
 export function disagreement({ teacher_first: first, student_first: second }) {
   const leads = [first[0] - first[1], second[0] - second[1]]
   const [one, other] = leads.map(winner)
   const words = one === other ? `Both orders: ${one}.`
     : leads[0] * leads[1] > 0 ? `Both orders: ${one} and ${points(Math.abs(leads[1]))}.`
-      : `Teacher's answer read first: ${pairWords(first)}. Student's answer read first: `
+      : `Teacher's answer first: ${pairWords(first)}. Student's answer first: `
         + `${pairWords(second)}.`
   return { isContrary: leads[0] * leads[1] < 0, words }
 }
 
 const pairWords = pair => `teacher ${points(pair[0])}, student ${points(pair[1])}`
-const winner = lead => lead === 0 ? "a draw"
+const winner = lead => lead === 0 ? "a tie"
   : `${lead > 0 ? "teacher" : "student"} better by ${points(Math.abs(lead))}`
 const points = value => Math.round(value * 10) / 10
 
@@ -45,7 +45,7 @@ export async function open(query) {
   try {
     found = await find(query)
   } catch {
-    if (asked === address) show(at("examples-count"), "The examples cannot be read now.")
+    if (asked === address) show(at("examples-count"), "Could not load the examples.")
     return
   }
   if (asked !== address) return
@@ -53,7 +53,7 @@ export async function open(query) {
   showExamples(found, query)
 }
 
-/** Without an iteration, a question is looked for in earlier ones as well. */
+/** If the query has an ID but no iteration, also searches earlier iterations. */
 async function find(query) {
   const found = await ask(`/examples.json?${query}`)
   if (!query.has("id") || query.has("iteration")) return found
@@ -63,13 +63,13 @@ async function find(query) {
   }
   if (found.examples?.length) return found
   try {
-    const subject = encodeURIComponent(`question ${query.get("id")}`)
+    const subject = encodeURIComponent(`instruction ${query.get("id")}`)
     const { lines } = await ask(`/explain.json?subject=${subject}`)
     return { ...found, waiting: lines }
-  } catch { return found /* Only a coordinator that runs knows what is being done. */ }
+  } catch { return found /* Explanations require a running coordinator. */ }
 }
 
-/** Selects a value, which gets an option if the server has not yet named it. */
+/** Selects a value, adding an option for it if there is none yet. */
 function choose(field, value) {
   if (value && ![...field.options].some(option => option.value === value)) {
     field.append(new Option(value, value))
@@ -93,13 +93,13 @@ function showExamples(found, query) {
   const offset = Number(query.get("offset")) || 0
   const single = query.has("id")
   show(at("examples-count"), !iteration
-    ? ["Nothing has been judged yet. Examples appear when the teacher judges answers.",
+    ? ["Nothing has been judged yet. Examples appear during the first assessing phase.",
       waiting.map(line => h("p", line))]
-    : single ? [examples.length ? "" : `Question ${query.get("id")} has not been judged yet. `,
+    : single ? [examples.length ? "" : `Instruction ${query.get("id")} has not been judged yet. `,
       waiting.map(line => h("p", line)),
       h("a", { href: `/examples?iteration=${iteration}` },
-        `all questions of iteration ${iteration}`)]
-      : total === 0 ? "No question is like this."
+        `all instructions of iteration ${iteration}`)]
+      : total === 0 ? "No instructions match these filters."
         : `${number(offset + 1)} to ${number(offset + examples.length)} of ${number(total)}`
           + (isMore ? " or more" : ""))
   show(at("examples"), examples.map(example => card(example, iteration, single)))
@@ -119,30 +119,30 @@ function card(example, iteration, single) {
   const { isContrary, words } = disagreement(example)
   const address = exampleAddress(id, iteration)
   return h(single ? "article.single" : "article", { key: `${iteration}/${id}` },
-    h("div.pictures", pictures.map(digest => h("a.picture", { href: address, tabindex: -1,
-      key: digest, made: link => loadPicture(link, digest, `picture of question ${id}`) }))),
+    h("div.images", pictures.map(digest => h("a.image", { href: address, tabindex: -1,
+      key: digest, made: link => loadImage(link, digest, `image for instruction ${id}`) }))),
     h("div",
       h("h2", { dir: "auto" }, h("a", { href: address }, question)),
-      h("p.quiet", `question ${id}, ${task}, `, example.is_difficult
+      h("p.quiet", `instruction ${id}, ${task}, `, example.is_difficult
         ? h("strong", `difficult (${decimal(example.difficulty, 2)})`)
         : `easy (${decimal(example.difficulty, 2)})`),
       h("div.pair", answer("Teacher", example.teacher), answer("Student", example.student)),
       h("div.scores", scores(example),
-        h("p", isContrary && h("strong.worse", "The orders disagree. "), words)),
-      example.parent && h("p.small", "Written from: ", example.parent_id == null ? example.parent
+        h("p", isContrary && h("strong.worse", "The winner depends on the order. "), words)),
+      example.parent && h("p.small", "Generated from: ", example.parent_id == null ? example.parent
         : h("a", { href: exampleAddress(example.parent_id), dir: "auto" }, example.parent)),
-      written.length > 0 && h("div.small", "New questions written from it:",
+      written.length > 0 && h("div.small", "Instructions generated from this one:",
         h("ul", written.map((text, place) => h("li", ids[place] == null ? text
           : h("a", { href: exampleAddress(ids[place]), dir: "auto" }, text)))))))
 }
 
 const answer = (who, text) => h("div", h("h3", who),
-  text == null ? h("p.quiet", "no answer") : h("p.said", { dir: "auto" }, text))
+  text == null ? h("p.quiet", "no answer") : h("p.response", { dir: "auto" }, text))
 
 const scores = ({ teacher_first: first, student_first: second }) => h("table",
   h("thead", h("tr",
     ["scores", "teacher", "student"].map(text => h("th", { scope: "col" }, text)))),
-  h("tbody", [["teacher read first", first], ["student read first", second]].map(([name, pair]) =>
+  h("tbody", [["teacher first", first], ["student first", second]].map(([name, pair]) =>
     h("tr", h("th", { scope: "row" }, name), pair.map(score =>
       h("td", score === Math.max(...pair) ? h("strong", points(score)) : points(score)))))))
 

@@ -1,17 +1,17 @@
-// What the student learned: its evaluations beside the teacher's, iteration by iteration.
+// The student's accuracy by iteration, compared with the teacher's, and the training loss.
 
 import { at, h, show, table } from "./dom.js"
 import { lineChart } from "./chart.js"
 import { count, decimal, number, percent } from "./words.js"
 
-const iterationName = iteration => iteration === 0 ? "before tuning" : `iteration ${iteration}`
+const iterationName = iteration => iteration === 0 ? "baseline" : `iteration ${iteration}`
 const since = iteration => iteration === 0 ? "since the start" : `since iteration ${iteration}`
 
-/** The iterations of a report. Iteration 0 has the evaluations from before the first tuning. */
+/** The iterations of a report. Iteration 0 has the evaluations from before fine-tuning. */
 const iterationsOf = ({ first_evaluations: first, iterations = [] }) => [
   ...(first?.length ? [{ index: 0, evaluations: first }] : []), ...iterations]
 
-/** Evaluations of a subject with one set, oldest first, each with its iteration. */
+/** A subject's results on one evaluation set, oldest first, each with its iteration. */
 const evaluations = (iterations, subject, set) =>
   iterations.flatMap(({ index, evaluations = [] }) => evaluations
     .filter(each => each.subject === subject && each.set === set && each.items > 0)
@@ -21,9 +21,9 @@ const setsOf = iterations =>
   [...new Set(iterations.flatMap(iteration => (iteration.evaluations ?? []).map(each => each.set)))]
 
 /**
- * How the student's share of right answers changed by kind of question, the worst change first.
+ * The change in the student's accuracy per category, largest regression first.
  *
- * `change` is since the evaluation before the last, `changeInAll` since the first one, `worst` the
+ * `change` is relative to the previous evaluation and `changeInAll` to the first; `worst` is the
  * lower of the two.
  */
 export function changes(report) {
@@ -47,36 +47,36 @@ export function changes(report) {
 }
 
 /**
- * Whether a change is within two standard errors of the difference of two shares. This is cautious:
- * both evaluations ask the same questions, which makes chance smaller.
+ * Whether a change is within two standard errors of the difference of two proportions. This is
+ * conservative: both evaluations use the same questions, which reduces the variance.
  */
-function mayBeChance(kind, before, change) {
+function isWithinNoise(kind, before, change) {
   const mean = (kind.now + before) / 2
   return Math.abs(change) <= 2 * Math.sqrt(2 * mean * (1 - mean) / kind.items)
 }
 
-/** The worst change of a kind in words. */
-export function changeWords(kind) {
+/** Describes a category's largest regression. */
+export function describeChange(kind) {
   const before = kind.now - kind.worst
   const iteration = kind.iterations[kind.worst === kind.change ? 1 : 0]
-  return `${percent(kind.now)} right, was ${percent(before)} `
-    + (iteration > 0 ? `in iteration ${iteration}.` : "before tuning.")
-    + (mayBeChance(kind, before, kind.worst) ? " This may be chance." : "")
+  return `Accuracy ${percent(kind.now)}, down from ${percent(before)} `
+    + (iteration > 0 ? `in iteration ${iteration}.` : "before fine-tuning.")
+    + (isWithinNoise(kind, before, kind.worst) ? " Not statistically significant." : "")
 }
 
 function changeCell(kind, before, change) {
   if (before == null) return h("td", "–")
   const points = Math.round(change * 100)
-  if (!points) return h("td.quiet", "same")
-  const isChance = mayBeChance(kind, before, change)
-  return h(`td.${isChance ? "quiet" : points < 0 ? "worse" : "better"}`,
-    `${points < 0 ? "▼ " : "▲ "}${Math.abs(points)}`, isChance && " (?)")
+  if (!points) return h("td.quiet", "no change")
+  const isNoise = isWithinNoise(kind, before, change)
+  return h(`td.${isNoise ? "quiet" : points < 0 ? "worse" : "better"}`,
+    `${points < 0 ? "▼ " : "▲ "}${Math.abs(points)}`, isNoise && " (?)")
 }
 
-/** Draws what depends on the report and the history only, if they have changed. */
-export function showLearning({ report, history }) {
-  if (showLearning.shown === history) return
-  showLearning.shown = history
+/** Redraws the parts that depend only on the report and the history, if these have changed. */
+export function showAccuracy({ report, history }) {
+  if (showAccuracy.shown === history) return
+  showAccuracy.shown = history
   const iterations = iterationsOf(report)
   show(at("changes"), changeTable(changes(report)))
   show(at("iteration-table"), iterationTable(iterations))
@@ -85,19 +85,19 @@ export function showLearning({ report, history }) {
 
 function changeTable(kinds) {
   if (!kinds.length) {
-    return h("p.quiet", "The student has to be evaluated twice before this can be said.")
+    return h("p.quiet", "Available after the student's second evaluation.")
   }
   const [first, before, last] = kinds[0].iterations
   const isSecond = first === before
-  const clear = kinds.filter(kind => !mayBeChance(kind, kind.previous, kind.change))
+  const clear = kinds.filter(kind => !isWithinNoise(kind, kind.previous, kind.change))
   const worse = clear.filter(kind => kind.change < 0).length
   const better = clear.filter(kind => kind.change > 0).length
   return [
-    h("p", `The student got worse at ${count(worse, "kind")} of questions ${since(before)}, and `
-      + `better at ${number(better)}. Changes are in percentage points; those marked (?) may be `
-      + "chance and are not counted."),
-    table("right answers by kind of question", [
-      "kind of question", since(before),
+    h("p", `Accuracy ${since(before)}: lower in ${count(worse, "category", "categories")}, higher `
+      + `in ${number(better)}. Changes are in percentage points; those marked (?) are not `
+      + "statistically significant and are not counted."),
+    table("accuracy by category", [
+      "category", since(before),
       ...(isSecond ? [] : [since(first), iterationName(first)]), iterationName(before),
       iterationName(last), "teacher",
     ], kinds.map(kind => [
@@ -111,35 +111,35 @@ function changeTable(kinds) {
 
 const share = value => value == null ? "–" : percent(value)
 
-/** One line for each iteration, and one for the teacher. */
+/** One row per iteration, and one for the teacher. */
 function iterationTable(iterations) {
-  if (!iterations.length) return h("p.quiet", "The first iteration has not begun.")
+  if (!iterations.length) return h("p.quiet", "The first iteration has not started.")
   const sets = setsOf(iterations)
   const some = value => value == null ? "–" : number(value)
   const results = (iterations, subject) =>
     sets.map(set => share(evaluations(iterations, subject, set).at(-1)?.accuracy))
   const lines = iterations.map(iteration => {
     const { index, pools, assessment, augmentation, tuning } = iteration
-    return [index || "before tuning", some(pools?.tuning), some(pools?.cache),
+    return [index || "baseline", some(pools?.tuning), some(pools?.cache),
       some(assessment?.judged), some(assessment?.difficult),
       share(assessment?.judged ? assessment.order_consistent : null), some(augmentation?.accepted),
       tuning?.loss_last == null ? "–" : decimal(tuning.loss_last, 3),
       ...results([iteration], "student")]
   })
-  return table("iterations", ["iteration", "questions", "all so far", "judged", "difficult",
-    "both orders agree", "new ones written", "loss", ...sets.map(set => `right: ${set}`)],
+  return table("iterations", ["iteration", "tuning pool", "cache pool", "judged", "difficult",
+    "order consistency", "generated", "loss", ...sets.map(set => `accuracy: ${set}`)],
   [...lines, ["teacher", "", "", "", "", "", "", "", ...results(iterations, "teacher")]])
 }
 
-const lineNames = ["student", "student without pictures", "teacher"]
+const lineNames = ["student", "student without images", "teacher"]
 
 function charts(history, iterations) {
   const sets = setsOf(iterations).slice(0, 3).map(set => [set, resultLines(iterations, set)])
     .filter(([, lines]) => lines.rows.length > 1)
   return [
-    ...sets.map(([set, lines]) => figure(`Right answers in percent: ${set}`, lines,
+    ...sets.map(([set, lines]) => figure(`Accuracy (%): ${set}`, lines,
       h("p.legend", lineNames.map((name, place) => h(`span.line-${place + 1}`, name))))),
-    history.loss?.length > 1 && figure("Loss by step of training", lossLines(history.loss)),
+    history.loss?.length > 1 && figure("Training loss by step", lossLines(history.loss)),
   ]
 }
 
@@ -147,7 +147,7 @@ const figure = (title, lines, legend) => h("figure", { key: title }, h("figcapti
   h("div.chart", { role: "img", "aria-label": `${title}; the table above has the numbers`,
     fill: element => lineChart(element, lines) }))
 
-/** The student by iteration, with and without the pictures, and the teacher as a level line. */
+/** Student accuracy by iteration, with and without images, and the teacher as a flat line. */
 function resultLines(iterations, set) {
   const percentage = each => each ? 100 * each.accuracy : null
   const blind = evaluations(iterations, "student-blind", set)
@@ -159,7 +159,7 @@ function resultLines(iterations, set) {
   }
 }
 
-/** The trainings one after the other, with a mark where each begins. */
+/** The loss of all training runs in sequence, with a marker at the start of each. */
 function lossLines(points) {
   let [offset, last, training] = [0, 0, points[0].training]
   const name = () => training === 0 ? "pretraining" : `iteration ${training}`

@@ -1,8 +1,8 @@
-// The page of a run: asks the coordinator once a second and shows one of four screens.
+// The dashboard: polls the coordinator once per second and shows one of four views.
 
 import { at, h, show } from "./dom.js"
-import { KeyWanted, ask, command, hasKey, isLocal, setKey } from "./server.js"
-import { clock, isOver } from "./words.js"
+import { KeyRequired, ask, command, hasKey, isLocal, setKey } from "./server.js"
+import { clock, isOver, phaseTitle } from "./words.js"
 import * as run from "./run.js"
 import * as examples from "./examples.js"
 import * as workers from "./workers.js"
@@ -16,7 +16,7 @@ const screens = {
 }
 const HISTORY_SECONDS = 10
 
-/** What the coordinator said last. `since`: when it stopped answering, in milliseconds. */
+/** The latest responses. `since`: when the coordinator stopped responding, in milliseconds. */
 const seen = { status: {}, history: {}, report: {}, since: null, wantsKey: false }
 let screen = screens["/"]
 let historyAt = -Infinity
@@ -36,7 +36,7 @@ async function look() {
     if (isDue) historyAt = performance.now()
     Object.assign(seen, { status, history, report, since: null, wantsKey: false })
   } catch (error) {
-    seen.wantsKey = error instanceof KeyWanted
+    seen.wantsKey = error instanceof KeyRequired
     if (!seen.wantsKey) seen.since ??= Date.now()
     pause = 3000
   } finally {
@@ -51,28 +51,28 @@ function draw() {
   const { status } = seen
   showKeyForm(seen.wantsKey)
   document.title = `${screen.name} – ${status.run ?? "comd"}`
-  show(at("run-name"), h("strong", status.run ?? "comd"), " ", status.phase)
+  show(at("run-name"), h("strong", status.run ?? "comd"), " ", phaseTitle(status.phase))
   show(at("brief"), run.brief(status))
   const pause = at("pause")
   pause.hidden = !hasKey() || !status.run || isOver(status)
   show(pause, status.paused ? "Resume the run" : "Pause the run")
   show(at("notices"), notices(status))
   show(at("footer"), hasKey() ? null : h("p.small",
-    "This page only shows the run. ", h("code", "comd dashboard"),
-    " prints an address with buttons to pause the run and to remove workers."))
+    "Read-only view. ", h("code", "comd dashboard"),
+    " prints a URL with the operator key, which lets you pause the run and remove workers."))
   if (status.run) screen.draw?.(seen)
 }
 
 function notices(status) {
   return [
     seen.since && h(isOver(status) ? "p.notice" : "p.notice.bad", h("strong", isOver(status)
-      ? "The run is over, and its coordinator has ended. " : "The coordinator does not answer. "),
-      `What you see is from ${clock(seen.since / 1000)}; the page keeps asking.`),
-    seen.wantsKey && hasKey() && h("p.notice.bad", "The coordinator does not accept this key."),
-    !status.run && !seen.since && !seen.wantsKey && h("p.notice", "The run is about to begin."),
+      ? "The run has ended and its coordinator has exited. " : "The coordinator is unreachable. "),
+      `Last updated at ${clock(seen.since / 1000)}; retrying.`),
+    seen.wantsKey && hasKey() && h("p.notice.bad", "Invalid operator key."),
+    !status.run && !seen.since && !seen.wantsKey && h("p.notice", "The run is starting."),
     !isLocal && location.protocol !== "https:" && h("p.notice.bad",
       h("strong", "This connection is not encrypted. "),
-      "Others on the network can read what you see, and your key."),
+      "Others on the network can read this dashboard and your key."),
   ]
 }
 
@@ -83,7 +83,7 @@ function showKeyForm(isWanted) {
   if (isWanted) at("key").focus()
 }
 
-/** Shows the screen that the address names. */
+/** Shows the view for the current URL. */
 function open(isFirst) {
   screen = screens[location.pathname] ?? screens["/"]
   for (const each of Object.values(screens)) each.section.hidden = each !== screen

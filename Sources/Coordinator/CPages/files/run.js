@@ -1,34 +1,34 @@
-// The first screen: when the run ends, what it waits for, and what is worth a look.
+// The run overview: ETA, progress, what the run is waiting for, and highlights.
 
 import { at, facts, h, show, table } from "./dom.js"
-import { ask, loadPicture } from "./server.js"
+import { ask, loadImage } from "./server.js"
 import {
-  clock, count, decimal, duration, isOver, moment, number, percent, phaseWords,
+  clock, count, decimal, duration, isOver, moment, number, percent, phaseDescription, phaseTitle,
 } from "./words.js"
-import { changes, changeWords, showLearning } from "./learning.js"
+import { changes, describeChange, showAccuracy } from "./learning.js"
 import { slowest, whySlow } from "./workers.js"
 import { disagreement, exampleAddress } from "./examples.js"
 
-/** One line for the head of every screen. */
+/** A short status for the header of every view. */
 export function brief(status) {
   if (isOver(status)) return null
   if (status.paused) return "paused"
-  return status.run_eta_seconds == null ? null : `ends ${moment(endOf(status))}`
+  return status.run_eta_seconds == null ? null : `ETA ${moment(endOf(status))}`
 }
 
-/** The end of the run, to five minutes if it is hours away, so that it does not flicker. */
+/** The ETA, rounded to five minutes if it is hours away, to avoid flicker. */
 function endOf({ run_eta_seconds: left }) {
   const step = left > 7200 ? 300 : 60
   return Math.round((Date.now() / 1000 + left) / step) * step
 }
 
-export function open() { showLearning.shown = null }
+export function open() { showAccuracy.shown = null }
 
 export function draw(seen) {
   const { status, history } = seen
   show(at("ends"), ending(status, history), troubles(status))
   show(at("glance"), glance(seen))
-  showLearning(seen)
+  showAccuracy(seen)
   show(at("jobs"), jobs(status))
   show(at("recent"), recent(status))
   lookForDisagreement(seen)
@@ -41,13 +41,13 @@ function ending(status, history) {
     return [
       h("h1", status.phase === "stopped" ? "Stopped"
         : end ? `Finished ${moment(end)}` : "Finished"),
-      end && h("p", `It took ${duration(end - first.at)}.`),
+      end && h("p", `Total time: ${duration(end - first.at)}.`),
       h("p", status.waiting_for.replaceAll("`", "")),
     ]
   }
   const left = status.run_eta_seconds
   const headline = status.paused ? "Paused"
-    : left == null ? "It is not known yet when the run ends" : `Ends ${moment(endOf(status))}`
+    : left == null ? "Running (no ETA yet)" : `ETA ${moment(endOf(status))}`
   const iteration = status.phase.match(/ (\d+)$/)?.[1]
   const [done, all, what] = progress(status)
   return [
@@ -56,7 +56,7 @@ function ending(status, history) {
       h("progress", { value: status.run_progress, "aria-label": "whole run" }),
       h("span", [`${percent(status.run_progress)} of the run`,
         !status.paused && left != null && `${duration(left)} left`].filter(Boolean).join(", "))),
-    h("h2", phaseWords(status.phase), iteration > 0 && h("span.quiet",
+    h("h2", phaseDescription(status.phase), iteration > 0 && h("span.quiet",
       ` iteration ${iteration} of ${status.iterations}`)),
     all > 0 && h("p.bar",
       h("progress.thin", { value: done / all, "aria-label": "this phase" }),
@@ -64,12 +64,12 @@ function ending(status, history) {
         status.eta_seconds != null && `${duration(status.eta_seconds)} left`,
         what === "job" && status.jobs_per_second != null && rate(status.jobs_per_second),
       ].filter(Boolean).join(", "))),
-    h("p", h("span.quiet", "What it waits for: "), status.waiting_for.replaceAll("`", "")),
+    h("p", h("span.quiet", "Status: "), status.waiting_for.replaceAll("`", "")),
   ]
 }
 
-const rate = perSecond => perSecond < 1 ? `${decimal(perSecond * 60, 1)} jobs a minute`
-  : `${decimal(perSecond, 1)} jobs a second`
+const rate = perSecond => perSecond < 1 ? `${decimal(perSecond * 60, 1)} jobs/min`
+  : `${decimal(perSecond, 1)} jobs/s`
 
 function progress({ training, jobs }) {
   return training ? [training.steps, training.steps_total, "step"]
@@ -77,46 +77,46 @@ function progress({ training, jobs }) {
 }
 
 const troubles = status => status.troubles?.length > 0 && h("div.notice.bad",
-  h("strong", "Failures that are being retried"),
+  h("strong", "Failures being retried"),
   h("ul", status.troubles.map(each => h("li", each))))
 
-/** Four answers, each with a link to the whole. */
+/** Four summary cards, each with a link to the details. */
 function glance({ status, report }) {
   return h("div.answers", [
-    slowAnswer(status),
-    worseAnswer(report),
-    disagreementAnswer(),
-    questionsAnswer(status),
+    slowWorkerCard(status),
+    regressionCard(report),
+    positionBiasCard(),
+    instructionsCard(status),
   ].map(([title, text, detail, address, link]) => h("section",
     h("h2", title), h("p.main", text), detail && h("p", detail),
     address && h("p", h("a", { href: address }, link)))))
 }
 
-function slowAnswer(status) {
+function slowWorkerCard(status) {
   const title = "Slowest worker"
   const worker = slowest(status.workers)
   if (!status.workers.length) {
-    return [title, isOver(status) ? "The workers have left" : "No worker is there"]
+    return [title, isOver(status) ? "All workers have left" : "No workers connected"]
   }
-  if (!worker) return [title, "None is slow", `${count(status.workers.length, "worker")} at work`,
+  if (!worker) return [title, "No slow workers", `${count(status.workers.length, "worker")} active`,
     "/workers", "all workers"]
-  return [title, `${worker.name}: ${percent(worker.speed)} of the usual speed`,
+  return [title, `${worker.name}: ${percent(worker.speed)} of median speed`,
     whySlow(worker, status.workers), `/workers?worker=${encodeURIComponent(worker.name)}`,
     `more about ${worker.name}`]
 }
 
-function worseAnswer(report) {
-  const title = "The student got worse at"
+function regressionCard(report) {
+  const title = "Largest regression"
   const kinds = changes(report)
   if (!kinds.length) {
-    return [title, "Not known yet", "It takes two evaluations of the student."]
+    return [title, "No data yet", "Available after the student's second evaluation."]
   }
   const worse = kinds.filter(kind => kind.worst < 0)
-  return [title, worse[0]?.name ?? "Nothing", worse[0] && changeWords(worse[0]), "/#learned",
-    "all kinds of questions"]
+  return [title, worse[0]?.name ?? "None", worse[0] && describeChange(worse[0]), "/#accuracy",
+    "all categories"]
 }
 
-/** The example whose scores depend most on the order, looked up when a phase begins. */
+/** The example whose scores depend most on the answer order; fetched once per phase. */
 const disputed = { phase: null, example: null, iteration: null }
 
 async function lookForDisagreement(seen) {
@@ -133,42 +133,42 @@ async function lookForDisagreement(seen) {
   }
 }
 
-function disagreementAnswer() {
-  const title = "Two orders of judging disagree"
+function positionBiasCard() {
+  const title = "Largest position bias of the judge"
   const { example, iteration } = disputed
   if (!example) return [title, "Nothing has been judged yet"]
   const digest = example.pictures?.[0]
   return [title, [
-    digest && h("span.thumb.picture",
-      { key: digest, made: element => loadPicture(element, digest, "") }),
+    digest && h("span.thumb.image",
+      { key: digest, made: element => loadImage(element, digest, "") }),
     h("a.clipped", { href: exampleAddress(example.id, iteration), dir: "auto" }, example.question),
   ],
     disagreement(example).words, `/examples?iteration=${iteration}&order=disagreement`,
-    "all questions, the most disputed first"]
+    "all instructions, by position bias"]
 }
 
-function questionsAnswer(status) {
-  return ["Questions", `${number(status.tuning_pool)} in this iteration`,
-    `${number(status.cache_pool)} in all. `
+function instructionsCard(status) {
+  return ["Instructions", `${number(status.tuning_pool)} in this iteration`,
+    `${number(status.cache_pool)} in total. `
       + `Judged: ${number(status.judged)}, of which ${number(status.difficult)} difficult.`,
-    "/examples?difficult=1", "difficult questions"]
+    "/examples?difficult=1", "difficult instructions"]
 }
 
 function jobs(status) {
   const { jobs, servers } = status
   return [
-    h("h2", isOver(status) ? "Jobs" : "Jobs of this phase"),
+    h("h2", isOver(status) ? "Jobs" : "Jobs in this phase"),
     facts([
       ["done", number(jobs.done)],
-      ["with workers", number(jobs.leased)],
-      ["waiting", number(jobs.waiting)],
-      ["retried, as their worker was lost or stuck", number(jobs.reassigned)],
-      ["given to a second worker, as the first was late", number(jobs.speculated)],
-      ["set aside after repeated failures", number(jobs.quarantined)],
+      ["leased", number(jobs.leased)],
+      ["queued", number(jobs.waiting)],
+      ["reassigned (worker lost or stalled)", number(jobs.reassigned)],
+      ["speculatively duplicated (worker too slow)", number(jobs.speculated)],
+      ["quarantined after repeated failures", number(jobs.quarantined)],
     ]),
     servers?.length > 0 && [
-      h("h3", "Models behind servers, whole run"),
-      table("models behind servers", ["model", "requests", "tokens in", "tokens out", "cost"],
+      h("h3", "Endpoint usage, whole run"),
+      table("endpoint usage", ["model", "requests", "input tokens", "output tokens", "cost"],
         servers.map(server => [server.role, number(server.requests), number(server.prompt_tokens),
           number(server.reply_tokens), server.cost == null ? "–" : decimal(server.cost, 2)])),
     ],
@@ -177,5 +177,5 @@ function jobs(status) {
 
 const recent = status => status.recent?.length
   ? h("ol.events", status.recent.slice(-12).reverse().map(event =>
-    h("li", h("time", clock(event.at)), h("span", event.what))))
-  : h("p.quiet", "nothing yet")
+    h("li", h("time", clock(event.at)), h("span", phaseTitle(event.what)))))
+  : h("p.quiet", "no events yet")

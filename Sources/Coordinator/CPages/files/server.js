@@ -1,4 +1,4 @@
-// Asks the coordinator. The operator's key goes with every request, if the page has one.
+// The HTTP client. Sends the operator key, if there is one, with every request.
 
 const stored = "comd-key"
 
@@ -13,18 +13,18 @@ export const setKey = key => sessionStorage.setItem(stored, key.trim())
 
 export const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname)
 
-/** The coordinator wants a key, or another one. */
-export class KeyWanted extends Error {}
+/** The operator key is missing or invalid. */
+export class KeyRequired extends Error {}
 
 async function request(path, options = {}) {
   const headers = hasKey() ? { Authorization: `Bearer ${sessionStorage.getItem(stored)}` } : {}
   const answer = await fetch(path, {
     cache: "no-store", signal: AbortSignal.timeout(10_000), ...options, headers })
-  if (answer.status === 401) throw new KeyWanted()
+  if (answer.status === 401) throw new KeyRequired()
   return answer
 }
 
-/** The JSON at a path. Fields that are null are left out, as others that have no value are. */
+/** Fetches JSON. Null fields are dropped, so they behave like missing fields. */
 export async function ask(path) {
   const answer = await request(path)
   const text = await answer.text()
@@ -32,8 +32,8 @@ export async function ask(path) {
   return JSON.parse(text, (_, value) => value ?? undefined)
 }
 
-/** Puts a picture into an element, or a text if there is none. */
-export async function loadPicture(element, digest, alt) {
+/** Loads an image into an element, or shows a message on failure. */
+export async function loadImage(element, digest, alt) {
   try {
     const answer = await request(`/picture/${digest}`, { cache: "default" })
     if (!answer.ok) throw new Error(answer.status)
@@ -42,18 +42,18 @@ export async function loadPicture(element, digest, alt) {
     element.append(image)
     URL.revokeObjectURL(image.src)
   } catch {
-    element.append("This picture cannot be shown.")
+    element.append("Image unavailable.")
   }
 }
 
-/** Tells the coordinator to do something; returns why it did not, or nothing. */
+/** Sends a command to the coordinator. Returns an error message, or null on success. */
 export async function command(name, worker) {
   try {
     const answer = await request("/command", {
       method: "POST", body: JSON.stringify({ command: name, ...(worker && { worker }) }) })
     return answer.ok ? null : (await answer.json()).error
   } catch (error) {
-    return error instanceof KeyWanted ? "The coordinator does not accept this page's key."
-      : "The coordinator did not answer."
+    return error instanceof KeyRequired ? "Invalid operator key."
+      : "The coordinator did not respond."
   }
 }

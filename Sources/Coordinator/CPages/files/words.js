@@ -1,4 +1,4 @@
-// Numbers and times as people read them.
+// Human-readable formatting of numbers, times and phases.
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 })
 const timeOfDay = new Intl.DateTimeFormat("en",
@@ -11,7 +11,7 @@ export const decimal = (value, digits) => value.toFixed(digits)
 export const percent = part => `${Math.round(part * 100)} %`
 export const count = (many, one, more = one + "s") => `${number(many)} ${many === 1 ? one : more}`
 
-/** `42 s`, `12 min`, `2 h 35 min`, `3 days 4 h`; nothing for nothing. */
+/** `42 s`, `12 min`, `2 h 35 min`, `3 days 4 h`; null if the value is missing. */
 export function duration(seconds) {
   if (seconds == null) return null
   if (seconds < 9.95) return `${Math.max(0, seconds).toFixed(1).replace(".0", "")} s`
@@ -23,7 +23,7 @@ export function duration(seconds) {
   return `${Math.floor(hours / 24)} days` + (hours % 24 ? ` ${hours % 24} h` : "")
 }
 
-/** The time of day of a moment in seconds since 1970. */
+/** The time of day of a Unix timestamp. */
 export const clock = at => timeOfDay.format(at * 1000)
 
 /** `today at 21:14`, `tomorrow at 03:10`, `on Tue, Dec 22 at 03:10`. */
@@ -38,20 +38,23 @@ export function moment(at) {
 export const bytes = many => many == null ? null
   : many < 2 ** 30 ? `${Math.round(many / 2 ** 20)} MiB` : `${Math.round(many / 2 ** 30)} GiB`
 
-/** The middle one of some values. */
+/** The median; the upper one for an even count. */
 export const median = values => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-/** Whether nothing more will happen in a run. */
+/** Whether the run has ended. */
 export const isOver = status => ["finished", "stopped"].includes(status.phase)
 
-/** What the phases do, by the first word of their names. */
-const doing = {
-  preparing: "Models and data are being read",
-  pretraining: "The projector is trained on captions",
-  answering: "The teacher answers the questions",
-  tuning: "The student is tuned on the teacher's answers",
-  evaluating: "The student is tested",
-  assessing: "The student answers, and the teacher judges both answers",
-  augmenting: "The teacher writes new questions where the student is weak",
+/** Displays the stored phase name "tuning N" as "fine-tuning N", also inside a message. */
+export const phaseTitle = text => text?.replace(/(?<![\w-])tuning(?= \d)/g, "fine-tuning")
+
+/** Phase descriptions, keyed by the first word of the phase name. */
+const descriptions = {
+  preparing: "Loading models and data",
+  pretraining: "Pretraining the projector on captions",
+  answering: "Generating the teacher's answers",
+  tuning: "Fine-tuning the student on the teacher's answers",
+  evaluating: "Evaluating the student",
+  assessing: "Generating the student's answers and judging them against the teacher's",
+  augmenting: "Generating new instructions that target the student's weaknesses",
 }
-export const phaseWords = phase => doing[phase.split(" ")[0]] ?? phase
+export const phaseDescription = phase => descriptions[phase.split(" ")[0]] ?? phase

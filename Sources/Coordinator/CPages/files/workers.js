@@ -1,11 +1,13 @@
-// Who computes, how fast, and what to do about those that are slow.
+// The workers view: activity, speed, and controls to drain or revoke a worker.
 
 import { at, facts, h, show, table } from "./dom.js"
 import { ask, command, hasKey } from "./server.js"
 import { bytes, count, duration, isOver, median, number, percent } from "./words.js"
 
-/** Below this part of the median speed a worker is called slow. */
+/** A worker is slow below this fraction of the median speed. */
 const SLOW = 0.5
+/** Matches a worker's activity if it explains a low speed. */
+const SLOW_CAUSES = /wait|cannot|failed|late|did not|heartbeat|silent|CPU time/
 const ROWS = 100
 const EXPLAIN_SECONDS = 5
 const byName = new Intl.Collator("en", { numeric: true })
@@ -18,16 +20,16 @@ export function slowest(workers) {
   return slow.length ? slow.reduce((a, b) => a.speed <= b.speed ? a : b) : null
 }
 
-/** Why a worker may be slow, as far as the coordinator can know it. */
+/** Likely causes of a worker's low speed, based on its status. */
 export function whySlow(worker, workers) {
   const threads = median(workers.map(each => each.threads))
   const reasons = [
-    /waits|cannot|failed|late|did not|not heard|processor time/.test(worker.doing) && worker.doing,
-    worker.threads < threads && `It has ${count(worker.threads, "thread")}, most others have `
+    SLOW_CAUSES.test(worker.doing) && worker.doing,
+    worker.threads < threads && `It has ${count(worker.threads, "thread")}; the median is `
       + `${threads}.`,
   ].filter(Boolean)
-  return reasons.join(" ") || "It has as many threads as the others: look at what else runs on its "
-    + "machine, and at its network."
+  return reasons.join(" ") || "It has enough threads. Check for other load on its machine, "
+    + "and check its network."
 }
 
 const form = at("workers-choice").elements
@@ -45,13 +47,13 @@ export function draw(seen) {
   const { workers, away = [] } = seen.status
   const found = ordered(workers.filter(worker => worker.name.includes(form.text.value.trim())))
   show(at("workers-summary"), isOver(seen.status) && !workers.length
-    ? h("p", "The run is over, and its workers have left.") : summary(workers, away))
+    ? h("p", "The run has ended and all workers have left.") : summary(workers, away))
   showChosen(seen.status)
   show(at("workers"), workers.length > 0 && workerTable(found.slice(0, shownRows), workers),
     found.length > shownRows && h("button", { type: "button", onclick: showMore },
       `all ${number(found.length)} workers`))
-  show(at("away"), away.length > 0 && [h("h2", "No longer there"),
-    table("workers that are no longer there", ["worker", "why"],
+  show(at("away"), away.length > 0 && [h("h2", "Disconnected"),
+    table("disconnected workers", ["worker", "reason"],
       away.map(worker => [link(worker.name), h("td.text", worker.doing)]))])
 }
 
@@ -71,17 +73,18 @@ const ordered = workers => workers.toSorted((a, b) =>
 
 function summary(workers, away) {
   if (!workers.length) {
-    return h("p.notice.bad", h("strong", "No worker is there. "), "Start one with its access file.")
+    return h("p.notice.bad", h("strong", "No workers connected. "),
+      "Start a worker with its access file.")
   }
   const slow = slowest(workers)
   const silent = workers.filter(worker => worker.health === "suspect").length
   const slowCount = workers.filter(isSlow).length
   return [
     h("p", [count(workers.length, "worker"), `${number(slowCount)} slow`,
-      `${number(silent)} not heard lately`,
-      `${number(away.length)} no longer there`].join(", ") + "."),
+      `${number(silent)} unresponsive`,
+      `${number(away.length)} disconnected`].join(", ") + "."),
     slow && slow.name !== chosen && h("p.notice", h("strong", "Slowest: ", link(slow.name),
-      `, at ${percent(slow.speed)} of the usual speed. `), whySlow(slow, workers)),
+      `, at ${percent(slow.speed)} of median speed. `), whySlow(slow, workers)),
   ]
 }
 
@@ -89,8 +92,8 @@ const link = name => h("a", { href: `/workers?worker=${encodeURIComponent(name)}
 
 function workerTable(some, all) {
   const hasDropped = all.some(worker => worker.dropped > 0)
-  return table("workers", ["worker", "speed", "does", "jobs done", "holds", "computed for",
-    "threads", "memory", "last heard", ...(hasDropped ? ["invalid messages"] : [])],
+  return table("workers", ["worker", "speed", "activity", "jobs done", "leased", "busy time",
+    "threads", "memory", "last seen", ...(hasDropped ? ["invalid messages"] : [])],
   some.map(worker => [
     link(worker.name),
     h(isSlow(worker) ? "td.worse" : "td", worker.speed == null ? "–" : percent(worker.speed),
@@ -102,7 +105,7 @@ function workerTable(some, all) {
   ]))
 }
 
-/** The worker that the address names, with the coordinator's explanation. */
+/** The worker selected in the URL, with the coordinator's explanation of its state. */
 function showChosen({ workers, away = [] }) {
   const panel = at("worker")
   panel.hidden = !chosen
@@ -113,17 +116,17 @@ function showChosen({ workers, away = [] }) {
   show(panel, h("h2", chosen), h("a.close", { href: "/workers" }, "close"),
     explained.name === chosen && explained.lines.map(line => h("p", line)),
     worker && isSlow(worker) && h("p", h("strong.worse",
-      `Slow: ${percent(worker.speed)} of the usual speed. `), whySlow(worker, workers)),
+      `Slow: ${percent(worker.speed)} of median speed. `), whySlow(worker, workers)),
     worker && facts([
-      ["jobs done", number(worker.accepted)], ["holds", count(worker.holding, "job")],
-      ["computed for", duration(worker.busy_seconds)], ["threads", number(worker.threads)],
-      ["memory", bytes(worker.memory_bytes)], ["last heard", duration(worker.silent_seconds)],
+      ["jobs done", number(worker.accepted)], ["leased", count(worker.holding, "job")],
+      ["busy time", duration(worker.busy_seconds)], ["threads", number(worker.threads)],
+      ["memory", bytes(worker.memory_bytes)], ["last seen", duration(worker.silent_seconds)],
     ]),
-    !worker && h("p", gone ? gone.doing : "No worker of this name is there."),
+    !worker && h("p", gone ? gone.doing : "No worker with this name is connected."),
     hasKey() && h("p.buttons",
       worker && worker.health !== "draining" && h("button",
         { type: "button", key: `drain ${chosen}`, onclick: () => tell("drain") },
-        "Let it finish its jobs and leave"),
+        "Drain (finish jobs, then leave)"),
       h("button.danger", { type: "button", key: `revoke ${chosen}`, onclick: () => tell("revoke") },
         "Revoke its key")))
 }
@@ -136,13 +139,13 @@ async function explain() {
   try {
     const { lines } = await ask(`/explain.json?subject=${encodeURIComponent(name)}`)
     if (explained.name === name) explained.lines = lines
-  } catch { /* The table says it, too; the page says elsewhere that nobody answers. */ }
+  } catch { /* The table has the same information, and a notice reports connection errors. */ }
 }
 
 async function tell(order) {
   const name = chosen
-  const question = `Revoke the key of ${name}? The worker is disconnected at once and cannot come `
-    + "back with this key."
+  const question = `Revoke the key of ${name}? The worker is disconnected immediately and cannot `
+    + "reconnect with this key."
   if (order === "revoke" && !confirm(question)) return
   const problem = await command(order, name)
   if (problem) alert(problem)

@@ -1,10 +1,10 @@
 import Domain
 
-/// A job that has ended. `text` is its result; nil if it was set aside.
+/// A job that has ended. `text` is its result; nil if it was quarantined.
 struct SettledJob: Hashable, Sendable {
   var purpose: JobKind
   var text: String?
-  /// The text ended because no more tokens were allowed.
+  /// The text was truncated at the token limit.
   var isTruncated = false
 }
 
@@ -19,7 +19,7 @@ struct Effects {
   var list: [Effect] = []
   /// Jobs that ended, in that order.
   var settled: [SettledJob] = []
-  /// Workers whose results others have refuted.
+  /// Workers whose results were contradicted by other workers.
   var wrong: [FaultyWorker] = []
 
   mutating func persist(_ change: Change) { list.append(.persist(change)) }

@@ -1,8 +1,7 @@
 public import Domain
 
-/// Which results a second worker has to confirm. They are drawn from the seed and the request's
-/// address: the same after every restart, and no worker can tell which ones, as it is not told the
-/// seed.
+/// Selects the results that a second worker must confirm. The selection depends on the seed and the
+/// request's address, so it survives restarts. Workers do not get the seed and cannot predict it.
 public struct Verification: Hashable, Codable, Sendable {
   /// From 0 to 1.
   public var share: Double
@@ -17,8 +16,8 @@ public struct Verification: Hashable, Codable, Sendable {
     return random.unit() < share
   }
 
-  /// Whether a training step is computed twice. After a rollback other steps are: members know by
-  /// then which ones were.
+  /// Whether a training step is computed twice. A rollback changes the selection, because members
+  /// have seen the old one by then.
   public func draws(_ plan: TrainingPlan, step: Int) -> Bool {
     var random = SeededRandom(
       seed: seed &+ plan.rollbackGeneration, "verified step",
@@ -27,7 +26,7 @@ public struct Verification: Hashable, Codable, Sendable {
   }
 }
 
-/// A worker with a result that two others do not have.
+/// A worker whose result differs from that of two others: silent data corruption.
 public struct FaultyWorker: Hashable, Sendable, CustomStringConvertible {
   public enum Result: Hashable, Sendable {
     case job(JobID)
@@ -37,8 +36,8 @@ public struct FaultyWorker: Hashable, Sendable, CustomStringConvertible {
 
   public var name: String
   public var result: Result
-  /// Names of the workers that have the same result, sorted; empty if it had another one itself
-  /// when it was asked again.
+  /// Sorted names of the workers that agree on the correct result; empty if the faulty worker
+  /// contradicted itself on a retry.
   public var confirmedBy: [String]
 
   public var description: String {
@@ -48,18 +47,18 @@ public struct FaultyWorker: Hashable, Sendable, CustomStringConvertible {
       case .gradient(let training, let step, let rank):
         "gradient of virtual rank \(rank) in step \(step) of \(training)"
       }
-    return "\(name) computes wrongly: its \(result) is not "
+    return "\(name) is faulty: its \(result) "
       + (confirmedBy.isEmpty
-        ? "the same each time" : "that of " + confirmedBy.joined(separator: " and "))
+        ? "is not reproducible" : "differs from that of " + confirmedBy.joined(separator: " and "))
   }
 }
 
-// Results that count only when two workers have the same. A result depends only on its request, so
-// a worker that has another one computes wrongly.
+// Results that are accepted only when two workers agree. A result depends only on its request, so a
+// mismatch means that a worker is faulty.
 
 extension JobBoard {
-  /// Whether another worker has to confirm the job's result. What a server answers, or a command of
-  /// the worker's machine, differs each time.
+  /// Whether another worker must confirm the job's result. Results of endpoints and external
+  /// commands are not deterministic, so they cannot be confirmed.
   func mustBeConfirmed(_ entry: Entry) -> Bool {
     if !entry.unconfirmed.isEmpty { return true }
     guard let verification, !hasExternalEngine else { return false }
@@ -89,7 +88,7 @@ extension JobBoard {
       }
       return true
     }
-    // The worker may not have heard yet that its result has arrived.
+    // The worker may not have received the acknowledgment yet.
     if known.contains(where: { $0.worker.name == worker.name && $0.attempt == report.attempt }) {
       return false
     }
@@ -112,13 +111,13 @@ extension JobBoard {
     return false
   }
 
-  /// Decides about results that no worker can confirm.
+  /// Resolves results that no worker can confirm.
   ///
-  /// A single result counts as it is. If results differ, every worker is asked once more: a machine
-  /// that only sometimes computes wrongly contradicts itself. If that does not help, the job is set
-  /// aside, as one of the workers computes wrongly and nobody knows which.
+  /// A single result is accepted. If results differ, every worker recomputes its own, which exposes
+  /// an intermittent fault. If they still differ, the job is quarantined: one of the workers is
+  /// faulty, but it is unknown which.
   ///
-  /// - Parameter workers: the names of those that may do jobs of a model.
+  /// - Parameter workers: returns the names of the workers that may run a model's jobs.
   mutating func decideUnconfirmed(workers: (Digest) -> [String], _ effects: inout Effects) {
     for id in open.unconfirmable(by: workers) {
       guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { continue }
@@ -144,13 +143,13 @@ extension JobBoard {
     return true
   }
 
-  /// Ends the wait for confirmations when nothing else has been left to do for a long time: the
-  /// workers that could give them may never do so.
+  /// Stops waiting for confirmations when they have been the only remaining work for a long time:
+  /// the workers that could provide them may never do so.
   mutating func endOverdueConfirmations(at now: Moment, _ effects: inout Effects) {
     guard areOnlyConfirmationsLeft else { return confirmingSince = nil }
     let since = confirmingSince ?? now
     confirmingSince = since
-    // Each time less, as the next phase may end like this, too.
+    // The timeout shrinks each time, because the next phase may end the same way.
     guard now - since >= confirmationPatience / (1 << min(confirmationsMissed, 5)) else { return }
     confirmingSince = nil
     confirmationsMissed += 1
@@ -180,8 +179,8 @@ extension JobBoard {
 }
 
 extension JobBoard.Entry {
-  /// Names of the workers that are not asked to confirm the results that are there; nil if there is
-  /// none yet.
+  /// Names of the workers that are not asked to confirm the existing results; nil if there are no
+  /// results yet.
   var cannotConfirm: [String]? {
     if unconfirmed.isEmpty { return nil }
     let counts = Dictionary(unconfirmed.map { ($0.worker.name, 1) }, uniquingKeysWith: +)

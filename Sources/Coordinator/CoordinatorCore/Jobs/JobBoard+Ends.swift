@@ -111,7 +111,7 @@ extension JobBoard {
     case .awaitingLookUp, .waiting, .leased, .following: break
     }
     let lease = leases(of: report.job).first { $0.attempt == report.attempt }
-    // A worker that let many attempts run out could otherwise fail at all of them at once.
+    // Otherwise a worker with many expired attempts could report a failure for all of them at once.
     guard lease != nil || report.attempt == entry.attempts,
       !entry.failedAttempts.contains(report.attempt)
     else { return }
@@ -133,10 +133,11 @@ extension JobBoard {
     }
     entries[report.job] = changed
     if case .requestRefused = failure, servers.isServed(entry.job.request.model) {
-      // Who asks a server has tried again already.
+      // A worker that calls an endpoint has already retried.
       quarantined(report.job, .failures(changed.failures, failure), &effects)
     } else if changed.failedOn.count >= limits.failedWorkersMax {
-      quarantined(report.job, .failedOn(workers: changed.failedOn.sorted(), changed.failure), &effects)
+      quarantined(
+        report.job, .failedOn(workers: changed.failedOn.sorted(), changed.failure), &effects)
     } else if changed.failures >= limits.failuresMax {
       quarantined(report.job, .failures(changed.failures, changed.failure), &effects)
     } else {
@@ -166,7 +167,7 @@ extension JobBoard {
     return workersToAvoid
   }
 
-  /// The first jobs that were set aside in this phase, by number.
+  /// The first jobs that were quarantined in this phase, by number.
   func firstQuarantined(_ most: Int) -> [(job: Job, reason: QuarantineReason)] {
     var found: [(job: Job, reason: QuarantineReason)] = []
     for entry in entries.values {
@@ -184,7 +185,7 @@ extension JobBoard {
     for follower in entry.followers { reuse(follower, result, &effects) }
   }
 
-  /// A job for which a worker has a result is not set aside only because others cannot confirm it.
+  /// A job that has a result is not quarantined merely because no other worker can confirm it.
   mutating func quarantined(_ id: JobID, _ reason: QuarantineReason, _ effects: inout Effects) {
     guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { return }
     effects.persist(.quarantined(id))
@@ -226,7 +227,7 @@ extension JobBoard {
     endLease(id, of: worker)
     counts.reassigned += 1
     guard entries[id]?.holders.isEmpty == true else { return }
-    // Who confirms a result may not cost more workers.
+    // Confirming a result must not crash more workers.
     if isSuspect(id), acceptUnconfirmed(id, &effects) { return }
     if let lost = entries[id]?.lostAlone, lost >= limits.lostAloneMax {
       quarantined(id, .lostWorkers(lost), &effects)
@@ -257,7 +258,7 @@ extension JobBoard {
   /// without an answer are requested again.
   ///
   /// - Parameter ended: the number of further jobs, which have results.
-  /// - Returns: the jobs that had been set aside, in id order.
+  /// - Returns: the jobs that had been quarantined, in id order.
   mutating func restore(
     _ jobs: [RestoredJob], ended: Int, lookUp: Bool, at now: Moment, _ effects: inout Effects
   ) -> [SettledJob] {
@@ -280,11 +281,12 @@ extension JobBoard {
         quarantined += 1
         entries[job.id]?.state = .quarantined(.failures(entry.failures, nil))
         settled.append(SettledJob(purpose: job.purpose, text: nil))
-      case .leased(let worker) where !servers.isServed(job.request.model) || job.purpose.isFineTuning:
+      case .leased(let worker)
+      where !servers.isServed(job.request.model) || job.purpose.isFineTuning:
         hold(job.id, worker, attempt: restored.givenTo.count, at: now)
       case .open, .leased, .quarantined:
-        // Who asked a server ended with the coordinator. If only the decisions began anew, it still
-        // does, says so with its next heartbeat, and keeps the job.
+        // Endpoint workers exit with the coordinator. If only the state machine restarted, the
+        // worker is still running, lists the job in its next heartbeat, and keeps it.
         if case .leased(let worker) = restored.state { entries[job.id]?.holder = worker }
         guard !joinEarlier(job, &effects) else { continue }
         if lookUp, restored.givenTo.isEmpty || servers.isServed(job.request.model) {

@@ -1,6 +1,6 @@
 import Domain
 
-// Jobs that take longer than is usual.
+// Stragglers: jobs that take longer than usual.
 
 extension JobBoard {
   /// Records how long a job took on this worker.
@@ -17,19 +17,19 @@ extension JobBoard {
     paces[PaceKey(worker: worker, model: model)]?.usualPerToken
   }
 
-  /// The longest time that is usual for a job on this worker; nil: not known yet.
+  /// The upper bound of a job's usual duration on this worker; nil if not known yet.
   func usual(_ job: Job, on worker: WorkerID) -> Duration? {
-    // Each tuning has other samples.
+    // Each fine-tuning job has different samples.
     if hasExternalEngine || job.purpose.isFineTuning { return nil }
     return usualPerToken(of: job.request.model, on: worker.name)
       .map { $0 * max(job.request.sampling.maxTokens, 1) }
   }
 
-  /// Leased jobs that a second worker may end sooner, the most overdue first.
+  /// Leased jobs that a second worker may finish sooner, the most overdue first.
   ///
-  /// When no job waits for its first result and three quarters of the phase are done, these are the
-  /// ones that take longer than is usual over all workers. Before, and where nothing is usual yet,
-  /// they are those that one worker has had for `aloneMax`: it may never end them.
+  /// Once no job is queued for its first result and three quarters of the phase are done, a job is
+  /// late if it takes longer than usual across all workers. Before that, or without an estimate, it
+  /// is late once one worker has held it for `aloneMax`: that worker may never finish it.
   func late(at now: Moment) -> [JobID] {
     let most = counts.settled * 4 >= (counts.settled + counts.unsettled) * 3
     let isEnding = open.haveResults && most && !hasExternalEngine
@@ -67,7 +67,7 @@ extension JobBoard {
   ) -> Assignment? {
     guard let entry = entries[id], let first = leases(of: id).first, entry.holders.count == 1,
       first.worker.name != worker.name,
-      // It may have failed there by chance, and the other one may never end it.
+      // The failure may have been transient, and the other worker may never finish the job.
       now - first.since > aloneMax * 2
         || !entry.failedOn.contains(worker.name) && !entry.stuckOn.contains(worker.name),
       entry.cannotConfirm?.contains(worker.name) != true,
@@ -79,7 +79,8 @@ extension JobBoard {
     return give(id, to: worker, at: now, &effects)
   }
 
-  /// Whether the open job is a tuning whose checkpoints are with a lost worker that may return.
+  /// Whether the open job is a fine-tuning job whose checkpoints are on a lost worker that may
+  /// return.
   mutating func isKeptForOther(than worker: String, at now: Moment) -> Bool {
     guard let home = fineTuningHome, home.worker != worker else { return false }
     let until = home.until ?? now + timing.fineTuningPatience

@@ -6,7 +6,7 @@ public struct JobCounts: Hashable, Sendable {
   public var unsettled = 0
   public var waiting = 0
   public var leased = 0
-  /// Ended in the present phase, with a result or set aside.
+  /// Ended in the current phase, with a result or quarantined.
   public var settled = 0
   public var accepted = 0
   public var reused = 0
@@ -22,8 +22,8 @@ public struct JobCounts: Hashable, Sendable {
   public init() {}
 }
 
-/// Every job of the present phase that has no result yet: which workers have it, how often it was
-/// tried, why it was set aside.
+/// Tracks every job of the current phase that has no result yet: which workers hold it, how often
+/// it was tried, and why it was quarantined.
 ///
 /// `awaitingLookUp` → `waiting` → `leased` → removed. A lease that ends without a result puts the
 /// job back to `waiting`; too many failures end in `quarantined`. The first valid result wins,
@@ -48,7 +48,7 @@ struct JobBoard: Sendable {
     let attempt: Int
     let since: Moment
     var until: Moment
-    /// The worker has said that it holds the job.
+    /// The worker has confirmed that it holds the job.
     var listed = false
 
     mutating func renew(until: Moment) {
@@ -86,7 +86,7 @@ struct JobBoard: Sendable {
     var followers: [JobID] = []
     /// Results that another worker has to confirm, in the order in which they came.
     var unconfirmed: [UnconfirmedResult] = []
-    /// They differ, and their workers do the job once more.
+    /// The results differ, so their workers are recomputing them.
     var isAskedAgain = false
   }
 
@@ -103,14 +103,14 @@ struct JobBoard: Sendable {
   var paces: [PaceKey: LatencyEstimator] = [:]
   /// Successes and failures by model; kept from phase to phase.
   var trials: [Digest: ModelTrials] = [:]
-  /// Jobs of the present phase that were set aside.
+  /// Jobs of the current phase that were quarantined.
   var quarantined = 0
   var servers = ModelServers()
   /// Nil: no result has to be confirmed.
   var verification: Verification?
-  /// Since when nothing has been left to do but to confirm results.
+  /// Since when confirmations have been the only remaining work.
   var confirmingSince: Moment?
-  /// How often that took too long.
+  /// How often the wait for confirmations timed out.
   var confirmationsMissed = 0
   let limits: Limits
   let timing: Timing
@@ -121,13 +121,13 @@ struct JobBoard: Sendable {
     var model: Digest
   }
 
-  /// Whether servers on the workers' machines answer. They may load a model for minutes, so no job
-  /// counts as late.
+  /// Whether workers use an external inference engine. It may take minutes to load a model, so no
+  /// job counts as late.
   var hasExternalEngine = false
-  /// The worker that was lost while it tuned the student, and has checkpoints of that. Others get
-  /// the tuning after `until`, which is set when the first one asks.
+  /// The worker that was lost while fine-tuning the student, and has the checkpoints. Other workers
+  /// get the job after `until`, which is set when the first one asks.
   var fineTuningHome: (worker: String, until: Moment?)?
-  /// Names of the workers that were lost while they tuned, and have not ended a tuning since.
+  /// Names of the workers that were lost while fine-tuning and have not finished such a job since.
   var trainersLost: Set<String> = []
 
   init(created: Int64, limits: Limits, timing: Timing) {
@@ -151,7 +151,7 @@ struct JobBoard: Sendable {
     return JobID(created)
   }
 
-  /// Adds new jobs. A job with the same address as an earlier one follows it, or is set aside if
+  /// Adds new jobs. A job with the same address as an earlier one follows it, or is quarantined if
   /// the earlier one was.
   mutating func add(_ jobs: [Job], lookUp: Bool, _ effects: inout Effects) {
     guard !jobs.isEmpty else { return }
@@ -241,7 +241,7 @@ struct JobBoard: Sendable {
       job: id, attempt: attempt, address: entry.job.address, request: entry.job.request)
   }
 
-  /// Notes a lease.
+  /// Records a lease.
   mutating func hold(_ id: JobID, _ worker: WorkerID, attempt: Int, at now: Moment) {
     guard var entry = entries[id] else { return }
     if entry.holders.isEmpty { counts.leased += 1 }
@@ -300,15 +300,16 @@ struct JobBoard: Sendable {
     for id in jobs where isLoss {
       guard let lease = held[worker]?[id], lease.listed else { continue }
       if entries[id]?.job.purpose.isFineTuning == true {
-        // Whoever is lost with a tuning again, without having ended one, is not waited for.
+        // Do not wait for a worker that is lost during fine-tuning twice without a success in
+        // between.
         if trainersLost.insert(worker.name).inserted { fineTuningHome = (worker.name, nil) }
         continue
       }
       let isNew = entries[id]?.lostNames.insert(worker.name).inserted ?? true
       let isEvidence = isNew || isOnly || entries[id]?.lostNames.count ?? 0 > 1
       if isEvidence { entries[id]?.lostWith += 1 }
-      // Where the other workers are busy, one may be lost with the same jobs again and again: these
-      // are parted before all run out of attempts. A job at a server cannot crash its worker.
+      // If the other workers are busy, one worker may crash repeatedly with the same jobs: split
+      // them up before they all run out of attempts. An endpoint job cannot crash its worker.
       if let entry = entries[id], !servers.isServed(entry.job.request.model),
         isEvidence && entry.lostWith >= limits.lostWithMax
           || entry.attempts >= limits.attemptsMax / 2

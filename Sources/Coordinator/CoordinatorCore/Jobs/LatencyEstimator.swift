@@ -1,7 +1,7 @@
 import Domain
 
-/// Learns how long jobs of one model take, on one worker or on all. A sample is the time from the
-/// lease to the result, in seconds, divided by the token limit of the answer.
+/// Estimates the latency of one model's jobs, on one worker or on all. A sample is the time from
+/// lease to result, in seconds, divided by the answer's token limit.
 struct LatencyEstimator: Sendable {
   private var samples: [Double] = []
   private var next = 0

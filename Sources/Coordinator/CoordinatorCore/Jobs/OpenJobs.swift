@@ -1,20 +1,19 @@
 import Domain
 import HeapModule
 
-/// The jobs that wait for a worker, arranged so that finding the right one never scans them.
+/// The queue of jobs that wait for a worker, indexed so that picking one needs no scan.
 ///
-/// Jobs about one image form a group. A group has no home until one of its jobs is taken; from
-/// then on its jobs go to that worker first, which has the image's embedding and the prompt's
-/// beginning at hand. A worker takes, in this order: of its own groups with the model that it has
-/// in memory, of homeless groups with that model, of its own groups, of homeless groups, and, when
-/// it would be idle otherwise, a whole group from the home with the longest queue. Jobs that failed
-/// before stand apart, for workers on which they have not failed; so do jobs with which workers
-/// were lost, for workers that hold nothing else.
+/// Jobs about one image form a group. The worker that takes a group's first job becomes its home
+/// and is preferred for the rest, because it has cached the image's embedding and the prompt
+/// prefix. A worker picks, in this order: its own groups for the loaded model, unassigned groups
+/// for that model, its own groups, unassigned groups. If it would otherwise be idle, it steals a
+/// whole group from the home with the longest queue. Retries are queued separately, for workers on
+/// which they have not failed; so are jobs that may crash workers, for workers that hold no other
+/// job.
 ///
-/// Results that have to be confirmed come before other jobs with the same model, so that a machine
-/// that computes wrongly is found early. When there are enough to fill a worker, they also come
-/// before other models, and before second attempts: that worker may be the only one that can
-/// confirm them, and a second attempt can be made where the first has failed.
+/// Confirmations come before other jobs for the same model, so that a faulty worker is found early.
+/// When there are enough to fill a worker, they also come before other models and before retries:
+/// that worker may be the only one that can confirm them, while a retry can run where it failed.
 struct OpenJobs: Sendable {
   private struct Lane: Hashable, Sendable {
     var home: String?
@@ -51,7 +50,7 @@ struct OpenJobs: Sendable {
     /// Names of workers.
     var failedOn: [String]
     var attempts: Int
-    /// Since when it has been kept from a worker on which it had failed.
+    /// Since when it has been withheld from a worker on which it failed.
     var keptSince: Moment?
   }
 
@@ -163,7 +162,7 @@ struct OpenJobs: Sendable {
 
   /// Forgets which worker has which image; only allowed while no job waits.
   mutating func forgetHomes() {
-    precondition(isEmpty, "homes are forgotten between phases only")
+    precondition(isEmpty, "image affinity is reset only between phases")
     self = OpenJobs()
   }
 
@@ -175,7 +174,7 @@ struct OpenJobs: Sendable {
     for (model, lanes) in confirming {
       let lanes = lanes.filter { counts[$0, default: 0] > 0 }
       let workers = lanes.isEmpty ? [] : workers(model)
-      // Without any worker, nothing is gained by a decision.
+      // There is no point in deciding while there are no workers.
       if workers.isEmpty { continue }
       for lane in lanes where workers.allSatisfy({ lane.cannotConfirm?.contains($0) == true }) {
         found.formUnion((heaps[lane]?.unordered ?? []).filter { waiting[$0]?.lane == lane })

@@ -1,14 +1,14 @@
 import Domain
 
-/// Distinguishes temporary failures from permanent ones. It records the failures of one task that
-/// several workers try: a training, or the jobs of a model.
+/// Distinguishes transient failures from permanent ones. It records the failures of one task that
+/// several workers try: a training run, or the jobs of a model.
 ///
 /// The task is hopeless when
 /// 1. two workers have failed for a reason that is not specific to one machine, or
 /// 2. every connected worker has failed twice, the second time in a new try. Lost workers that may
 ///    return are waited for.
 ///
-/// Workers are told apart by name: one that starts again under its name is no second worker.
+/// Workers are identified by name, so a restarted worker does not count as a second one.
 ///
 /// Until then the others continue, and failed workers try again at growing intervals. A success
 /// clears the failures of that worker. It also shows that the task is possible, so the earlier
@@ -113,7 +113,7 @@ struct ModelTrials: Sendable {
     case .blobUnavailable(let blob, _) where blob != job.request.model: return true
     case .blobUnavailable, .modelUnusable, .outOfMemory, .machineFault: break
     }
-    // A command that failed to tune would not do better with other samples.
+    // A failed fine-tuning command would not do better with other samples.
     if !job.purpose.isFineTuning, let alone = trusted[worker], alone == nil || alone == job.id {
       trusted[worker] = .some(job.id)
       return true
@@ -122,7 +122,7 @@ struct ModelTrials: Sendable {
     let before = failures.records[worker.name]
     // A job that was leased before the recorded failure is not a new try.
     let isFresh = before.map { record in since.map { $0 > record.at } ?? false } ?? true
-    // Those of earlier processes are added.
+    // The tries of earlier processes are added.
     let own = before.map { $0.worker == worker ? $0.tries : 0 } ?? 0
     failures.failed(
       failure, on: worker, tries: own + (isFresh ? 1 : 0), isOwn: hasWorked,

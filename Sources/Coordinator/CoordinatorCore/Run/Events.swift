@@ -1,6 +1,7 @@
+public import Distillation
 public import Domain
 
-/// An input of a run's machine.
+/// An input to the run's state machine.
 ///
 /// The process turns messages, timers, results of its own work and commands into events. It passes
 /// them on one at a time, each with the moment at which it happened.
@@ -56,7 +57,7 @@ public enum Command: Hashable, Codable, Sendable {
   case unrevoke(worker: String)
 }
 
-/// Something that the process has to do. For each event, it first commits all `.persist` effects in
+/// An action for the process to perform. For each event, it first commits all `.persist` effects in
 /// one transaction, then performs the others in the order given.
 public enum Effect: Hashable, Sendable {
   case persist(Change)
@@ -66,8 +67,7 @@ public enum Effect: Hashable, Sendable {
   case note(Note)
 }
 
-/// Work that only the process can do. A request may be repeated after a restart, and answering it
-/// twice does no harm.
+/// Work that only the process can do. Requests are idempotent and may be repeated after a restart.
 public enum Request: Hashable, Sendable {
   /// Look for results with these addresses, from this run or an earlier one. Answered by
   /// `.lookedUp`; the jobs are not handed out before. Sent only if `settings.reuse` is on.
@@ -75,9 +75,9 @@ public enum Request: Hashable, Sendable {
   /// A worker reported a job that already has a result: read that result from the store. Answered
   /// by `.recalled`.
   case recall(JobReport, from: WorkerID)
-  /// Build the samples of a training from the store (`pretraining`: the filtered captions; tuning
-  /// `i`: the instructions of tuning pool `i` with their accepted teacher answers, in id order),
-  /// store them as a blob, and answer with `.datasetBuilt`.
+  /// Build the training data from the store (`pretraining`: the filtered captions; fine-tuning `i`:
+  /// the instructions of tuning pool `i` with their accepted teacher answers, in id order), store
+  /// it as a blob, and answer with `.datasetBuilt`.
   case buildDataset(TrainingID)
   /// All shards of a checkpoint are stored: store its manifest, which names them, and answer with
   /// `.manifestWritten`.
@@ -89,8 +89,8 @@ public enum Request: Hashable, Sendable {
   /// The run cannot continue: report the reason and stop, as if the operator had asked for it. No
   /// effects follow this one.
   case fail(RunFailure)
-  /// The store has gone back to an earlier phase: go on with a new machine made from it, as after a
-  /// restart. No effects follow this one.
+  /// The store was rolled back to an earlier phase: continue with a new state machine restored from
+  /// it, as after a restart. No effects follow this one.
   case startAgain
 }
 
@@ -100,27 +100,5 @@ public struct AddressQuery: Hashable, Sendable {
   public init(job: JobID, address: Digest) {
     self.job = job
     self.address = address
-  }
-}
-
-/// Why a run is over.
-public enum Completion: Hashable, Sendable, CustomStringConvertible {
-  /// All iterations are done.
-  case allIterations
-  /// All proposals of the augmentor in this iteration were rejected, so the next tuning pool is
-  /// empty and the student would not change any more.
-  case nothingNew(afterIteration: Int)
-  /// The student answers the questions that are held out no more like its teacher than before.
-  case noGain(inIteration: Int)
-
-  public var description: String {
-    switch self {
-    case .allIterations: "all iterations are done"
-    case .nothingNew(let iteration):
-      "iteration \(iteration) admitted no new instruction, so there is nothing left to learn from"
-    case .noGain(let iteration):
-      "iteration \(iteration) made the student no more like its teacher on questions that it has "
-        + "not learnt; the best iteration's student is kept"
-    }
   }
 }

@@ -1,6 +1,6 @@
 public import Domain
 
-/// Something that an operator may want to know, with its reason.
+/// An event for the operator's log, with its reason.
 public enum Note: Hashable, Sendable, CustomStringConvertible {
   case joined(WorkerID)
   case refused(WorkerID, Refusal)
@@ -29,11 +29,10 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   /// A gradient was not the same when another worker computed it.
   case gradientsDiffer(TrainingID, step: Int)
   case weightsDiffer(TrainingID, exported: Digest, other: Digest, on: WorkerID)
-  /// No worker has the state after the last committed step any more, so the training was rolled
-  /// back.
+  /// No worker has the state after the last committed step any more, so training was rolled back.
   case steppedBack(TrainingID, from: Int, to: Int)
   case trainingFailed(TrainingID, on: WorkerID, JobFailure)
-  /// A member slowed the training down by more than it helped.
+  /// A straggler slowed training down by more than it contributed.
   case slowMember(TrainingID, SlowMember, excludedFor: Duration)
   /// A worker cannot connect to another one, so they cannot be members of the same step.
   case unreachable(from: WorkerID, UnreachablePeer)
@@ -43,12 +42,12 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   case membersChanged(
     TrainingID, step: Int, members: Int, excess: Double, new: [WorkerID], gone: [GoneMember])
   case phase(RunPhase)
-  /// So many of the teacher's first answers were longer than allowed.
+  /// This many of the teacher's first answers were truncated at the token limit.
   case answersTruncated(Int, of: Int)
-  /// The run ends here.
+  /// The run is aborted.
   case gaveUp(RunFailure)
 
-  /// Whether somebody should look into it: it will not pass by itself, or costs much each time.
+  /// Whether the operator should investigate: the problem is not transient, or is costly each time.
   public var isWarning: Bool {
     switch self {
     case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
@@ -67,38 +66,39 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .refused(let worker, let refusal): "\(worker) was refused: \(text(of: refusal))"
     case .suspected(let worker, let silence): "\(worker) has been silent for \(text(of: silence))"
     case .disconnected(let worker): "\(worker) has lost its connection"
-    case .recovered(let worker): "\(worker) is heard again"
+    case .recovered(let worker): "\(worker) is responding again"
     case .left(let worker, let departure): "\(worker) left: \(departure)"
-    case .observerStalled(let stall): "the coordinator itself stood still for \(text(of: stall))"
+    case .observerStalled(let stall): "the coordinator itself stalled for \(text(of: stall))"
     case .failed(let job, let worker, let failure):
       "\(job) failed on \(worker): \(failure)"
     case .quarantined(let job, let kind, let reason):
-      "\(job), \(text(of: kind)), is set aside: \(reason)"
+      "\(job), \(text(of: kind)), is quarantined: \(reason)"
     case .speculated(let job, let worker, let first, let time):
-      "\(job) has been with \(first) for \(text(of: time)); \(worker) tries it, too"
+      "\(job) has been running on \(first) for \(text(of: time)); also sent to \(worker)"
     case .stuck(let job, let worker, let time, let usual):
-      "\(job) is taken from \(worker) after \(text(of: time)); \(text(of: usual)) is usual there"
-    case .duplicateResultMismatch(let job, let worker): "\(worker) has another result for \(job)"
+      "\(job) timed out on \(worker) after \(text(of: time)); it usually takes \(text(of: usual))"
+    case .duplicateResultMismatch(let job, let worker):
+      "\(worker) returned a different result for \(job)"
     case .corruptsResults(let wrong):
-      "\(wrong). It is left out, and what no other worker has confirmed of it is computed again"
+      "\(wrong). The worker is excluded, and its unconfirmed results are recomputed"
     case .invalidMessage(let worker, let invalidMessage):
-      "dropped from \(worker): \(invalidMessage)"
+      "dropped an invalid message from \(worker): \(invalidMessage)"
     case .stepAborted(let training, let step, let attempt, let reason):
-      "\(training) step \(step), epoch \(attempt) is void: \(reason)"
+      "\(training) step \(step), attempt \(attempt) was aborted: \(reason)"
     case .sumsDiffer(let training, let step, let workers):
-      "\(training) step \(step): not as the owners have it are sums of "
+      "\(training) step \(step): gradient sums differ from the shard owners' on "
         + workers.map(\.description).joined(separator: ", ")
     case .gradientsDiffer(let training, let step):
-      "\(training) step \(step): the result is not the same when other workers compute it. The "
-        + "step is computed again until it is clear who computes wrongly"
+      "\(training) step \(step): workers computed different results. Recomputing the step until "
+        + "the faulty worker is identified"
     case .weightsDiffer(let training, let exported, let other, let worker):
-      "\(training): weights \(exported) were exported, \(worker) has \(other)"
+      "\(training): weights \(exported) were exported, but \(worker) has \(other)"
     case .steppedBack(let training, let from, let to):
-      "\(training): the state after step \(from) is lost, going on from step \(to)"
+      "\(training): the state after step \(from) is lost, rolling back to step \(to)"
     case .trainingFailed(let training, let worker, let reason):
-      "\(training) is not possible on \(worker): \(reason)"
+      "\(training) failed on \(worker): \(reason)"
     case .slowMember(let training, let finding, let time):
-      "\(training) goes on without \(finding.worker.name) for \(text(of: time)): it computes "
+      "\(training) continues without \(finding.worker.name) for \(text(of: time)): it computes "
         + "\(Int(finding.factor)) times slower than the others, and a step takes "
         + "\(text(of: finding.step)) with it, about \(text(of: finding.forecast)) without"
     case .unreachable(let worker, let peer):
@@ -109,23 +109,23 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
         + (new.isEmpty ? "" : "; new: " + new.map(\.description).joined(separator: ", "))
         + (gone.isEmpty ? "" : "; gone: " + gone.map(\.description).joined(separator: ", "))
         + (excess > 0.005
-          ? "; \(Int((excess * 100).rounded())) % more traffic than if it were spread evenly" : "")
-    case .phase(let phase): "phase: \(phase.name)"
+          ? "; \(Int((excess * 100).rounded())) % more traffic than with even sharding" : "")
+    case .phase(let phase): "phase: \(phase.title)"
     case .answersTruncated(let count, let all):
-      "\(count) of the teacher's first \(all) answers were cut off: to have whole ones, stop this "
-        + "run, raise `tokens_max.answer`, and begin a new one"
-    case .gaveUp(let failure): "the run ends: \(failure)"
+      "\(count) of the teacher's first \(all) answers were truncated. For complete answers, stop "
+        + "this run, raise `max_new_tokens.answer`, and start a new run"
+    case .gaveUp(let failure): "aborting the run: \(failure)"
     }
   }
 }
 
-/// A worker that no longer takes part in the steps of a training.
+/// A worker that no longer takes part in training steps.
 public struct GoneMember: Hashable, Sendable, CustomStringConvertible {
   public enum Reason: Hashable, Sendable {
     /// It left the run; the reason is in the note `left`.
     case left
     case drained
-    /// It delayed a step and is left out for a while.
+    /// It delayed a step and is temporarily excluded.
     case late
     case wrongSums
     case failed(JobFailure)
@@ -140,7 +140,7 @@ public struct GoneMember: Hashable, Sendable, CustomStringConvertible {
       switch reason {
       case .left: "left"
       case .drained: "drained"
-      case .late: "held steps up"
+      case .late: "delayed steps"
       case .wrongSums: "its sums are wrong"
       case .failed(let failure): failure.description
       case .unreachable: "not every member can reach it"
@@ -168,10 +168,10 @@ public enum Departure: Hashable, Sendable, CustomStringConvertible {
     case .silent(let silence): "silent for \(text(of: silence))"
     case .disconnected: "its connection ended and did not come back"
     case .replaced(let incarnation):
-      "started again as incarnation \(String(incarnation, radix: 16))"
+      "restarted as incarnation \(String(incarnation, radix: 16))"
     case .revoked: "revoked"
     case .corruptedResults: "its results were wrong"
-    case .kernelSet: "most workers have another kernel set"
+    case .kernelSet: "most workers have a different kernel set"
     }
   }
 }
@@ -196,18 +196,18 @@ public enum InvalidMessage: Hashable, Sendable, CustomStringConvertible {
     case .attemptNeverMade(let job, let attempt):
       "a report for attempt \(attempt) of \(job), which was never made"
     case .notGiven(let job, let attempt):
-      "a report for attempt \(attempt) of \(job), which another worker was given"
+      "a report for attempt \(attempt) of \(job), which was assigned to another worker"
     case .vote(let training, let step, let attempt):
-      "a vote of \(training) step \(step), epoch \(attempt), which is not open to it"
+      "a vote on \(training) step \(step), attempt \(attempt), which is not open to it"
     case .unaskedCheckpoint(let training, let step):
       "a checkpoint of \(training) at step \(step), which is not committed"
     case .trainingProgress(let training, let step):
-      "a state of \(training) after step \(step), which no worker can have"
+      "an impossible state of \(training) after step \(step)"
     }
   }
 }
 
-/// Why a job is set aside.
+/// Why a job is quarantined.
 public enum QuarantineReason: Hashable, Sendable, CustomStringConvertible {
   /// With the last failure; nil if it is from before a restart.
   case failedOn(workers: [String], JobFailure?)
@@ -215,9 +215,9 @@ public enum QuarantineReason: Hashable, Sendable, CustomStringConvertible {
   case attempts(Int)
   /// This many workers were lost while they held only this job.
   case lostWorkers(Int)
-  /// The job with the same request was set aside.
+  /// The job with the same request was quarantined.
   case sameRequest(as: JobID)
-  /// These workers have different results, and no other worker is there to settle it.
+  /// These workers returned different results, and no other worker is available to break the tie.
   case disputed([String])
 
   public var description: String {
@@ -227,12 +227,12 @@ public enum QuarantineReason: Hashable, Sendable, CustomStringConvertible {
         + (failure.map { ": \($0)" } ?? "")
     case .failures(let count, let failure):
       "it failed" + (count > 1 ? " \(count) times" : "") + (failure.map { ": \($0)" } ?? "")
-    case .attempts(let count): "\(count) attempts brought no result"
-    case .lostWorkers(let count): "\(count) workers were lost while they did it and nothing else"
+    case .attempts(let count): "\(count) attempts produced no result"
+    case .lostWorkers(let count): "\(count) workers were lost while running only this job"
     case .disputed(let workers):
-      "\(workers.joined(separator: " and ")) have different results, so that one of them computes "
-        + "wrongly; a third worker would show which"
-    case .sameRequest(let job): "it asks the same as \(job), which is set aside"
+      "\(workers.joined(separator: " and ")) returned different results, so one of them is "
+        + "faulty; a third worker would show which"
+    case .sameRequest(let job): "it has the same request as \(job), which is quarantined"
     }
   }
 }
@@ -249,7 +249,7 @@ public enum AbortReason: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .memberLost(let worker): "\(worker) was lost"
     case .timedOut(let missing):
-      "no vote in time from " + missing.map(\.description).joined(separator: ", ")
+      "timed out waiting for votes from " + missing.map(\.description).joined(separator: ", ")
     case .sumsDiffer: "the members' sums differ"
     case .memberBehind(let worker): "\(worker) does not hold the state of the step"
     case .linkBroken(let worker, let peer): "\(worker) cannot reach \(peer)"

@@ -1,3 +1,4 @@
+import ChatTemplates
 import Distillation
 public import Domain
 
@@ -30,7 +31,7 @@ extension RunMachine {
     }
   }
 
-  /// The command is part of the request: results of another one are other results.
+  /// The command is part of the request, so a different command does not reuse these results.
   private func fineTuningRequest(_ plan: TrainingPlan) -> GenerationRequest {
     let recipe = plan.recipe
     let fineTuning = ExternalFineTuning(
@@ -45,7 +46,7 @@ extension RunMachine {
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
   }
 
-  /// The questions of the tuning pool that the teacher has not answered yet.
+  /// The instructions of the tuning pool that the teacher has not answered yet.
   public var teacherRequests: [(address: Digest, request: GenerationRequest)] {
     guard let input else { return [] }
     return state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }.map {
@@ -54,9 +55,9 @@ extension RunMachine {
     }
   }
 
-  /// Requests where nothing is sampled have seed 0. So a judgement of the same two answers is the
-  /// same request in every iteration, and is computed once. A judge whose reply could not be read
-  /// is asked with the next seed, or that reply would be reused.
+  /// Requests without sampling have seed 0, so judging the same two answers is the same request in
+  /// every iteration and is computed once. If the judge's reply could not be parsed, the retry uses
+  /// the next seed; otherwise it would hit the cached reply.
   private func request(
     _ purpose: JobKind, model: Digest, prompt: Prompt, _ role: RoleSampling,
     form: ReplyForm = .text
@@ -85,7 +86,7 @@ extension RunMachine {
       settings.teacher)
   }
 
-  /// `S(V_k, X_k)` of the student after this iteration's tuning.
+  /// `S(V_k, X_k)` of the student after this iteration's fine-tuning.
   private func studentAnswerRequest(
     _ instruction: Instruction, iteration: Int, of input: RunInput
   ) -> GenerationRequest {

@@ -10,7 +10,7 @@ public struct WorkerFailure: Hashable, Sendable {
   }
 }
 
-/// A job that was given up.
+/// A job that was quarantined.
 public struct QuarantinedJob: Hashable, Sendable, CustomStringConvertible {
   public var job: JobID
   /// The record that it is about, if that was read from a file.
@@ -29,49 +29,50 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   case training(TrainingID, step: Int, [WorkerFailure])
   /// The loss or the gradient is infinite or NaN.
   case notFinite(TrainingID, step: Int, loss: Double)
-  /// No worker can answer with this model.
+  /// No worker can run inference with this model.
   case model(Digest, RunPhase, [WorkerFailure])
-  /// More jobs of a phase were given up than the settings allow; `first`: some of them.
+  /// More jobs of a phase were quarantined than the settings allow; `first`: some of them.
   case badRecords(RunPhase, count: Int, of: Int, allowed: Int, first: [QuarantinedJob])
-  /// No job of a phase gave a usable result; `first`: some that were given up.
+  /// No job of a phase produced a usable result; `first`: some that were quarantined.
   case noUsableResults(RunPhase, jobs: Int, quarantined: Int, first: [QuarantinedJob])
-  /// A training has nothing to learn from.
+  /// A training run has no samples.
   case noSamples(TrainingID)
 
   public var description: String {
     switch self {
     case .training(let training, let step, let failures):
-      "\(training) cannot be computed: step \(step) fails on \(text(of: failures)). Mend what is "
-        + "named and start again: the run goes on where it stood"
+      "\(training) cannot continue: step \(step) fails on \(text(of: failures)). Fix the error "
+        + "and rerun the command to resume"
     case .notFinite(let training, let step, let loss):
-      "\(training) step \(step): the loss (\(loss)) or the gradient is no finite number. The "
-        + "student keeps the weights from before this step. Lower the learning rate, or look for "
-        + "broken weights and samples"
+      "\(training) step \(step): the loss (\(loss)) or the gradient is not finite. The student "
+        + "keeps the weights from before this step. Lower the learning rate, or check for "
+        + "corrupt weights or samples"
     case .model(let model, let phase, let failures):
-      "\(phase.name) cannot go on: model \(model) fails on \(text(of: failures)). Mend what "
-        + "is named and start again: the run goes on where it stood"
+      "\(phase.title) cannot continue: model \(model) fails on \(text(of: failures)). Fix the "
+        + "error and rerun the command to resume"
     case .badRecords(let phase, let count, let all, let allowed, let first):
-      "\(phase.name): \(count) of \(all) jobs were given up, \(allowed) are allowed. "
+      "\(phase.title): \(count) of \(all) jobs were quarantined; at most \(allowed) are allowed. "
         + list(first, of: count)
     case .noUsableResults(let phase, let jobs, let quarantined, let first):
-      // Only in an assessment can jobs succeed and still be of no use.
-      "\(phase.name) brought nothing: of \(jobs) jobs \(quarantined) were given up. "
+      // Only in an assessment can jobs succeed and still be unusable.
+      "\(phase.title) has no usable results: \(quarantined) of \(jobs) jobs were quarantined. "
         + (quarantined == jobs
           ? ""
-          : "No reply of the judge has scores: begin a new run with a larger `models.judge`, or "
-            + "with `method.scores: agreement`, which needs none. `comd judge check` tries one. ")
+          : "No reply of the judge contains scores. Start a new run with a larger `models.judge` "
+            + "(test it with `comd judge check`), or with `method.scores: agreement`, which needs "
+            + "no judge. ")
         + list(first, of: quarantined)
     case .noSamples(let training):
-      "\(training) has no samples to learn from: all of its records were left out, as the log tells"
+      "\(training) has no samples to train on: all of its records were skipped (see the log)"
     }
   }
 }
 
-/// A failure in spite of which the run continues.
+/// A non-fatal failure: the run continues.
 public enum Trouble: Hashable, Sendable, CustomStringConvertible {
   case training(TrainingID, [WorkerFailure])
   case model(Digest, [WorkerFailure])
-  /// Jobs of the present phase that were given up; the first one's reason.
+  /// Jobs of the current phase that were quarantined, with the first one's reason.
   case jobs(quarantined: Int, QuarantineReason)
 
   public var description: String {
@@ -81,7 +82,7 @@ public enum Trouble: Hashable, Sendable, CustomStringConvertible {
     case .model(let model, let failures):
       "\(workers(failures.count)) cannot use model \(model): \(text(of: failures))"
     case .jobs(let count, let reason):
-      "\(count) job\(count == 1 ? " was" : "s were") given up; the first: \(reason)"
+      "\(count) job\(count == 1 ? " was" : "s were") quarantined; the first: \(reason)"
     }
   }
 }

@@ -1,10 +1,10 @@
 import Domain
 
-// Workers whose results others have refuted, and results that nobody can confirm.
+// Faulty workers, and results that no worker can confirm.
 
 extension RunMachine {
-  /// Leaves out workers that compute wrongly. The store discards what they computed and goes back,
-  /// and another machine goes on from there.
+  /// Excludes faulty workers. The store discards their results and rolls back, and a new state
+  /// machine resumes from there.
   mutating func excludeFaultyWorkers(_ effects: inout Effects) {
     var named: Set<String> = []
     for wrong in effects.wrong where named.insert(wrong.name).inserted {

@@ -1,7 +1,7 @@
 import Distillation
 import Domain
 
-// When a run gives up, with a reason, instead of retrying for ever.
+// When a run aborts, with a reason, instead of retrying forever.
 
 extension RunMachine {
   /// Ends the run: the process reports the reason and stops.
@@ -12,7 +12,7 @@ extension RunMachine {
     effects.list.append(.request(.fail(failure)))
   }
 
-  /// Ends the run if no worker can use a model, or if too many jobs were given up.
+  /// Aborts the run if no worker can use a model, or if too many jobs were quarantined.
   mutating func abortIfJobsFail(at now: Moment, _ effects: inout Effects) {
     if board.quarantined > RunSettings.badRecordsMin {
       let all = board.counts.settled + board.counts.unsettled + backlog.count
@@ -20,7 +20,8 @@ extension RunMachine {
       if board.quarantined > allowed {
         abortRun(
           .badRecords(
-            state.phase, count: board.quarantined, of: all, allowed: allowed, first: firstQuarantined),
+            state.phase, count: board.quarantined, of: all, allowed: allowed,
+            first: firstQuarantined),
           &effects)
       }
     }
@@ -45,7 +46,7 @@ extension RunMachine {
     return !state.assessments.values.contains { if case .judged = $0 { true } else { false } }
   }
 
-  /// Whether questions of the phase were answered before it began: the run may have gone back.
+  /// Whether some of the phase's instructions were answered before it began, as after a rollback.
   private var hasEarlierAnswers: Bool {
     guard case .answering = state.phase else { return false }
     return state.pools.tuning.contains { instruction in
@@ -53,7 +54,7 @@ extension RunMachine {
     }
   }
 
-  /// The first jobs that were given up in this phase.
+  /// The first jobs that were quarantined in this phase.
   var firstQuarantined: [QuarantinedJob] {
     board.firstQuarantined(10).map { job, reason in
       QuarantinedJob(job: job.id, record: record(of: job.purpose), reason: reason)

@@ -34,25 +34,25 @@ extension RunMachine {
       enqueueBacklog(unanswered.map { .teacherAnswer($0.id) })
     case .evaluating(let iteration): openEvaluation(iteration, of: input)
     case .assessing(let iteration):
-      let assessed = state.assessed(in: iteration)
-      // Answers of a worker that computed wrongly were discarded.
+      let assessed = settings.method.instructionsToAssess(in: iteration, pools: state.pools)
+      // A faulty worker's answers were discarded.
       let unanswered = assessed.filter { state.teacherAnswers[$0.id] == nil }
       let judgeable = assessed.filter { state.teacherAnswers[$0.id] != .unavailable }
       enqueueBacklog(
         unanswered.map { .teacherAnswer($0.id) }
           + judgeable.map { .studentAnswer($0.id, iteration: iteration) })
     case .augmenting(let iteration):
-      let choice = chooseForAugmentation(
-        state.assessments.map { ($0.key, $0.value) }, atLeast: state.minNewInstructions,
-        seed: state.seeds.easySample(iteration: iteration))
+      let sources = settings.method.instructionsToAugment(
+        in: iteration, pools: state.pools, assessments: state.assessments)
       state.freshImages = freshImages(
-        for: choice.all.compactMap { state.pools[$0] }, from: input.freshImages ?? [],
+        for: sources.compactMap { state.pools[$0] }, from: input.freshImages ?? [],
         in: state.pools, seed: state.seeds.freshImages(iteration: iteration))
-      enqueueBacklog(choice.all.map { .newInstruction(from: $0, iteration: iteration) })
+      enqueueBacklog(sources.map { .newInstruction(from: $0, iteration: iteration) })
     case .finished:
       let iterations = state.begunIterations
       for worker in registry.ids { effects.send(worker, .drain(isRunOver: true)) }
-      let completion = state.completion(tuningIterations: iterations, validation: input.validation)
+      let completion = settings.method.completion(
+        after: iterations, scores: state.evaluations, validationSet: input.validation)
       effects.list.append(.request(.finish(completion)))
     }
   }
@@ -120,7 +120,9 @@ extension RunMachine {
       switch job.purpose {
       case .teacherAnswer(let id):
         state.keep(answer(job.text), to: id)
-        if let note = state.truncatedAnswers.add(isTruncated: job.isTruncated) { effects.note(note) }
+        if let note = state.truncatedAnswers.add(isTruncated: job.isTruncated) {
+          effects.note(note)
+        }
         if case .assessing(let iteration) = state.phase {
           beginJudging(id, iteration: iteration, &effects)
         }
@@ -226,7 +228,8 @@ extension RunMachine {
     if hasNoUsableResults {
       abortRun(
         .noUsableResults(
-          state.phase, jobs: board.counts.settled, quarantined: board.quarantined, first: firstQuarantined),
+          state.phase, jobs: board.counts.settled, quarantined: board.quarantined,
+          first: firstQuarantined),
         &effects)
       return false
     }
@@ -238,7 +241,10 @@ extension RunMachine {
     case .augmenting(let iteration): admitProposals(iteration, &effects)
     case .preparing, .answering, .evaluating, .assessing: break
     }
-    begin(state.next(validation: input?.validation), at: now, &effects)
+    let next = settings.method.phase(
+      after: state.phase, pools: state.pools, scores: state.evaluations,
+      validationSet: input?.validation)
+    begin(next, at: now, &effects)
     return true
   }
 
@@ -287,7 +293,8 @@ extension RunMachine {
     }
     let count = restored.ended.count { belongs($0.purpose) }
     state.asked = Set(present.map(\.job.purpose) + ended.map(\.purpose))
-    let quarantined = board.restore(present, ended: count, lookUp: looksUpResults, at: now, &effects)
+    let quarantined = board.restore(
+      present, ended: count, lookUp: looksUpResults, at: now, &effects)
     effects.note(.phase(state.phase))
     open(state.phase, at: now, &effects)
     effects.settled =

@@ -1,10 +1,10 @@
 import Distillation
 import Domain
 
-// A training as a phase of the run.
+// Training as a phase of the run.
 
 extension RunMachine {
-  /// Continues a training that was begun before a restart, or requests the samples of a new one.
+  /// Resumes training that began before a restart, or requests the samples for a new training run.
   mutating func openTraining(_ id: TrainingID, at now: Moment, _ effects: inout Effects) {
     guard let begun = state.begun[id], !begun.isVoid else {
       state.awaitingDataset = id
@@ -56,7 +56,7 @@ extension RunMachine {
     settings.fineTuningCommand != nil && id != .pretraining
   }
 
-  /// A command has tuned the student, or none could.
+  /// Handles the result of an external fine-tuning job, or its failure.
   mutating func fineTuned(_ iteration: Int, reply: String?, _ effects: inout Effects) {
     guard let student = reply.flatMap({ Digest(hex: $0) }) else { return }
     finish(
@@ -78,7 +78,7 @@ extension RunMachine {
     training = machine
   }
 
-  /// Lets the training decide. When it is finished, its result becomes the current student.
+  /// Advances the training state machine. When it finishes, its result becomes the current student.
   mutating func advanceTraining(at now: Moment, _ effects: inout Effects) {
     guard var present = training, !state.trainingDone else { return }
     training = nil

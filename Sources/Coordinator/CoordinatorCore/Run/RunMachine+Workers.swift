@@ -69,7 +69,7 @@ extension RunMachine {
     hello.worker = worker
     switch registry.hello(hello, at: now) {
     case .refused(let refusal):
-      // A second process under one name asks again and again.
+      // A second process with the same name keeps retrying.
       if refusals.updateValue(refusal, forKey: worker.name) != refusal {
         effects.note(.refused(worker, refusal))
       }
@@ -88,7 +88,9 @@ extension RunMachine {
       }
       board.releaseOtherIncarnations(of: worker, at: now, &effects)
       board.servers.joined(worker.name, served: hello.served)
-      if hello.models.contains(ExternalFineTuning.model) { board.servers.joined(trainer: worker.name) }
+      if hello.models.contains(ExternalFineTuning.model) {
+        board.servers.joined(trainer: worker.name)
+      }
       effects.persist(.workerJoined(worker, kernelSet: hello.kernelSet))
       effects.note(.joined(worker))
       for joined in registry.outvoted {
@@ -156,7 +158,7 @@ extension RunMachine {
     workersWantingJobs.insert(worker.name)
   }
 
-  /// Tells draining workers to leave, as soon as no training needs them.
+  /// Tells draining workers to leave as soon as training no longer needs them.
   mutating func releaseDrainedWorkers(_ effects: inout Effects) {
     for worker in leaving.sorted() where state.trainingDone || training?.needs(worker) != true {
       leaving.remove(worker)
@@ -227,8 +229,8 @@ extension RunMachine {
     }
   }
 
-  /// Passes a message on to the running training. If it is about a finished training, the worker is
-  /// told to end that.
+  /// Forwards a message to the active training run. If the message is about a finished one, the
+  /// worker is told to end it.
   private mutating func trainingHears(
     _ id: TrainingID, from worker: WorkerID, _ effects: inout Effects,
     _ hear: (inout TrainingMachine, inout Effects) -> Void

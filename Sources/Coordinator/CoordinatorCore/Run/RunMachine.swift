@@ -1,15 +1,16 @@
 import Distillation
 public import Domain
 
-/// Takes all decisions of a run: which workers take part, which worker gets which job, when a phase
-/// is over, when a training step is committed.
+/// The state machine that makes all decisions of a run: which workers take part, which worker gets
+/// which job, when a phase is over, when a training step is committed.
 ///
-/// Pure: no clock, no sockets, no randomness of its own. The same events at the same moments give
-/// the same effects. After a crash, a machine made from the store continues where the run stopped.
+/// It is pure and deterministic: no clock, no sockets, no randomness of its own. The same events at
+/// the same moments give the same effects. After a crash, it is restored from the store and resumes
+/// where the run stopped.
 ///
-/// Its parts are `WorkerRegistry` (workers), `JobBoard` (jobs and leases), `RunState` (the method's
-/// phases and pools) and `TrainingMachine` (one training). Each is a value that takes its own
-/// decisions; this type connects them.
+/// It connects four values that make their own decisions: `WorkerRegistry` (workers), `JobBoard`
+/// (jobs and leases), `RunState` (the method's phases and pools) and `TrainingMachine` (one
+/// training run).
 public struct RunMachine: Sendable {
   let settings: RunSettings
   let address: @Sendable (GenerationRequest) -> Digest
@@ -18,11 +19,11 @@ public struct RunMachine: Sendable {
   var board: JobBoard
   var state: RunState
   var training: TrainingMachine?
-  /// What earlier trainings remember of workers, by name.
+  /// Each worker's record from earlier training runs, by name.
   var memberRecords: [String: MemberRecord] = [:]
   var input: RunInput?
   var isPaused = false
-  /// Draining members that have not been told to leave yet, because a training may still need them.
+  /// Draining members that have not been told to leave yet, because training may still need them.
   var leaving: Set<WorkerID> = []
   /// Names of workers that were lost, or have not reconnected since the coordinator restarted. They
   /// may return with all the state that they had.
@@ -40,7 +41,7 @@ public struct RunMachine: Sendable {
   var rates = RateMeter()
   /// Why the run cannot continue. Once this is set, events have no effects.
   var failure: RunFailure?
-  /// The store has lost back, and another machine goes on: events have no effects.
+  /// The store was rolled back and a new state machine has taken over: events have no effects.
   var isReplaced = false
   /// When the last worker was lost that may return, or the coordinator was started.
   var lastLossAt: Moment
@@ -86,7 +87,7 @@ public struct RunMachine: Sendable {
     case .tick: tick(at: now, &effects)
     case .lookedUp(let asked, let found): board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
-      // Servers may answer the same question differently.
+      // Endpoints may return different answers to the same request.
       if settings.hasExternalEngine { break }
       board.recalled(report, from: worker, accepted, &effects)
     case .datasetBuilt(let training, let dataset, let samples):
@@ -199,7 +200,7 @@ public struct RunMachine: Sendable {
     {
       guard let joined = registry.workers[name] else { continue }
       let holds = board.heldCount(joined.id)
-      // A server takes what it can bear, and nobody else could take the rest.
+      // An endpoint takes as many jobs as it can handle, and no other worker could take the rest.
       let most =
         joined.hello.served.isEmpty ? min(settings.limits.heldJobsMax, share) : joined.capacity
       let wanted = min(joined.capacity, most) - holds

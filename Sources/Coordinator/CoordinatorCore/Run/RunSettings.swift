@@ -1,17 +1,19 @@
+public import ChatTemplates
 public import Distillation
 public import Domain
 
 /// All settings that a run's decisions depend on; the same after a restart. The journal has them as
 /// JSON, so older ones can be replayed only if a new field is optional.
 public struct RunSettings: Hashable, Codable, Sendable {
-  /// The run's name, which workers are told.
+  /// The run's name, which is sent to workers.
   public var run: String
   public var method: Method
   public var prompts: PromptSet
   /// Prompt formats of the teacher, which is also judge and augmentor, and of the student.
   public var teacherTemplate: ChatTemplate
   public var studentTemplate: ChatTemplate
-  /// Of judge and augmentor, if they are models of their own; nil: the teacher's.
+  /// Prompt formats of the judge and the augmentor, if they are separate models; nil: the
+  /// teacher's.
   public var judgeFormat: ModelFormat?
   public var augmentorFormat: ModelFormat?
   public var teacherPrecision = Precision.f32
@@ -21,9 +23,10 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var student: RoleSampling
   public var judge: RoleSampling
   public var augmentor: RoleSampling
-  /// The recipe of stage 1. `seed` is replaced by `Seeds.training`, as in `finetune`.
+  /// The recipe for projector pretraining. `seed` is replaced by `Seeds.training`, as in
+  /// `finetune`.
   public var pretrain: TrainingRecipe
-  /// The recipe of every tuning.
+  /// The recipe for fine-tuning, in every iteration.
   public var finetune: TrainingRecipe
   /// The kernel set that the run is pinned to; nil until its first worker decides it.
   public var kernelSet: String?
@@ -31,28 +34,30 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var reuse: Bool
   public var timing: Timing
   public var limits: Limits
-  /// Share of a phase's jobs that may be given up. The run ends if more are, and more than
-  /// `badRecordsMin`.
+  /// Fraction of a phase's jobs that may be quarantined. The run aborts if more than this fraction,
+  /// and more than `badRecordsMin`, are.
   public var badRecordShare = 0.01
   public var scores = ScoreSource.written
   /// The protocol version that workers have to use.
   public private(set) var protocolVersion = Domain.protocolVersion
-  /// Whether the workers have servers of their machines answer, in place of this project's engine.
+  /// Whether workers use an external inference engine instead of the built-in one.
   public var hasExternalEngine = false
   /// Whether the bits of any result depend on the workers' kernels.
   public var dependsOnKernels = true
   /// Which results a second worker has to confirm; nil: none.
   public var verification: Verification?
-  /// The command that tunes the student on a worker's machine; nil: the workers tune it together.
+  /// The external command that fine-tunes the student on one worker; nil: built-in data-parallel
+  /// training.
   public var fineTuningCommand: String?
-  /// This many jobs of a phase may always be given up, however few it has.
+  /// This many jobs of a phase may always be quarantined, however small the phase is.
   static let badRecordsMin = 10
 
   public init(
     run: String, method: Method = Method(), prompts: PromptSet,
     teacherTemplate: ChatTemplate, studentTemplate: ChatTemplate,
     teacher: RoleSampling, student: RoleSampling, judge: RoleSampling, augmentor: RoleSampling,
-    pretrain: TrainingRecipe, finetune: TrainingRecipe, kernelSet: String? = nil, reuse: Bool = true,
+    pretrain: TrainingRecipe, finetune: TrainingRecipe, kernelSet: String? = nil,
+    reuse: Bool = true,
     timing: Timing = Timing(), limits: Limits = Limits()
   ) {
     self.run = run
@@ -71,11 +76,22 @@ public struct RunSettings: Hashable, Codable, Sendable {
     self.timing = timing
     self.limits = limits
   }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case run, method, prompts, teacherTemplate, studentTemplate, judgeFormat, augmentorFormat
+    case teacherPrecision, studentPrecision, teacher, student, judge, augmentor, pretrain
+    case kernelSet, reuse, timing, limits, badRecordShare, scores, protocolVersion
+    case dependsOnKernels, verification
+    case finetune = "tune"
+    case hasExternalEngine = "hasOutsideAnswers"
+    case fineTuningCommand = "tuningCommand"
+  }
 }
 
 extension RunSettings {
-  /// Whether all numbers are such that one can compute with them. Those from `cluster.yaml` are; a
-  /// journal may come from anywhere.
+  /// Whether all numbers are in a valid range. Those from `cluster.yaml` are, but a journal is
+  /// untrusted input.
   public var isSound: Bool {
     let roles = [teacher, student, judge, augmentor]
     return [pretrain, finetune].allSatisfy(\.isSound) && timing.isSound && limits.isSound
@@ -114,7 +130,7 @@ extension Limits {
   }
 }
 
-/// How a model is asked.
+/// How prompts are formatted for a model.
 public struct ModelFormat: Hashable, Codable, Sendable {
   public var template: ChatTemplate
   public var precision: Precision
@@ -164,10 +180,10 @@ public struct Timing: Hashable, Codable, Sendable {
   public var leaseDuration = TimingSettings().lease
   /// No worker counts as stuck in a job earlier than this, however short its jobs usually are.
   public var stuckAfter: Duration = .seconds(60)
-  /// How long a tuning by a command waits for the lost worker that has its checkpoints.
+  /// How long an external fine-tuning job waits for the lost worker that has its checkpoints.
   public var fineTuningPatience: Duration { .seconds(600) }
-  /// How long a job waits before the attempt after which it may be set aside for crashing workers.
-  /// Machines that crash by chance, or are taken back by their owner, often do so within a minute.
+  /// The delay before the last attempt, after which a job may be quarantined for crashing workers.
+  /// Unrelated crashes and preemptions often happen within a minute of each other.
   public var lastAttemptPause: Duration { .seconds(120) }
   /// How long a result waits for a lost worker that could confirm it.
   public var confirmationPatience: Duration { .seconds(10) }
@@ -175,7 +191,7 @@ public struct Timing: Hashable, Codable, Sendable {
   public var speculateAfter: Duration = .seconds(2)
   /// How long to wait for the answer to a training message before it is sent again.
   public var resendAfter: Duration = .seconds(3)
-  /// How long a new training waits for workers that are still fetching files.
+  /// How long a new training run waits for workers that are still fetching files.
   public var gatherPatience: Duration = .seconds(30)
   /// The same after a restart of the coordinator, when workers already have the files.
   public var regatherPatience: Duration = .seconds(5)
@@ -184,13 +200,13 @@ public struct Timing: Hashable, Codable, Sendable {
   public var reconnectAllPatience: Duration = .seconds(3)
   /// How long to wait for workers that have the newest training state, before an older one is used.
   public var statePatience: Duration = .seconds(30)
-  /// How long the first step may take. Limits for later steps are learned from earlier ones.
+  /// Timeout of the first step. Later timeouts are estimated from earlier steps.
   public var firstStepPatience = TimingSettings().firstStep
   /// No step times out earlier than this.
   public var stepPatienceMin: Duration = .seconds(5)
   /// How long a worker may take to upload its part of a checkpoint, or the student.
   public var uploadPatience: Duration = .seconds(180)
-  /// A member of a training that computes this many times slower than the others may be left out.
+  /// A member that computes this many times slower than the others may be excluded from training.
   public var slowFactor = 4.0
 
   public init() {}
@@ -203,17 +219,17 @@ public struct Limits: Hashable, Codable, Sendable {
   /// Jobs of a phase that are created in advance, so that a phase with millions of jobs does not
   /// fill the memory. The limit rises with the number of workers.
   public var askedAheadMax: Int = 4096
-  /// A job that failed on this many workers (by name) is set aside.
+  /// A job that failed on this many workers (by name) is quarantined.
   public var failedWorkersMax: Int = 3
-  /// A job that failed this often, on any workers, is set aside.
+  /// A job that failed this often, on any workers, is quarantined.
   public var failuresMax: Int = 6
   /// After this many workers were lost while they held a job, it is given only to workers that hold
   /// no other job.
   public var lostWithMax: Int = 2
-  /// After this many workers were lost while they held only this job, it is set aside, because it
+  /// A job is quarantined after this many workers were lost while holding only that job, because it
   /// crashes them.
   public var lostAloneMax: Int = 3
-  /// A job that was handed out this often without a result is set aside.
+  /// A job that was handed out this often without a result is quarantined.
   public var attemptsMax: Int = 64
 
   public init() {}
@@ -222,22 +238,22 @@ public struct Limits: Hashable, Codable, Sendable {
 /// Models and data of a run, read and stored by the process.
 public struct RunInput: Hashable, Codable, Sendable {
   public var teacher: Digest
-  /// The student before stage 1.
+  /// The student before projector pretraining.
   public var student: Digest
-  /// Whether there are captions to train on; without them, stage 1 is skipped.
+  /// Whether there are captions to train on; without them, projector pretraining is skipped.
   public var hasCaptions: Bool
   public var evaluationSets: [EvaluationQuestions]
-  /// The set of the user's own questions that measure the rounds; nil: none.
+  /// The validation set, taken from the user's own instructions; nil if there is none.
   public var validation: Int?
-  /// Images that no question shows yet, for new ones.
+  /// Images that no instruction uses yet, available for new instructions.
   public var freshImages: [Digest]?
   /// Judge and augmentor, if they are not the teacher.
   public var judge: Digest?
   public var augmentor: Digest?
-  /// Models that servers answer for; nil: none.
+  /// Models that are served by endpoints; nil if there are none.
   public var served: [Digest]?
 
-  /// The model of a role that it keeps for the whole run; nil for the student.
+  /// The model that has this role for the whole run; nil for the student.
   func fixedModel(_ role: ModelRole) -> Digest? {
     switch role {
     case .teacher: teacher
@@ -255,9 +271,16 @@ public struct RunInput: Hashable, Codable, Sendable {
     self.hasCaptions = hasCaptions
     self.evaluationSets = evaluationSets
   }
+
+  /// Renamed members are encoded under their names from 1.0.
+  private enum CodingKeys: String, CodingKey {
+    case teacher, student, hasCaptions, evaluationSets, judge, augmentor, served
+    case validation = "heldOut"
+    case freshImages = "freshPictures"
+  }
 }
 
-/// Questions with known answers, as the models read them.
+/// An evaluation set: questions with known answers, formatted as prompts.
 public struct EvaluationQuestions: Hashable, Codable, Sendable {
   public var name: String
   public var items: [EvaluationQuestion]

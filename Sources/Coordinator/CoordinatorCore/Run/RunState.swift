@@ -4,7 +4,7 @@ import Domain
 /// An answer, or the fact that there will be none.
 enum Answer: Hashable, Sendable {
   case text(String)
-  /// Its job was set aside.
+  /// Its job was quarantined.
   case unavailable
 }
 
@@ -17,14 +17,13 @@ struct EvaluationRun: Hashable, Comparable, Sendable {
   }
 }
 
-/// Notices early that the teacher's answers are longer than allowed: nothing can be changed when
-/// all have come.
+/// Warns early that the teacher's answers exceed `max_new_tokens`, before all of them are paid for.
 struct TruncatedAnswers: Sendable {
   private var all = 0
   private var truncated = 0
   private var isTold = false
 
-  /// - Returns: a note as soon as one in ten is cut off, once.
+  /// - Returns: a note once, as soon as one answer in ten is truncated.
   mutating func add(isTruncated: Bool) -> Note? {
     all += 1
     truncated += isTruncated ? 1 : 0
@@ -50,7 +49,7 @@ struct RunState: Sendable {
   /// `assess` adds one.
   private(set) var assessments: [InstructionID: Assessment] = [:]
   private(set) var assessmentCounts = AssessmentCounts()
-  /// What each new instruction is about, unless it is what its source shows.
+  /// The image of each new instruction, where it differs from its source's.
   var freshImages: [InstructionID: Digest] = [:]
   /// Replies of the augmentor in the present phase.
   var proposals: [InstructionID: Proposal] = [:]
@@ -59,9 +58,9 @@ struct RunState: Sendable {
   var answersMissing: [EvaluationRun: Int] = [:]
   var scoring: Set<EvaluationRun> = []
   var evaluations: [EvaluationScore]
-  /// The student that each training exported, by iteration. A training without steps exports none.
+  /// The student that each training run exported, by iteration; none if the run had no steps.
   var exports: [Int: TrainingExport] = [:]
-  /// Trainings that the store had when the coordinator started.
+  /// Training runs that were in the store when the coordinator started.
   var begun: [TrainingID: RestoredTraining] = [:]
   /// Purposes for which the phase already has a job after a restart; empty once these are
   /// processed.
@@ -69,12 +68,10 @@ struct RunState: Sendable {
   var awaitingDataset: TrainingID?
   /// The present phase's training is finished, or there is nothing to train.
   var trainingDone = false
-  let method: Method
   let seeds: Seeds
 
   init(settings: RunSettings, restored: RestoredRun) {
     phase = restored.phase
-    method = settings.method
     seeds = Seeds(run: settings.method.seed)
     pools = Pools(
       restoring: restored.instructions, tuningIteration: restored.tuningIteration,
@@ -91,7 +88,7 @@ struct RunState: Sendable {
       restoring: pool, tuningIteration: Array(repeating: 1, count: pool.count), iteration: 1)
   }
 
-  /// The student after stage 1 (0) or after the tuning of `iteration`.
+  /// The student after projector pretraining (0) or after the fine-tuning of `iteration`.
   func student(after iteration: Int, base: Digest) -> Digest {
     for earlier in stride(from: iteration, through: 0, by: -1) {
       if let export = exports[earlier] { return export.model }
@@ -99,7 +96,7 @@ struct RunState: Sendable {
     return base
   }
 
-  /// Whether this training is finished, or the run has gone back to before it.
+  /// Whether this training run is finished or was rolled back.
   func isOver(_ id: TrainingID) -> Bool {
     if begun[id]?.isVoid == true { return true }
     return switch phase {
@@ -126,47 +123,6 @@ struct RunState: Sendable {
       assessmentCounts.difficult += difficult ? 1 : 0
     case .unjudged: break
     }
-  }
-
-  /// The instructions whose answers are judged after a round: all so far; after the last, a sample.
-  func assessed(in iteration: Int) -> [Instruction] {
-    guard iteration == method.iterations, pools.cache.count > Method.lastAssessedMax else {
-      return pools.cache
-    }
-    var random = SeededRandom(seed: seeds.lastAssessed)
-    return random.shuffled(pools.cache).prefix(Method.lastAssessedMax).sorted { $0.id < $1.id }
-  }
-
-  /// The least number of new instructions that a round asks for.
-  var minNewInstructions: Int {
-    method.minNewInstructions
-      ?? pools.cache.prefix { if case .imported = $0.lineage { true } else { false } }.count
-  }
-
-  /// What comes after the present phase.
-  ///
-  /// - Parameter validation: the evaluation set that says what a round has brought.
-  func next(validation: Int?) -> RunPhase {
-    if case .augmenting = phase, pools.tuning.isEmpty { return .finished }
-    if case .evaluating(let iteration) = phase, iteration < method.iterations,
-      !hasPaid(iteration, validation)
-    {
-      return .finished
-    }
-    return phase.next(iterations: method.iterations)
-  }
-
-  /// Whether the student answers more like its teacher than after all earlier rounds.
-  private func hasPaid(_ iteration: Int, _ validation: Int?) -> Bool {
-    guard iteration > 0, let validation else { return true }
-    return evaluations.bestIteration(on: validation) == iteration
-  }
-
-  /// Why a finished run is over.
-  func completion(tuningIterations: Int, validation: Int?) -> Completion {
-    if tuningIterations >= method.iterations { return .allIterations }
-    return hasPaid(tuningIterations, validation)
-      ? .nothingNew(afterIteration: tuningIterations) : .noGain(inIteration: tuningIterations)
   }
 
   /// Enters a phase and clears what only the previous one needed.

@@ -12,9 +12,9 @@ public struct StateFingerprint: Hashable, Sendable {
   public static let names = [
     "phase", "iteration", "paused", "jobs created", "jobs unsettled", "jobs waiting",
     "jobs leased", "jobs settled", "results accepted", "results reused", "failures",
-    "jobs set aside", "jobs reassigned", "jobs speculated", "twins compared", "twins differing",
-    "jobs to come", "workers", "who the workers are", "training's participants",
-    "training's epoch", "steps committed", "next step", "effects",
+    "jobs quarantined", "jobs reassigned", "jobs speculated", "duplicates compared",
+    "duplicates differing", "jobs to come", "workers", "worker identities", "training participants",
+    "step attempt", "steps committed", "next step", "effects",
   ]
 
   /// The first value that differs from the recorded run; nil if all are equal.
@@ -22,7 +22,7 @@ public struct StateFingerprint: Hashable, Sendable {
   /// - Parameter run: the fingerprint that was recorded during the run.
   public func difference(fromRun run: StateFingerprint) -> String? {
     guard values.count == run.values.count, values.count == Self.names.count else {
-      return "the numbers are of another release"
+      return "the fingerprint is from a different release"
     }
     for (name, (mine, its)) in zip(Self.names, zip(values, run.values)) where mine != its {
       return "\(name): \(its) in the run, \(mine) in the replay"

@@ -1,10 +1,11 @@
+public import Distillation
 public import Domain
 
 /// What `comd explain` can be asked about.
 public enum ExplanationSubject: Hashable, Sendable {
   case phase
   case job(JobID)
-  /// The job about a question that is not done yet.
+  /// The unfinished job for an instruction.
   case question(InstructionID)
   case worker(String)
 }
@@ -14,18 +15,18 @@ public enum Explanation: Hashable, Sendable, CustomStringConvertible {
   case phase(RunPhase, [PhaseReason])
   /// `kind` is nil for a job that is over or unknown.
   case job(JobID, JobReason, kind: JobKind?)
-  /// No job is about it now.
+  /// The instruction has no unfinished job.
   case quietQuestion(InstructionID, RunPhase)
   case worker(String, WorkerReason)
 
   public var description: String {
     switch self {
     case .phase(let phase, let reasons):
-      "\(phase.name): " + reasons.map(\.description).joined(separator: "; ")
+      "\(phase.title): " + reasons.map(\.description).joined(separator: "; ")
     case .job(let job, let reason, let kind):
       "\(job)" + (kind.map { ", \(text(of: $0))" } ?? "") + ": \(reason)"
     case .quietQuestion(let id, let phase):
-      "question \(id.number): no job is about it now, in phase \(phase.name)"
+      "instruction \(id.number): no job is pending for it in phase \(phase.title)"
     case .worker(let name, let reason): "\(name): \(reason)"
     }
   }
@@ -37,7 +38,7 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
   case paused
   case noWorkers
   case jobs(waiting: Int, leased: Int)
-  /// No worker has a command that tunes.
+  /// No worker has an external fine-tuning command.
   case noTrainer
   case dataset(TrainingID)
   case training(TrainingID, TrainingActivity)
@@ -50,10 +51,10 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .inputNotRead: "models and data are being read"
-    case .paused: "the run is paused: `comd resume` goes on"
-    case .noWorkers: "no worker is there: start one with its access file"
-    case .jobs(let waiting, let leased): "\(waiting) jobs wait, \(leased) are with workers"
-    case .noTrainer: "no worker is there that can tune: start one with --engine"
+    case .paused: "the run is paused: continue it with `comd resume`"
+    case .noWorkers: "no worker is connected: start one with its access file"
+    case .jobs(let waiting, let leased): "\(waiting) jobs queued, \(leased) running"
+    case .noTrainer: "no connected worker can fine-tune: start one with --engine"
     case .dataset(let training): "the samples of \(training) are being written"
     case .training(_, let activity): activity.description
     case .scores(let count): "\(count) evaluations are being scored"
@@ -84,20 +85,20 @@ public enum JobReason: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .unknown: "no such job"
     case .ended: "it has ended; the store has its result"
-    case .lookedUp: "its address is being looked up among known results"
-    case .paused: "waits: the run is paused"
-    case .noWorkers: "waits: no worker can take jobs now"
+    case .lookedUp: "its request is being looked up in the result cache"
+    case .paused: "waiting: the run is paused"
+    case .noWorkers: "waiting: no worker can take jobs now"
     case .queued(let position, let failedOn):
-      "waits \(position)"
+      "waiting \(position)"
         + (failedOn.isEmpty ? "" : "; failed on " + failedOn.joined(separator: ", "))
     case .leased(let worker, let attempt, let listed, let since):
-      "with \(worker) as attempt \(attempt) for \(text(of: since))"
+      "running on \(worker) as attempt \(attempt) for \(text(of: since))"
         + (listed ? "" : "; the worker has not confirmed it yet")
     case .speculated(let first, let since, let second, let secondSince):
-      "with \(first) for \(text(of: since)), and with \(second), too, for "
+      "running on \(first) for \(text(of: since)), and also on \(second) for "
         + "\(text(of: secondSince)), because the first one was late"
-    case .following(let job): "asks the same as \(job) and ends with it"
-    case .quarantined(let reason): "set aside: \(reason)"
+    case .following(let job): "has the same request as \(job) and will share its result"
+    case .quarantined(let reason): "quarantined: \(reason)"
     }
   }
 }
@@ -118,7 +119,7 @@ public enum WorkerReason: Hashable, Sendable, CustomStringConvertible {
   case noCredit(holding: Int)
   case working(holding: Int)
   case training(
-    TrainingID, TrainingStatus?, excluded: String?, excluded: Bool, unreachable: [String])
+    TrainingID, TrainingStatus?, suspension: String?, excluded: Bool, unreachable: [String])
   case nothingToDo
 
   public var description: String {
@@ -126,23 +127,23 @@ public enum WorkerReason: Hashable, Sendable, CustomStringConvertible {
     case .unknown: "no worker of this name has connected since the coordinator was started"
     case .left(let departure): "has left: \(departure)"
     case .revoked: "its key is revoked"
-    case .silent(let duration): "not heard for \(text(of: duration))"
+    case .silent(let duration): "silent for \(text(of: duration))"
     case .disconnected(let duration):
       "its connection ended \(text(of: duration)) ago; it may come back"
-    case .draining(let holding): "is leaving; \(holding) jobs are still with it"
+    case .draining(let holding): "is draining; it still holds \(holding) jobs"
     case .paused: "the run is paused"
     case .heldBack(let duration):
-      "did not confirm the jobs it was given; asked again in \(text(of: duration))"
+      "did not confirm the jobs it was assigned; retrying in \(text(of: duration))"
     case .avoided(let waiting):
-      "gets no jobs for some time, as the last ones failed on it; \(waiting) jobs wait"
-    case .noCredit(let holding): "holds \(holding) jobs and takes no more"
+      "gets no jobs for now, because its last ones failed; \(waiting) jobs are queued"
+    case .noCredit(let holding): "holds \(holding) jobs and is at capacity"
     case .working(let holding): "holds \(holding) jobs"
-    case .training(let training, let trainingStatus, let excluded, let excluded, let unreachable):
-      "\(training): " + (trainingStatus.map(text(of:)) ?? "not heard yet")
-        + (excluded ? "; left out, its sums were wrong" : "")
+    case .training(let training, let trainingStatus, let suspension, let excluded, let unreachable):
+      "\(training): " + (trainingStatus.map(text(of:)) ?? "waiting for its status")
+        + (excluded ? "; excluded: its sums were wrong" : "")
         + unreachable.map { "; \($0). Is the port open?" }.joined()
-        + (excluded.map { "; left out for \($0)" } ?? "")
-    case .nothingToDo: "idle: no job waits"
+        + (suspension.map { "; excluded for \($0)" } ?? "")
+    case .nothingToDo: "idle: no jobs are queued"
     }
   }
 }
@@ -173,7 +174,9 @@ extension RunMachine {
     if state.phase == .finished {
       return [
         .finished(
-          state.completion(tuningIterations: state.begunIterations, validation: input?.validation))
+          settings.method.completion(
+            after: state.begunIterations, scores: state.evaluations,
+            validationSet: input?.validation))
       ]
     }
     var reasons: [PhaseReason] = []
@@ -206,21 +209,21 @@ extension RunMachine {
       if board.isSuspect(job) {
         let pause = entry.aloneFrom - clock.now
         return .queued(
-          position: "for a worker with nothing else to do: \(entry.lostWith) were lost with it"
-            + (pause > .zero ? "; tried again in \(text(of: pause))" : ""),
+          position: "for an idle worker: \(entry.lostWith) workers were lost while running it"
+            + (pause > .zero ? "; retrying in \(text(of: pause))" : ""),
           failedOn: entry.failedOn)
       }
       if !entry.unconfirmed.isEmpty {
         let names = entry.unconfirmed.map(\.worker.name).joined(separator: " and ")
         return .queued(
-          position: "for another worker, which computes again what \(names) computed",
+          position: "for another worker to confirm the result from \(names)",
           failedOn: entry.failedOn)
       }
       let home =
         board.fineTuningHome.map { "for \($0.worker), which has its checkpoints" }
-        ?? board.open.home(of: job).map { "for \($0), which has its picture" }
+        ?? board.open.home(of: job).map { "for \($0), which has its image" }
       return .queued(
-        position: home ?? "for any worker, \(board.open.count) jobs are open",
+        position: home ?? "for any worker; \(board.open.count) jobs are queued",
         failedOn: entry.failedOn)
     case .leased:
       let leases = board.leases(of: job)
@@ -250,14 +253,14 @@ extension RunMachine {
     if member.draining { return .draining(holding: holding) }
     if let training, !state.trainingDone {
       let participant = training.participants[member.id]
-      // One that was late or failed has no pace: it is measured anew.
-      let why = participant?.pace == nil ? "it was late or failed" : "others are quicker without it"
+      // A worker that was late or failed has no pace until it is measured again.
+      let why = participant?.pace == nil ? "it was late or failed" : "others are faster without it"
       let record = training.record(of: member.id)
-      let excluded = record.suspendedUntil.flatMap { end in
+      let suspension = record.suspendedUntil.flatMap { end in
         end > now ? "\(text(of: end - now)): \(why)" : nil
       }
       return .training(
-        training.plan.training, participant?.trainingStatus, excluded: excluded,
+        training.plan.training, participant?.trainingStatus, suspension: suspension,
         excluded: record.isExcluded,
         unreachable: training.brokenLinks(of: member.id))
     }

@@ -1,3 +1,4 @@
+import Distillation
 public import Domain
 
 /// Estimates when a run ends, from how long its phases have taken in earlier iterations.
@@ -46,24 +47,5 @@ public struct RunForecast: Sendable {
     let wanted = kind(phase.name)
     return zip(phases, phases.dropFirst()).filter { kind($0.0.name) == wanted }.suffix(2)
       .map { $0.1.at - $0.0.at }.min()
-  }
-}
-
-extension RunPhase {
-  /// What comes after this phase if each iteration finds something new.
-  func next(iterations: Int) -> RunPhase {
-    switch self {
-    case .preparing: .pretraining
-    case .pretraining: .evaluating(iteration: 0)
-    case .evaluating(0): iterations > 0 ? .answering(iteration: 1) : .finished
-    case .answering(let iteration): .fineTuning(iteration: iteration)
-    case .fineTuning(let iteration): .evaluating(iteration: iteration)
-    case .evaluating(let iteration): .assessing(iteration: iteration)
-    case .assessing(let iteration):
-      // Instructions written after the last tuning would not be used.
-      iteration < iterations ? .augmenting(iteration: iteration) : .finished
-    case .augmenting(let iteration): .answering(iteration: iteration + 1)
-    case .finished: .finished
-    }
   }
 }

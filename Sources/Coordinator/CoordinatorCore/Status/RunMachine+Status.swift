@@ -18,8 +18,8 @@ public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .waiting(let reason): "waiting: \(reason)"
     case .stepping(let step, let attempt, let awaited, let patience):
-      "step \(step), epoch \(attempt); waits for the \(awaited.count == 1 ? "vote" : "votes") of "
-        + "\(text(of: awaited)), \(text(of: patience)) at most"
+      "step \(step), attempt \(attempt); waiting for the \(awaited.count == 1 ? "vote" : "votes") "
+        + "of \(text(of: awaited)) (timeout \(text(of: patience)))"
     case .exporting: "saving the student"
     case .finished: "finished"
     }
@@ -70,8 +70,8 @@ extension RunMachine {
     }
   }
 
-  /// Of workers that train, and of those that have the same model in memory, each as a multiple of
-  /// their median.
+  /// Each worker's speed relative to the median of its peers: the workers that train, or that have
+  /// the same model loaded.
   private var speeds: [WorkerID: Double] {
     let groups: [[WorkerID: Double]]
     if let training, !state.trainingDone {
@@ -104,7 +104,7 @@ extension RunMachine {
     return .seconds(Double(board.counts.unsettled + backlog.count + judgementsToCome) / rate)
   }
 
-  /// Each answer of a student that is still to come will be judged in both orders.
+  /// Each pending student answer will be judged in both orders.
   private var judgementsToCome: Int {
     guard case .assessing = state.phase, settings.scores != .agreement else { return 0 }
     let answers = board.entries.values.count { entry in
@@ -141,7 +141,7 @@ extension TrainingMachine {
     let members: [StepMember] =
       if case .stepping(let round) = mode { round.plan.members } else { [] }
     return StatusReport.Training(
-      name: plan.training.description, steps: position, stepsTotal: plan.stepsTotal, loss: lastLoss,
+      name: plan.training.name, steps: position, stepsTotal: plan.stepsTotal, loss: lastLoss,
       members: members.map(\.worker.name), doing: activity.description)
   }
 }

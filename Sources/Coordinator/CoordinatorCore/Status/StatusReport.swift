@@ -15,7 +15,7 @@ public struct StatusReport: Codable, Sendable {
     /// Number of invalid messages that were dropped.
     public var dropped = 0
     public var memoryBytes: Int64?
-    /// What it does now, or why it does nothing, in words.
+    /// What the worker is doing or why it is idle, as text.
     public var doing: String?
     /// How fast it computes, compared with the median of the workers that do the same.
     public var speed: Double?
@@ -44,7 +44,7 @@ public struct StatusReport: Codable, Sendable {
     /// Taken back from a worker that was lost or stuck.
     public var reassigned = 0
   }
-  /// Something that happened, as the log has it.
+  /// An event, as it appears in the log.
   public struct Happening: Codable, Hashable, Sendable {
     /// Seconds since 1970.
     public var at: Double
@@ -81,14 +81,14 @@ public struct StatusReport: Codable, Sendable {
   public var recent: [Happening] = []
   /// What is being read, before there are jobs.
   public var preparing: PreparationStep?
-  /// By role; nil if no model is behind a server.
+  /// Token usage by role; nil if no model is served by an endpoint.
   public var servers: [ServerTokens]?
   /// Why recording ended; nil while events are recorded, and if recording is switched off.
   public var journalEnd: String?
 }
 
 extension StatusReport {
-  /// That of a run without a coordinator.
+  /// The status of a run that has no live coordinator.
   public init(run: String, isFinished: Bool, why: String) {
     let phase = isFinished ? RunPhase.finished.name : "stopped"
     self.init(run: run, phase: phase, runProgress: isFinished ? 1 : nil, waitingFor: why)
@@ -96,7 +96,7 @@ extension StatusReport {
 
   /// The run in one line, for a terminal.
   public var line: String {
-    var parts = [phase]
+    var parts = [phaseTitle(phase)]
     if let training, training.steps < training.stepsTotal {
       let loss = training.loss.map { ", loss \(rounded($0, 3))" } ?? ""
       parts.append("step \(training.steps) of \(training.stepsTotal)\(loss)")
@@ -136,7 +136,7 @@ public func rounded(_ value: Double, _ decimals: Int) -> Double {
   return (value * factor).rounded() / factor
 }
 
-/// What a coordinator is reading before it can assign jobs, and how far it has got.
+/// What the coordinator is loading before it can assign jobs, and its progress.
 public struct PreparationStep: Codable, Hashable, Sendable {
   public var what: String
   public var unit: String

@@ -5,29 +5,29 @@ import Domain
 func text(of refusal: Refusal) -> String {
   switch refusal {
   case .protocolVersion(let ours, let yours):
-    "it speaks version \(yours) of the protocol, this coordinator version \(ours): install the same"
+    "it uses protocol version \(yours), the coordinator uses \(ours): install the same release"
   case .kernelSet(let ours, let yours)
   where ours.hasPrefix(externalAnswers) != yours.hasPrefix(externalAnswers):
     yours.hasPrefix(externalAnswers)
-      ? "it has a server answer, and this run's settings have no `engine.serve`"
-      : "this run's settings have `engine.serve`: start the worker with --engine"
+      ? "it uses an external engine, but this run's config has no `engine.serve`"
+      : "this run's config has `engine.serve`: start the worker with --engine"
   case .kernelSet(let ours, let yours):
-    "its kernel set is \(yours), the run's is \(ours): its sums would have other bits"
+    "its kernel set is \(yours), the run's is \(ours): results would not be bit-identical"
   case .revoked: "its key is revoked"
   case .nameInUse(let address):
-    "another process runs under its name" + (address.isEmpty ? "" : " at \(address)")
+    "another process is using its name" + (address.isEmpty ? "" : " at \(address)")
       + ": give each process its own access file"
   }
 }
 
 func text(of kind: JobKind) -> String {
   switch kind {
-  case .teacherAnswer(let id): "the teacher's answer to question \(id.number)"
-  case .studentAnswer(let id, _): "the student's answer to question \(id.number)"
-  case .judgement(let id, _, _, _): "a judgement of the answers to question \(id.number)"
-  case .newInstruction(let id, _): "a new question from question \(id.number)"
+  case .teacherAnswer(let id): "the teacher's answer to instruction \(id.number)"
+  case .studentAnswer(let id, _): "the student's answer to instruction \(id.number)"
+  case .judgement(let id, _, _, _): "a judgment of the answers to instruction \(id.number)"
+  case .newInstruction(let id, _): "a new instruction based on instruction \(id.number)"
   case .evaluation: "an evaluation"
-  case .fineTuning: "a tuning"
+  case .fineTuning: "a fine-tuning job"
   }
 }
 
@@ -63,7 +63,7 @@ func text(of duration: Duration) -> String {
 }
 
 func text(of progress: TrainingProgress) -> String {
-  let weights = progress.isWhole ? "has the weights" : "is being sent weights"
+  let weights = progress.isWhole ? "has the weights" : "is receiving the weights"
   let sums = progress.summed.map { ", sums of \($0.shards.count) for the next" } ?? ""
   return "\(weights) after step \(progress.step), keeps \(progress.kept.count) of "
     + "\(progress.kept.chunkCount) shards\(sums)"

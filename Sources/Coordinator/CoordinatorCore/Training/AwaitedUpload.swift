@@ -19,7 +19,7 @@ extension TrainingMachine {
       guard let saving, saving.step == step, saving.shards.indices.contains(saved.shard),
         saving.owners[saved.shard] == worker, saving.shards[saved.shard] == nil, let elements
       else { return nil }
-      // The number is a worker's claim; no student is that large.
+      // The number comes from a worker and is untrusted; no student is that large.
       let weights = min(elements, 1 << 48) / saving.shards.count + 1
       let bytesMax = AwaitedUpload.bytesPerWeight * weights
       return .shard(saved, bytesMax: Int64(bytesMax))
@@ -42,7 +42,7 @@ extension RunMachine {
     guard case .reports(let reports) = message else {
       return training?.awaitedUpload(with: message, from: worker)
     }
-    // A command's tuning results in the digest of a student.
+    // The result of an external fine-tuning job is the digest of a student.
     for report in reports where board.entries[report.job]?.job.purpose.isFineTuning == true {
       guard case .success(let result) = report.outcome, let student = Digest(hex: result.text),
         board.leases(of: report.job).contains(where: { $0.worker == worker })

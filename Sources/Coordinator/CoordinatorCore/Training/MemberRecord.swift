@@ -1,22 +1,23 @@
 import Domain
 
-/// What the trainings of a run remember of a worker by its name. A process can leave and join again
-/// as often as its owner likes; its name is bound to its key.
+/// A worker's reliability record across training runs, keyed by name. A process can leave and
+/// rejoin at will, but its name is bound to its key.
 ///
-/// Whoever made others wait in vain is not waited for again until it has done its part, twice as
-/// much of it each time. It may always take part when it is ready, so a slow worker is taken in.
+/// After a wait for a worker times out, training does not wait for it again until it has completed
+/// some steps, twice as many each time. It may always take part when it is ready, so a slow worker
+/// can still join.
 struct MemberRecord: Sendable {
-  /// How often others have waited for it in vain.
+  /// How often a wait for this worker has timed out.
   private(set) var waits = 0
-  /// Steps that it has to take part in before it is waited for again.
+  /// Steps that it must complete before training waits for it again.
   private(set) var stepsOwed = 0
   /// Times that it was late or failed since it last owed nothing.
   private(set) var suspensions = 0
-  /// Left out until then, because it was late or failed.
+  /// Excluded until this time, because it was late or failed.
   var suspendedUntil: Moment?
-  /// How often it was left out because it cost more than it brought.
+  /// How often it was excluded as a straggler.
   var timesSlow = 0
-  /// Left out for good, because its sums were wrong.
+  /// Permanently excluded, because its sums were wrong.
   var isExcluded = false
   /// Names of the members whose votes its own votes contradicted.
   var contradicted: Set<String> = []
@@ -26,9 +27,9 @@ struct MemberRecord: Sendable {
   var linksIgnoredUntil: Moment?
 
   private static let waitsMax = 16
-  /// A worker that cannot be relied on is left out for two hours at most.
+  /// An unreliable worker is excluded for at most two hours.
   private static let suspensionsMax = 11
-  /// The state that it says it keeps is not counted on after this many suspensions.
+  /// After this many suspensions, the state that it claims to hold is no longer relied on.
   private static let suspensionsTrusted = 3
 
   var isAwaited: Bool { stepsOwed == 0 && !isExcluded }

@@ -1,6 +1,6 @@
 public import Domain
 
-/// Why the next step of a training is not open.
+/// Why the next training step is not open.
 public enum QuorumWait: Hashable, Sendable, CustomStringConvertible {
   case paused
   /// The coordinator has just started again; its workers are coming back.
@@ -18,17 +18,17 @@ public enum QuorumWait: Hashable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .paused: "the run is paused"
-    case .reconnecting: "workers are coming back after the coordinator's restart"
-    case .noWorkers: "no worker is there that could train"
+    case .reconnecting: "workers are reconnecting after the coordinator's restart"
+    case .noWorkers: "no worker is available for training"
     case .nobodyReady(let preparing):
-      "nobody is ready; fetching model, samples or state: "
+      "no worker is ready; fetching model, samples or state: "
         + (preparing.isEmpty ? "nobody" : preparing.map(\.description).joined(separator: ", "))
     case .gathering(let missing):
-      "gets ready: " + missing.map(\.description).joined(separator: ", ")
-    case .testingLinks: "workers are finding out which of them can reach each other"
+      "still preparing: " + missing.map(\.description).joined(separator: ", ")
+    case .testingLinks: "workers are testing their connections to each other"
     case .stateMissing(let committed, let best):
-      "the state after step \(committed) is with workers that are away; "
-        + "stored is that after \(best)"
+      "the state after step \(committed) is on disconnected workers; "
+        + "the latest stored state is after step \(best)"
     }
   }
 }

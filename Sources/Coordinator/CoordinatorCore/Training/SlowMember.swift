@@ -1,7 +1,7 @@
 public import Domain
 import ExchangePlan
 
-/// A member that slows a training down by more than it helps.
+/// A straggler: a member that slows training down by more than it contributes.
 public struct SlowMember: Hashable, Sendable {
   public var worker: WorkerID
   /// How many times longer it computes a rank than the others.
@@ -11,13 +11,13 @@ public struct SlowMember: Hashable, Sendable {
   public var forecast: Duration
 }
 
-/// Finds a member that slows a training down by more than it helps.
+/// Finds a member that slows training down by more than it contributes.
 ///
 /// Ranks are divided by speed, so a slow member computes little. But every member exchanges
-/// gradients in every step, and one that hardly gets any processor time holds up all the others.
+/// gradients in every step, so one that is starved of CPU time blocks all the others.
 struct SlowMemberSearch: Sendable {
   private var members: [WorkerID] = []
-  /// Of each of the last steps.
+  /// Durations of the latest steps.
   private var times: [Duration] = []
   private var paces: [WorkerID: [Double]] = [:]
 
@@ -65,8 +65,8 @@ func median<Value: Comparable>(_ values: [Value]) -> Value {
 }
 
 extension TrainingMachine {
-  /// Leaves out a member that costs more than it brings, for a minute at first, and for twice as
-  /// long each time that it is found slow again.
+  /// Excludes a straggler, for a minute at first, and for twice as long each time it is found slow
+  /// again.
   mutating func excludeSlowest(_ round: Round, at now: Moment, _ effects: inout Effects) {
     let members = round.plan.members.map(\.worker)
     let paces = participants.compactMapValues(\.pace)

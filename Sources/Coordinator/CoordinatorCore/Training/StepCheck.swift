@@ -1,10 +1,10 @@
 import Domain
 
-/// The comparison of a step's gradients as several members have computed them.
+/// Compares a step's gradients as computed by several members, to detect silent data corruption.
 ///
-/// A gradient depends only on weights and samples, to the last bit. So some steps, which no member
-/// can foresee, are computed twice, each virtual rank by another member, and committed if the sums
-/// are the same. If they are not, the ranks go round until it is clear who computes wrongly.
+/// Gradients are deterministic: they depend only on weights and samples. So some steps, which no
+/// member can predict, are computed twice, each virtual rank by a different member, and committed
+/// if the sums match. Otherwise the ranks rotate until the faulty worker is identified.
 struct StepCheck: Sendable {
   private struct Attempt {
     /// The member that computed each virtual rank, by name.
@@ -18,15 +18,15 @@ struct StepCheck: Sendable {
   private var attempts: [Attempt] = []
   /// Checksums of the weights with which members compute, by name; from the second attempt on.
   private var weights: [String: UInt64] = [:]
-  /// For each virtual rank, what a member says its gradient is, by name.
+  /// For each virtual rank, the gradient that each member reported, by name.
   private var claims: [[String: UInt64]]
-  /// Members that have said two things about one rank, and that rank.
+  /// Members that reported two different gradients for one rank, and that rank.
   private var contradictions: [String: Int] = [:]
 
-  /// A worker that errs by chance contradicts itself when it is asked again. If the members are
-  /// still at odds after this many attempts, they cannot settle it.
+  /// A worker with an intermittent fault contradicts itself on a retry. If the members still
+  /// disagree after this many attempts, the dispute cannot be settled.
   static let attemptsMax = 8
-  /// The same, where sums differ and no member says that its gradients do.
+  /// The same limit for when the sums differ but the reported gradients do not.
   private static let attemptsWithoutClaimsMax = 3
 
   init(virtualRanks: Int) { claims = Array(repeating: [:], count: virtualRanks) }
@@ -36,8 +36,8 @@ struct StepCheck: Sendable {
     let isWithoutClaims = hasDiffered && opponents.isEmpty
     return attempts.count >= (isWithoutClaims ? Self.attemptsWithoutClaimsMax : Self.attemptsMax)
   }
-  /// Members that compute with other weights than most, so that their gradients say nothing; of two
-  /// with different ones the later by name.
+  /// Members whose weights differ from the majority's, so that their gradients cannot be compared.
+  /// Of two members with different weights, this is the later one by name.
   var membersWithOtherWeights: Set<String> {
     let groups = Dictionary(grouping: weights.keys.sorted()) { weights[$0] ?? 0 }
     let most = groups.values.max { ($0.count, $1[0]) < ($1.count, $0[0]) } ?? []
@@ -51,7 +51,7 @@ struct StepCheck: Sendable {
     attempts.append(
       Attempt(
         ranks: ranks, shards: shards,
-        // What is not a number may have other bits each time.
+        // NaNs may have a different bit pattern each time.
         result: totals.isFinite
           ? [totals.loss.bitPattern, UInt64(bitPattern: totals.tokens)] + sums.map(\.check) : []))
     for (name, vote) in votes {
@@ -66,8 +66,8 @@ struct StepCheck: Sendable {
     }
   }
 
-  /// Whether two members have computed each rank, and two have made each sum, in attempts with the
-  /// last one's result, and nobody says anything else.
+  /// Whether two members have computed each rank, and two have computed each sum, in attempts with
+  /// the latest result, and no member disagrees.
   var isConfirmed: Bool {
     guard let last = attempts.last, opponents.isEmpty else { return false }
     let same = attempts.filter { $0.result == last.result }
@@ -78,15 +78,15 @@ struct StepCheck: Sendable {
       }
   }
 
-  /// Whether the step can be committed. Members that come and go all the time may never get so far
-  /// that it is confirmed: then it is enough that no attempt had another result.
+  /// Whether the step can be committed. With constant churn it may never be confirmed; then it is
+  /// enough that no attempt had a different result.
   var isOver: Bool { isConfirmed || isUnsettled && !hasDiffered }
 
   /// Whether two attempts had different results.
   var hasDiffered: Bool { Set(attempts.map(\.result)).count > 1 || !opponents.isEmpty }
 
-  /// Members whose gradient of a rank is not the one that two others have, or not the one that they
-  /// had themselves.
+  /// Members whose gradient for a rank differs from that of two others, or from their own earlier
+  /// one.
   var wrong: [(name: String, rank: Int, confirmedBy: [String])] {
     if !membersWithOtherWeights.isEmpty { return [] }
     var wrong: [String: (rank: Int, confirmedBy: [String])] = [:]
@@ -106,7 +106,7 @@ struct StepCheck: Sendable {
     }
   }
 
-  /// Pairs of members that say different things about a rank.
+  /// Pairs of members that disagree about a rank.
   var opponents: [(String, String)] {
     claims.flatMap { said in
       let names = said.keys.sorted()

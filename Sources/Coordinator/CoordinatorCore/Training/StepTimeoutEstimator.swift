@@ -1,6 +1,6 @@
 import Domain
 
-/// Learns from earlier steps how long a step may take.
+/// Estimates the step timeout from earlier steps.
 ///
 /// Times are divided by the number of virtual ranks of the busiest member, so that they stay
 /// comparable when members come and go. The limit is 2 · (median + 6 · MAD), where 6 · MAD is about

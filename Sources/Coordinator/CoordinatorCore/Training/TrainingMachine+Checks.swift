@@ -1,6 +1,6 @@
 import Domain
 
-// Steps that are computed twice, to find members that compute wrongly.
+// Steps that are computed twice, to find faulty workers.
 
 extension TrainingMachine {
   /// Compares a complete step with earlier attempts at it, if it is one of those that are checked,
@@ -51,14 +51,14 @@ extension TrainingMachine {
     mode = .between
     let outvoted = present.membersWithOtherWeights
     if !outvoted.isEmpty {
-      // They may have them from others, so they are not blamed. When they return, they are sent all
-      // weights.
+      // They may have received the weights from others, so they are not blamed. When they return,
+      // they are sent all weights.
       check = nil
       for member in round.plan.members where outvoted.contains(member.worker.name) {
         suspend(member.worker, at: now)
       }
     } else if present.isUnsettled, present.opponents.isEmpty {
-      // All say the same of their gradients, and somebody sums others.
+      // All members report the same gradients, but one of them sums different ones.
       check = nil
       excludeNext(of: round.needed.sorted(), at: now)
     } else if present.isUnsettled {
@@ -75,8 +75,8 @@ extension TrainingMachine {
     return true
   }
 
-  /// A member may add what is no number to what others have computed. So the step is tried without
-  /// each of them, or without four: if training diverges, nobody is at fault.
+  /// A single member may add a NaN to the others' gradients. So the step is retried without each
+  /// member in turn, up to four: if training has diverged, no member is at fault.
   ///
   /// - Returns: false if all have been tried.
   private mutating func excludeAnother(of round: Round, at now: Moment) -> Bool {
@@ -89,7 +89,7 @@ extension TrainingMachine {
     return true
   }
 
-  /// Remembers whose gradients have become part of the state without anybody else having them.
+  /// Records which workers' gradients entered the state without confirmation.
   mutating func noteConfirmation(_ round: Round, _ effects: inout Effects) {
     if check?.isConfirmed == true {
       effects.persist(.stepConfirmed(plan.training, step: round.plan.step))
@@ -102,8 +102,8 @@ extension TrainingMachine {
     check = nil
   }
 
-  /// Takes back the steps in which these workers computed and nobody confirmed it. The training
-  /// goes on from its checkpoint if that is older, otherwise from its beginning.
+  /// Rolls back the unconfirmed steps that these workers computed. Training resumes from its
+  /// checkpoint if that is older, otherwise from the beginning.
   private mutating func forget(_ names: [String], _ effects: inout Effects) {
     guard let oldest = names.compactMap({ unconfirmed[$0] }).min(), oldest < position else {
       return

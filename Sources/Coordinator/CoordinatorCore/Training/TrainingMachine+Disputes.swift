@@ -11,8 +11,8 @@ extension TrainingMachine {
 
   /// Compares the votes about each shard, and those about the loss.
   ///
-  /// - Parameter owners: of each shard. If as many say one thing as another, the owner is believed:
-  ///   the others have the sum from it.
+  /// - Parameter owners: the owner of each shard. It wins a tie, because the others received the
+  ///   sum from it.
   func disputes(
     _ votes: [(worker: WorkerID, vote: StepVote)], owners: [Int: WorkerID]
   ) -> Set<Dispute> {
@@ -42,9 +42,9 @@ extension TrainingMachine {
     return disputes
   }
 
-  /// The step is run again, because a memory error may be rare. If members differ again, whoever
-  /// has contradicted two others is left out for good. If none has, one of the two is left out for
-  /// a while: what it says with others later will show who was right.
+  /// Reruns the step, because a memory error may be rare. If members disagree again, any member
+  /// that has contradicted two others is excluded permanently. If none has, one of the two is
+  /// excluded temporarily: its later votes will show which one was right.
   mutating func disagree(
     _ round: Round, _ disputes: Set<Dispute>, at now: Moment, _ effects: inout Effects
   ) {
@@ -56,7 +56,7 @@ extension TrainingMachine {
     if disagreements > 1 { excludeParties(to: disputes, at: now) }
   }
 
-  /// Leaves out whoever has contradicted two others; if nobody has, one of two for a while.
+  /// Excludes any member that has contradicted two others; otherwise one of the two, temporarily.
   mutating func excludeParties(to disputes: Set<Dispute>, at now: Moment) {
     for dispute in disputes {
       let (worker, other) = (dispute.worker.name, dispute.other.name)

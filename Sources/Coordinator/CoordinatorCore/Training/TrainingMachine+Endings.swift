@@ -17,7 +17,7 @@ extension TrainingMachine {
       }
       if export.plan != nil, now >= export.gatherUntil { export.hasGathered = true }
       let reliable = finishers.filter { record(of: $0).isAwaited }
-      // The others are brought to finish before one is asked that has let others wait.
+      // Let the others finish before asking a worker that has caused timeouts.
       let areAll = export.hasGathered || finishers.count == participants.count
       let finishers = reliable.isEmpty && areAll ? finishers : reliable
       if finishers.isEmpty {
@@ -38,7 +38,7 @@ extension TrainingMachine {
     }
     mode = .exporting(export)
     if !isConfirmed(export), now < export.aloneUntil ?? now {
-      // A false student that comes first must not keep the others from finishing theirs.
+      // A wrong student that arrives first must not keep the others from finishing theirs.
       let isAnyoneSilent = participants.keys.contains { export.results[$0] == nil }
       if isAnyoneSilent, finishers.allSatisfy({ export.results[$0] != nil }) {
         gatherLast(&export, at: now, &effects)
@@ -50,8 +50,8 @@ extension TrainingMachine {
     return agreed(export, &effects)
   }
 
-  /// Whether two workers have the same student, or only one can know it. While others may come, one
-  /// is not believed alone.
+  /// Whether two workers have the same student, or only one can have it. A single report is not
+  /// trusted while other workers may still report.
   private func isConfirmed(_ export: Export) -> Bool {
     let named = Set(export.results.map { [$0.key.name, $0.value.weights.hex] })
     let most = Dictionary(named.map { ($0[1], 1) }, uniquingKeysWith: +).values.max() ?? 0

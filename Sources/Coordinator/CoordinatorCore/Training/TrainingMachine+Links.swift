@@ -17,7 +17,7 @@ extension TrainingMachine {
       if before[peer.worker] != nil { continue }
       records[peer.worker.name, default: MemberRecord()].unreachableFrom.insert(worker.name)
       effects.note(.unreachable(from: worker, peer))
-      // Two workers alone have nobody who could tell which of them is at fault.
+      // With only two workers, there is no way to determine which one is at fault.
       if participants.count > 2, record(of: worker).linksIgnoredUntil.map({ $0 <= now }) ?? true {
         linksKnownAt = now + Self.testsAfterEachOther
       }
@@ -55,13 +55,13 @@ extension TrainingMachine {
     brokenLinks[worker] != nil || brokenLinks.values.contains { $0[worker] != nil }
   }
 
-  /// The workers to leave out, so that the rest can all reach each other.
+  /// The workers to exclude so that the rest can all reach each other.
   ///
-  /// Leaves out the one with the most broken links first. Of equals it is one that several could
-  /// not reach before, as not all may have reported this time; then one that nobody else complains
-  /// about, if there are others who could; then one that was not a member of the last step, and
-  /// then the last by id.
-  func truncated(among workers: [WorkerID]) -> Set<WorkerID> {
+  /// The worker with the most broken links is excluded first. Ties go to one that several workers
+  /// could not reach before, as not all may have reported this time; then to one that no other
+  /// worker reports, if there are others that could; then to one that was not a member of the last
+  /// step; and then to the last by id.
+  func disconnected(among workers: [WorkerID]) -> Set<WorkerID> {
     if brokenLinks.isEmpty { return [] }
     var left = workers
     var out: Set<WorkerID> = []
@@ -72,7 +72,7 @@ extension TrainingMachine {
           brokenLinks[worker]?[$0] != nil || brokenLinks[$0]?[worker] != nil
         }
         let isOnlyItsWord = participants.count > 2 && !isReported(worker)
-        // A single one may lie.
+        // A single report may be false.
         let complaints = record(of: worker).unreachableFrom.count
         return (
           broken, broken > 0 && complaints > 1 ? complaints : 0,
@@ -112,7 +112,7 @@ extension TrainingMachine {
   /// Workers do not test their links at the same moment, and only all reports together show whose
   /// machine is at fault.
   private static let testsAfterEachOther = Duration.milliseconds(2500)
-  /// A worker that reports other links every time holds nobody up more often than this.
+  /// A worker whose link reports keep changing can delay the others at most this often.
   private static let reportsHeardEvery = Duration.seconds(60)
   /// The list grows with the number of workers: when many join at once, it is sent once.
   private static let peersToldEvery = Duration.milliseconds(500)

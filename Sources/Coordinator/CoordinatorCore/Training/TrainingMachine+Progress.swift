@@ -1,7 +1,7 @@
 import Domain
 import ExchangePlan
 
-// What workers say about their copies of the training state.
+// Workers' reports about their copies of the training state.
 
 extension TrainingMachine {
   mutating func heard(
@@ -39,8 +39,8 @@ extension TrainingMachine {
     }
   }
 
-  /// All workers train the same model, so most of them tell its size rightly. A committed step has
-  /// proved it.
+  /// All workers train the same model, so the majority reports its size correctly. A committed step
+  /// proves it.
   private mutating func countElements(_ progress: TrainingProgress, of worker: WorkerID) {
     if elements == progress.elements || !lastVoters.isEmpty { return }
     var counts = [progress.elements: 1]

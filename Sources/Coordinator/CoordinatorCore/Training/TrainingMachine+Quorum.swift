@@ -8,11 +8,11 @@ extension TrainingMachine {
   func quorum(at now: Moment) -> Quorum {
     func quorum(_ isIn: (WorkerID) -> Bool) -> Quorum {
       var quorum = Quorum()
-      let truncated = truncated(
+      let disconnected = disconnected(
         among: participants.keys.sorted().filter { worker in
           isIn(worker) && participants[worker]?.progress?.elements == elements
         })
-      for worker in participants.keys.sorted() where !truncated.contains(worker) {
+      for worker in participants.keys.sorted() where !disconnected.contains(worker) {
         guard let participant = participants[worker], isIn(worker) else { continue }
         quorum.there.append(worker)
         guard let progress = participant.progress else {
@@ -80,7 +80,7 @@ extension TrainingMachine {
     for name in absent.union(silent) { records[name, default: MemberRecord()].keptOthersWaiting() }
   }
 
-  /// Leaves out draining workers that keep no shard, if the others can do the step without them.
+  /// Excludes draining workers that keep no shard, if the others can do the step without them.
   func withoutDrained(_ members: [WorkerID]) -> [WorkerID] {
     let staying = members.filter { worker in
       guard let participant = participants[worker], participant.draining else { return true }
@@ -167,7 +167,7 @@ extension TrainingMachine {
       return pace < usual * 1.25 && pace > usual / 1.25 ? usual : pace
     }
     if let check {
-      // Everybody gets as many ranks as the others: without those who take several times as long.
+      // Every member gets the same number of ranks, so skip those that take several times as long.
       let quick = zip(able, paces).filter { $0.1 <= usual * 4 }.map(\.0)
       let able = quick.count > 2 ? quick : able
       return check.owners(among: able.map { members[$0].0.name }).map { able[$0] }

@@ -1,7 +1,7 @@
 import Domain
 import ExchangePlan
 
-// The decisions of a training: opening, judging and committing steps.
+// The decisions of a training run: opening, checking and committing steps.
 
 extension TrainingMachine {
   /// Takes all decisions that are possible at this moment.
@@ -86,12 +86,12 @@ extension TrainingMachine {
 
   // MARK: A step
 
-  /// Opens the step at `position` with these members, under a new epoch.
+  /// Opens the step at `position` with these members, under a new attempt number.
   mutating func open(_ members: [WorkerID], at now: Moment, _ effects: inout Effects) {
     let there = members.compactMap { worker in participants[worker].map { (worker, $0) } }
     let owners = ranks(there, at: now)
     var (replicas, base) = placement(there)
-    // A sum is made by its shard's owner: another one makes it each time.
+    // A shard's owner computes its sum, so each attempt uses a different owner.
     if let check { replicas = replicas.map { $0.rotated(by: check.attemptCount) } }
     let shares = there.indices.map { member in owners.count { $0 == member } }
     let ranksMax = shares.max() ?? 1
@@ -139,7 +139,7 @@ extension TrainingMachine {
       members: members.map(member), rankOwners: ranks, shards: shards, before: lastTotals)
   }
 
-  /// - Returns: whether the round is over.
+  /// - Returns: whether the attempt is over.
   mutating func judge(_ round: Round, at now: Moment, _ effects: inout Effects) -> Bool {
     // A lost member that keeps no shard and has no ranks is not waited for.
     let missing = round.voters.filter { worker in
@@ -158,8 +158,8 @@ extension TrainingMachine {
       return true
     }
     if now >= linksKnownAt, let link = brokenLink(among: round.needed) {
-      // One that voids steps by its word alone is left out for a while.
-      for worker in truncated(among: round.needed.sorted()).sorted()
+      // A member whose unconfirmed reports abort steps is excluded temporarily.
+      for worker in disconnected(among: round.needed.sorted()).sorted()
       where participants.count > 2 && !isReported(worker) {
         suspend(worker, at: now)
         records[worker.name]?.keptOthersWaiting()
@@ -178,12 +178,12 @@ extension TrainingMachine {
     return true
   }
 
-  /// Suspends members after a step has timed out for the second time, or for the first time if they
-  /// are known to let others wait.
+  /// Suspends members after a step's second timeout, or after its first if they have caused
+  /// timeouts before.
   ///
-  /// If some members have voted, those that have not are at fault. If none has, one of them may
-  /// have sent the others nothing, or the connection between two may be broken, and missing votes
-  /// do not show which: members are left out in turn until the rest can finish the step.
+  /// If some members have voted, the others are at fault. If none has, one of them may have sent
+  /// nothing, or a link may be broken, and the missing votes do not show which. Then members are
+  /// excluded in turn until the rest can finish the step.
   private mutating func suspendForTimeout(
     _ missing: [WorkerID], _ round: Round, at now: Moment
   ) {
@@ -200,7 +200,7 @@ extension TrainingMachine {
     excludeNext(of: candidates, at: now)
   }
 
-  /// Leaves out one member after the other, until the rest can finish the step.
+  /// Excludes members one at a time, until the rest can finish the step.
   mutating func excludeNext(of candidates: [WorkerID], at now: Moment) {
     let untried = candidates.filter { !excludedInTurn.contains($0.name) }
     if untried.isEmpty { excludedInTurn = [] }
@@ -214,8 +214,8 @@ extension TrainingMachine {
     excludedInTurn.append(next.name)
   }
 
-  /// The step has succeeded without the last member that was left out in turn, so the ones before
-  /// it were not at fault.
+  /// The step succeeded without the member that was excluded last, so those excluded before it were
+  /// not at fault.
   private mutating func clearSuspicions() {
     guard let last = excludedInTurn.popLast() else { return }
     records[last]?.keptOthersWaiting()
@@ -342,8 +342,8 @@ extension TrainingMachine {
 
   // MARK: Checkpoints
 
-  /// Begins a checkpoint every `checkpointEvery` steps: the owners upload their shards while the
-  /// training continues.
+  /// Begins a checkpoint every `save_steps` steps: the owners upload their shards while training
+  /// continues.
   mutating func beginSaving(_ round: Round, at now: Moment) -> Bool {
     if let saving {
       let isLost = zip(saving.shards, saving.owners).contains { shard, owner in

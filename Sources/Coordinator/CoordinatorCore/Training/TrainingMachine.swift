@@ -1,14 +1,14 @@
 import Domain
 import ExchangePlan
 
-/// Decides one training: which worker takes part in which step, which shards it keeps, and when a
-/// step is committed.
+/// The state machine of one data-parallel training run: which worker takes part in which step,
+/// which shards it keeps, and when a step is committed.
 ///
-/// Each attempt at a step has its own epoch. The members compute the step, those that keep shards
+/// Each attempt at a step has its own number. The members compute the step, those that keep shards
 /// vote, and it is committed if the replicas of each shard agree. The commit is durable before any
-/// member applies it. If a member is lost, time runs out or sums differ, the epoch is void, and the
-/// step is opened again with the remaining members. The state after a step does not depend on which
-/// member computed what, nor on how often the step was computed.
+/// member applies it. If a member is lost, the step times out or sums differ, the attempt is
+/// aborted and the step is reopened with the remaining members. The state after a step does not
+/// depend on which member computed what, nor on how often the step was computed.
 ///
 /// A worker that joins has no virtual ranks until it has received all weights, which every member
 /// is sent after each step. Then it computes, and shards move to it.
@@ -85,16 +85,16 @@ struct TrainingMachine: Sendable {
     /// The worker that was asked to upload the student.
     var exporter: WorkerID?
     var deadline: Moment
-    /// One worker's word does not count before this time, if others may come that know the student.
+    /// Until this time, a single worker's report is not enough if others may still report.
     var aloneUntil: Moment?
     /// The student as each worker reports it.
     var results: [WorkerID: TrainingExport] = [:]
     /// The plan by which members fetch missing parts of the final weights.
     var plan: StepPlan?
-    /// How often they were told to, and until when they may take.
+    /// How often they were told to fetch them, and their deadline.
     var gatherCount = 0
     var gatherUntil = Moment.zero
-    /// Members had their time for that.
+    /// Whether that deadline has passed.
     var hasGathered = false
   }
 
@@ -127,9 +127,9 @@ struct TrainingMachine: Sendable {
   let timing: Timing
   var mode = Mode.between
   var participants: [WorkerID: Participant] = [:]
-  /// By worker's name; kept from training to training.
+  /// By worker name; carried over from one training run to the next.
   var records: [String: MemberRecord]
-  /// The highest epoch that was opened.
+  /// The highest attempt number that was opened.
   var attempt: UInt64
   /// Steps that are durably committed.
   var committed: Int
@@ -160,7 +160,7 @@ struct TrainingMachine: Sendable {
   var reconnectUntil: Moment
   /// Names of lost workers that may return, perhaps with missing parts of the state.
   var absent: Set<String> = []
-  /// Names of the members that were left out in turn, because nobody voted in the present step.
+  /// Names of the members that were excluded in turn, because nobody voted in the current step.
   var excludedInTurn: [String] = []
   /// Since when part of the state at `position` has been missing.
   var stateMissingSince: Moment?
@@ -183,7 +183,7 @@ struct TrainingMachine: Sendable {
   var peersToldAt: Moment?
   var lastLoss: Double?
   var failures = RepeatedFailures()
-  /// Why the training cannot go on.
+  /// Why training cannot continue.
   var hopeless: RunFailure?
 
   /// - Parameter isNew: false after a restart, when workers are still coming back.
@@ -370,7 +370,7 @@ struct TrainingMachine: Sendable {
     return record.suspendedUntil.map { $0 <= now } ?? true
   }
 
-  /// Leaves a worker out for a while.
+  /// Excludes a worker temporarily.
   mutating func suspend(_ worker: WorkerID, at now: Moment) {
     records[worker.name, default: MemberRecord()].suspend(for: timing.goneAfter, at: now)
     participants[worker]?.trainingStatus = nil

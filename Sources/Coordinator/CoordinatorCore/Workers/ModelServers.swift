@@ -2,14 +2,14 @@ import Domain
 
 /// Which workers may compute which models.
 ///
-/// Most workers are sent a model and compute it. A worker that asks a server takes jobs of that
-/// server's models only, and no other worker takes these.
+/// Most workers are sent a model and run it. An endpoint worker takes only jobs for that endpoint's
+/// models, and no other worker takes those jobs.
 struct ModelServers: Sendable {
-  /// For each model behind a server, the names of the workers that ask it.
+  /// For each model served by an endpoint, the names of the workers that call it.
   private var askers: [Digest: Set<String>] = [:]
   private var names: Set<String> = []
 
-  /// Notes models that only servers answer for, before any worker that asks them has joined.
+  /// Records the models that only endpoints serve, before any of their workers has joined.
   mutating func expect(_ models: [Digest]) {
     for model in models where askers[model] == nil { askers[model] = [] }
   }
@@ -20,7 +20,7 @@ struct ModelServers: Sendable {
     for model in models { askers[model, default: []].insert(worker) }
   }
 
-  /// A worker that can tune the student by a command takes other jobs, too.
+  /// A worker with an external fine-tuning command takes other jobs, too.
   mutating func joined(trainer worker: String) {
     askers[ExternalFineTuning.model, default: []].insert(worker)
   }

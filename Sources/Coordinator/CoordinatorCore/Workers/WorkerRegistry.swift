@@ -19,7 +19,7 @@ struct JoinedWorker: Sendable {
   var capacity = 0
   var draining = false
   var busyMilliseconds: Int64 = 0
-  /// In its own words.
+  /// The worker's own description of what it is doing.
   var activity = ""
   /// The value of `busyMilliseconds` in the store.
   var busyPersisted: Int64 = 0
@@ -92,12 +92,12 @@ struct WorkerRegistry: Sendable {
   private(set) var names: [String] = []
   private(set) var revoked: Set<String>
   private(set) var kernelSet: String?
-  /// The kernel set of each worker that has said hello, by name. Until a result depends on it, the
-  /// set of most of them counts: otherwise whoever comes first could keep all others out.
+  /// The kernel set of each worker that has sent a hello, by name. The majority's set applies until
+  /// a result depends on it; otherwise the first worker could lock out all others.
   private var kernelSets: [String: String] = [:]
   private var isKernelSetFixed: Bool
   private let protocolVersion: Int
-  /// Whether servers on the workers' machines answer.
+  /// Whether workers use an external inference engine.
   private let hasExternalEngine: Bool
   private let dependsOnKernels: Bool
   private var fenced: [String: [UInt64]] = [:]
@@ -137,7 +137,7 @@ struct WorkerRegistry: Sendable {
       return .refused(.protocolVersion(ours: protocolVersion, yours: hello.protocolVersion))
     }
     if revoked.contains(id.name) { return .refused(.revoked) }
-    // The bits of a server's answers depend on no worker.
+    // An endpoint's answers do not depend on the worker's kernels.
     if hello.served.isEmpty {
       if hello.kernelSet.hasPrefix(externalAnswers) != hasExternalEngine {
         let ours = hasExternalEngine ? externalAnswers : "none of a server"
@@ -171,7 +171,7 @@ struct WorkerRegistry: Sendable {
     if count(hello.kernelSet) > count(kernelSet) { kernelSet = hello.kernelSet }
   }
 
-  /// A result depends on the kernel set now, so it stays.
+  /// Pins the kernel set, because a result now depends on it.
   mutating func fixKernelSet() { isKernelSetFixed = kernelSet != nil }
 
   /// Workers that joined before others, with another kernel set, were in the majority.

@@ -173,7 +173,7 @@ double ck_sum_of_squares(ck_pool *pool, const float *x, size_t count);
 typedef enum {
   CK_RMS_NORM,         // out = in0 · r · weight
   CK_LAYER_NORM,       // out = (in0 − mean) · r · weight + bias
-  CK_RMS_NORM_BACK,    // out (+)= derivative; in0 = x, in1 = dy; r into `moments`
+  CK_RMS_NORM_BACK,    // out (+)= gradient; in0 = x, in1 = dy; r into `moments`
   CK_LAYER_NORM_BACK,  // the same; mean and r into `moments`
   CK_SCALE_COLUMNS,    // out = in0 · weight
 } ck_row_operation;
@@ -271,7 +271,7 @@ typedef struct {
   // values (kv_heads, page_rows, size) begin, counted in elements. With `bf16`, positions are a
   // multiple of 32, and each head's keys and values are packed as the right side of a bf16 matmul.
   size_t page_rows, page_keys, page_values;
-  // Backward: pieces that share keys form a group; group g is group_ends[g-1]..<group_ends[g].
+  // Backward: segments that share keys form a group; group g is group_ends[g-1]..<group_ends[g].
   size_t group_count;
   const size_t *group_ends;
 } ck_attention;

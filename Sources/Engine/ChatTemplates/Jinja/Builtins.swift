@@ -3,7 +3,7 @@
 extension Interpreter {
   func member(_ key: JinjaValue, of whole: JinjaValue) throws -> JinjaValue {
     switch (whole, key) {
-    case (.undefined, _): throw JinjaError("\(try key.text()) of something undefined is asked for")
+    case (.undefined, _): throw JinjaError("cannot read \(try key.text()) of an undefined value")
     case (.mapping(let members), .string(let name)): return members[name] ?? .undefined
     case (.namespace(let index), .string(let name)): return namespaces[index][name] ?? .undefined
     case (.list, .integer(let index)), (.string, .integer(let index)):
@@ -29,7 +29,7 @@ extension Interpreter {
   }
 
   private func range(_ start: Int, _ end: Int, _ step: Int) throws -> [Int] {
-    guard step != 0 else { throw JinjaError("a step of 0") }
+    guard step != 0 else { throw JinjaError("the step must not be 0") }
     try spend(abs(end - start))
     return Array(stride(from: start, to: end, by: step))
   }
@@ -74,7 +74,8 @@ extension Interpreter {
       let all = (given.count == 1 ? [0] : []) + given + [1]
       return .list(try range(all[0], all[1], all[2]).map(JinjaValue.integer))
     case "strftime_now":
-      // Prompts must not depend on the day. This is the one that Llama's templates fall back on.
+      // Prompts must not depend on the current date. This is the fallback date of Llama's
+      // templates.
       let day = ["%d": "26", "%m": "07", "%b": "Jul", "%B": "July", "%Y": "2024"]
       return .string(
         day.reduce(try arguments[0]?.text() ?? "") { $0.replacing($1.key, with: $1.value) })
@@ -132,7 +133,7 @@ extension Interpreter {
       return try join(value.elements().map { try $0.text() }, arguments[0]?.text() ?? "")
     case "map", "sort":
       guard let key = arguments.named["attribute"] else {
-        throw JinjaError("\(name) is supported with an attribute only")
+        throw JinjaError("\(name) is supported only with an attribute")
       }
       let pairs = try value.elements().map { (key: try member(key, of: $0), item: $0) }
       for pair in pairs { try spend(key.size + pair.key.size) }
@@ -185,7 +186,7 @@ extension Interpreter {
   }
 
   private func split(_ text: String, at separator: String, most: Int? = nil) throws -> [String] {
-    guard !separator.isEmpty else { throw JinjaError("an empty separator") }
+    guard !separator.isEmpty else { throw JinjaError("the separator must not be empty") }
     try spend(text.utf8.count * (separator.utf8.count / 16))
     let most = most.flatMap { $0 < 0 ? nil : $0 } ?? .max
     return text.split(separator: separator, maxSplits: most, omittingEmptySubsequences: false).map(

@@ -13,7 +13,7 @@ final class Interpreter {
 
   func spend(_ cost: Int) throws {
     budget -= cost
-    if budget < 0 || depth > 200 { throw JinjaError("it computes too much") }
+    if budget < 0 || depth > 200 { throw JinjaError("the evaluation limit was exceeded") }
   }
 
   func text(of statements: [Statement]) throws -> String {
@@ -59,7 +59,7 @@ final class Interpreter {
       for (name, new) in try bound(names, value(term)) { scopes[scopes.count - 1][name] = new }
     case .set(let names, let attribute?, let term):
       guard case .namespace(let index) = try value(.variable(names[0])) else {
-        throw JinjaError("\(names[0]) is no namespace")
+        throw JinjaError("\(names[0]) is not a namespace")
       }
       namespaces[index][attribute] = try value(term)
     case .macro(let name, let macro): macros[name] = macro
@@ -83,7 +83,7 @@ final class Interpreter {
     try spend(16)
     let values = names.count == 1 ? [value] : try value.elements()
     guard values.count == names.count else {
-      throw JinjaError("\(names.count) values are expected")
+      throw JinjaError("expected \(names.count) values to unpack")
     }
     return Dictionary(zip(names, values)) { $1 }
   }
@@ -129,7 +129,7 @@ final class Interpreter {
     case .call(.variable(let name), let given):
       guard let macro = macros[name] else { return try function(name, arguments(given)) }
       return try call(macro, arguments(given))
-    case .call: throw JinjaError("this cannot be called")
+    case .call: throw JinjaError("the value is not callable")
     case .test(let name, let term, let given):
       return .bool(try test(name, value(term), arguments(given)[0]))
     case .block(let body): return .string(try text(of: body))

@@ -1,14 +1,14 @@
 /// The part of Jinja that chat templates use, set up as in `transformers`: with `trim_blocks`,
 /// `lstrip_blocks`, loop controls and `raise_exception`.
 ///
-/// A filter, test or method that is not known is an error only where it is reached, so templates
-/// may use any for tools. Templates come from strangers: size, nesting and work are limited.
+/// An unknown filter, test or method is an error only when it is evaluated, so templates may use
+/// any in their tool-calling code. Templates are untrusted: size, nesting and work are limited.
 public struct JinjaTemplate {
   private let statements: [Statement]
 
   /// - Throws: `JinjaError`.
   public init(_ source: String) throws {
-    guard source.utf8.count <= 1 << 18 else { throw JinjaError("it is longer than 256 KiB") }
+    guard source.utf8.count <= 1 << 18 else { throw JinjaError("the template exceeds 256 KiB") }
     var lexer = Lexer(source)
     statements = try Parser(lexer.read()).template()
   }
@@ -28,7 +28,7 @@ public struct JinjaError: Error, CustomStringConvertible {
   public var description: String { (line.map { "line \($0): " } ?? "") + reason.prefix(300) }
 }
 
-/// A value as Python has it; there are no floats.
+/// A Python-like value; there are no floats.
 public enum JinjaValue: Hashable, Sendable {
   case undefined, null
   case bool(Bool)
@@ -47,7 +47,7 @@ extension JinjaValue {
       self)
   }
 
-  /// About the bytes that it takes to print.
+  /// The approximate size in bytes when printed.
   var size: Int {
     switch self {
     case .string(let text): 1 + text.utf8.count
@@ -64,12 +64,12 @@ extension JinjaValue {
     case .bool(let value): value ? "True" : "False"
     case .integer(let value): "\(value)"
     case .string(let text): text
-    case .list, .mapping, .namespace: throw JinjaError("a list or mapping is used as text")
+    case .list, .mapping, .namespace: throw JinjaError("a list or mapping is used as a string")
     }
   }
 
   func number() throws -> Int {
-    guard case .integer(let value) = self else { throw JinjaError("a number is expected") }
+    guard case .integer(let value) = self else { throw JinjaError("expected an integer") }
     return value
   }
 
@@ -79,7 +79,7 @@ extension JinjaValue {
     case .list(let values): values
     case .string(let text): text.unicodeScalars.map { .string(String($0)) }
     case .mapping(let members): members.keys.sorted().map(JinjaValue.string)
-    case .null, .bool, .integer, .namespace: throw JinjaError("a list is expected")
+    case .null, .bool, .integer, .namespace: throw JinjaError("expected a list")
     }
   }
 }

@@ -5,7 +5,7 @@ enum Token: Equatable {
   case literal(JinjaValue)
 }
 
-/// Cuts a template into tokens, and removes white space around tags.
+/// Splits a template into tokens, and removes white space around tags.
 struct Lexer {
   private var rest: ArraySlice<Character>
   private var line = 1
@@ -97,7 +97,7 @@ struct Lexer {
 
   private mutating func next() throws -> Character {
     guard let character = rest.popFirst() else {
-      throw JinjaError("it ends within a tag", line: line)
+      throw JinjaError("unclosed tag", line: line)
     }
     isAtLineStart = character == "\n"
     if isAtLineStart { line += 1 }

@@ -43,7 +43,7 @@ indirect enum Term {
 /// Recursive descent.
 final class Parser {
   private var rest: ArraySlice<(token: Token, line: Int)>
-  /// Of the tree that is being built; a chain of operators counts once for each.
+  /// The depth of the syntax tree being built; each operator of a chain adds one level.
   private var depth = 0
 
   init(_ tokens: [(token: Token, line: Int)]) { rest = tokens[...] }
@@ -111,7 +111,7 @@ final class Parser {
 
   // MARK: - Expressions
 
-  /// From the weakest to the strongest.
+  /// From lowest to highest precedence.
   private static let operators = [
     ["or"], ["and"], ["==", "!=", "<", ">", "<=", ">=", "in", "not"], ["+", "-"], ["~"],
     ["*", "/", "//", "%"],
@@ -218,7 +218,7 @@ final class Parser {
     let before = depth
     defer { depth = before }
     depth += 1
-    guard depth < 150 else { throw JinjaError("it is nested too deeply", line: rest.first?.line) }
+    guard depth < 150 else { throw JinjaError("nested too deeply", line: rest.first?.line) }
     return try read()
   }
 
@@ -252,6 +252,6 @@ final class Parser {
   private func expect(_ word: String) throws { if !skip(word) { throw failure(word) } }
 
   private func failure(_ expected: String) -> JinjaError {
-    JinjaError("\(expected) is expected", line: rest.first?.line)
+    JinjaError("expected \(expected)", line: rest.first?.line)
   }
 }

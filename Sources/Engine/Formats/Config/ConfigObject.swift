@@ -15,7 +15,7 @@ struct ConfigObject {
       throw FormatError(
         file: file, subject: prefix.isEmpty ? "document" : "key \(prefix.dropLast())",
         problem: .malformed(found: json.kind), expected: "an object",
-        remedy: "use the file as Hugging Face writes it")
+        remedy: "use the file as saved by transformers")
     }
   }
 
@@ -48,7 +48,7 @@ struct ConfigObject {
   func integer(
     _ key: String, default fallback: Int?, in allowed: ClosedRange<Int> = 1...1 << 30
   ) throws(FormatError) -> Int {
-    let expected = "a whole number from \(allowed.lowerBound) to \(allowed.upperBound)"
+    let expected = "an integer from \(allowed.lowerBound) to \(allowed.upperBound)"
     guard let value = value(key) else {
       guard let fallback, allowed.contains(fallback) else {
         throw failure(key, .missing, expected: expected)
@@ -71,7 +71,7 @@ struct ConfigObject {
     }
     throw failure(
       key, .malformed(found: given.kind),
-      expected: "a list of \(count.lowerBound) to \(count.upperBound) whole numbers from "
+      expected: "a list of \(count.lowerBound) to \(count.upperBound) integers from "
         + "\(allowed.lowerBound) to \(allowed.upperBound)")
   }
 
@@ -174,7 +174,7 @@ func parseJSON(_ bytes: [UInt8], file: String) throws(FormatError) -> JSONValue 
     let found = bytes.dropFirst(error.place).first.map { "byte 0x\(String($0, radix: 16))" }
     throw FormatError(
       file: file, subject: "JSON at line \(line), column \(column)",
-      problem: .malformed(found: found ?? "the end"), expected: error.expected,
-      remedy: "the file is damaged or not JSON: fetch or write it again")
+      problem: .malformed(found: found ?? "end of file"), expected: error.expected,
+      remedy: "the file is corrupt or not JSON: download or save it again")
   }
 }

@@ -13,7 +13,7 @@ extension ModelConfig {
     endGeneration(at: try ConfigObject(path: generation).tokens("eos_token_id") ?? [])
   }
 
-  /// Adds tokens at which the model ends its texts.
+  /// Adds end-of-sequence tokens.
   public mutating func endGeneration(at tokens: [Int32]) {
     switch self {
     case .decoder(var decoder):
@@ -64,7 +64,7 @@ private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelCon
       throw config.failure(
         "vision_feature_select_strategy",
         .unsupported(found: "\"\(vlm.featureSelection.rawValue)\""),
-        expected: "what selects the patches: default, or full for a tower without class token")
+        expected: "patch features only: default, or full for a tower without a class token")
     }
     vlm.resolutions = try imageResolutions(config, tile: vlm.tower.imageSize)
     return .visionLanguage(vlm)
@@ -73,8 +73,8 @@ private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelCon
     var error = config.failure(
       "model_type", .unsupported(found: "\"\(other)\""), expected: supported)
     error.remedy =
-      "any model can teach from a server (`endpoint:`), and other programs can run and "
-      + "tune it (`engine:`); see docs/endpoints.md"
+      "any model can be the teacher through an `endpoint:`, and an external `engine:` can "
+      + "run and fine-tune it; see docs/endpoints.md"
     throw error
   }
 }
@@ -153,7 +153,7 @@ func visionConfig(_ config: ConfigObject, defaults: VisionConfig) throws(FormatE
 private func dinov2Config(_ config: ConfigObject) throws(FormatError) -> VisionConfig {
   if try config.bool("use_swiglu_ffn", default: false) {
     throw config.failure(
-      "use_swiglu_ffn", .unsupported(found: "true"), expected: "a feed-forward of two layers")
+      "use_swiglu_ffn", .unsupported(found: "true"), expected: "a two-layer MLP")
   }
   let hidden = try config.integer("hidden_size", default: 768, in: SizeLimits.hidden)
   return try checkedVision(

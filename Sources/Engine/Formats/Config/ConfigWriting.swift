@@ -218,7 +218,7 @@ extension VisionLanguageConfig {
     }
   }
 
-  /// Writes `processor_config.json`, from which `transformers` knows how many tokens an image is.
+  /// Writes `processor_config.json`, which gives `transformers` the number of tokens per image.
   public func saveProcessor(folder: String, _ tokenizer: Tokenizer) throws(FormatError) {
     let own: [(String, JSONValue)] =
       switch architecture {

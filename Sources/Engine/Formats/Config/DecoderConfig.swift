@@ -44,11 +44,11 @@ public enum RopeStyle: Hashable, Sendable {
   case interleaved
 }
 
-/// Layers in which a row attends only to its own position and the last ones before it.
+/// Layers with sliding-window attention.
 public struct SlidingWindow: Hashable, Sendable {
-  /// Positions that a row attends to, including its own.
+  /// The window size in tokens, including the current one.
   public var size: Int
-  /// Indices of the layers, ascending; in all others, a row attends to everything before it.
+  /// The indices of these layers, ascending; all others use full causal attention.
   public var layers: [Int]
   /// Base of the rotary angles in these layers, which then ignore `ropeScaling`; nil: the same
   /// angles as in the other layers.
@@ -71,26 +71,26 @@ public struct DecoderConfig: Hashable, Sendable {
   public var headCount: Int
   public var keyValueHeadCount: Int
   public var headSize: Int
-  /// The longest sequence that the model was made for.
+  /// The model's maximum sequence length.
   public var contextLength: Int
   public var normEpsilon: Double
   public var ropeBase: Double
   public var ropeStyle: RopeStyle
   public var ropeScaling: RopeScaling
-  /// Interleaved M-RoPE: how many pairs of a head are rotated by a row's time, line and column.
-  /// Nil: positions have one axis.
+  /// Interleaved M-RoPE: how many frequencies of a head encode the time, row and column. Nil:
+  /// positions have one axis.
   public var ropeSections: [Int]?
-  /// Nil: in every layer, rows attend to everything before them.
+  /// Nil: every layer uses full causal attention.
   public var window: SlidingWindow?
   /// Attention scores are divided by the square root of this; nil: of `headSize`.
   public var queryScalar: Double?
   public var queryKeyValueBias: Bool
   public var attentionOutputBias: Bool
   public var feedForwardBias: Bool
-  /// The output matrix is the embedding; there is no `lm_head.weight`.
+  /// The LM head is tied to the embedding; there is no `lm_head.weight`.
   public var tiedEmbedding: Bool
   public var beginToken: Int32?
-  /// Any of these ends an answer.
+  /// The end-of-sequence tokens.
   public var endTokens: [Int32]
   public var padToken: Int32?
 

@@ -203,7 +203,7 @@ private func ropeScaling(
 ) throws(FormatError) -> RopeScaling {
   let factors = 1e-3...1e6
   switch try rope.string(rope.value("rope_type") == nil ? "type" : "rope_type") ?? "default" {
-  // Dynamic scaling begins beyond `max_position_embeddings`, where no sequence gets.
+  // Dynamic scaling applies only beyond `max_position_embeddings`, which no sequence exceeds.
   case "default", "dynamic": return .none
   case "linear": return .linear(factor: try rope.number("factor", default: 1, in: factors))
   case "llama3":
@@ -223,8 +223,8 @@ private func ropeScaling(
       try rope.number("attention_factor", default: 0, in: 0...factors.upperBound) == 1
     else {
       throw rope.failure(
-        "rope_type", .unsupported(found: "longrope whose factors change with the length"),
-        expected: "long_factor as short_factor, and an attention_factor of 1")
+        "rope_type", .unsupported(found: "longrope with length-dependent factors"),
+        expected: "long_factor equal to short_factor, and an attention_factor of 1")
     }
     return .divisors(long)
   case let other:

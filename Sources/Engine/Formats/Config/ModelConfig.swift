@@ -28,7 +28,7 @@ public enum VisionFamily: Hashable, Sendable, CaseIterable {
   }
 }
 
-/// How families of vision towers differ. Code that computes checks these, never the family.
+/// How families of vision towers differ. The model code checks these traits, never the family.
 public struct VisionTraits: Hashable, Sendable {
   /// Rows before the patches: 1 for the class token, or 0.
   public var classRows = 1
@@ -44,9 +44,9 @@ public struct VisionTraits: Hashable, Sendable {
   public var takesAnySize = false
   /// That interpolation is bilinear with aligned corners, not bicubic.
   public var interpolatesLinearly = false
-  /// Frames of a video that one patch covers; an image is repeated so often.
+  /// The temporal patch size: an image is repeated for this many frames.
   public var frames = 1
-  /// Queries and keys are rotated by their patch's line and column; nil: they are not.
+  /// The base of 2D RoPE over a patch's row and column; nil: no RoPE.
   public var ropeBase: Float?
 }
 
@@ -141,9 +141,9 @@ public struct VisionLanguageConfig: Hashable, Sendable {
   public var featureSelection: FeatureSelection
   /// Image tokens of one image; with tiles, those of one tile.
   public var imageTokenCount: Int
-  /// Sizes for tiled images. The tower sees the whole image, and also the image fitted into
-  /// the best of these sizes, in tiles of the tower's own size; a newline embedding ends each line
-  /// of their features. Nil: the tower sees only the whole image.
+  /// The candidate resolutions for tiling. The tower encodes the whole image, and also the image
+  /// fitted into the best of these, in tiles of the tower's native size; a newline embedding ends
+  /// each row of their features. Nil: no tiling.
   public var resolutions: [ImageProcessor.Size]?
   /// DeepStack: layers of the tower, ascending, whose outputs have projectors of their own. The
   /// n-th is added to an image's rows after the n-th layer of the decoder.

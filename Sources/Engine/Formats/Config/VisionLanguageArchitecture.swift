@@ -31,20 +31,20 @@ public struct VisionLanguageTraits: Hashable, Sendable {
   public var normsTowerOutput = false
   /// The patches of a feature are averaged, not concatenated (pixel shuffle).
   public var poolsPatches = false
-  /// In the decoder, an image's rows also attend to its later rows.
+  /// In the decoder, attention is bidirectional among an image's tokens.
   public var isBidirectionalInImages = false
   public var markers: ImageMarkers?
   /// What the chat template writes for an image; nil: the image token.
   public var placeholder: String?
-  /// What the model's processor puts before and after an image. It is tokenised together with
-  /// the text beside it, so it belongs to the conversation template.
+  /// The text that the model's processor adds before and after an image. It is tokenized together
+  /// with the adjacent text, so it is part of the chat template.
   public var textAroundImage = ""
 }
 
 /// Tokens that the decoder reads with an image's features.
 public enum ImageMarkers: Hashable, Sendable {
   case around(String, String)
-  /// Each tile follows the name of its line and column, and the whole image a name of its own.
+  /// Each tile is preceded by a tag with its row and column, and the whole image by its own tag.
   case namedTiles
 
   /// The text before each tile, and the one after the last.
@@ -66,6 +66,6 @@ public enum ImageMarkers: Hashable, Sendable {
     }
   }
 
-  /// The most tokens of all texts. Some vocabularies spell a tile's name with nine.
+  /// The maximum tokens of all markers. Some vocabularies need nine for a tile's tag.
   func countMax(tiles: Int) -> Int { self == .namedTiles ? 11 * tiles : 2 }
 }

@@ -49,8 +49,8 @@ private func mergingConfig(
   let (side, merged) = (tower.imageSize / tower.patchSize, projector.mergeSide)
   guard tower.traits.takesAnySize || side % merged == 0 else {
     throw config.failure(
-      "vision_config.image_size", .unsupported(found: "\(side) patches on a side"),
-      expected: "a multiple of \(merged), since the projector merges so many")
+      "vision_config.image_size", .unsupported(found: "\(side) patches per side"),
+      expected: "a multiple of \(merged), the projector's merge factor")
   }
   var text = try textConfig(config, default: architecture)
   text.tiedEmbedding = try config.bool("tie_word_embeddings", default: text.tiedEmbedding)
@@ -131,7 +131,7 @@ private func qwen3VLConfig(
   guard tower.hiddenSize % (4 * tower.headCount) == 0 else {
     throw vision.failure(
       "num_heads", .malformed(found: "\(tower.headCount)"),
-      expected: "heads whose size is a multiple of 4")
+      expected: "a head size that is a multiple of 4")
   }
   let side = try vision.integer("spatial_merge_size", default: 2, in: mergeSides)
   var vlm = try mergingConfig(

@@ -32,8 +32,8 @@ extension GGUFFile {
       try integer("\(name).rope.dimension_count", default: headSize, in: sizes) == headSize
     else {
       throw failure(
-        "\(name).rope.dimension_count", .unsupported(found: "heads of \(headSize)"),
-        expected: "rotary embeddings over whole heads of an even size")
+        "\(name).rope.dimension_count", .unsupported(found: "head size \(headSize)"),
+        expected: "RoPE over the full head, and an even head size")
     }
     let vocabulary = try tensors.shape(of: "token_embd.weight").first ?? 0
     guard SizeLimits.rows.contains(vocabulary) else {
@@ -127,7 +127,7 @@ extension GGUFFile {
   func integer(
     _ key: String, default fallback: Int? = nil, in allowed: ClosedRange<Int>
   ) throws(FormatError) -> Int {
-    let expected = "a whole number from \(allowed.lowerBound) to \(allowed.upperBound)"
+    let expected = "an integer from \(allowed.lowerBound) to \(allowed.upperBound)"
     switch metadata[key] {
     case .integer(let value) where allowed.contains(Int(value)): return Int(value)
     case .some(let other): throw failure(key, .malformed(found: other.kind), expected: expected)
@@ -144,7 +144,7 @@ extension GGUFFile {
     case .float(let value) where value.isFinite && value >= 0:
       return Double("\(Float(value))") ?? value
     case .some(let other):
-      throw failure(key, .malformed(found: other.kind), expected: "a finite float, not negative")
+      throw failure(key, .malformed(found: other.kind), expected: "a finite, non-negative float")
     case nil:
       guard let fallback else { throw failure(key, .missing, expected: "a float") }
       return fallback

@@ -37,7 +37,7 @@ public struct GGUFFile: Sendable {
     for (count, subject) in [(tensorCount, "number of tensors"), (keyCount, "number of keys")] {
       guard count <= Self.itemsMax else {
         throw reader.failure(
-          subject, .overLimit(found: count, limit: Self.itemsMax), expected: "a model's header")
+          subject, .overLimit(found: count, limit: Self.itemsMax), expected: "a valid model header")
       }
     }
     var metadata: [String: GGUFValue] = [:]
@@ -46,7 +46,7 @@ public struct GGUFFile: Sendable {
       let value = try reader.value(of: key)
       guard metadata.updateValue(value, forKey: key) == nil else {
         throw reader.failure(
-          "key \(key)", .malformed(found: "a second of that name"), expected: "one of each name")
+          "key \(key)", .malformed(found: "a duplicate name"), expected: "unique names")
       }
     }
     path = file.path
@@ -66,8 +66,8 @@ public struct GGUFFile: Sendable {
         guard entries.updateValue(entry, forKey: name) == nil else {
           throw FormatError(
             file: part.path, subject: "tensor \(name)",
-            problem: .malformed(found: "a second of that name"), expected: "one of each name",
-            remedy: "fetch all parts together again")
+            problem: .malformed(found: "a duplicate name"), expected: "unique names",
+            remedy: "download all parts again")
         }
       }
     }
@@ -103,7 +103,7 @@ private func readTensors(
     let type = try reader.number(UInt32.self, subject)
     guard let encoding = ggmlEncoding(type) else {
       throw reader.failure(
-        subject, .unsupported(found: "ggml type \(type)"), expected: "a type that ggml has")
+        subject, .unsupported(found: "ggml type \(type)"), expected: "a known ggml type")
     }
     headers.append((name, shape, encoding, try reader.number(UInt64.self, subject)))
   }
@@ -134,7 +134,7 @@ private func readTensors(
       bytes: start..<start + size.bytes)
     guard entries.updateValue(entry, forKey: header.name) == nil else {
       throw reader.failure(
-        subject, .malformed(found: "a second of that name"), expected: "one of each name")
+        subject, .malformed(found: "a duplicate name"), expected: "unique names")
     }
   }
   return TensorStore(origin: reader.file.path, entries: entries)

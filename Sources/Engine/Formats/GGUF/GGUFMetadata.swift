@@ -15,7 +15,7 @@ extension [String: GGUFValue] {
 private func notExported(_ found: String, expected: String) -> FormatError {
   FormatError(
     file: "GGUF", subject: "the model", problem: .unsupported(found: found), expected: expected,
-    remedy: "use it as a Hugging Face folder, which transformers and `comd serve` open")
+    remedy: "use it as a Hugging Face folder, which transformers and `comd serve` can load")
 }
 
 extension DecoderConfig {
@@ -79,22 +79,22 @@ extension DecoderConfig {
 
 extension Tokenizer {
   fileprivate func ggufMetadata(_ text: DecoderConfig) throws(FormatError) -> [String: GGUFValue] {
-    let expected = "BPE that splits texts like that of GPT-2, SmolLM, Qwen, Llama or Gemma"
+    let expected = "BPE with the pre-tokenizer of GPT-2, SmolLM, Qwen, Llama or Gemma"
     guard case .bytePair(let model) = model else {
-      throw notExported("a tokenizer of whole words", expected: expected)
+      throw notExported("a word-level tokenizer", expected: expected)
     }
     let ids = 0..<Int32(text.vocabularySize)
     let types = ggufTypes(ids)
     let tokens = zip(ids, types).map { id, type in
       let text = name(of: id) ?? "[PAD\(id)]"
-      // llama.cpp matches and prints these as they are written: Gemma's runs of spaces are such.
+      // llama.cpp matches and prints these verbatim, such as Gemma's runs of spaces.
       return type == .userDefined && !isByteLevel ? text.replacing("▁", with: " ") : text
     }
     var own: [String: GGUFValue] = [
       "tokens": .strings(tokens), "token_type": .integers(types.map(\.rawValue)),
       "add_bos_token": .bool(!prefixTokens.isEmpty),
     ]
-    // There are three keys for tokens that end a text; the last ones are those of the dialogue.
+    // GGUF has three keys for end-of-text tokens; the last ones are those of the chat template.
     let ends = text.endTokens.reversed().filter { $0 != endToken }
     let roles = [
       "bos": beginToken, "padding": padToken, "unknown": roles.unknown.flatMap { vocabulary[$0] },
@@ -106,7 +106,7 @@ extension Tokenizer {
       (own["model"], own["pre"]) = (.string("gpt2"), .string(rule.key))
       own["merges"] = .strings(merges.map { $0.joined(separator: " ") })
     } else if !isByteLevel, model.options.fallsBackToBytes {
-      // SentencePiece merges first what has the highest score.
+      // SentencePiece applies the merge with the highest score first.
       var scores = [Double](repeating: -1e9, count: ids.count)
       for (rank, pair) in merges.enumerated().reversed() {
         if let id = vocabulary[pair.joined()], ids.contains(id) { scores[Int(id)] = -Double(rank) }
@@ -114,7 +114,7 @@ extension Tokenizer {
       (own["model"], own["scores"]) = (.string("llama"), .floats(scores))
       own["add_space_prefix"] = .bool(encode("a").first.flatMap(name)?.hasPrefix("▁") == true)
     } else {
-      throw notExported("another tokenizer", expected: expected)
+      throw notExported("a different tokenizer", expected: expected)
     }
     return own
   }
@@ -134,9 +134,9 @@ extension Tokenizer {
 extension VisionLanguageConfig {
   /// The model's chat template for llama.cpp's server.
   ///
-  /// That server hands an image to a template as a marker within the text. The template would then
-  /// write other white space around it than in the model's training; so markers are made images
-  /// first, and markers again afterwards.
+  /// That server passes an image to the template as a marker in the text. The template would then
+  /// emit different whitespace around it than in training, so markers are converted to image parts
+  /// before rendering, and back afterward.
   public func ggufChatTemplate(_ tokenizer: Tokenizer) -> String? {
     guard let own = tokenizer.chatTemplate,
       let placeholder = traits.placeholder ?? tokenizer.name(of: imageToken)

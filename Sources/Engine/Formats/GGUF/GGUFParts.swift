@@ -3,8 +3,7 @@ extension GGUFFile {
   ///
   /// - Throws: also if a part is missing or belongs to another model.
   /// - Source: llama.cpp, `gguf-split`: the first part has the metadata, and all parts have the
-  ///   keys
-  ///   `split.no`, `split.count` and `split.tensors.count`.
+  ///   keys `split.no`, `split.count` and `split.tensors.count`.
   public init(path: String) throws(FormatError) {
     let named = try GGUFFile(MappedFile(path: path))
     let count = try named.partCount()
@@ -16,9 +15,9 @@ extension GGUFFile {
     guard paths.count == count else {
       throw FormatError(
         file: path, subject: "file", problem: .malformed(found: "one of \(count) parts of a model"),
-        expected: "a name such as model-00001-of-\(fiveDigits(count)).gguf, by which the others "
+        expected: "a name such as model-00001-of-\(fiveDigits(count)).gguf, from which the others "
           + "are found",
-        remedy: "give the parts the names that they had")
+        remedy: "restore the original file names")
     }
     var parts: [GGUFFile] = []
     for (number, part) in paths.enumerated() {
@@ -26,7 +25,7 @@ extension GGUFFile {
       guard isThere(part) else {
         throw FormatError(
           file: part, subject: subject, problem: .missing,
-          expected: "all parts of the model in one folder", remedy: "fetch this part, too")
+          expected: "all parts of the model in one folder", remedy: "download the missing part")
       }
       let file = try GGUFFile(MappedFile(path: part))
       guard try file.partCount() == count,
@@ -34,7 +33,7 @@ extension GGUFFile {
       else {
         throw FormatError(
           file: part, subject: subject, problem: .malformed(found: "a part of another model"),
-          expected: "the part that its name says", remedy: "fetch all parts together again")
+          expected: "the part that matches its file name", remedy: "download all parts again")
       }
       parts.append(file)
     }

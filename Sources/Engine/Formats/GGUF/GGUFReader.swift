@@ -11,7 +11,7 @@ struct GGUFReader {
   ) -> FormatError {
     FormatError(
       file: file.path, subject: subject, problem: problem, expected: expected,
-      remedy: "the file is damaged or of another kind: fetch or convert it again")
+      remedy: "the file is corrupt or not GGUF: download or convert it again")
   }
 
   /// Throws unless `count` items of at least `bytes` bytes each can follow.
@@ -49,8 +49,8 @@ struct GGUFReader {
     }
     guard let text else {
       throw failure(
-        subject(), .malformed(found: "bytes at \(position) that are not UTF-8"),
-        expected: "text in UTF-8")
+        subject(), .malformed(found: "invalid UTF-8 at byte \(position)"),
+        expected: "a UTF-8 string")
     }
     position += Int(length)
     return text
@@ -95,7 +95,7 @@ struct GGUFReader {
       integers.reserveCapacity(count)
       for _ in 0..<count { integers.append(try integer(kind, subject)) }
       return .integers(integers)
-    case .array: preconditionFailure("arrays of arrays were refused before")
+    case .array: preconditionFailure("nested arrays are rejected earlier")
     }
   }
 
@@ -135,7 +135,7 @@ struct GGUFReader {
       }
       return signed
     case .float32, .float64, .bool, .string, .array:
-      preconditionFailure("not the type of a whole number")
+      preconditionFailure("not an integer type")
     }
   }
 }

@@ -15,7 +15,7 @@ extension GGUFFile {
       guard vocabulary.insert(text, Int32(id)) else {
         throw failure(
           "tokenizer.ggml.tokens", .malformed(found: "\"\(text)\" twice"),
-          expected: "every token once")
+          expected: "unique tokens")
       }
     }
     let added = try addedTokens(texts)
@@ -31,7 +31,7 @@ extension GGUFFile {
       let key = "tokenizer.ggml.\(role)_token_id"
       guard let id = try token(key) else { return nil }
       guard let text = vocabulary.text(id) else {
-        throw failure(key, .malformed(found: "\(id)"), expected: "an id of the vocabulary")
+        throw failure(key, .malformed(found: "\(id)"), expected: "an id in the vocabulary")
       }
       return text
     }
@@ -66,14 +66,14 @@ extension GGUFFile {
     var decoders: [TokenDecoder]
   }
 
-  /// Control tokens (type 3) and user-defined tokens (type 4).
+  /// Special tokens (type 3) and user-defined tokens (type 4).
   private func addedTokens(_ texts: [String]) throws(FormatError) -> AddedTokens {
     guard let value = metadata["tokenizer.ggml.token_type"] else {
       return AddedTokens([]) { $0 }
     }
     guard case .integers(let types) = value, types.count == texts.count else {
       throw failure(
-        "tokenizer.ggml.token_type", .malformed(found: value.kind), expected: "one type a token")
+        "tokenizer.ggml.token_type", .malformed(found: value.kind), expected: "one type per token")
     }
     let added = texts.indices.compactMap { id in
       types[id] == 3 || types[id] == 4
@@ -102,7 +102,7 @@ extension GGUFFile {
       guard let (left, right) = spacedSides(text), merges.append(left, right, vocabulary) else {
         throw failure(
           "tokenizer.ggml.merges[\(rank)]", .malformed(found: "\"\(text)\""),
-          expected: "two tokens that make a third, all of the vocabulary")
+          expected: "a merge whose two tokens and result are in the vocabulary")
       }
     }
     return Stages(
@@ -125,7 +125,7 @@ extension GGUFFile {
     else {
       throw failure(
         key, metadata[key].map { .malformed(found: $0.kind) } ?? .missing,
-        expected: "one finite score a token")
+        expected: "one finite score per token")
     }
     let addsSpace = try bool("tokenizer.ggml.add_space_prefix", default: true)
     let unknown = try token("tokenizer.ggml.unknown_token_id").flatMap { vocabulary.text($0) }

@@ -12,7 +12,7 @@ public struct Image: Hashable, Sendable {
 
   /// - Precondition: `pixels` has `3 · width · height` bytes, and there is at least one pixel.
   public init(width: Int, height: Int, pixels: [UInt8]) {
-    precondition(width > 0 && height > 0 && pixels.count == 3 * width * height, "not a picture")
+    precondition(width > 0 && height > 0 && pixels.count == 3 * width * height, "invalid size")
     self.width = width
     self.height = height
     self.pixels = pixels
@@ -25,7 +25,7 @@ public struct Image: Hashable, Sendable {
   /// - Parameters:
   ///   - name: the name of the file in errors.
   ///   - limit: images with more pixels are rejected before memory is allocated.
-  /// - Throws: `FormatError` if the bytes are not such an image, are truncated or damaged, or if
+  /// - Throws: `FormatError` if the bytes are not such an image, are truncated or corrupt, or if
   ///   the image has more pixels than the limit.
   public static func decode(
     _ fileBytes: [UInt8], name: String, limit: Int = pixelsMax
@@ -35,7 +35,7 @@ public struct Image: Hashable, Sendable {
     case .readable(let found): format = found
     case .other(let found, let remedy):
       throw FormatError(
-        file: name, subject: "picture", problem: .unsupported(found: found),
+        file: name, subject: "image", problem: .unsupported(found: found),
         expected: "JPEG, PNG or WebP", remedy: remedy)
     }
     var info = comd_image_info()
@@ -61,17 +61,17 @@ private func check(
     unsafe String(decoding: memory.prefix { $0 != 0 }, as: UTF8.self)
   }
   let problem: FormatError.Problem
-  var remedy = "replace the picture or leave it out"
+  var remedy = "replace or remove the image"
   switch status {
-  case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "its end after \(bytes) bytes")
+  case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "end of file after \(bytes) bytes")
   case COMD_IMAGE_OVER_LIMIT:
     problem = .overLimit(
       found: UInt64(info.width) * UInt64(info.height), limit: UInt64(limit))
-    remedy = "these are pixels: make the picture smaller"
-  case COMD_IMAGE_NO_MEMORY: problem = .unreadable("no memory for the picture")
+    remedy = "the limit is in pixels: downscale the image"
+  case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
   default: problem = .malformed(found: words)
   }
   throw FormatError(
-    file: name, subject: "picture", problem: problem,
-    expected: "a whole picture of at most \(limit) pixels", remedy: remedy)
+    file: name, subject: "image", problem: problem,
+    expected: "a complete image of at most \(limit) pixels", remedy: remedy)
 }

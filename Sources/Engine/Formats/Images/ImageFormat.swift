@@ -14,15 +14,15 @@ enum ImageFormat {
     } else if bytes.has("RIFF"), bytes.has("WEBP", at: 8) {
       self = .readable(COMD_IMAGE_WEBP)
     } else if bytes.has("version https://git-lfs") {
-      self = .other("a Git LFS pointer in place of the picture", remedy: "fetch it: git lfs pull")
+      self = .other("a Git LFS pointer instead of the image", remedy: "fetch it: git lfs pull")
     } else if bytes.isEmpty {
-      self = .other("an empty file", remedy: "fetch the picture again, or leave it out")
+      self = .other("an empty file", remedy: "download the image again, or remove it")
     } else if let name = otherImage(bytes) {
       self = .other(name, remedy: "convert it to PNG or JPEG")
     } else {
       self = .other(
-        isMarkup(bytes) ? "a page of text, as a server sends with an error" : "no picture",
-        remedy: "fetch the picture again, or leave it out")
+        isMarkup(bytes) ? "markup, probably a server's error page" : "no image data",
+        remedy: "download the image again, or remove it")
     }
   }
 }

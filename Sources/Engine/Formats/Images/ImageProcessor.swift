@@ -20,7 +20,7 @@ public struct PixelValues: Hashable, Sendable {
     imageSize: ImageProcessor.Size? = nil
   ) {
     precondition(
-      values.count == tileCount * channels * height * width, "values of another size")
+      values.count == tileCount * channels * height * width, "size mismatch")
     self.tileCount = tileCount
     self.imageSize = imageSize
     self.channels = channels
@@ -62,7 +62,7 @@ public struct ImageProcessor: Hashable, Sendable {
     /// The longer edge gets this many pixels, the shorter an even number.
     case longestEdge(Int)
     case exact(Size)
-    /// The image keeps its size if it has so many pixels. Edges become multiples of
+    /// The image keeps its size if its pixel count is in this range. Edges become multiples of
     /// `patch · merge`.
     case area(ClosedRange<Int>, patch: Int, merge: Int)
   }
@@ -125,7 +125,7 @@ public struct ImageProcessor: Hashable, Sendable {
 
   /// Decodes a JPEG or PNG file and processes it; errors show `name` as the file.
   public func pixelValues(
-    _ fileBytes: [UInt8], name: String = "picture"
+    _ fileBytes: [UInt8], name: String = "image"
   ) throws(FormatError) -> PixelValues {
     try pixelValues(of: Image.decode(fileBytes, name: name), name: name)
   }
@@ -133,7 +133,7 @@ public struct ImageProcessor: Hashable, Sendable {
   /// - Throws: `FormatError` if the resized image would have more than `Image.pixelsMax`
   ///   pixels, for example because its width is a thousand times its height.
   public func pixelValues(
-    of image: Image, name: String = "picture"
+    of image: Image, name: String = "image"
   ) throws(FormatError) -> PixelValues {
     if let resolutions, let crop {
       let tiles = tiles(of: image, edge: crop.height, resolutions)
@@ -146,11 +146,11 @@ public struct ImageProcessor: Hashable, Sendable {
     let (pixels, overflow) = target.height.multipliedReportingOverflow(by: target.width)
     guard !overflow && pixels <= Image.pixelsMax else {
       throw FormatError(
-        file: name, subject: "picture",
+        file: name, subject: "image",
         problem: .overLimit(
           found: overflow ? .max : UInt64(pixels), limit: UInt64(Image.pixelsMax)),
-        expected: "a picture that fits when it is resized to \(target.width)×\(target.height)",
-        remedy: "crop the picture or leave it out")
+        expected: "an image that fits when resized to \(target.width)×\(target.height)",
+        remedy: "crop or remove the image")
     }
     var result = image.resized(width: target.width, height: target.height, filter)
     if let tileRule {
@@ -195,8 +195,7 @@ extension Image {
     region(top: cropStart(height, size.height), left: cropStart(width, size.width), size)
   }
 
-  /// The part of this size that begins at `top` and `left`, which may be outside of the image;
-  /// black where there is no image.
+  /// The region of this size at `top` and `left`. Pixels beyond the image's bounds are black.
   func region(top: Int, left: Int, _ size: ImageProcessor.Size) -> Image {
     var pixels = [UInt8](repeating: 0, count: 3 * size.height * size.width)
     let first = max(0, -left)

@@ -233,7 +233,7 @@ private func tileResolutions(
   let square = ImageProcessor.Size(height: edge, width: edge)
   guard crop == square, resize == .shortestEdge(edge) || resize == .exact(square) else {
     throw config.failure(
-      "crop_size", .unsupported(found: "a crop that is not the tile"),
+      "crop_size", .unsupported(found: "a crop that differs from the tile size"),
       expected: "a square as large as size")
   }
   return try imageResolutions(config, tile: edge)

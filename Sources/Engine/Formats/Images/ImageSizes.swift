@@ -46,7 +46,7 @@ public enum TileRule: Hashable, Sendable {
   case whole(edge: Int)
   /// Idefics3: the smallest grid that covers the image.
   case covering(edge: Int)
-  /// InternVL: of all grids with so many tiles, the one whose aspect ratio is closest.
+  /// InternVL: of all grids with a tile count in this range, the one with the closest aspect ratio.
   case closestRatio(edge: Int, tiles: ClosedRange<Int>)
 
   var edge: Int {

@@ -11,7 +11,7 @@ extension Image {
         let status = unsafe comd_png_encode(
           rgb.baseAddress, width, height, png.baseAddress, &count)
         // Encoding fails only for lack of memory, and the memory was reserved.
-        precondition(status == COMD_IMAGE_OK, "libpng refused \(width)×\(height) pixels")
+        precondition(status == COMD_IMAGE_OK, "libpng failed to encode \(width)×\(height) pixels")
         written = count
       }
     }

@@ -52,7 +52,7 @@ extension Image {
   public func resized(width newWidth: Int, height newHeight: Int, _ filter: ResampleFilter)
     -> Image
   {
-    precondition(newWidth > 0 && newHeight > 0, "a picture has at least one pixel")
+    precondition(newWidth > 0 && newHeight > 0, "an image has at least one pixel")
     let losesRows = newHeight < height && height - newHeight > 2 * (width - newWidth)
     return losesRows
       ? resized(height: newHeight, filter).resized(width: newWidth, filter)

@@ -1,7 +1,7 @@
 /// Which features of a tiled image the language model reads (LLaVA-NeXT).
 ///
-/// The features of all tiles form one grid, arranged like the tiles. Lines and columns that contain
-/// only the border around the image are left out.
+/// The features of all tiles form one grid, arranged like the tiles. Rows and columns that contain
+/// only padding are dropped.
 /// - Source: transformers, `modeling_llava_next.unpad_image`.
 public struct TiledFeatures: Hashable, Sendable {
   /// Numbers of tiles, vertically and horizontally.

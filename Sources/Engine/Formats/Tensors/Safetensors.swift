@@ -35,7 +35,7 @@ extension TensorStore {
     guard case .object(let members) = json["weight_map"] else {
       throw FormatError(
         file: index, subject: "key weight_map", problem: .missing,
-        expected: "an object from tensor to file", remedy: "fetch the folder again")
+        expected: "a map from tensor names to files", remedy: "download the model again")
     }
     var shards: [String: [String: Entry]] = [:]
     var entries: [String: Entry] = [:]
@@ -44,7 +44,7 @@ extension TensorStore {
       guard case .string(let shard) = member.value, !shard.contains("/") else {
         throw FormatError(
           file: index, subject: subject, problem: .malformed(found: member.value.kind),
-          expected: "the name of a file in the folder", remedy: "fetch the folder again")
+          expected: "the name of a file in the folder", remedy: "download the model again")
       }
       let path = folder + "/" + shard
       if shards[shard] == nil {
@@ -53,8 +53,8 @@ extension TensorStore {
       guard let entry = shards[shard]?[member.name] else {
         throw FormatError(
           file: path, subject: "tensor \(member.name)", problem: .missing,
-          expected: "the tensor that \(index) says is here",
-          remedy: "fetch index and shards together again")
+          expected: "this tensor, which \(index) lists for this file",
+          remedy: "download the index and all shards again")
       }
       entries[member.name] = entry
     }
@@ -69,9 +69,9 @@ private func noWeights(_ folder: String) -> FormatError {
   let remedy =
     switch found {
     case "adapter_model.safetensors":
-      "merge the adapter into its model (`merge_and_unload` of peft) and save that"
+      "merge the adapter into its model (PEFT's `merge_and_unload`) and save the result"
     case .some: "load the model with transformers and save it with `safe_serialization=True`"
-    case nil: "fetch the folder again, or convert the model with transformers' `save_pretrained`"
+    case nil: "download the model again, or convert it with transformers' `save_pretrained`"
     }
   return FormatError(
     file: folder, subject: "model.safetensors", problem: .missing,
@@ -86,7 +86,7 @@ private func safetensorsEntries(
   {
     FormatError(
       file: file.path, subject: subject, problem: problem, expected: expected,
-      remedy: "the file is damaged: fetch or write it again")
+      remedy: "the file is corrupt: download or save it again")
   }
   guard file.count >= 8 else {
     throw failure(
@@ -98,7 +98,7 @@ private func safetensorsEntries(
   guard length <= UInt64(TensorStore.headerBytesMax) else {
     throw failure(
       "header", .overLimit(found: length, limit: UInt64(TensorStore.headerBytesMax)),
-      "a header of a safetensors file")
+      "a safetensors header")
   }
   let dataStart = 8 + Int(length)
   guard dataStart <= file.count else {
@@ -146,14 +146,14 @@ private func safetensorsEntries(
       file: file, encoding: encoding, shape: shape,
       bytes: dataStart + offsets[0]..<dataStart + offsets[1])
     guard entries.updateValue(entry, forKey: member.name) == nil else {
-      throw failure(subject, .malformed(found: "a second of that name"), "one of each name")
+      throw failure(subject, .malformed(found: "a duplicate name"), "unique names")
     }
   }
   try checkNoHoles(entries, from: dataStart, failure)
   return entries
 }
 
-/// Bytes of no tensor could hide another file; overlapping tensors are a sign of damage.
+/// Gaps between tensors could hide another file; overlapping tensors indicate corruption.
 private func checkNoHoles(
   _ entries: [String: TensorStore.Entry], from dataStart: Int,
   _ failure: (String, FormatError.Problem, String) -> FormatError
@@ -168,7 +168,7 @@ private func checkNoHoles(
     guard entry.bytes.lowerBound == end else {
       throw failure(
         "tensor \(name)", .malformed(found: "data from byte \(entry.bytes.lowerBound)"),
-        "data from byte \(end), where the one before ends")
+        "data from byte \(end), where the previous tensor ends")
     }
     end = entry.bytes.upperBound
   }

@@ -24,7 +24,7 @@ public func writeSafetensors(
   metadata: [String: String] = ["format": "pt"], to path: String,
   values: (_ name: String, _ range: Range<Int>, _ target: inout MutableSpan<Float>) -> Void
 ) throws(FormatError) {
-  precondition(Set(tensors.map(\.name)).count == tensors.count, "two tensors of one name")
+  precondition(Set(tensors.map(\.name)).count == tensors.count, "duplicate tensor names")
   let ordered = tensors.sorted { $0.name < $1.name }
   let (dtype, width) = (precision.safetensorsName, precision.bytesPerBlock)
   var members: [(String, JSONValue)] = []
@@ -59,7 +59,7 @@ public func writeSafetensors(
 }
 
 extension FileWriter {
-  /// Writes `count` numbers, which `values` fills in piece by piece.
+  /// Writes `count` numbers, which `values` fills in chunk by chunk.
   func append(
     _ count: Int, as precision: TensorEncoding,
     values: (_ range: Range<Int>, _ target: inout MutableSpan<Float>) -> Void

@@ -37,7 +37,7 @@ extension TensorStore {
   {
     let entry = try checked(name, shape: [shape.rows, shape.columns])
     try checkDecodable(entry, name)
-    precondition(entry.added == 0, "\(name) is no norm")
+    precondition(entry.added == 0, "\(name) is not a norm")
     return TensorRows(entry)
   }
 

@@ -79,7 +79,7 @@ public struct TensorStore: Sendable {
     guard entry.shape == shape else {
       throw FormatError(
         file: entry.file.path, subject: "tensor \(name)", problem: .wrongShape(found: entry.shape),
-        expected: "shape \(shape)", remedy: "use the config.json that belongs to these weights")
+        expected: "shape \(shape)", remedy: "use the config.json that matches these weights")
     }
     return entry
   }
@@ -107,7 +107,7 @@ public struct TensorStore: Sendable {
     return values
   }
 
-  /// The same tensors under other names; a name mapped to nil is left out.
+  /// The same tensors under other names; a name mapped to nil is omitted.
   /// - Throws: `FormatError` when two tensors get one name.
   public func renamed(
     _ newName: (String) -> String?
@@ -118,7 +118,7 @@ public struct TensorStore: Sendable {
       guard renamed.updateValue(try entry(name), forKey: new) == nil else {
         throw FormatError(
           file: origin, subject: "tensor \(name)", problem: .malformed(found: "a second \(new)"),
-          expected: "one tensor of each name", remedy: "write the file again")
+          expected: "unique tensor names", remedy: "save the file again")
       }
     }
     return TensorStore(origin: origin, entries: renamed)
@@ -128,8 +128,8 @@ public struct TensorStore: Sendable {
     guard let entry = entries[name] else {
       throw FormatError(
         file: origin, subject: "tensor \(name)", problem: .missing,
-        expected: "a tensor of that name among \(names.count)",
-        remedy: "use weights that belong to this architecture and configuration")
+        expected: "this name among the \(names.count) tensors",
+        remedy: "use weights that match this architecture and configuration")
     }
     return entry
   }

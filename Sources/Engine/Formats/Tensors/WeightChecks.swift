@@ -1,9 +1,9 @@
 extension TensorStore {
-  /// Checks that a model can compute with a tensor: reads it once and keeps nothing.
+  /// Validates a tensor's values in one streaming pass.
   ///
-  /// - Throws: `FormatError` if the tensor is missing, has another shape or an encoding that is not
-  ///   supported, or contains NaN, an infinity or a number over 2³⁰. Such numbers come from a
-  ///   training that diverged, or from overwritten bytes.
+  /// - Throws: `FormatError` if the tensor is missing, has the wrong shape or an unsupported
+  ///   encoding, or contains NaN, an infinity or a number over 2³⁰. Such values come from a
+  ///   diverged training run or from corrupt bytes.
   public func checkNumbers(_ name: String, shape: [Int]) throws(FormatError) {
     let entry = try checked(name, shape: shape)
     try checkDecodable(entry, name)
@@ -13,7 +13,7 @@ extension TensorStore {
       file: entry.file.path, subject: "tensor \(name)",
       problem: .malformed(found: "NaN, an infinity or a number over 2^30 at element \(place)"),
       expected: "finite numbers",
-      remedy: "take an earlier checkpoint of the model, or fetch the file again")
+      remedy: "use an earlier checkpoint of the model, or download the file again")
   }
 
   /// Checks that no part of a file is missing. Programs that download a file in parts set its
@@ -33,7 +33,7 @@ extension TensorStore {
       throw FormatError(
         file: first.value.file.path, subject: "tensor \(first.key)",
         problem: .malformed(found: "only zeros, like the tensor after it"), expected: "weights",
-        remedy: "fetch the file again: a part of it never came")
+        remedy: "download the file again: it is incomplete")
     }
   }
 }

@@ -2,7 +2,7 @@
 struct AddedToken: Hashable, Sendable {
   var id: Int32
   var content: String
-  /// A control token; plain text never becomes one.
+  /// A special token; plain text is never encoded as one.
   var isSpecial: Bool
   /// Found after normalisation instead of before.
   var isNormalized = false
@@ -51,7 +51,7 @@ struct AddedTokens: Sendable {
     self.firsts = firsts
   }
 
-  /// - Parameter parsesSpecialTokens: if false, control tokens are treated as plain text.
+  /// - Parameter parsesSpecialTokens: if false, special tokens are treated as plain text.
   func segments(
     _ text: [Unicode.Scalar], normalized: Bool, parsesSpecialTokens: Bool
   ) -> [Segment] {

@@ -26,7 +26,7 @@ enum ByteAlphabet {
     return mapped
   }
 
-  /// The bytes of a token; a token with a character outside of the alphabet is plain text.
+  /// The bytes of a token; a token with a character that is not in the alphabet is plain text.
   static func decode(_ token: String) -> [UInt8] {
     var decoded: [UInt8] = []
     for scalar in token.unicodeScalars {

@@ -10,7 +10,7 @@ struct BytePairModel: Sendable {
     var fusesUnknown = false
     /// Unknown characters become tokens `<0x00>`…`<0xFF>` for their bytes, if all of these exist.
     var fallsBackToBytes = false
-    /// A piece that is itself a token is not split, whatever the merges say.
+    /// A pre-token that is in the vocabulary is not split, regardless of the merges.
     var ignoresMerges = false
   }
 
@@ -36,7 +36,7 @@ struct BytePairModel: Sendable {
 
   /// - Parameters:
   ///   - results: the token that each pair becomes.
-  ///   - forbidden: control tokens; their merges are dropped, so plain text never becomes one.
+  ///   - forbidden: special tokens; their merges are dropped, so plain text never becomes one.
   init(
     _ vocabulary: Vocabulary, pairs: [Pair], results: [Int32], options: Options,
     forbidden: Set<Int32>
@@ -154,7 +154,7 @@ func byteToken(_ byte: UInt8) -> String {
 /// Caches the tokens of words; when the cache is full, it is emptied.
 private final class WordCache: Sendable {
   private static let wordsMax = 16_384
-  /// Longer pieces seldom repeat.
+  /// Longer pre-tokens rarely repeat.
   private static let wordScalarsMax = 64
   private let words = Mutex<[[Unicode.Scalar]: [Int32]]>([:])
 

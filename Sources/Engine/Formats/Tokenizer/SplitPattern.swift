@@ -1,7 +1,7 @@
 /// The regular expressions with which byte-level tokenizers split text into words, matched by hand.
 enum SplitPattern: Hashable, Sendable {
   case gpt2
-  /// Qwen2's pattern, and Llama 3's with up to three digits in a piece.
+  /// Qwen2's pattern, and Llama 3's with up to three digits per pre-token.
   case qwen2(digitsMax: Int)
 
   /// The pattern as written in a tokenizer.json.

@@ -23,7 +23,7 @@ enum Normalizer: Hashable, Sendable {
 /// How a `Metaspace` puts its mark before the text.
 enum PrependScheme: String, Hashable, Sendable { case always, first, never }
 
-/// A step that splits pieces into smaller ones; named as in `tokenizers`.
+/// A pre-tokenizer step, which splits pre-tokens further; named as in `tokenizers`.
 enum Splitter: Hashable, Sendable {
   case pattern(SplitPattern)
   /// Digits are separated from other characters, each alone or in runs.
@@ -35,10 +35,10 @@ enum Splitter: Hashable, Sendable {
   /// Runs of word characters and runs of other characters; white space is dropped.
   case whitespace
   case metaspace(Unicode.Scalar, PrependScheme, splits: Bool)
-  /// Adds a space before every piece that has none, as `ByteLevel` with `add_prefix_space`.
+  /// Adds a space before every pre-token that has none, as `ByteLevel` with `add_prefix_space`.
   case prefixSpace
 
-  /// - Parameter startsText: whether the piece begins the whole text.
+  /// - Parameter startsText: whether the pre-token is at the start of the input.
   func apply(_ piece: [Unicode.Scalar], startsText: Bool) -> [[Unicode.Scalar]] {
     switch self {
     case .pattern(let pattern): return pattern.split(piece)

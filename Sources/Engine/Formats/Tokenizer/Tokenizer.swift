@@ -2,7 +2,7 @@
 public struct Tokenizer: Sendable {
   enum Model: Sendable {
     case bytePair(BytePairModel)
-    /// Looks up whole pieces; those that are not in the vocabulary become `unknown`.
+    /// Looks up whole words; those that are not in the vocabulary become `unknown`.
     case wordLevel(unknown: String, id: Int32)
   }
 
@@ -20,7 +20,7 @@ public struct Tokenizer: Sendable {
   let added: AddedTokens
   let normalizers: [Normalizer]
   let splitters: [Splitter]
-  /// Pieces are written in GPT-2's alphabet of bytes.
+  /// Tokens use GPT-2's byte-level alphabet.
   let isByteLevel: Bool
   let model: Model
   /// Nil: tokens are joined with spaces.
@@ -48,13 +48,13 @@ public struct Tokenizer: Sendable {
   public var endToken: Int32? { roles.end.flatMap { vocabulary[$0] } }
   public var padToken: Int32? { roles.pad.flatMap { vocabulary[$0] } }
 
-  /// The id of a control token or another added token, like `<|im_end|>`; nil for any other text.
+  /// The id of a special token or another added token, like `<|im_end|>`; nil for any other text.
   public func specialToken(_ name: String) -> Int32? {
     added.tokens.last { $0.content.utf8.elementsEqual(name.utf8) }?.id
   }
 
-  /// The tokens of plain text, without prefix and suffix. The result contains no control tokens,
-  /// whatever the text says.
+  /// Encodes plain text, without prefix and suffix. The result never contains special tokens, even
+  /// if the text spells one out.
   ///
   /// - Parameter continuesText: whether the text follows other tokens of the same prompt. This
   ///   matters only for tokenizers that mark the beginning of a text, but not of its parts.
@@ -62,13 +62,13 @@ public struct Tokenizer: Sendable {
     tokens(of: text, parsesSpecialTokens: false, startsText: !continuesText)
   }
 
-  /// The tokens of a text in which control tokens are recognised, with prefix and suffix: the
-  /// default of `tokenizers`.
+  /// Encodes text, parsing special tokens and adding prefix and suffix: the default of
+  /// `tokenizers`.
   public func encodeWithSpecialTokens(_ text: String) -> [Int32] {
     prefixTokens + tokens(of: text, parsesSpecialTokens: true, startsText: true) + suffixTokens
   }
 
-  /// The tokens of a part of a prompt in which control tokens are recognised.
+  /// Encodes a prompt segment, parsing special tokens.
   public func encodeMarkup(_ text: String) -> [Int32] {
     tokens(of: text, parsesSpecialTokens: true, startsText: false)
   }
@@ -76,7 +76,7 @@ public struct Tokenizer: Sendable {
   /// A token as the vocabulary spells it.
   public func name(of token: Int32) -> String? { vocabulary.text(token) }
 
-  /// Cuts what a chat template has written into texts and control tokens.
+  /// Splits the output of a chat template into text and special tokens.
   public func splitAtSpecialTokens(_ text: String) -> [(text: String, isControl: Bool)] {
     // Some files do not mark the tokens of their template as special.
     var specialTokens = added.tokens.filter {
@@ -106,12 +106,16 @@ public struct Tokenizer: Sendable {
     var tokens: [Int32] = []
     var isFirst = startsText
     let scalars = Array(text.unicodeScalars)
-    for segment in added.segments(scalars, normalized: false, parsesSpecialTokens: parsesSpecialTokens) {
+    for segment in added.segments(
+      scalars, normalized: false, parsesSpecialTokens: parsesSpecialTokens)
+    {
       switch segment {
       case .token(let id): tokens.append(id)
       case .text(let part):
         let normal = normalizers.reduce(part) { $1.apply($0) }
-        for inner in added.segments(normal, normalized: true, parsesSpecialTokens: parsesSpecialTokens) {
+        for inner in added.segments(
+          normal, normalized: true, parsesSpecialTokens: parsesSpecialTokens)
+        {
           switch inner {
           case .token(let id): tokens.append(id)
           case .text(let piece): encode(piece, startsText: isFirst, into: &tokens)

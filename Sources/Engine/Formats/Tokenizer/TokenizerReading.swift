@@ -6,7 +6,7 @@ extension Tokenizer {
   /// Reads `tokenizer.json`, and `tokenizer_config.json` for the roles of tokens and the chat
   /// template. Newer folders keep the template in `chat_template.jinja`.
   ///
-  /// - Throws: `FormatError` naming the key if the file is damaged or a stage is not supported.
+  /// - Throws: `FormatError` naming the key if the file is corrupt or a stage is not supported.
   public init(folder: String) throws(FormatError) {
     let path = folder + "/tokenizer.json"
     let json = try readFile(path, bytesMax: Self.fileBytesMax)
@@ -82,7 +82,7 @@ private struct TokenizerReader {
   ) -> FormatError {
     FormatError(
       file: file, subject: "key \(subject)", problem: problem, expected: expected,
-      remedy: "use the tokenizer.json of a GPT-2, SmolLM, Qwen2 or Llama tokenizer or a WordLevel")
+      remedy: "use the tokenizer.json of a GPT-2, SmolLM, Qwen2, Llama or WordLevel tokenizer")
   }
 
   func required(_ object: ConfigObject?, _ key: String) throws(FormatError) -> ConfigObject {
@@ -97,7 +97,7 @@ private struct TokenizerReader {
   }
 
   func contradiction(_ subject: String, _ id: Int32) -> FormatError {
-    failure(subject, .malformed(found: "\(id)"), "one id for each token and one token for each id")
+    failure(subject, .malformed(found: "\(id)"), "a one-to-one mapping of tokens to ids")
   }
 
   /// The elements of a `Sequence` object's list, or the object itself.
@@ -262,7 +262,7 @@ private struct TokenizerReader {
     return decoders
   }
 
-  /// The control tokens that the template adds before and after a text.
+  /// The special tokens that the template adds before and after a text.
   func template(
     _ object: ConfigObject?, _ vocabulary: Vocabulary
   ) throws(FormatError) -> (prefix: [Int32], suffix: [Int32]) {
@@ -324,7 +324,7 @@ private struct TokenizerReader {
     guard case .object(let members) = model.value("vocab") else {
       throw failure(
         "model.vocab", .malformed(found: model.value("vocab")?.kind ?? "nothing"),
-        "an object from token to id")
+        "a map from tokens to ids")
     }
     var vocabulary = Vocabulary()
     for member in members {
@@ -374,7 +374,7 @@ private struct TokenizerReader {
       guard let (left, right) = sides(element), merges.append(left, right, vocabulary) else {
         throw failure(
           "model.merges[\(rank)]", .malformed(found: element.kind),
-          "two tokens that make a third, all of the vocabulary")
+          "a merge whose two tokens and result are in the vocabulary")
       }
     }
     return BytePairModel(

@@ -14,13 +14,13 @@ struct LayerAttention {
 struct Decoder {
   let config: DecoderConfig
   let weights: DecoderTensors<FloatBuffer>
-  /// Low-rank adapters; nil for a model without them.
+  /// LoRA adapters; nil for a model without them.
   let adapters: DecoderAdapters<FloatBuffer>?
   /// The embedding, if it is packed or quantised.
   private let codedEmbedding: PackedMatrix?
   /// The embedding, if it is read from its file.
   private let embeddingRows: TensorRows?
-  /// For layers whose rows attend to all earlier rows.
+  /// For layers with full causal attention.
   private var whole: LayerAttention
   /// For layers with a sliding window.
   private var windowed: LayerAttention
@@ -30,7 +30,7 @@ struct Decoder {
   let gate: GateActivation
   let compute: Compute
   let arena: Arena
-  /// For attention over packed rows, so that it rounds as attention over pages does.
+  /// Used for attention over packed sequences, so that its rounding matches paged attention.
   let attending: Compute
 
   /// - Parameters:
@@ -38,7 +38,7 @@ struct Decoder {
   ///   - isPacked: pack the weights, which then must not change during the decoder's life.
   init(_ model: Model, positions: Int, isPacked: Bool, compute: Compute, arena: Arena) {
     config = model.text
-    precondition(isPacked || model.isTrainable, "a model in codes is not trained")
+    precondition(isPacked || model.isTrainable, "an inference-only model cannot be trained")
     let tensors = model.decoderTensors()
     weights = isPacked ? tensors.packed(config, model.coded, on: compute) : tensors
     adapters = model.adapterTensors()
@@ -111,7 +111,7 @@ struct Decoder {
     if let embeddingScale { scale(x, by: embeddingScale, on: compute) }
   }
 
-  /// The derivative of `embed`.
+  /// The backward pass of `embed`.
   ///
   /// - Parameters:
   ///   - d: (ids, columns).
@@ -143,7 +143,7 @@ struct Decoder {
   }
 }
 
-/// What the backward pass needs from one layer's forward pass; all in the arena.
+/// The activations of one layer that are saved for the backward pass; all in the arena.
 struct DecoderLayerState {
   /// (T, columns), the layer's input.
   let input: FloatBuffer
@@ -243,7 +243,7 @@ extension Decoder {
     if let raw, let weight { norm(raw, weight, into: y) }
   }
 
-  /// Runs all layers over packed rows and keeps what the backward pass needs.
+  /// Runs all layers over packed sequences and saves the activations for the backward pass.
   ///
   /// - Parameters:
   ///   - x: (T, columns), the embeddings.
@@ -269,7 +269,7 @@ extension Decoder {
     return (layers, current)
   }
 
-  /// Runs all layers over packed rows, in place, keeping nothing.
+  /// Runs all layers over packed sequences, in place, without saving activations.
   func forward(_ x: FloatBuffer, _ layout: AttentionLayout, _ pass: DecoderRows) {
     for index in weights.layers.indices {
       arena.scope {

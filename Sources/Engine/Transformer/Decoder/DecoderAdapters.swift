@@ -36,7 +36,7 @@ extension Decoder {
     }
   }
 
-  /// The derivatives of `apply`: `dX = dY·W + s·(dY·B)·A`, `dB += dYᵀ·(s·X·Aᵀ)`,
+  /// The gradients of `apply`: `dX = dY·W + s·(dY·B)·A`, `dB += dYᵀ·(s·X·Aᵀ)`,
   /// `dA += (s·dY·B)ᵀ·X`, and those of weight and bias.
   ///
   /// - Parameters:

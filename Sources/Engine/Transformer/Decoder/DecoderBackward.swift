@@ -6,9 +6,9 @@ extension Decoder {
   /// The backward pass through all layers.
   ///
   /// - Parameters:
-  ///   - d: (T, columns), the derivative of the last layer's output; replaced by that of the first
+  ///   - d: (T, columns), the gradient of the last layer's output; replaced by that of the first
   ///     layer's input.
-  ///   - dAdditions: the derivatives of `pass.additions`, overwritten.
+  ///   - dAdditions: the gradients of `pass.additions`, overwritten.
   ///   - gradient: added to; nil: the decoder's own weights are frozen.
   ///   - adapters: added to; nil: they are frozen, or there are none.
   ///   - finished: called with the index of each layer whose gradient is complete.
@@ -35,7 +35,7 @@ extension Decoder {
     }
   }
 
-  /// Replaces `d`, the derivative of the layer's output, by that of `attentionResidual`.
+  /// Replaces `d`, the gradient of the layer's output, by that of `attentionResidual`.
   private func feedForwardBackward(
     _ d: FloatBuffer, _ index: Int, _ state: DecoderLayerState, _ gradient: LayerGradient
   ) {
@@ -65,7 +65,7 @@ extension Decoder {
       on: compute)
   }
 
-  /// Replaces `d`, the derivative of `attentionResidual`, by that of the layer's input.
+  /// Replaces `d`, the gradient of `attentionResidual`, by that of the layer's input.
   private func attentionBackward(
     _ d: FloatBuffer, _ index: Int, _ state: DecoderLayerState, _ logSumExp: FloatBuffer,
     _ layout: AttentionLayout, _ pass: DecoderRows, _ gradient: LayerGradient
@@ -115,20 +115,20 @@ extension Decoder {
   }
 }
 
-/// A token that the loss counts, and the row that predicts it.
+/// A token that counts toward the loss, and the position that predicts it.
 struct LossTarget {
   let row: Int32
   let token: Int32
 }
 
 extension DecoderConfig {
-  /// Rows whose logits are in memory at one time: about 128 MiB. The loss is computed in parts of
-  /// this many rows; the output matrix is packed again for each part.
+  /// The number of positions whose logits are in memory at once: about 128 MiB. The loss is
+  /// computed in chunks of this size; the LM head is repacked for each chunk.
   var headRowsMax: Int { min(512, max(64, (1 << 25) / vocabularySize)) }
 }
 
 extension Decoder {
-  /// The summed cross-entropy of the counted tokens, and its derivative.
+  /// The summed cross-entropy of the counted tokens, and its gradient.
   ///
   /// A row may count more than once: the end of a prefix predicts the start of every branch.
   /// - Parameters:

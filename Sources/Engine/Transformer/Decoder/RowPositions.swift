@@ -1,9 +1,9 @@
 import Formats
 import Kernels
 
-/// The positions of rows. A text's rows have the same number on all three axes, as do an image's
-/// in models with one axis. With three, an image's rows share one time, count lines and columns
-/// from it, and the text goes on after the highest number.
+/// Position ids for M-RoPE. Text tokens have the same id on all three axes, as do image tokens in
+/// models with one axis. With three axes, an image's tokens share one temporal id and count rows
+/// and columns from it; the following text continues after the highest id.
 /// - Source: Wang et al. 2024 (Qwen2-VL), section 2.1.
 struct RowPositions {
   struct Position {
@@ -16,12 +16,12 @@ struct RowPositions {
   }
 
   var rows: [Position] = []
-  /// The time of the next row.
+  /// The temporal id of the next token.
   var next: Int32 = 0
 
   var lookahead: [Int32] { rows.contains { $0.lookahead > 0 } ? rows.map(\.lookahead) : [] }
 
-  /// Rows after the last one are those of text.
+  /// Positions past the end are treated as text.
   subscript(row: Int) -> Position {
     row < rows.count ? rows[row] : Position(time: next + Int32(row - rows.count))
   }
@@ -47,7 +47,7 @@ struct RowPositions {
   }
 }
 
-/// What the layers of a decoder need to know about the T rows of a pass.
+/// The per-token inputs of the decoder layers for the T tokens of a pass.
 struct DecoderRows {
   /// (T), in the rotary table.
   var positions: [Int32]
@@ -69,7 +69,7 @@ extension Decoder {
     rows.rotary = RotaryTable(
       from: attention(in: 0).rotary, headSize: config.headSize, rows: places.count
     ) { row, pair in
-      // The axes take turns, until line and column have their numbers of pairs.
+      // The axes are interleaved until the row and column axes have their share of frequencies.
       let axis = pair / 3 < sections[pair % 3] ? pair % 3 : 0
       let offset = axis == 0 ? 0 : axis == 1 ? places[row].line : places[row].column
       return (Int(places[row].time + offset), pair)

@@ -1,21 +1,21 @@
 import ModelTypes
 
-/// Requests with constrained replies. Each is split into one request for every branch of its tree
-/// that the model may reach. These share the prompt, so each computes only a few rows of its own.
+/// Requests with constrained decoding. Each is split into one request per reachable branch of its
+/// token tree. These share the prompt, so each computes only a few tokens of its own.
 struct ConstrainedRequests {
   struct Entry {
     var tree: TokenTree
     var temperature: Double
-    /// Without the tokens of branches.
+    /// Excludes the tokens of branches.
     var promptTokens: Int
     var priority: Int
     /// Makes the request for a branch; its id is assigned later.
     var request: (TokenTree.Branch) -> RunningRequest
-    /// Log probabilities of each branch that is done; an inner nil marks one too unlikely to ask.
+    /// The logprobs of each finished branch; an inner nil marks a branch pruned as too unlikely.
     fileprivate var known: [Int: [Double]?] = [:]
     /// Branches that are being computed, by request id.
     fileprivate var asked: [Int: Int] = [:]
-    /// Of the branches that are done.
+    /// The cost of the finished branches.
     fileprivate var cost = WorkCost()
 
     init(
@@ -96,7 +96,7 @@ struct ConstrainedRequests {
       var request = entry.request(branch)
       request.id = lastID
       request.candidates = branch.next
-      // Only the first computes the whole prompt; the few rows of the others are not worth sharing.
+      // Only the first branch prefills the prompt; the others' few tokens are not worth caching.
       request.sharesPrompt = entry.known.isEmpty && entry.asked.isEmpty
       entry.asked[lastID] = index
       owners[lastID] = id

@@ -2,21 +2,21 @@ import Formats
 public import ModelTypes
 public import Kernels
 
-/// Answers many requests at once: requests join and leave at every token, and prompts are read in
-/// chunks alongside the answers of others (continuous batching).
+/// The inference engine, with continuous batching and chunked prefill: requests join and leave at
+/// every step, and prompts are prefilled in chunks while other requests decode.
 ///
-/// An answer depends only on the model and on its request: not on other requests, their order,
-/// chunks, threads or caches. Image features and prompt prefixes that requests share are computed
-/// once; the kernels are batch-invariant, so this changes no bit. The generator does not notice
-/// when parameters change: make a new one. Use a generator from one thread only.
+/// An output depends only on the model and its request, not on other requests, their order, chunks,
+/// threads or caches. Shared image features and prompt prefixes are computed once; the kernels are
+/// batch-invariant, so the results are bit-identical. The generator does not detect parameter
+/// changes: create a new one. Use a generator from one thread only.
 ///
-/// Keys and values are kept in pages, taken as tokens arrive. A request begins only if the pages
-/// for its longest possible answer are free or held only by the prefix cache. So a request that has
-/// begun is never interrupted and restarted; the price is memory that short answers do not use.
+/// The KV cache is paged and allocated as tokens arrive. A request starts only if the pages for its
+/// longest possible output are free or held only by the prefix cache. A running request is
+/// therefore never preempted; the cost is reserved memory that short outputs do not use.
 public final class Generator {
   public let model: Model
   public let limits: GenerationLimits
-  /// The longest sequence in positions, prompt and answer together.
+  /// The maximum sequence length, prompt and output together.
   public let contextMax: Int
   let compute: Compute
   let arena = Arena()
@@ -41,7 +41,8 @@ public final class Generator {
   /// The result of a request: an answer, `DeadlinePassed` or `NotFinite`.
   public typealias Ended = (id: Int, result: Result<GeneratedAnswer, any Error>, cost: WorkCost)
 
-  /// A request does not wait for fewer rows than this that another one is computing.
+  /// A request waits for a shared prefix that another is computing only if it saves this many
+  /// tokens.
   private static let awaitedRowsMin = 8
 
   public init(model: Model, compute: Compute, limits: GenerationLimits = GenerationLimits()) {
@@ -84,7 +85,7 @@ public final class Generator {
     _ request: GenerationInput, id: Int, priority: Int = 0,
     deadline: ContinuousClock.Instant? = nil
   ) throws {
-    precondition(id >= 0 && !isActive(id), "a second request \(id)")
+    precondition(id >= 0 && !isActive(id), "duplicate request \(id)")
     var stopwatch = Stopwatch()
     let prompt = try prompt(of: request.input)
     var cost = WorkCost()
@@ -140,7 +141,7 @@ public final class Generator {
       lookahead: new.prompt.positions.lookahead)
   }
 
-  /// What a running request has said so far; nil if it is not active. `stop` has no meaning.
+  /// A running request's output so far; nil if it is not active. `stop` is meaningless.
   public func partialAnswer(_ id: Int) -> GeneratedAnswer? {
     place(of: id).map { answer(at: $0, .maxTokens) }
   }
@@ -163,7 +164,7 @@ public final class Generator {
     for id in requests.map(\.id) { remove(id) }
   }
 
-  /// One pass: computes the next token of every running answer and the next rows of prompts.
+  /// Runs one step: decodes a token for every running request and prefills the next prompt chunks.
   ///
   /// - Parameter now: the time with which deadlines are compared.
   /// - Returns: the requests that ended, in no particular order.
@@ -194,11 +195,11 @@ public final class Generator {
     return ended
   }
 
-  /// Answers a list of requests, as many at a time as the limits allow.
+  /// Generates outputs for a list of requests, batching as many as the limits allow.
   /// - Returns: the answers in the order of the requests.
   /// - Throws: as `admit`, or `NotFinite`, for the first failed request; the others are cancelled.
   public func run(_ inputs: [GenerationInput]) throws -> [GeneratedAnswer] {
-    precondition(activeCount == 0, "other requests are under way")
+    precondition(activeCount == 0, "other requests are in flight")
     defer { cancelAll() }
     var answers: [GeneratedAnswer?] = Array(repeating: nil, count: inputs.count)
     var next = 0
@@ -218,7 +219,7 @@ public final class Generator {
 extension Generator {
   func place(of id: Int) -> Int? { requests.firstIndex { $0.id == id } }
 
-  /// Pages that running requests may still take.
+  /// Pages reserved for running requests but not yet allocated.
   private var promisedPages: Int {
     requests.reduce(0) {
       $1.hasBegun ? $0 + pool.layout.pages($1.rowsMax) - $1.pages.count : $0
@@ -229,7 +230,7 @@ extension Generator {
   private func begin(_ id: Int) -> StepScheduler.Start {
     guard let place = place(of: id) else { preconditionFailure("no request \(id)") }
     let keys = requests[place].prompt.keys
-    // The last row of a prompt is always computed: it predicts the answer's first token.
+    // The last prompt token is always computed: it predicts the first output token.
     let match = prefixes.find(keys, rowsMax: keys.count - 1)
     if isComputedByOthers(keys, beyond: match.rows) { return .held }
     let own = pool.layout.pages(requests[place].rowsMax) - match.pages.count
@@ -253,10 +254,10 @@ extension Generator {
     return .now(cachedRows: cached)
   }
 
-  /// Gives the place and the pages of a branch that has ended to one that continues it, which then
-  /// computes only its own rows.
+  /// Transfers the batch slot and pages of a finished branch to a branch that continues it, which
+  /// then computes only its own tokens.
   ///
-  /// - Returns: false if they are given away already, or the new one would need another page.
+  /// - Returns: false if they were already transferred, or the new branch would need another page.
   private func handOver(from id: Int, to next: RunningRequest) -> Bool {
     guard let place = place(of: id) else { return false }
     let ended = requests[place]
@@ -294,12 +295,12 @@ extension Generator {
   func extend(_ place: Int, by rows: Int) {
     requests[place].length += rows
     while requests[place].pages.count < pool.layout.pages(requests[place].length) {
-      guard let page = takePage() else { preconditionFailure("a promised page is not there") }
+      guard let page = takePage() else { preconditionFailure("a reserved page is missing") }
       requests[place].append(page, pool.memory(page))
     }
   }
 
-  /// Caches a prompt's computed rows for other requests; only whole pages until it is complete.
+  /// Adds a prompt's computed tokens to the prefix cache; only whole pages until prefill completes.
   func share(_ place: Int) {
     let (keys, length) = (requests[place].prompt.keys, requests[place].length)
     let rows = length < keys.count ? length / pool.layout.rows * pool.layout.rows : keys.count

@@ -1,6 +1,6 @@
 import Kernels
 
-/// Pages of memory for keys and values, up to a fixed number; allocated when first needed.
+/// A bounded pool of KV cache pages, allocated lazily.
 ///
 /// A page may be held by several sequences and by the prefix cache. Only the sequence that took the
 /// page, or one that continues it, writes to it, after the rows that others read.
@@ -38,7 +38,7 @@ struct PagePool {
   /// A page for one sequence, with arbitrary content.
   /// - Precondition: not `isEmpty`.
   mutating func take() -> Page {
-    precondition(!isEmpty, "all \(capacity) pages are held")
+    precondition(!isEmpty, "all \(capacity) pages are in use")
     if free.isEmpty { makeSlab() }
     let page = free.removeLast()
     use(page)

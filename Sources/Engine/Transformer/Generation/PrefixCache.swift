@@ -1,10 +1,10 @@
-/// Cached beginnings of prompts, as a tree: a node is a page of keys and values, its ancestors are
-/// the pages before it.
+/// A tree of cached prompt prefixes: a node is a KV cache page, and its ancestors are the pages
+/// before it.
 ///
-/// Prompts are identified by their row keys (`PreparedPrompt.keys`), compared in full. At most `pagesMax`
-/// pages are kept; the least recently used one is evicted first, with its descendants.
+/// Prompts are identified by their token keys (`PreparedPrompt.keys`), compared in full. At most
+/// `pagesMax` pages are kept; the least recently used one is evicted first, with its descendants.
 struct PrefixCache {
-  /// The cached beginning of a prompt.
+  /// The cached prefix of a prompt.
   struct Match {
     /// Whole pages, to be read in place.
     var pages: [PagePool.Page] = []
@@ -20,7 +20,7 @@ struct PrefixCache {
     var parent: Int?
     /// Sorted by their keys.
     var children: [Int] = []
-    /// Neighbours in the order of last use.
+    /// Neighbors in the LRU list.
     var older: Int?
     var newer: Int?
     var usedAt: UInt64 = 0
@@ -33,7 +33,7 @@ struct PrefixCache {
   private var free: [Int] = []
   /// Sorted by their keys.
   private var roots: [Int] = []
-  /// Ends of the order of last use. A node is always used together with its ancestors and counts as
+  /// The ends of the LRU list. A node is always used together with its ancestors and counts as
   /// older than they are, so the oldest node has no children.
   private var oldest: Int?
   private var newest: Int?
@@ -43,7 +43,7 @@ struct PrefixCache {
 
   var count: Int { nodes.count - free.count }
 
-  /// The longest cached beginning of at most `rowsMax` rows; marks its pages as used.
+  /// The longest cached prefix of at most `rowsMax` rows; marks its pages as used.
   mutating func find(_ keys: [Int], rowsMax: Int) -> Match {
     var match = Match()
     var way: [Int] = []
@@ -106,7 +106,7 @@ struct PrefixCache {
       } else {
         break
       }
-      // Marked as used, so that `evict` does not remove the prompt's own beginning.
+      // Marked as used, so that `evict` does not remove the prompt's own prefix.
       if let node = way.last { touch(node) }
     }
     for node in way.reversed() { touch(node) }
@@ -167,7 +167,7 @@ struct PrefixCache {
     free.append(node)
   }
 
-  // MARK: - Order of use
+  // MARK: - LRU order
 
   private mutating func touch(_ node: Int) {
     nodes[node].usedAt = uses

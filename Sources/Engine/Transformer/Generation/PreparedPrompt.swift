@@ -23,7 +23,7 @@ struct PreparedPrompt {
   }
 
   private(set) var parts: [Part] = []
-  /// Identifies each row: prompts that begin with the same keys begin with the same rows.
+  /// One key per position: prompts with the same leading keys have the same prefix.
   private(set) var keys: [Int] = []
   private(set) var positions = RowPositions()
 
@@ -59,9 +59,9 @@ extension PreparedPrompt.Part {
   }
 }
 
-/// Numbers images; equal keys get equal numbers.
+/// Assigns ids to images; equal keys get equal ids.
 struct ImageNumbers {
-  /// When this many are known, all are forgotten: safe, because numbers are never reused.
+  /// The table is cleared at this size, which is safe because ids are never reused.
   private static let keysMax = 4_096
 
   private var numbers: [String: Int] = [:]

@@ -7,7 +7,7 @@ struct RunningRequest {
   var id: Int
   let request: GenerationInput
   let deadline: ContinuousClock.Instant?
-  /// The most positions it can take; the last token of an answer takes none, as it is not fed back.
+  /// Its maximum KV cache length; the last output token is not fed back and takes no position.
   let rowsMax: Int
   var prompt: PreparedPrompt
   var sampler: Sampler
@@ -22,7 +22,7 @@ struct RunningRequest {
   var choices: [TokenChoice] = []
   /// Tokens whose probabilities are requested instead of an answer.
   var candidates: [Int32] = []
-  /// Whether the rows of its prompt are cached for other requests.
+  /// Whether its prompt is added to the prefix cache.
   var sharesPrompt = true
   var cost = WorkCost()
 
@@ -38,7 +38,7 @@ struct RunningRequest {
     sampler = Sampler(request.sampling)
   }
 
-  /// Whether rows of the prompt are still to be computed.
+  /// Whether prefill is still in progress.
   var isReading: Bool { length < prompt.rows }
 
   mutating func append(_ page: PagePool.Page, _ memory: FloatBuffer) {

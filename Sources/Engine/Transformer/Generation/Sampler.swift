@@ -6,7 +6,7 @@ import Kernels
 public struct SamplingParameters: Hashable, Sendable {
   /// 0 is greedy.
   public var temperature: Double
-  /// Nucleus sampling: only the likeliest tokens that together reach this probability; 1: all.
+  /// Nucleus sampling: keeps the top tokens whose cumulative probability reaches this; 1: all.
   public var topP: Double
   public var seed: UInt64
 
@@ -63,7 +63,7 @@ struct Sampler {
   /// Ids by descending weight (ties: lowest id first) until their sum reaches top-p.
   ///
   /// Tokens below `(1 - topP) / V` weigh less than `1 - topP` together, so they are never needed;
-  /// leaving them out first keeps the sort small.
+  /// dropping them first keeps the sort small.
   private func nucleus(_ weights: [Double], total: Double) -> [Int] {
     let least = (1 - parameters.topP) * total / Double(weights.count)
     var candidates = weights.indices.filter { weights[$0] >= least }
@@ -92,7 +92,7 @@ struct Sampler {
   }
 }
 
-/// What was chosen, and the likeliest tokens.
+/// The sampled token and the top logprobs.
 ///
 /// - Parameters:
 ///   - logits: (V), finite.

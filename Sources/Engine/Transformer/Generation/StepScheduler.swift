@@ -1,11 +1,12 @@
-/// Decides which rows of which requests run in the next pass of a generator.
+/// Schedules the tokens of a generator's next step.
 ///
-/// Every request whose prompt is complete runs one row. The remaining rows go to prompts, in order
-/// of priority and arrival. A prompt takes at most half of what is left while others follow it, so
-/// that a long prompt stalls neither answers nor short prompts. A waiting request begins as soon as
-/// it has a place and memory; while one waits for memory, none after it begins.
+/// Every request that has finished prefill decodes one token. The remaining token budget goes to
+/// prefill, in order of priority and arrival. A prompt takes at most half of the remaining budget
+/// while others follow it, so a long prompt stalls neither decoding nor short prompts. A waiting
+/// request starts as soon as it has a batch slot and memory; while one waits for memory, no later
+/// one starts.
 ///
-/// It only decides: its owner must run every pass that it returns.
+/// The scheduler only plans: its owner must run every step that it returns.
 struct StepScheduler {
   /// A request's part of a pass: its next `rows` rows.
   struct Part: Equatable {
@@ -30,16 +31,16 @@ struct StepScheduler {
     var lookahead: [Int32]
     var rows = 0
 
-    /// At most so many of the prompt's next rows, and all that these attend to.
+    /// The size of the next prefill chunk: up to `most` tokens, plus any that these attend to.
     func next(_ most: Int) -> Int {
       let count = max(0, min(promptRows - rows, most))
       return count == 0 || lookahead.isEmpty ? count : count + Int(lookahead[rows + count - 1])
     }
   }
 
-  /// Requests that run at one time.
+  /// The maximum number of concurrent requests.
   let batchMax: Int
-  /// Rows of a pass, at most; but an image that attends in both directions is never cut.
+  /// The token budget of a step; an image with bidirectional attention is never split to fit it.
   let rowsMax: Int
   /// By priority, then arrival.
   private var waiting: [Entry] = []
@@ -65,7 +66,7 @@ struct StepScheduler {
     waiting.insert(entry, at: waiting.firstIndex { comes(entry, before: $0) } ?? waiting.count)
   }
 
-  /// A request with a longer prompt takes the place of a running one, and has its rows.
+  /// Replaces a running request by one with a longer prompt, which inherits its computed tokens.
   mutating func replace(_ id: Int, by new: Int, promptRows: Int, lookahead: [Int32]) {
     for index in running.indices where running[index].id == id {
       running[index].id = new
@@ -79,7 +80,7 @@ struct StepScheduler {
     running.removeAll { $0.id == id }
   }
 
-  /// The parts of the next pass: answers first, then prompts.
+  /// The parts of the next step: decode first, then prefill.
   ///
   /// - Parameter start: called for requests in the order in which they should begin; one for which
   ///   it returns `.now` has begun.

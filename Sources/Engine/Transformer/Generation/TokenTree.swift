@@ -2,7 +2,7 @@ import Foundation
 
 /// The replies that constrained decoding allows, as a tree of their tokens.
 ///
-/// The model is asked only at branches, where more than one continuation is allowed. All others
+/// The model runs only at branches, where more than one continuation is allowed. All others
 /// have probability 0, so the probabilities at a branch are normalised. Where a reply may either
 /// end or continue (`7 1` and `7 10`), each continuing token has its probability among all tokens,
 /// and the end has the rest, whatever text the model would write after it.
@@ -35,17 +35,17 @@ public struct TokenTree: Sendable {
       guard tokens.count > 1 || mayEnd else { return nil }
       return Branch(prefix: prefix, next: tokens.sorted(), mayEnd: mayEnd)
     }.sorted { $0.prefix.lexicographicallyPrecedes($1.prefix) }
-    // A single reply is certain, but asked anyway, so that every request ends in the same way.
+    // A single reply is certain, but is run anyway, so that every request ends in the same way.
     let root = Branch(prefix: [], next: [first], mayEnd: false)
     self.branches = branches.isEmpty ? [root] : branches
   }
 
-  /// Branches that are less likely than this are not asked: they hardly change a mean.
+  /// Branches below this probability are pruned: they barely affect the expected value.
   static let chanceMin = 0.001
 
   /// The probability that the model reaches a branch.
   ///
-  /// - Parameter known: log probabilities of earlier branches; an inner nil: it was not asked.
+  /// - Parameter known: log probabilities of earlier branches; an inner nil: it was pruned.
   /// - Returns: nil if an earlier branch on the path is not known yet.
   func chance(of branch: Int, _ known: [Int: [Double]?], _ temperature: Double) -> Double? {
     let prefix = branches[branch].prefix
@@ -66,7 +66,7 @@ public struct TokenTree: Sendable {
   /// - Parameters:
   ///   - logProbabilities: of each branch's `next`, among all tokens; nil for a branch that is
   ///     practically never reached, where all continuations count as equally likely.
-  ///   - temperature: 1 keeps the model's probabilities, 0 takes the likeliest token at a branch.
+  ///   - temperature: 1 keeps the model's probabilities, 0 takes the argmax at each branch.
   /// - Returns: in the order of the replies; the sum is 1.
   func probabilities(_ logProbabilities: [[Double]?], temperature: Double = 1) -> [Double] {
     precondition(logProbabilities.count == branches.count, "\(branches.count) branches expected")

@@ -13,8 +13,8 @@ extension Model {
     guard var tokenizer, vlm == nil || imageProcessor != nil else {
       throw FormatError(
         file: path, subject: "the model's tokenizer or image processor", problem: .missing,
-        expected: "tokenizer.json and, for pictures, preprocessor_config.json",
-        remedy: "put them beside the weights")
+        expected: "tokenizer.json and, for images, preprocessor_config.json",
+        remedy: "put them in the same folder as the weights")
     }
     if let vlm { tokenizer.chatTemplate = vlm.ggufChatTemplate(tokenizer) }
     let metadata = try text.ggufMetadata(

@@ -1,10 +1,10 @@
-/// The model cannot read this input.
+/// The input is invalid for this model.
 public enum InputError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The prompt with its images has more positions than the model or the generator allows.
   case tooLong(positions: Int, limit: Int)
   case empty
   case tokenOutsideVocabulary(Int32, vocabulary: Int)
-  /// A piece names an image that was not given.
+  /// A segment refers to an image that was not provided.
   case imageMissing(index: Int, given: Int)
   /// An image for a model without a vision tower.
   case cannotSee
@@ -14,37 +14,37 @@ public enum InputError: Error, Hashable, Sendable, CustomStringConvertible {
   case imageTiles(found: Int, expected: Int?)
   /// The number of image tokens matches neither that of images nor that of patches.
   case imageTokens(found: Int, images: Int, patches: Int)
-  /// One request alone needs more memory for keys and values than the generator may use.
+  /// A single request needs more KV cache memory than the generator's limit.
   case overMemory(bytes: Int, limit: Int)
 
   public var description: String {
     switch self {
     case .tooLong(let positions, let limit):
-      "the input takes \(positions) positions and at most \(limit) are possible; shorten it"
-    case .empty: "the input is empty; give at least one token"
+      "the input has \(positions) tokens, but the maximum is \(limit); shorten it"
+    case .empty: "the input is empty; provide at least one token"
     case .tokenOutsideVocabulary(let token, let vocabulary):
-      "token \(token) is outside the vocabulary of \(vocabulary); was another tokenizer used?"
+      "token \(token) is out of range for a vocabulary of \(vocabulary); check the tokenizer"
     case .imageMissing(let index, let given):
-      "picture \(index) is asked for and \(given) are given"
+      "the input refers to image \(index), but \(given) images were provided"
     case .cannotSee:
-      "this model has no vision tower; give it no picture, or use a vision-language model"
+      "this model has no vision tower; remove the image, or use a vision-language model"
     case .imageSize(let channels, let height, let width, let expected):
       """
-      a picture of \(channels) × \(height) × \(width) does not fit this tower, made for 3 × \
+      the image is \(channels) × \(height) × \(width), but the vision tower expects 3 × \
       \(expected) × \(expected); use the model's own image processor
       """
     case .imageTiles(let found, let expected):
       """
-      a picture in tiles (\(found)), where \(expected.map { "\($0)" } ?? "those of its size") are \
-      expected; process it with the image processor that belongs to the model
+      the image has the wrong tiles (\(found)), expected \
+      \(expected.map { "\($0)" } ?? "those for its size"); use the model's own image processor
       """
     case .imageTokens(let found, let images, let patches):
       """
-      \(found) image tokens for \(images) pictures; one a picture, or one for each of their \
-      \(patches) patches is expected
+      found \(found) image tokens for \(images) images; expected one per image, or one for each \
+      of their \(patches) patches
       """
     case .overMemory(let bytes, let limit):
-      "the request needs \(bytes) bytes for keys and values, the limit is \(limit); raise it"
+      "the request needs \(bytes) bytes of KV cache, but the limit is \(limit); raise it"
     }
   }
 }

@@ -1,7 +1,7 @@
 import Foundation
 
-/// Bytes that this process may still allocate: what the system has available, or what its control
-/// group allows if that is less. Nil if neither is known.
+/// The bytes that this process can still allocate: the system's available memory, or the cgroup's
+/// remaining limit if that is less. Nil if neither is known.
 public func availableMemoryBytes() -> Int? {
   [systemAvailableBytes(), controlGroupLeftBytes()].compactMap(\.self).min()
 }
@@ -17,7 +17,7 @@ private func systemAvailableBytes() -> Int? {
   return number("MemAvailable").map { ($0 + hugeKiB) << 10 }
 }
 
-/// For control groups of version 2; the limits of parent groups apply as well.
+/// For cgroup v2; the limits of parent groups also apply.
 private func controlGroupLeftBytes() -> Int? {
   let own = text("/proc/self/cgroup")?.split(separator: "\n").first { $0.hasPrefix("0::") }
   guard let own else { return nil }

@@ -15,7 +15,7 @@ public struct ModelOutline: Sendable {
   let layout: ParameterLayout
 
   /// - Parameter precision: the precision of generation.
-  /// - Throws: `FormatError`, also for a vision tower alone.
+  /// - Throws: `FormatError`, also for a standalone vision tower.
   public init(_ path: String, _ precision: Precision = .f32) throws(FormatError) {
     var isDirectory: ObjCBool = false
     guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
@@ -41,7 +41,7 @@ public struct ModelOutline: Sendable {
     }
   }
 
-  /// - Precondition: the config describes a model that writes text.
+  /// - Precondition: the config describes a model that generates text.
   public init(_ config: ModelConfig, _ imageProcessor: ImageProcessor? = nil) {
     (self.config, self.imageProcessor) = (config, imageProcessor)
     layout = ParameterLayout(config)
@@ -61,7 +61,7 @@ public struct ModelOutline: Sendable {
     switch config {
     case .decoder(let text): text
     case .visionLanguage(let vlm): vlm.decoder
-    case .vision: preconditionFailure("a vision tower alone writes no text")
+    case .vision: preconditionFailure("a vision tower cannot generate text")
     }
   }
 
@@ -69,8 +69,8 @@ public struct ModelOutline: Sendable {
   /// The most positions that an image takes in the context; 0 without a tower.
   public var imageTokens: Int { vlm?.imageTokensMax(imageProcessor) ?? 0 }
 
-  /// Where images keep their own size, memory is planned for a megapixel. Qwen3-VL allows 16,
-  /// which would take a processor an hour.
+  /// For native-resolution models, memory is planned for one megapixel. Qwen3-VL allows 16, which
+  /// would take an hour on a CPU.
   private var plannedProcessor: ImageProcessor? {
     if case .area = imageProcessor?.resize { return imageProcessor?.limited(toSide: 1_024) }
     return imageProcessor
@@ -109,10 +109,9 @@ extension ParameterLayout.Parameter {
 
 /// The memory that generation needs, in bytes, computed before anything is loaded.
 public struct GenerationMemory: Hashable, Sendable {
-  /// Each matrix once, packed as floats or quantised. An embedding that is not also the output
-  /// matrix stays in its file.
+  /// Each matrix once, packed as floats or quantized. An untied embedding stays in its file.
   public var weights: Int
-  /// The pages of all sequences and of the prefix cache.
+  /// The KV cache pages of all sequences and of the prefix cache.
   public var keyValues: Int
   /// Scratch of the largest pass: rows of prompts and answers, logits, or an image in the tower.
   public var activations: Int
@@ -143,7 +142,7 @@ extension ModelOutline {
     return limits
   }
 
-  /// Memory for keys and values of `sequences` sequences of `positions` positions, in whole pages.
+  /// The KV cache size for `sequences` sequences of `positions` tokens, in whole pages.
   public func keyValueBytes(sequences: Int, positions: Int, limits: GenerationLimits) -> Int {
     let pages = (positions + limits.pageRows - 1) / limits.pageRows
     return sequences * pages * pageBytes(rows: limits.pageRows)
@@ -182,13 +181,13 @@ extension ModelOutline {
     let passes = max(
       rows * layer + head, rows * columns + towerFloats(images: 1, keepsLayers: false))
     let context = limits.contextMax ?? text.contextLength
-    // For each thread: packed blocks of both factors, and the scores of 64 query rows.
+    // For each thread: packed blocks of both operands, and the scores of 64 query rows.
     let kernels = threads * (768 * 256 + 128 * 272 + 64 * (context + 256))
     return 4 * (2 * passes + kernels + packedRows(rows))
   }
 
-  /// Floats for the left factor of the largest matrix product when it is packed for all threads.
-  /// Products in f32 do not pack it.
+  /// Floats needed to pack the left operand of the largest matmul for all threads. f32 matmuls do
+  /// not pack it.
   private func packedRows(_ rows: Int) -> Int {
     guard matmulFormat != .f32 else { return 0 }
     let widest = max(text.hiddenSize, text.intermediateSize, text.headCount * text.headSize)
@@ -234,11 +233,11 @@ public struct MemoryShortage: Error, Hashable, Sendable, CustomStringConvertible
       return "\(tenths / 10).\(tenths % 10) GiB"
     }
     return """
-      the model needs \(gibibytes(needed.total)) to generate (weights \
-      \(gibibytes(needed.weights)), keys and values \(gibibytes(needed.keyValues)), a pass \
-      \(gibibytes(needed.activations)), features of pictures \(gibibytes(needed.features))) and \
-      \(gibibytes(allowed)) may be used: take weights of fewer bits or a smaller model, give it a \
-      machine with more memory, or raise --memory
+      the model needs \(gibibytes(needed.total)) for inference (weights \
+      \(gibibytes(needed.weights)), KV cache \(gibibytes(needed.keyValues)), activations \
+      \(gibibytes(needed.activations)), image features \(gibibytes(needed.features))), but the \
+      limit is \(gibibytes(allowed)): use a lower precision, a smaller model or a machine with \
+      more memory, or raise --memory
       """
   }
 }
@@ -248,7 +247,7 @@ extension ModelOutline {
   ///
   /// - Parameters:
   ///   - allowed: bytes; nil: no limit.
-  ///   - positions: keys and values of at least one sequence of this length must fit.
+  ///   - positions: the KV cache of at least one sequence of this length must fit.
   /// - Throws: `MemoryShortage` with the least memory that is needed.
   public func fitting(
     _ limits: GenerationLimits, into allowed: Int?, positions: Int = 1_024, on compute: Compute
@@ -282,12 +281,12 @@ public struct TrainingMemory: Hashable, Sendable {
   public var weights: Int
   /// The part of `weights` that is trained.
   public var trainedWeights: Int
-  /// The gradient of the largest layer, and of everything outside of layers.
+  /// The gradient of the largest layer, and of all non-layer parameters.
   public var gradientScratch: Int
   /// Packed copies of the frozen matrices, in every worker.
   public var packed: Int
-  /// What a pass of `rows` rows keeps for its backward pass, and the scratch of the largest step: a
-  /// layer's derivatives, or the logits of the rows that the head computes at one time.
+  /// The activations saved for the backward pass over `rows` tokens, plus the scratch memory of the
+  /// largest step: a layer's gradients, or one chunk of logits.
   public var activations: Int
 }
 
@@ -295,7 +294,7 @@ extension ModelOutline {
   /// - Parameters:
   ///   - rows: tokens and image features of one pass.
   ///   - gradientCheckpointing: as `Trainer.gradientCheckpointing`.
-  ///   - adapters: added to the model for the training.
+  ///   - adapters: the LoRA adapters to train.
   ///   - compute: where it is trained.
   public func trainingMemory(
     _ trained: TrainedParts, rows: Int, gradientCheckpointing: Bool = false,
@@ -352,7 +351,7 @@ extension ModelOutline {
     let headRows = min(rows, text.headRowsMax)
     let head = headRows * (text.vocabularySize + 4 * columns)
     guard keeps else { return rows * (columns + state + 2 * columns + inner) + head }
-    // The embeddings, each layer's output, and the derivative that is passed back.
+    // The embeddings, each layer's output, and the gradient that is passed back.
     let carried = rows * columns * (text.layerCount + 2)
     let forward = rows * (state + columns + inner)
     guard gradientCheckpointing else {

@@ -8,32 +8,32 @@ public import ModelTypes
 /// its own vector. Rotary embeddings always rotate halves, as in Hugging Face's files.
 public struct Model: Sendable {
   public private(set) var config: ModelConfig
-  /// Low-rank adapters of the language model; nil for a model without them.
+  /// LoRA adapters of the language model; nil for a model without them.
   public let adapters: LoRAConfig?
   public let layout: ParameterLayout
   /// All parameters that are neither in `coded` nor in `embeddingRows`, in the order of `layout`.
   public let parameters: FloatBuffer
-  /// Matrices in the form that the kernels read, by name: packed, or quantised. A model that has
-  /// any can only generate; it cannot be trained, cut or saved.
+  /// Matrices in the kernels' format, by name: packed or quantized. A model that has any is
+  /// inference-only; it cannot be trained, sliced or saved.
   let coded: [String: PackedMatrix]
-  /// The embedding, if a model that only generates leaves it in its file.
+  /// The embedding, if an inference-only model leaves it in its file.
   let embeddingRows: TensorRows?
   public let tokenizer: Tokenizer?
   public var imageProcessor: ImageProcessor?
-  /// The number format of matrix products with the weights, in training as well.
+  /// The number format of matmuls with the weights, in inference and training.
   public private(set) var matmulFormat = FloatFormat.f32
   /// The number format of keys and values, in attention and in the KV cache.
   let keyValues: FloatFormat
-  /// Where the outputs of its tower are kept, as long as the tower is frozen.
+  /// The cache of the vision tower's outputs, used while the tower is frozen.
   var cachedTower: CachedTower?
 
-  /// - Precondition: the config describes a model that writes text (`decoder` or `visionLanguage`),
-  ///   and `parameters` has the layout's count.
+  /// - Precondition: the config describes a generative model (`decoder` or `visionLanguage`), and
+  ///   `parameters` has the layout's count.
   public init(
     config: ModelConfig, adapters: LoRAConfig? = nil, parameters: FloatBuffer,
     tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
   ) {
-    if case .vision = config { preconditionFailure("a vision tower alone writes no text") }
+    if case .vision = config { preconditionFailure("a vision tower cannot generate text") }
     self.config = config
     self.adapters = adapters
     layout = ParameterLayout(config, adapters: adapters)
@@ -67,11 +67,11 @@ public struct Model: Sendable {
     switch config {
     case .decoder(let text): text
     case .visionLanguage(let vlm): vlm.decoder
-    case .vision: preconditionFailure("a vision tower alone writes no text")
+    case .vision: preconditionFailure("a vision tower cannot generate text")
     }
   }
 
-  /// The config of a vision-language model; nil for a model that reads only text.
+  /// The config of a vision-language model; nil for a text-only model.
   public var vlm: VisionLanguageConfig? {
     switch config {
     case .visionLanguage(let vlm): vlm
@@ -85,16 +85,16 @@ public struct Model: Sendable {
   public var endTokens: [Int32] { text.endTokens }
   public var contextLength: Int { text.contextLength }
 
-  /// The same parameters with another number format for matrix products.
-  /// - Precondition: `isTrainable`; a model that only generates is loaded for one format.
+  /// The same parameters with a different matmul format.
+  /// - Precondition: `isTrainable`; an inference-only model is loaded for one format.
   public func with(matmul matmulFormat: FloatFormat) -> Model {
-    precondition(isTrainable, "a model that only generates keeps its matmul format")
+    precondition(isTrainable, "an inference-only model keeps its matmul format")
     var model = self
     model.matmulFormat = matmulFormat
     return model
   }
 
-  /// The same parameters with more tokens at which the model ends its texts. They are saved, too.
+  /// The same parameters with additional end-of-sequence tokens, which are also saved.
   public func endingGeneration(at tokens: [Int32]) -> Model {
     var model = self
     model.config.endGeneration(at: tokens)
@@ -104,7 +104,7 @@ public struct Model: Sendable {
   /// The same model with its own parameter vector.
   /// - Precondition: `isTrainable`.
   public func copy() -> Model {
-    precondition(isTrainable, "a model that only generates is not copied")
+    precondition(isTrainable, "an inference-only model cannot be copied")
     let own = FloatBuffer(zeros: parameters.count)
     own.copy(from: parameters)
     return Model(

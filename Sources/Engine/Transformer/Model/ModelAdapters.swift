@@ -3,7 +3,7 @@ import Kernels
 import ModelTypes
 
 extension Model {
-  /// Gives new adapters their first values.
+  /// Initializes new LoRA adapters.
   ///
   /// A is uniform in ±1/√in, as in `peft` (Kaiming uniform with a = √5), and B stays 0, so the
   /// model's output does not change. Each A has its own random numbers: SplitMix64, seeded with the

@@ -15,10 +15,10 @@ public enum AssemblyError: Error, Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .noTokenizer: "the language model has no tokenizer; use a folder with tokenizer.json"
     case .unknownImageToken(let name):
-      "\(name) is no control token of the language model; name one that it has and does not use"
+      "\(name) is not a special token of the language model; specify one of its unused ones"
     case .noImageProcessor(let folder):
-      "\(folder) has no preprocessor_config.json; give an image processor"
-    case .notATower(let folder): "\(folder)/config.json describes no vision tower"
+      "\(folder) has no preprocessor_config.json; specify an image processor"
+    case .notATower(let folder): "\(folder)/config.json does not describe a vision tower"
     }
   }
 }
@@ -28,14 +28,14 @@ extension Model {
   ///
   /// The projector's weights are uniform in ±1/√inputs; its biases are 0. Its last layer is then
   /// scaled so that projected images have the same root mean square as the word embeddings.
-  /// Larger values would drown the words, and stage 1 would first have to shrink them.
+  /// Larger values would swamp the text, and projector pretraining would first have to shrink them.
   /// - Parameters:
   ///   - language: any text model, or a vision-language model, of which only the decoder is used.
   ///   - tower: Hugging Face folder of a CLIP, SigLIP or DINOv2 model.
-  ///   - imageToken: a control token of the vocabulary that stands for the image.
+  ///   - imageToken: a special token of the vocabulary that stands for the image.
   ///   - imageProcessor: nil: the one in the tower's folder.
-  ///   - imageTokenCount: features of an image as `imageProcessor` makes them; nil: those of a
-  ///     image at the tower's own size.
+  ///   - imageTokenCount: the number of features per image with `imageProcessor`; nil: the number
+  ///     at the tower's native resolution.
   ///   - featureLayer: as `VisionLanguageConfig.featureLayer`.
   /// - Throws: `AssemblyError`, `FormatError`.
   public static func assemble(
@@ -57,7 +57,7 @@ extension Model {
     let vlm = VisionLanguageConfig(
       tower: vision, projector: ProjectorConfig(projector), decoder: language.text,
       imageToken: token, featureLayer: featureLayer,
-      // A class token would be the first row; it is left out.
+      // The class token, if any, comes first and is dropped.
       featureSelection: vision.traits.classRows == 0 ? .all : .patches,
       imageTokenCount: imageTokenCount ?? vision.patchCount)
     let config = ModelConfig.visionLanguage(vlm)
@@ -73,7 +73,7 @@ extension Model {
   /// The same model with only the first layers of its language model.
   /// - Precondition: `layers` is from 1 to the model's number of layers; no adapters.
   public func cut(layers: Int) -> Model {
-    precondition(adapters == nil, "a model with adapters is merged before it is cut")
+    precondition(adapters == nil, "merge the LoRA adapters before slicing the model")
     let config: ModelConfig
     switch self.config {
     case .decoder(let text): config = .decoder(text.cut(layers: layers))
@@ -81,7 +81,7 @@ extension Model {
       vlm.decoder = vlm.decoder.cut(layers: layers)
       vlm.deepstackLayers = Array(vlm.deepstackLayers.prefix(layers))
       config = .visionLanguage(vlm)
-    case .vision: preconditionFailure("a vision tower alone writes no text")
+    case .vision: preconditionFailure("a vision tower cannot generate text")
     }
     let result = Model(
       config: config, parameters: FloatBuffer(zeros: ParameterLayout(config).count),

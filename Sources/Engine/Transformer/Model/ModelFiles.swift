@@ -14,7 +14,7 @@ public struct ModelFiles: Sendable {
   public let imageProcessor: ImageProcessor?
   /// Named as in `ParameterLayout`.
   let tensors: TensorStore
-  /// Of a model in GGUF: all its files.
+  /// All files of a GGUF model.
   private let ggufFiles: [String]?
 
   /// Opens a Hugging Face folder (a text decoder or a vision-language model) or a GGUF file.
@@ -44,7 +44,7 @@ public struct ModelFiles: Sendable {
     try checkSecondLayer(config, store)
     tensors = try store.renamed { canonicalName($0, config) }
     if case .visionLanguage(var vlm) = config, vlm.architecture == .internvl {
-      // Its config.json need not say so, and `transformers`, too, goes by the tensors.
+      // config.json may not state this; `transformers` also infers it from the tensors.
       vlm.decoder.tiedEmbedding = !tensors.contains(vlm.prefixes.head)
       config = .visionLanguage(vlm)
     }
@@ -58,25 +58,18 @@ public struct ModelFiles: Sendable {
     if case .visionLanguage = config { imageProcessor != nil } else { false }
   }
 
-  /// Positions that a prompt and its answer may take.
+  /// The maximum tokens of a prompt and its answer.
   public var contextLength: Int { ModelOutline(config).text.contextLength }
-  /// Tokens that the model knows.
+  /// The size of the model's vocabulary.
   public var vocabularySize: Int { ModelOutline(config).text.vocabularySize }
-  /// Positions that an image takes; for tiled models, the most it can take.
+  /// The tokens per image; for tiled models, the maximum.
   public var imageTokens: Int { ModelOutline(config, imageProcessor).imageTokens }
 
   /// The paths of the model's files. In a folder these are only the files that are read here: no
   /// other formats of the same weights, no logs or images.
   public var paths: [String] {
-    ggufFiles ?? Self.textFiles.map { path + "/" + $0 }.filter(isThere) + tensors.files
+    ggufFiles ?? modelMetadataFiles.map { path + "/" + $0 }.filter(isThere) + tensors.files
   }
-
-  /// What is read of a folder besides the weights.
-  public static let textFiles = [
-    "config.json", "generation_config.json", "tokenizer.json", "tokenizer_config.json",
-    "chat_template.jinja", "chat_template.json", "preprocessor_config.json",
-    "processor_config.json", "model.safetensors.index.json",
-  ]
 
   /// Reads every weight once, on all cores, and keeps none. Checks that each tensor exists in its
   /// shape and has finite values, and that no part of a file is missing.

@@ -24,7 +24,7 @@ public struct ModelImage: Sendable {
   }
 }
 
-/// Everything that a model reads before it answers.
+/// A model's input: the prompt's segments and images.
 public struct ModelInput: Sendable {
   public var segments: [Segment]
   public var images: [ModelImage]
@@ -37,11 +37,11 @@ public struct ModelInput: Sendable {
   public init(tokens: [Int32]) { self.init(segments: tokens.map { .token($0) }) }
 }
 
-/// A piece of a training sample, and whether the model is trained to write it.
+/// A segment of a training sample, and whether it counts toward the loss.
 public struct TrainingSegment: Hashable, Sendable {
   public var segment: Segment
-  /// True: the loss counts how well this token was predicted. Ignored for images, and for the
-  /// first token of a sample, which no row predicts.
+  /// Whether the token counts toward the loss. Ignored for images, and for the first token of a
+  /// sample, which no position predicts.
   public var trained: Bool
 
   public init(_ segment: Segment, trained: Bool) {
@@ -60,8 +60,9 @@ public struct TrainingInput: Sendable {
   public var prefix: [TrainingSegment]
   public var branches: [[TrainingSegment]]
 
-  public init(images: [ModelImage] = [], prefix: [TrainingSegment], branches: [[TrainingSegment]] = [])
-  {
+  public init(
+    images: [ModelImage] = [], prefix: [TrainingSegment], branches: [[TrainingSegment]] = []
+  ) {
     self.images = images
     self.prefix = prefix
     self.branches = branches

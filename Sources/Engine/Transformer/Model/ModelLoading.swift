@@ -23,9 +23,9 @@ extension Model {
     return model
   }
 
-  /// Loads a model for a training, with new adapters for its language model if a shape is given.
+  /// Loads a model for training, with new LoRA adapters for its language model if configured.
   ///
-  /// - Parameter seed: for the adapters' first values.
+  /// - Parameter seed: for initializing the adapters.
   /// - Throws: as `load(_:for:)`.
   public static func load(
     _ path: String, adapters: LoRAConfig?, seed: UInt64, towerCache: (any TowerCache)? = nil
@@ -80,7 +80,7 @@ private func readParameters(
   _ layout: ParameterLayout, _ source: TensorStore
 ) throws(FormatError) -> FloatBuffer {
   let stored = layout.parameters.filter { $0.part != .adapters }
-  // A config may name terabytes that the files do not have.
+  // Validate first: a config may declare terabytes that the files do not contain.
   for parameter in stored { try source.require(parameter.name, shape: parameter.shape) }
   let parameters = FloatBuffer(zeros: layout.count)
   for parameter in stored {
@@ -113,8 +113,8 @@ private func readPacked(
 }
 
 extension TensorStore {
-  /// Quantised if the file or the precision says so, otherwise packed; nil if no matrix product
-  /// reads this tensor.
+  /// Quantized if the file or the precision requires it, otherwise packed; nil if no matmul reads
+  /// this tensor.
   fileprivate func matrix(
     _ parameter: ParameterLayout.Parameter, _ config: ModelConfig,
     _ precision: Precision, in memory: Arena, on compute: Compute
@@ -154,14 +154,14 @@ extension TensorStore {
 }
 
 extension ModelConfig {
-  /// Reads the config of a model that writes text; rejects a vision tower alone.
+  /// Reads the config of a generative model; rejects a standalone vision tower.
   init(writingText folder: String) throws(FormatError) {
     self = try ModelConfig(folder: folder)
     guard case .vision = self else { return }
     throw FormatError(
       file: folder + "/config.json", subject: "key model_type",
-      problem: .unsupported(found: "a vision tower alone"),
-      expected: "a model that writes text: a decoder or a vision-language model",
+      problem: .unsupported(found: "a standalone vision tower"),
+      expected: "a model that generates text: a decoder or a vision-language model",
       remedy: "assemble a vision-language model from the tower and a language model")
   }
 }

@@ -1,21 +1,21 @@
 import Kernels
 
-/// The parts of a model that compute: an image goes through tower and projector, and the result is
-/// placed among the embeddings that the decoder reads.
+/// A model's modules: an image passes through the vision tower and the projector, and the result is
+/// inserted into the decoder's input embeddings.
 struct ModelParts {
-  /// Tower and projector are nil for a model that reads only text.
+  /// Tower and projector are nil for a text-only model.
   let tower: VisionTower?
   let projector: Projector?
   let decoder: Decoder
 
   /// - Parameters:
-  ///   - trained: parts whose weights change; nil: the model generates.
+  ///   - trained: the trainable parts; nil for inference.
   ///   - positions: the longest expected sequence.
   init(
     _ model: Model, trained: TrainedParts?, positions: Int, on compute: Compute, _ arena: Arena
   ) {
     func isPacked(_ part: ParameterLayout.Part) -> Bool {
-      // A model that was loaded to generate has its matrices in packed form only.
+      // An inference-only model has its matrices in packed form only.
       guard let trained, model.coded.isEmpty else { return true }
       return model.layout.isPacked(part, whenTraining: trained)
     }

@@ -6,7 +6,7 @@ public import ModelTypes
 public enum ModelPurpose: Sendable {
   /// All parameters as f32: for training, cutting and saving.
   case anything
-  /// Generation only, and only on a `Compute` of this kind.
+  /// Inference only, and only on a `Compute` of this kind.
   case generation(Precision, on: Compute)
 
   var matmulFormat: FloatFormat {

@@ -6,12 +6,12 @@ extension Model {
   /// Writes a Hugging Face folder that `transformers` opens: configuration, weights, generation
   /// settings, and tokenizer and image processor when the model has them.
   ///
-  /// Adapters are merged into the weights, one matrix at a time. The same model always gives the
-  /// same bytes. Each file is either complete or absent.
+  /// Adapters are merged into the weights, one matrix at a time. The output is deterministic, and
+  /// each file is written atomically.
   /// - Throws: `FormatError` when a file cannot be written; `KernelError` as `Compute` does.
   /// - Precondition: `isTrainable`.
   public func save(folder: String, precision: TensorEncoding = .f32) throws {
-    precondition(isTrainable, "a model in codes is not saved")
+    precondition(isTrainable, "an inference-only model cannot be saved")
     do {
       try FileManager.default.createDirectory(
         atPath: folder, withIntermediateDirectories: true)
@@ -38,7 +38,7 @@ extension Model {
         guard
           let next = layout[name].map({ merged($0, on: compute) })
             ?? added.first(where: { $0.0.name == name })?.1
-        else { preconditionFailure("asked for an unknown \(name)") }
+        else { preconditionFailure("unknown tensor \(name)") }
         source = next
       }
       for (place, index) in range.enumerated() { target[place] = source[index] }
@@ -46,7 +46,7 @@ extension Model {
   }
 
   /// LLaVA's files always have two layers with an activation between: a linear projector is
-  /// written with the activation `linear` and a second layer that changes nothing.
+  /// written with the activation `linear` and an identity second layer.
   private func secondLayerOfLinearProjector() -> [(TensorShape, FloatBuffer)] {
     guard let vlm, vlm.hasIdentityLayer else { return [] }
     let columns = vlm.decoder.hiddenSize
@@ -87,5 +87,5 @@ extension VisionLanguageConfig {
 private func unwritable(_ path: String, _ error: any Error) -> FormatError {
   FormatError(
     file: path, subject: "file", problem: .unreadable(error.localizedDescription),
-    expected: "a place that can be written", remedy: "check path, permissions and free space")
+    expected: "a writable path", remedy: "check path, permissions and free space")
 }

@@ -1,16 +1,16 @@
 public import Formats
 
-// Operations are those of matrix products, two for each multiply-add.
+// FLOP counts cover matmuls only, at two per multiply-add.
 
 extension DecoderConfig {
-  /// Operations of a forward pass over a sequence.
+  /// FLOPs of a forward pass over a sequence.
   ///
   /// - Parameter logits: the number of tokens whose logits are computed.
   public func forwardOperations(length: Int, logits: Int) -> Double {
     layerOperations(0..<length) + headOperations * Double(logits)
   }
 
-  /// Operations of all layers for some positions of a sequence. Sliding windows are ignored.
+  /// FLOPs of all layers for some positions of a sequence. Sliding windows are ignored.
   func layerOperations(_ positions: Range<Int>) -> Double {
     let (queries, keys) = (headCount * headSize, keyValueHeadCount * headSize)
     let matrices = Double(hiddenSize) * Double(2 * queries + 2 * keys + 3 * intermediateSize)
@@ -18,12 +18,12 @@ extension DecoderConfig {
     return 2 * Double(layerCount * positions.count) * (matrices + 2 * Double(queries) * meanKeys)
   }
 
-  /// Operations for the logits of one row.
+  /// FLOPs of the LM head for one token.
   var headOperations: Double { 2 * Double(hiddenSize) * Double(vocabularySize) }
 }
 
 extension VisionConfig {
-  /// Operations of a forward pass over one image or tile, without its class token.
+  /// FLOPs of a forward pass over one image or tile, without its class token.
   public func forwardOperations(patches: Int, layers: Int) -> Double {
     let (rows, width) = (Double(patches), Double(hiddenSize))
     let layer = 4 * width * width + 2 * width * Double(intermediateSize) + 2 * rows * width

@@ -1,8 +1,8 @@
 import Formats
 import Kernels
 
-// Weights that do not change are packed once, so that matrix products read them in order instead of
-// rearranging them every time. This doubles their memory and changes no bit of the results.
+// Frozen weights are packed once, so that matmuls read them sequentially instead of repacking them
+// on every call. This doubles their memory; the results are bit-identical.
 
 extension LinearTensors<FloatBuffer> {
   /// - Parameters:
@@ -91,8 +91,8 @@ extension ProjectorTensors<FloatBuffer> {
 }
 
 extension ParameterLayout {
-  /// A training packs what is frozen, unless the model has more than a gibibyte: then memory counts
-  /// for more than the time that packing saves.
+  /// Training packs the frozen weights unless the model exceeds 1 GiB, where memory matters more
+  /// than the time that packing saves.
   func isPacked(_ part: Part, whenTraining trained: TrainedParts) -> Bool {
     !trained.contains(part) && count <= 1 << 28
   }
@@ -101,14 +101,14 @@ extension ParameterLayout {
 extension ParameterLayout.Parameter {
   var isPositionTable: Bool { name.contains("position_embedding") || name.contains("pos_embed") }
 
-  /// Whether matrix products read this tensor, so that a model that only generates has it packed.
-  /// Position embeddings are only added.
+  /// Whether matmuls read this tensor, in which case an inference-only model packs it. Position
+  /// embeddings are only added.
   func isPacked(_ config: ModelConfig) -> Bool {
     shape.count >= 2 && name.hasSuffix(".weight") && !isPositionTable && !isLookedUp(config)
   }
 
-  /// Whether this is an embedding that is not also the output matrix. A model that only generates
-  /// leaves it in its file and reads single rows.
+  /// Whether this is an untied embedding. An inference-only model leaves it in its file and reads
+  /// single rows.
   func isLookedUp(_ config: ModelConfig) -> Bool {
     let isTied =
       switch config {

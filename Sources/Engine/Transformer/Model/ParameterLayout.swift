@@ -85,7 +85,7 @@ public struct ParameterLayout: Sendable {
     return first.range.lowerBound..<last.range.upperBound
   }
 
-  /// The contiguous range that a training changes; empty when the model has no such part.
+  /// The contiguous range of trainable parameters; empty when the model has no such part.
   public func range(of trained: TrainedParts) -> Range<Int> {
     let members = parameters.filter { trained.contains($0.part) }
     guard let first = members.first, let last = members.last else { return 0..<0 }
@@ -142,7 +142,7 @@ extension ParameterLayout {
   }
 }
 
-/// Which parts of a model a training changes; the others are frozen.
+/// The trainable parts of a model; the others are frozen.
 public enum TrainedParts: Int, Hashable, Sendable, CaseIterable {
   case projector
   /// The adapters of the language model instead of its weights.

@@ -17,7 +17,8 @@ extension Model {
     let mask = mask ?? Array(repeating: true, count: tokens.count)
     let found = tokens.filter { $0 == imageToken }.count
     guard !images.isEmpty || found > 0 else {
-      return TrainingInput(prefix: zip(tokens, mask).map { TrainingSegment(.token($0), trained: $1) })
+      return TrainingInput(
+        prefix: zip(tokens, mask).map { TrainingSegment(.token($0), trained: $1) })
     }
     guard vlm != nil else { throw InputError.cannotSee }
     let layouts = try images.map { try arrange($0.load()).layout }

@@ -1,4 +1,4 @@
-/// Measures the parts of some work, one after the other.
+/// Times consecutive stages of a computation.
 struct Stopwatch {
   private var start = ContinuousClock.now
 

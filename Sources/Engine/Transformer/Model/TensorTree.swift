@@ -14,7 +14,7 @@ struct LinearTensors<Tensor> {
   let name: String
   let weight: Tensor
   let bias: Tensor?
-  /// The weight in the form that matrix products read fastest, if it does not change.
+  /// The weight packed for fast matmuls, if it is frozen.
   var packed: PackedMatrix?
 
   /// Without a bias.

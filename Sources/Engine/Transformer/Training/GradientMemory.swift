@@ -26,7 +26,7 @@ enum GradientMemory {
 struct GradientParts {
   /// For each layer of the language model; empty if nothing in the layer is trained.
   let layers: [[Range<Int>]]
-  /// Everything outside of these layers.
+  /// All parameters that are not in these layers.
   let others: [Range<Int>]
 
   /// - Parameter trained: the trained parameters; ranges of the gradient count from their start.
@@ -53,7 +53,7 @@ struct GradientParts {
   private func size(_ ranges: [Range<Int>]) -> Int { ranges.reduce(0) { $0 + $1.count } }
 }
 
-/// Memory for the largest layer, and for everything outside of layers.
+/// Memory for the largest layer, and for all non-layer parameters.
 struct GradientScratch {
   private struct Place {
     var range: Range<Int>

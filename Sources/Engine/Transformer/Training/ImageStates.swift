@@ -12,6 +12,6 @@ public struct ImageStates {
   public var projected: FloatBuffer
   /// (P, levels, featureSize), to add to; nil: the tower is frozen.
   public var dFeatures: FloatBuffer?
-  /// (levels, P, columns), to add to; it already holds the derivative of the samples' loss.
+  /// (levels, P, columns), to add to; it already holds the gradient of the samples' loss.
   public var dProjected: FloatBuffer
 }

@@ -13,7 +13,7 @@ public struct LearningRateSchedule: Hashable, Sendable {
 
   /// - Precondition: `stepsTotal > 0`, `0 <= warmupRatio <= 1`.
   public init(base: Double, warmupRatio: Double, stepsTotal: Int) {
-    precondition(stepsTotal > 0, "a training has at least one step, not \(stepsTotal)")
+    precondition(stepsTotal > 0, "a training run has at least one step, not \(stepsTotal)")
     precondition(warmupRatio >= 0 && warmupRatio <= 1, "warm-up ratio \(warmupRatio)")
     self.base = base
     self.warmupRatio = warmupRatio

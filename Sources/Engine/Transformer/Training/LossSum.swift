@@ -1,4 +1,4 @@
-/// Loss of some samples: a sum over their counted tokens, in nats.
+/// The loss of a batch of samples, summed over their unmasked tokens, in nats.
 public struct LossSum: Hashable, Sendable {
   public var loss: Double
   public var tokens: Int

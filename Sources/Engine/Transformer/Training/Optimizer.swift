@@ -4,9 +4,9 @@ public import ModelTypes
 /// An optimizer with its settings. It applies a gradient to any range of the weights. Every element
 /// is computed on its own, so the result does not depend on how the vector is divided.
 ///
-/// Workers of a cluster and trainings in one process both use this. A new optimizer needs a case in
-/// `OptimizerKind`, its number in `proto/common.proto`, a kernel with its naive twin, and a branch
-/// in `apply`.
+/// Used by both distributed and single-process training. A new optimizer needs a case in
+/// `OptimizerKind`, its number in `proto/common.proto`, a kernel with a reference implementation,
+/// and a branch in `apply`.
 public struct Optimizer: Hashable, Sendable {
   public var kind: OptimizerKind
   public var beta1: Double
@@ -74,7 +74,7 @@ public struct Optimizer: Hashable, Sendable {
   }
 }
 
-/// An optimizer and its state, for a training in one process.
+/// An optimizer and its state, for single-process training.
 public struct OptimizerState: Sendable {
   public let optimizer: Optimizer
   /// (N) each.

@@ -51,7 +51,7 @@ struct PackedSamples {
     sequences.append(AttentionLayout.Sequence(prefix: prefix, branches: branches))
   }
 
-  /// - Parameter before: the row that predicts the first piece.
+  /// - Parameter before: the position that predicts the first segment.
   private mutating func append(
     _ segments: [TrainingSegment], before: Int?, _ images: [PlacedImage]
   ) {

@@ -16,22 +16,22 @@ public final class Trainer {
   /// The range of `model.parameters` that gradients cover.
   public let trainedRange: Range<Int>
   public let rowsPerPass: Int
-  /// Keep only the input of each decoder layer; the backward pass runs the layer forward again.
-  /// This takes less memory and one more forward pass, and gives the same bits.
+  /// Saves only the input of each decoder layer and recomputes the rest in the backward pass. Uses
+  /// less memory at the cost of one more forward pass; the results are bit-identical.
   public let gradientCheckpointing: Bool
   private let compute: Compute
   private let arena = Arena()
   private let tower: VisionTower?
   private let projector: Projector?
   private var decoder: Decoder
-  /// The most floats of scratch memory that were ever in use at one time.
+  /// The peak scratch memory, in floats.
   var scratchPeak: Int { arena.peakCount }
   private var cache: FeatureCache
   private let parts: GradientParts
   /// Memory for gradients when the caller provides no vector; allocated when first needed.
   private var scratch: GradientScratch?
   private var spare: FloatBuffer?
-  /// What `gradient` has cost so far, without the time in its `finished`. The owner may reset it.
+  /// The cumulative cost of `gradient`, excluding its `finished` callback. The owner may reset it.
   public var cost = WorkCost()
 
   /// - Parameter featureBytesMax: memory for cached image features; used if the tower is frozen.
@@ -55,13 +55,13 @@ public final class Trainer {
     parts = GradientParts(model.layout, trained: trainedRange, layers: model.text.layerCount)
   }
 
-  /// The gradient of the summed loss of all counted tokens, not divided by their number.
+  /// The gradient of the loss, summed (not averaged) over all unmasked tokens.
   ///
   /// - Parameters:
   ///   - gradient: (trainedRange.count), overwritten. Nil: the trainer uses its own memory; if the
-  ///     samples fit into one pass, that is only the size of the largest layer and of everything
-  ///     outside of layers.
-  ///   - imageLoss: called for each pass; adds derivatives of further losses on its images.
+  ///     samples fit into one pass, that is only the size of the largest layer and of all
+  ///     non-layer parameters.
+  ///   - imageLoss: called for each pass; adds the gradients of auxiliary losses on its images.
   ///   - finished: called once for each part of the gradient when it is complete: layers from the
   ///     last to the first, then the rest. Receives the part's range in the gradient, its values,
   ///     and the loss of all samples. Without a `gradient`, the values are valid only during the
@@ -178,8 +178,8 @@ extension Trainer {
     return sum
   }
 
-  /// Divides samples into passes. Every image counts with the most image tokens that it can take,
-  /// so that no image has to be loaded to find the boundaries.
+  /// Splits samples into micro-batches. Every image counts with its maximum number of tokens, so
+  /// the boundaries can be found without loading images.
   private func passes(_ samples: [TrainingInput]) throws(InputError) -> [Range<Int>] {
     for sample in samples { try checkSegments(sample) }
     let imageTokens = model.imageTokensMax
@@ -325,8 +325,8 @@ extension Trainer {
     let layout = packed.layout
     let (x, rows) = embed(pass)
     cost.tokensRead += packed.tokens.count
-    // Forward, back to the input, and back to the weights. Attention is counted as if each row saw
-    // only itself, adapters not at all.
+    // The forward pass, the input gradients and the weight gradients. Attention is counted as if
+    // each token attended only to itself; adapters are not counted.
     cost.operations +=
       (targets.decoder == nil ? 2 : 3)
       * (model.text.layerOperations(0..<1) * Double(packed.tokens.count)
@@ -348,7 +348,7 @@ extension Trainer {
     return loss
   }
 
-  /// Adds the derivatives of token rows, but not of image rows, to the embedding's gradient.
+  /// Accumulates the gradients of text tokens, but not of image tokens, into the embedding's.
   private func embeddingBackward(
     _ d: FloatBuffer, _ packed: PackedSamples, _ dEmbedding: FloatBuffer
   ) {

@@ -16,11 +16,11 @@ struct PatchGrid: Hashable {
   }
 }
 
-/// How the tower sees an image.
+/// The patch and tile layout of an image in the vision tower.
 struct ImageGrid: Hashable {
   /// Of the image, or of each of its tiles.
   let patches: PatchGrid
-  /// LLaVA-NeXT's tiles; the tower sees the whole image first, as one more tile.
+  /// LLaVA-NeXT's tiles; the whole image comes first, as an additional tile.
   let tiled: TiledFeatures?
   /// The tiles of other models, as `PixelValues.tileGrid`.
   let tileGrid: ImageProcessor.Size?
@@ -31,7 +31,7 @@ struct ImageGrid: Hashable {
   }
 }
 
-/// The rows that an image takes in the input of the language model.
+/// The token layout of an image in the language model's input.
 struct ImageLayout: Hashable {
   enum Run: Hashable {
     /// Some of the image's features.
@@ -65,7 +65,7 @@ struct ImageLayout: Hashable {
 }
 
 extension Model {
-  /// How tower and language model see an image. Without a tokenizer, no tokens mark it.
+  /// An image's layout in the tower and the language model. Without a tokenizer, it has no markers.
   func arrange(_ pixels: PixelValues) throws(InputError) -> (
     grid: ImageGrid, layout: ImageLayout
   ) {
@@ -93,7 +93,7 @@ extension Model {
 }
 
 extension VisionLanguageConfig {
-  /// How the tower sees an image; throws if the image does not fit the tower.
+  /// An image's layout in the tower; throws if the image does not fit the tower.
   func grid(of pixels: PixelValues) throws(InputError) -> ImageGrid {
     let patches = PatchGrid(
       rows: pixels.height / tower.patchSize, columns: pixels.width / tower.patchSize)

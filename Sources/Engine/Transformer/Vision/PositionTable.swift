@@ -33,7 +33,7 @@ struct PositionTable {
     }
   }
 
-  /// The derivative of `resize`.
+  /// The backward pass of `resize`.
   ///
   /// - Parameters:
   ///   - dTable: (classRows + side², columns), added to.

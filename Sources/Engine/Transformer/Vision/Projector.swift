@@ -115,7 +115,7 @@ struct Projector {
     }
   }
 
-  /// - Parameter dx: the derivative of `state.normed`, added to; nil: not needed.
+  /// - Parameter dx: the gradient of `state.normed`, added to; nil: not needed.
   private func layersBackward(
     _ layers: ProjectorLayers<FloatBuffer>, _ state: State, dy: FloatBuffer, dx: FloatBuffer?,
     _ gradient: ProjectorLayers<FloatBuffer>

@@ -2,16 +2,16 @@ public import Formats
 public import Kernels
 import ModelTypes
 
-/// Keeps the outputs of frozen vision towers beyond the life of a generator or a trainer. All
-/// students of a run have the same tower unless it is trained, so each image passes it once.
+/// Caches the outputs of frozen vision towers across generators and trainers. All students of a run
+/// share the same tower unless it is trained, so each image is encoded once.
 public protocol TowerCache: Sendable {
-  /// Fills `output` with what is kept for the image, or else by `compute`.
+  /// Fills `output` from the cache, or with `compute` on a cache miss.
   ///
-  /// - Parameter tower: equal only for towers whose outputs have the same bits.
+  /// - Parameter tower: equal only for towers whose outputs are bit-identical.
   func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void)
 
   /// A cryptographic hash of some of a tower's weights. A student comes from another worker, which
-  /// could make a mere checksum fit.
+  /// could forge a plain checksum.
   func digest(of weights: [Float]) -> [UInt8]
 }
 
@@ -25,7 +25,7 @@ struct CachedTower: Sendable {
   /// GFLOP/s and 200 MB/s, reading a byte takes as long as 500 operations.
   private static let operationsPerByteMin = 4_000.0
 
-  /// Nil if the model has no tower, or one that is so small that it may as well run again.
+  /// Nil if the model has no tower, or one so small that recomputing is cheaper than caching.
   init?(_ files: ModelFiles, in cache: (any TowerCache)?) throws(FormatError) {
     guard let cache, case .visionLanguage(let vlm) = files.config else { return nil }
     let operations = vlm.tower.forwardOperations(patches: 1, layers: vlm.visionLayersUsed)
@@ -44,7 +44,7 @@ struct CachedTower: Sendable {
 extension VisionTower {
   /// As `forward` without keeping layers, but takes what it can from the model's `TowerCache`.
   ///
-  /// - Parameter cost: gets the operations, and the images that were cached.
+  /// - Parameter cost: accumulates the FLOPs and the cache hits.
   func frozenForward(
     _ images: [PixelValues], grids: [ImageGrid], cost: inout WorkCost
   ) -> VisionState {
@@ -78,7 +78,7 @@ extension VisionTower {
     return VisionState(grids: grids, output: output, kept: nil)
   }
 
-  /// Operations of a forward pass over images.
+  /// FLOPs of a forward pass over images.
   func operations(_ grids: [ImageGrid]) -> Double {
     grids.reduce(0) {
       $0 + Double($1.tileCount)

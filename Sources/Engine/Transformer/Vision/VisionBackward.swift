@@ -5,7 +5,7 @@ extension VisionTower {
   /// The backward pass from the features to the patch embedding.
   ///
   /// - Parameters:
-  ///   - dOutput: the derivative of `state.output`; overwritten with scratch values.
+  ///   - dOutput: the gradient of `state.output`; overwritten with scratch values.
   ///   - gradient: added to.
   func backward(_ dOutput: FloatBuffer, _ state: VisionState, gradient: VisionTensors<FloatBuffer>)
   {

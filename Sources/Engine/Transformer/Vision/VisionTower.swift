@@ -96,7 +96,7 @@ extension VisionTower {
   func forward(
     _ images: [PixelValues], grids: [ImageGrid], keepsLayers: Bool
   ) -> VisionState {
-    precondition(images.count == grids.count, "a grid for each picture expected")
+    precondition(images.count == grids.count, "a grid for each image expected")
     var tiles = zip(images, grids).flatMap { image, grid in
       (0..<grid.tileCount).map { Tile(image: image, index: $0, grid: grid.patches) }
     }[...]
@@ -309,7 +309,7 @@ extension VisionTower {
     }
   }
 
-  /// The derivative of `selectFeatures`; `dOutput` is overwritten.
+  /// The backward pass of `selectFeatures`; `dOutput` is overwritten.
   func selectFeaturesBackward(
     dOutput: FloatBuffer, _ dFeatures: FloatBuffer, _ grids: [ImageGrid]
   ) {

@@ -100,7 +100,7 @@ typedef enum {
 } Comd__PromptPart__KindCase;
 
 /*
- * A part of a model's prompt.
+ * A segment of a prompt.
  */
 struct  Comd__PromptPart
 {
@@ -316,7 +316,7 @@ typedef enum {
 } Comd__JobFailure__KindCase;
 
 /*
- * Why a worker could not do a job, or take part in a training.
+ * Why a worker could not do a job, or take part in a training run.
  */
 struct  Comd__JobFailure
 {

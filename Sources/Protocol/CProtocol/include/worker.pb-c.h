@@ -93,7 +93,7 @@ struct  Comd__Heartbeat
 
 
 /*
- * Seconds are those of the worker with all its threads.
+ * Times are in seconds for the whole worker, not per thread.
  */
 struct  Comd__WorkCost
 {
@@ -246,7 +246,7 @@ struct  Comd__UnreachablePeers__Peer
 
 
 /*
- * The workers of a training that this one cannot connect to.
+ * The workers of a training run that this one cannot connect to.
  */
 struct  Comd__UnreachablePeers
 {
@@ -261,7 +261,7 @@ struct  Comd__UnreachablePeers
 
 
 /*
- * It was told to stop: it wants to finish its jobs and hand over its part of a training.
+ * The worker was told to stop, and asks to finish its jobs and hand over its training shards.
  */
 struct  Comd__Leaving
 {

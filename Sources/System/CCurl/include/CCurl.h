@@ -9,16 +9,16 @@
 // How a request ended.
 typedef enum {
   COMD_HTTP_REPLY,
-  // There was no connection: the server may be away.
+  // No connection could be made: the server may be down.
   COMD_HTTP_AWAY,
-  // The server had the request, and sent no whole reply.
+  // The server received the request but sent no complete reply.
   COMD_HTTP_CUT,
-  // Nor did it within the time that it had.
+  // No complete reply arrived before the timeout.
   COMD_HTTP_LATE,
-  // The reply is compressed in an unknown way, or damaged.
+  // The reply has an unknown content encoding, or is corrupt.
   COMD_HTTP_UNREADABLE,
-  // It will end like this until somebody changes something: the host is unknown, its certificate is
-  // not trusted.
+  // A permanent failure that retrying cannot fix, such as an unknown host or an untrusted
+  // certificate.
   COMD_HTTP_WRONG,
 } comd_http_end;
 
@@ -28,7 +28,7 @@ typedef struct {
   const char *authorization;
   const void *body;
   size_t count;
-  // Certificates of authorities, in PEM; none: those that the system trusts.
+  // CA certificates in PEM format; if absent, the system's trust store is used.
   const void *trusted;
   size_t trusted_count;
   // A longer reply is an error; so is one that is not complete after this many seconds.
@@ -55,11 +55,11 @@ typedef struct {
 comd_http_end comd_http_post(
     const comd_http_request *request, const int *cancelled, comd_http_reply *reply);
 
-// Receives a piece of a reply with this status; false ends the request.
+// Receives a chunk of a reply with this status; returning false aborts the request.
 typedef bool (*comd_http_sink)(void *context, long status, const void *bytes, size_t count);
 
 // Sends a GET for the bytes from `offset` on, in this thread; the body and `bytes_max` are not
-// used. Redirections are followed, but other servers are not told the authorization.
+// used. Redirects are followed, but the authorization header is not sent to other hosts.
 comd_http_end comd_http_get(
     const comd_http_request *request, size_t offset, comd_http_sink sink, void *context,
     comd_http_reply *reply);

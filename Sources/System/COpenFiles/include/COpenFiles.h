@@ -15,8 +15,8 @@
 /// Raises the number of files that this process may have open, as far as the system lets it.
 void co_raise_open_files(void);
 
-/// Accepted connections get no descriptor from here on. The system gives out the lowest free one,
-/// so a quarter of all files stays free for the process's own.
+/// Accepted connections get only descriptors below this number. The system assigns the lowest free
+/// descriptor, so a quarter of them stays available for the process's own files.
 int co_connections_end(void);
 
 #endif

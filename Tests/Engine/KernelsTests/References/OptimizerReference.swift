@@ -3,7 +3,7 @@ import ModelTypes
 
 @testable import Kernels
 
-/// The naive twin of `adamW`; the same bits.
+/// The reference implementation of `adamW`; bit-identical.
 func adamWReference(
   _ parameters: FloatBuffer, firstMoments: FloatBuffer, secondMoments: FloatBuffer,
   gradients: FloatBuffer,
@@ -34,7 +34,7 @@ func sumOfSquaresReference(_ x: FloatBuffer) -> Double {
   return sum
 }
 
-/// The naive twin of `lion`; the same bits.
+/// The reference implementation of `lion`; bit-identical.
 func lionReference(
   _ parameters: FloatBuffer, moments: FloatBuffer, gradients: FloatBuffer, _ step: LionStep
 ) {

@@ -19,7 +19,7 @@ func softmaxCrossEntropyReference(
       dLogits?[row * columns..<(row + 1) * columns].fill(0)
       continue
     }
-    precondition(target >= 0 && Int(target) < columns, "target \(target) outside 0..<\(columns)")
+    precondition(target >= 0 && Int(target) < columns, "target \(target) not in 0..<\(columns)")
     let top = x.max() ?? 0
     let sum = x.reduce(0) { $0 + exp($1 - top) }
     loss += top + log(sum) - x[Int(target)]
