@@ -1,5 +1,5 @@
+import ChatTemplates
 @testable import HTTPClient
-import Distillation
 import Domain
 import Foundation
 
