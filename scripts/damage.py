@@ -52,7 +52,7 @@ MEMORY_BYTES_MAX = 4 << 30
 VERDICTS = ["HANG", "CRASH", "UNNAMED", "SILENT", "EMPTY", "REFUSED", "CHANGED"]
 CRASH = re.compile(
     r"fatal error|precondition|program crashed|segmentation fault|illegal instruction|sanitizer"
-    r"|ended by signal|terminate called|stack trace|out of range",
+    r"|ended by signal|terminate called|stack trace|(index|range) (is )?out of range",
     re.I,
 )
 # The models come last, so that a truncated config file is always invalid.
@@ -178,7 +178,7 @@ def trained_amounts(report):
 
 def complaints(run):
     """The run's warnings and errors, plus the info line that reports the caption selection."""
-    quiet = re.compile(r"\S+ (trace|debug|info|notice) (?!.* captions taken)")
+    quiet = re.compile(r"\S+ (trace|debug|info|notice) (?!.* captions selected)")
     return [line for line in run.text.splitlines() if line.strip() and not quiet.match(line)]
 
 

@@ -41,7 +41,7 @@ struct ShapesBuild: AsyncParsableCommand {
   func validate() throws {
     try require("--scale", scale, in: 0.0001...10)
     let files = FileManager.default
-    // If there is a saved state, this resumes the earlier build.
+    // If a checkpoint exists, this resumes the earlier build.
     for path in ["teacher", "student", "report.txt"].map({ out + "/" + $0 })
     where files.fileExists(atPath: path) && !files.fileExists(atPath: state) {
       throw ValidationError("--out: \(path) already exists and would be replaced: remove it")

@@ -105,7 +105,7 @@ let trialInput = RunInput(
   hasCaptions: false, evaluationSets: [])
 
 extension ClusterLoop {
-  /// That of a run without computation.
+  /// The loop for a run whose jobs need no computation.
   static func trial(
     _ store: RunStore, _ control: MessageServer, requests: AsyncStream<Request>.Continuation,
     _ journalBytesMax: Int64?, _ log: Logger
@@ -124,7 +124,7 @@ extension ClusterLoop {
         store: store, settings: settings, revoked: [], bytesMax: journalBytesMax), log: log)
   }
 
-  /// Hands it messages and ticks until it is cancelled.
+  /// Feeds the loop messages and ticks until canceled.
   nonisolated func serve(_ control: MessageServer) async throws {
     try await running {
       while case let events = await control.events.nextBatch(max: 256), !events.isEmpty {

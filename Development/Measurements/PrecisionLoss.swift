@@ -3,16 +3,16 @@ import Formats
 import Foundation
 public import Kernels
 
-/// How the next-token predictions of a faster form of a model differ from those in f32.
+/// How a model's next-token predictions in a lower precision differ from those in f32.
 public struct PrecisionLoss: Codable, Sendable {
   /// Positions compared: each token but the last predicts the next one.
   public var positions: Int
   /// Mean and largest Kullback–Leibler divergence from the distribution in f32, in nats.
   public var divergenceMean: Double
   public var divergenceMax: Double
-  /// Share of positions at which both predict the same most likely token.
+  /// Top-1 agreement: the fraction of positions at which both have the same argmax.
   public var sameChoice: Double
-  /// e to the mean negative log likelihood of the text: in f32, and in the other form.
+  /// The exponential of the text's mean negative log-likelihood, in f32 and in the other precision.
   public var perplexity: Double
   public var perplexityThere: Double
 

@@ -34,10 +34,10 @@ public struct RestartTrial: Sendable {
     let store = try RunStore(folder: folder)
     try store.commit([.phase(.answering(iteration: 1)), .workerJoined(lost, kernelSet: "none")])
     let prompts = try PromptSet(replacing: [:])
-    let chunk = 10_000
-    for start in stride(from: 0, to: jobs, by: chunk) {
+    let batchSize = 10_000
+    for start in stride(from: 0, to: jobs, by: batchSize) {
       var changes: [Change] = []
-      for number in start..<min(start + chunk, jobs) {
+      for number in start..<min(start + batchSize, jobs) {
         let instruction = instruction(number)
         changes.append(.instructionsAdded([instruction], iteration: 1))
         // The state machine creates the remaining jobs when workers are ready for them.
@@ -61,7 +61,7 @@ public struct RestartTrial: Sendable {
             from: lost))
       }
       try store.commit(changes)
-      onProgress(min(start + chunk, jobs))
+      onProgress(min(start + batchSize, jobs))
     }
     store.close()
   }

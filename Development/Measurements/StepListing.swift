@@ -19,9 +19,9 @@ public struct StepListing {
   private let schedule: LearningRateSchedule
 
   public init(_ plan: TrainingPlan, samples: [TrainingSample], model: Model) throws {
-    let reader = try PromptEncoder(model)
+    let encoder = try PromptEncoder(model)
     inputs = try samples.map { sample in
-      let read = try reader.read(sample)
+      let read = try encoder.read(sample)
       let sequences = read.branches.isEmpty ? [read.prefix] : read.branches.map { read.prefix + $0 }
       return sequences.map { segments in
         Sample(

@@ -6,7 +6,7 @@ public import Logging
 import WireFormat
 import Transport
 
-/// The address at which other members of a sum reach one of them.
+/// The network address of one member of an all-reduce.
 public struct SumAddress: Hashable, Codable, Sendable {
   public var endpoint: String
   /// Public key, Z85.
@@ -22,7 +22,7 @@ public struct SumAddress: Hashable, Codable, Sendable {
 /// The vector takes the same path as a gradient: one virtual rank for each member, the same cells,
 /// mesh and tree. Its elements are integers, so that the exact sum is known.
 public actor SumMember {
-  /// Where the others reach this member; see `TCPEndpoint.host`.
+  /// This member's address; see `TCPEndpoint.host`.
   public nonisolated let address: SumAddress
   private let index: Int
   private let membersCount: Int
@@ -37,7 +37,7 @@ public actor SumMember {
   private var members: [StepMember] = []
 
   /// - Parameters:
-  ///   - index: among the members, from 0.
+  ///   - index: the member's zero-based index.
   ///   - elements: length of the vector that is summed.
   ///   - coordinator: an endpoint at which this member reaches the process that measures.
   ///   - isPlain: without encryption.
@@ -118,7 +118,7 @@ public actor SumMember {
     for await vote in votes where vote.attempt == attempt { return }
   }
 
-  /// Whether the last sum is right in every bit.
+  /// Whether the last sum is bit-identical to the expected one.
   public func check() async -> Bool {
     guard let grid = await exchange.grid else { return false }
     let parts = (0..<membersCount).map { Self.period(of: $0, among: membersCount) }

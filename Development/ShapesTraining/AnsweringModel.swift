@@ -32,7 +32,7 @@ public struct WorldScore: Sendable {
   }
 }
 
-/// Lets a model answer prompts about scenes.
+/// Runs inference on prompts about scenes.
 public struct AnsweringModel {
   let encoder: LessonEncoder
   private let generator: Generator
@@ -74,7 +74,7 @@ public struct AnsweringModel {
   }
 }
 
-/// Counts an answer as right if the oracle gives it the full score.
+/// Counts an answer as correct if the oracle gives it the full score.
 public func graded(_ items: [WorldQuestion], _ answers: [String]) -> WorldScore {
   var result = WorldScore()
   for (item, answer) in zip(items, answers) {

@@ -2,8 +2,8 @@ public import Distillation
 import Domain
 public import Shapes
 
-/// Lets a judge compare the answers of teacher and student, in both orders, wherever the oracle's
-/// scores differ. The answer with the higher oracle score is the right one.
+/// Runs a judge on the teacher's and student's answers, in both orders, wherever their oracle
+/// scores differ. The answer with the higher oracle score should win.
 public func judging(
   _ items: [WorldQuestion], teacher: [String], student: [String], judge: AnsweringModel,
   _ prompts: PromptSet, temperature: Double = 0.5
@@ -41,7 +41,7 @@ public func judging(
   return result
 }
 
-/// What came of asking a teacher for new questions.
+/// The outcome of generating new questions with a teacher.
 public struct AskingResult: Hashable, Sendable {
   public var asked = 0
   public var answerable = 0
@@ -50,7 +50,7 @@ public struct AskingResult: Hashable, Sendable {
   public var new = 0
 }
 
-/// Lets a teacher write a new question for each item, as in a run.
+/// Generates a new question for each item with a teacher, as in a run.
 public func asking(
   _ items: [WorldQuestion], teacher: AnsweringModel, _ prompts: PromptSet, temperature: Double = 0.5
 ) throws -> AskingResult {

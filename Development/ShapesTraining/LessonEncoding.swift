@@ -18,17 +18,17 @@ public struct LessonEncoder: Sendable {
 
   /// Each item as a separate conversation; all share the image as their prefix.
   public func branched(_ lesson: Lesson) -> TrainingInput {
-    let dialogues = lesson.items.map { item in
+    let conversations = lesson.items.map { item in
       segments(lesson, turns: [item], placement: .beforeQuestion)
     }
-    let prefix = dialogues.first?.prefix(1) ?? []
+    let prefix = conversations.first?.prefix(1) ?? []
     return TrainingInput(
       images: [image(lesson.scene)], prefix: Array(prefix),
-      branches: dialogues.map { Array($0.dropFirst()) })
+      branches: conversations.map { Array($0.dropFirst()) })
   }
 
   /// All items as turns of one conversation.
-  public func dialogue(_ lesson: Lesson, placement: ImagePlacement) -> TrainingInput {
+  public func multiTurn(_ lesson: Lesson, placement: ImagePlacement) -> TrainingInput {
     TrainingInput(
       images: [image(lesson.scene)],
       prefix: segments(lesson, turns: lesson.items, placement: placement))

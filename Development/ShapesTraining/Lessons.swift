@@ -14,7 +14,7 @@ public struct LessonItem: Hashable, Sendable {
   }
 }
 
-/// One image with everything that one training sample teaches about it.
+/// One training sample: an image with all its questions and answers.
 public struct Lesson: Hashable, Sendable {
   public var scene: Scene
   public var items: [LessonItem]
@@ -42,7 +42,7 @@ public struct TeacherMix: Hashable, Sendable {
   var total: Int { answers + judgements + minNewInstructions + captions }
 }
 
-/// Writes lessons. A lesson is a pure function of seed and index.
+/// Generates lessons. A lesson is a pure function of seed and index.
 ///
 /// The prompts of judge and augmentor come from the same functions as in a run, so the two cannot
 /// differ.
@@ -102,7 +102,8 @@ public struct LessonWriter: Sendable {
     LessonItem(question: exercise.question.text, answer: exercise.answer.text)
   }
 
-  /// Two answers to compare: usually one right and one wrong, sometimes two wrong or two right.
+  /// Two answers to compare: usually one correct and one wrong, sometimes both wrong or both
+  /// correct.
   private func judged(
     _ exercise: Exercise, in scene: Scene, using random: inout SeededRandom
   ) -> LessonItem {

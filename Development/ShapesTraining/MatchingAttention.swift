@@ -2,14 +2,13 @@ import Formats
 import Kernels
 import Transformer
 
-/// Initialises the attention of a language model so that it matches equal words from the start. The
-/// query projection equals the key projection, so that a word attends to the same word elsewhere.
-/// The output projection is the transposed value projection, so that what it finds there keeps its
-/// meaning.
+/// Initializes a language model's attention to match identical tokens from the start. The query
+/// projection equals the key projection, so a token attends to other occurrences of itself. The
+/// output projection is the transposed value projection, so the attended embedding is preserved.
 ///
-/// With purely random weights, most of the first hundred thousand questions are spent on learning
-/// this. With this initialization, 60,000 questions achieved what took more than 300,000 before
-/// (docs/log/models.md).
+/// With purely random weights, most of the first 100,000 training questions are spent acquiring
+/// this pattern. With this initialization, 60,000 questions achieved what took more than 300,000
+/// before (docs/log/models.md).
 /// - Parameters:
 ///   - matching: standard deviation of the query and key weights.
 ///   - carrying: standard deviation of the value and output weights.

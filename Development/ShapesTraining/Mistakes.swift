@@ -2,8 +2,8 @@ public import Shapes
 public import Domain
 
 extension Scene {
-  /// An answer such as a weak student gives: usually of the right form but wrong, sometimes partly
-  /// right, rarely of another form. Never completely right.
+  /// A typical answer of a weak student: usually well-formed but wrong, sometimes partly correct,
+  /// rarely in the wrong format, and never fully correct.
   public func mistake(
     about exercise: Exercise, using random: inout SeededRandom
   ) -> String {
@@ -34,7 +34,7 @@ extension Scene {
 }
 
 extension Answer {
-  /// The answer with something changed.
+  /// A perturbed copy of the answer.
   func altered(using random: inout SeededRandom) -> Answer {
     switch self {
     case .yes: return .no

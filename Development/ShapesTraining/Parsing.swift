@@ -129,9 +129,9 @@ extension Query {
       return Axis.allCases.first { words[1] == $0.choice }.map { .sideOf(one, $0, other) }
     }
     guard kind == .sameColour, one.colour == nil, other.colour == nil, let form = one.form,
-      let unsupportedFormat = other.form
+      let otherForm = other.form
     else { return nil }
-    return .sameColour(form, unsupportedFormat)
+    return .sameColour(form, otherForm)
   }
 }
 

@@ -2,7 +2,7 @@ import Domain
 public import Formats
 public import Shapes
 
-/// How a scene reaches a model.
+/// How a scene is presented to a model.
 public enum Sight: Hashable, Sendable {
   /// As its drawing.
   case drawing
@@ -79,7 +79,7 @@ extension Drawing {
 
 // MARK: - The facts of a cell
 
-/// What can be true of one cell, each with its number from 0.
+/// The facts that can be true of one cell, each with a zero-based index.
 ///
 /// The same facts label the patches when the vision tower is trained.
 enum CellFact {
@@ -94,7 +94,7 @@ enum CellFact {
 }
 
 extension Scene {
-  /// The numbers of the facts that are true of a cell.
+  /// The indices of the facts that are true of a cell.
   func facts(at place: Place) -> [Int] {
     var facts = [CellFact.scene + kind.rawValue]
     for object in objects(at: place) {

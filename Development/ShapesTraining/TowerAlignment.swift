@@ -54,7 +54,7 @@ actor AlignmentWorker: GradientWorker {
     return (gradient, LossSum(loss: loss, tokens: scenes.count * Place.all.count))
   }
 
-  /// (9, columns): the scene as `WordReader` would embed it.
+  /// (9, hidden size): the scene as `WordReader` would embed it.
   private func embeddedWords(_ scene: Scene) -> [Float] {
     var rows = [Float](repeating: 0, count: Place.all.count * columns)
     for place in Place.all {

@@ -1,8 +1,8 @@
 import Kernels
 public import Transformer
 
-/// The learning rate: rises over `warmup` steps, stays level, and falls to 2 % of the peak over the
-/// last `decayShare` of the steps.
+/// The learning rate schedule: warmup over `warmup` steps, a constant phase, then decay to 2 % of
+/// the peak over the last `decayShare` of the steps.
 public struct TrapezoidSchedule: Hashable, Sendable {
   public var peak: Double
   public var warmup: Int
@@ -17,7 +17,7 @@ public struct TrapezoidSchedule: Hashable, Sendable {
     self.decayShare = decayShare
   }
 
-  /// - Parameter step: from 0.
+  /// - Parameter step: zero-based.
   public func rate(step: Int) -> Double {
     let rise = min(1, Double(step + 1) / Double(max(1, warmup)))
     let left = Double(total - step) / (decayShare * Double(total))
@@ -60,7 +60,7 @@ let worldOptimizer = Optimizer(betas: (0.9, 0.98), weightDecay: 0.05, maxGradNor
 public struct TrainingCheckpoints {
   /// The checkpoint file, read if it exists; nil to save none.
   public var checkpoint: String?
-  /// At most this much work is lost.
+  /// The checkpoint interval, which bounds the work lost in an interruption.
   public var checkpointEvery: Duration
   public var report: (TrainingProgress) -> Void
 
@@ -74,7 +74,7 @@ public struct TrainingCheckpoints {
   }
 }
 
-/// Trains `model` in place; `sample` returns the sample of each number.
+/// Trains `model` in place; `sample` returns the sample at an index.
 ///
 /// For a model made by `wordReadingModel`, only the language model is trained, and the slots share
 /// its embedding. The result depends only on the course and the samples, not on threads or
@@ -101,13 +101,12 @@ public func train(
   try await train(change, course, workers, checkpoints)
 }
 
-/// The trainable parameters of a training run, and what else to do at each step.
+/// The trainable parameters of a training run, and hooks for each step.
 struct ParameterChange {
   var parameters: FloatBuffer
   /// The offset of their gradient in the gradient that the workers compute.
   var offset: Int
-  /// Called with the whole gradient before the optimizer uses it; `after`, when it has changed the
-  /// parameters.
+  /// Called with the full gradient before the optimizer step; `after` is called after the step.
   var before: (FloatBuffer) -> Void = { _ in }
   var after: () -> Void = {}
 }

@@ -9,7 +9,7 @@ struct TrainingState {
   var firstMoments: FloatBuffer
   var secondMoments: FloatBuffer
 
-  /// Writes another file and renames it, so that the checkpoint is complete or missing.
+  /// Writes the checkpoint atomically, through a temporary file.
   func write(_ path: String) throws(FormatError) {
     let vectors = [
       "parameters": parameters, "first_moments": firstMoments, "second_moments": secondMoments,
@@ -25,7 +25,7 @@ struct TrainingState {
 
   /// The state at `path`, or nil when there is none.
   ///
-  /// - Throws: `FormatError` if the file is damaged or its vectors have another length.
+  /// - Throws: `FormatError` if the file is corrupt or its vectors have the wrong length.
   static func read(_ path: String, count: Int) throws(FormatError) -> TrainingState? {
     guard FileManager.default.fileExists(atPath: path) else { return nil }
     let store = try TensorStore(safetensors: path)
@@ -34,7 +34,7 @@ struct TrainingState {
       guard shape == [count] else {
         throw FormatError(
           file: path, subject: "tensor \(name)", problem: .wrongShape(found: shape),
-          expected: "[\(count)]", remedy: "remove the file to begin this training again")
+          expected: "[\(count)]", remedy: "remove the file to restart this training run")
       }
       return FloatBuffer(try store.floats(name))
     }

@@ -56,7 +56,7 @@ extension WorldBuild {
       try await train(weak, trained, course, checkpoints: checkpoints(course)) { index in
         let lesson = writer.studentLesson(
           start + index, items: part == .captions ? 1 : 6, kinds: QuestionKind.allCases)
-        return encoder.dialogue(lesson, placement: .beforeQuestion)
+        return encoder.multiTurn(lesson, placement: .beforeQuestion)
       }
       try await body(UInt64(stage), weak)
     }

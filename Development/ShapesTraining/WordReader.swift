@@ -4,8 +4,8 @@ import ModelTypes
 import Shapes
 public import Transformer
 
-/// A model without vision, whose own word embedding takes the place of the tower. It reads scenes
-/// as words (`Sight.words`): nine slots of embedded words, and no pixels.
+/// A model whose token embedding replaces the vision tower. Its input is a scene as words
+/// (`Sight.words`): nine slots of embedded words, and no pixels.
 ///
 /// Its structure is that of any vision-language model. The tower has no layers, only a patch
 /// embedding, which is the transposed word embedding; the projector is the identity.

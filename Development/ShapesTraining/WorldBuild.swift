@@ -9,7 +9,7 @@ import Transformer
 /// The settings for building the models of the built-in world.
 public struct WorldBuildSettings: Sendable {
   public var seed: UInt64
-  /// Checkpoints and intermediate results, from which an interrupted build continues.
+  /// Checkpoints and intermediate results, from which an interrupted build resumes.
   public var stateFolder: String
   /// Receives the folders `teacher` and `student` in Hugging Face's format.
   public var outputFolder: String
@@ -155,7 +155,7 @@ public struct WorldBuild {
     }
   }
 
-  // MARK: What parts share
+  // MARK: Shared helpers
 
   func course(
     _ name: String, samples: Int, peak: Double, batch: Int = 8, decayShare: Double = 0.4
@@ -190,7 +190,7 @@ private func drawingLesson(
 }
 
 extension TeacherMix {
-  /// For the beginning, which only teaches to answer.
+  /// For the start of training, which focuses on answering.
   static let answering = TeacherMix(answers: 92, judgements: 0, minNewInstructions: 0, captions: 8)
   static let everything = TeacherMix(
     answers: 65, judgements: 20, minNewInstructions: 10, captions: 5)
@@ -205,8 +205,8 @@ private func studentInput(
   _ lesson: Lesson, _ index: UInt64, _ encoder: LessonEncoder
 ) -> TrainingInput {
   switch index % 4 {
-  case 0: encoder.dialogue(lesson, placement: .beforeQuestion)
-  case 1: encoder.dialogue(lesson, placement: .afterQuestion)
+  case 0: encoder.multiTurn(lesson, placement: .beforeQuestion)
+  case 1: encoder.multiTurn(lesson, placement: .afterQuestion)
   case 2, 3: encoder.branched(lesson)
   case let other: preconditionFailure("0…3 expected, \(other) computed")
   }
@@ -218,7 +218,7 @@ func copyLanguage(of source: Model, to target: Model) {
   target.parameters[to].copy(from: source.parameters[from])
 }
 
-/// The word embedding, (vocabulary, columns).
+/// The word embedding, (vocabulary, hidden size).
 private func embedding(of model: Model) -> [Float] {
   let parameter = model.layout.parameters.first { $0.name.hasSuffix("embed_tokens.weight") }
   return parameter.map { model.parameters[$0.range].array } ?? []

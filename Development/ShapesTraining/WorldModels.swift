@@ -6,11 +6,11 @@ public import Transformer
 /// The context length of all models: a conversation of eight turns fits.
 let contextLength = 512
 
-/// So high that most rotary pairs of a head hardly rotate within a conversation: attention finds
-/// content regardless of its position.
+/// The RoPE base is so high that most frequencies barely rotate within a conversation, so attention
+/// matches content regardless of position.
 private let ropeBase = 1_000_000.0
 
-/// Standard deviation of weights before the first training.
+/// Standard deviation of the initial weights.
 let initialDeviation = 0.04
 
 /// The sizes of a language model.
@@ -53,7 +53,7 @@ func languageConfig(_ size: LanguageSize, _ tokenizer: Tokenizer) -> DecoderConf
     endTokens: tokenizer.endToken.map { [$0] } ?? [], padToken: tokenizer.padToken)
 }
 
-/// A vision-language model before its first training.
+/// A randomly initialized vision-language model.
 public func worldModel(
   _ size: LanguageSize, vision: VisionConfig, projector: ProjectorKind, tokenizer: Tokenizer,
   seed: UInt64

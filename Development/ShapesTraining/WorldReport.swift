@@ -3,7 +3,7 @@ import Domain
 import Shapes
 import Transformer
 
-/// The accuracies of the finished models on held-out scenes.
+/// The accuracies of the finished models on the evaluation split.
 public struct WorldReport: Sendable {
   public var teacher: WorldScore
   public var blind: WorldScore

@@ -23,7 +23,7 @@ extension Simulator {
     let step = progress.step
     let stored = store.trainings[training]
     let committed = stored?.stepsCommitted ?? 0
-    // A worker may not know yet that its state is void.
+    // A worker may not have been notified yet that its state is obsolete.
     let isVoid =
       stored.map { $0.isVoid || progress.rollbackGeneration < $0.plan.rollbackGeneration } ?? false
     if step > committed, !isVoid {
@@ -41,7 +41,7 @@ extension Simulator {
     }
   }
 
-  /// Whoever has all weights has those of the run without faults, bit by bit.
+  /// A worker that has all weights has bit-identical ones to the run without faults.
   func checkWeights(_ local: LocalTraining, of worker: WorkerID) {
     guard let member = local.member, member.isWhole, hostile == nil else { return }
     let (id, step, found) = (local.plan.training, member.step, check(of: local.weights))
@@ -74,9 +74,9 @@ extension Simulator {
     guard let status = coordinator?.machine.status(at: .zero),
       let iteration = iterationOfPools(in: phase), status.phase == phase.name
     else { return }
-    let machine = PoolSizes(fineTuning: status.tuningPool, cache: status.cachePool)
+    let machine = PoolSizes(tuningPool: status.tuningPool, cache: status.cachePool)
     let stored = PoolSizes(
-      fineTuning: store.tuningIteration.count { $0 >= iteration }, cache: store.instructions.count)
+      tuningPool: store.tuningIteration.count { $0 >= iteration }, cache: store.instructions.count)
     if machine != stored {
       violations.append(.poolsDifferAfterRestart(machine: machine, store: stored))
     }

@@ -43,7 +43,7 @@ extension Simulator {
         settings: settings, restored: restored, revoked: store.distrusted,
         address: { isCoarse ? coarseAddress($0) : simulatedDigest($0.canonicalBytes) },
         at: .zero), startedAt: now)
-    // Meanwhile the workers are heard.
+    // Messages from workers are handled in the meantime.
     queue.schedule(
       .prepared(incarnation: incarnation),
       at: now + .milliseconds(preparationTimes.below(3000)))
@@ -294,7 +294,7 @@ private func asFirstFailure(_ event: Event) -> Event {
   }
 }
 
-/// For the planted bug `inventResults`: a result that no model gave.
+/// For the planted bug `inventResults`: a result that no model produced.
 private let invented = GenerationResult(text: "", tokens: [], stop: .stopToken, promptTokens: 0)
 
 private func acceptingTwins(_ effect: Effect) -> Effect {

@@ -20,14 +20,14 @@ public struct DecisionTrial {
   public private(set) var done = 0
   /// Every instruction has been judged.
   public private(set) var isOver = false
-  /// The share of the first worker's results that are wrong.
+  /// The fraction of the first worker's results that are corrupt.
   private let wrongShare: Double
   private var random: SeededRandom
   /// Set when the first faulty worker is detected: the number of results that it returned.
   public private(set) var resultsUntilFound: Int?
   private var resultsOfFirst = 0
 
-  /// - Parameter wrongShare: the share of the first worker's results that are wrong.
+  /// - Parameter wrongShare: the fraction of the first worker's results that are corrupt.
   public init(
     workers count: Int, instructions: Int, verification: Verification? = nil,
     wrongShare: Double = 0
@@ -36,7 +36,7 @@ public struct DecisionTrial {
     random = SeededRandom(seed: verification?.seed ?? 0, "wrong results")
     workers = (0..<count).map { WorkerID(name: "w\($0)", incarnation: 1) }
     held = Array(repeating: [], count: count)
-    // Six questions about each image, as long as real ones.
+    // Six instructions per image, of realistic length.
     pool = (0..<instructions).map { number in
       Instruction(
         id: InstructionID(Int64(number + 1)),

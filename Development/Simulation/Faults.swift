@@ -1,12 +1,12 @@
 import CoordinatorCore
 import Domain
 
-/// What may go wrong in a simulated history.
+/// The kinds of faults that can occur in a simulated history.
 public struct FaultSet: OptionSet, Hashable, Sendable {
   public var rawValue: Int
   public init(rawValue: Int) { self.rawValue = rawValue }
 
-  /// Messages vanish.
+  /// Messages are lost.
   public static let loss = FaultSet(rawValue: 1)
   /// Messages arrive twice.
   public static let duplication = FaultSet(rawValue: 2)
@@ -18,7 +18,7 @@ public struct FaultSet: OptionSet, Hashable, Sendable {
   public static let coordinatorCrashes = FaultSet(rawValue: 16)
   /// Workers are killed. They start again with the same disk, or never.
   public static let workerCrashes = FaultSet(rawValue: 32)
-  /// Processes stand still for a while, as under SIGSTOP.
+  /// Processes are suspended for a while, as by SIGSTOP.
   public static let stalls = FaultSet(rawValue: 64)
   /// The coordinator's disk takes up to a few seconds to sync.
   public static let slowDisk = FaultSet(rawValue: 128)
@@ -43,7 +43,7 @@ public struct FaultSet: OptionSet, Hashable, Sendable {
   /// faults may leave only two workers, which cannot break a tie.
   public static let wrongResults = FaultSet(rawValue: 1 << 16)
 
-  /// How many workers a history has. It takes two to find out that a third one is wrong.
+  /// The number of workers in a history. It takes two to identify a third one as faulty.
   func workers(_ random: inout SeededRandom) -> Int {
     (contains(.wrongResults) ? 3 : 2) + random.below(4)
   }
@@ -79,7 +79,7 @@ enum Machine: Hashable, Sendable {
 /// A change to the cluster at one moment of the history.
 enum FaultAction: Hashable, Sendable {
   case crash(Machine, restartAfter: Duration)
-  /// For good, or until the faults are healed.
+  /// Permanently, or until the faults are healed.
   case stop(worker: Int)
   case start(worker: Int)
   /// The worker loses its connection to the coordinator, but keeps running and reconnects.
@@ -98,16 +98,16 @@ enum FaultAction: Hashable, Sendable {
 /// All faults of a history, drawn before it begins.
 struct FaultPlan: Sendable {
   var actions: [(at: Duration, action: FaultAction)] = []
-  /// Shares of the messages that are lost, duplicated and delayed.
+  /// Fractions of the messages that are lost, duplicated and delayed.
   var lossShare = 0.0
   var duplicateShare = 0.0
   var delayShare = 0.0
   var delayMax = Duration.zero
   /// For each worker, how many times longer than the fastest one it computes.
   var slowness: [Double]
-  /// Whether each worker is there from the start.
+  /// Whether each worker is present from the start.
   var startsWith: [Bool]
-  /// How often each worker fails, whatever it does, before it succeeds; `.max`: always.
+  /// How many times each worker fails, at any task, before it succeeds; `.max`: always.
   var failures: [Int]
   var healAt: Duration
   /// The worker that lies, if there is one: the last.
@@ -115,13 +115,13 @@ struct FaultPlan: Sendable {
   /// The faulty worker, which corrupts one in `every` results.
   var faultyWorker: (number: Int, every: Int)?
 
-  /// - Parameter workers: the honest ones.
+  /// - Parameter workers: the number of honest workers.
   init(_ faults: FaultSet, workers: Int, seed: UInt64) {
     var random = SeededRandom(seed: seed, "faults")
     slowness = (0..<workers).map { _ in
       faults.contains(.slowWorkers) && random.below(4) == 0 ? 2 + 4 * random.unit() : 1
     }
-    // One may hardly get any processor time.
+    // One worker may be starved of CPU time.
     if let slow = slowness.firstIndex(where: { $0 > 5 }) { slowness[slow] *= 8 }
     startsWith = (0..<workers).map { worker in
       !faults.contains(.churn) || worker == 0 || random.below(3) > 0
@@ -216,7 +216,7 @@ struct FaultPlan: Sendable {
   }
 
   /// Whether failing workers explain this failure: there may have been no others for a while. The
-  /// hostile one may say that it fails.
+  /// hostile worker may report false failures.
   func explains(_ failure: RunFailure) -> Bool {
     switch failure {
     case .training(_, _, let failing), .model(_, _, let failing):

@@ -9,9 +9,9 @@ enum Hopeless: Hashable, Sendable {
   case sample(TrainingID, step: Int, rank: Int)
   case notFinite(TrainingID, step: Int)
   case noSamples(TrainingID)
-  /// The files of a model are damaged, or no worker has the memory for it.
+  /// The files of a model are corrupt, or no worker has enough memory for it.
   case model(Digest, JobFailure)
-  /// This many of the questions are too long.
+  /// This many of the instructions are too long.
   case questions(tooLong: Int, of: Int)
 }
 

@@ -3,7 +3,7 @@ import Domain
 import ExchangePlan
 import WorkerCore
 
-// What the hostile worker says.
+// The messages that the hostile worker forges.
 
 extension Simulator {
   /// Sends the next forged messages, for as long as the run lasts.
@@ -15,12 +15,12 @@ extension Simulator {
       let delay = Duration.microseconds(200 + hostile.random(below: 2000))
       if kind == .peer {
         let (message, peer) = peerMessage(worker, &hostile)
-        // Before any plan that is being sent: what it owns by then it would not falsify.
+        // Wait for any plan in flight: the worker must not falsify shards that it owns by then.
         queue.schedule(.toPeer(message, from: worker.id, peer), at: now + .microseconds(1))
         continue
       }
       guard let message = message(kind, worker, &hostile) else { continue }
-      // The key proves its name; the number of its process it draws itself.
+      // The key authenticates its name, but it chooses its own incarnation number.
       let sender =
         hostile.isLucky(kind == .hello ? 3 : 30)
         ? WorkerID(name: worker.name, incarnation: hostile.draw()) : worker.id
@@ -60,8 +60,8 @@ extension Simulator {
         training, step: hostile.number(near: step, in: .steps),
         SavedShard(shard: shard, weights: digest(&hostile), moments: digest(&hostile)))
     case .exported:
-      // While fewer than two others know better, it could name any student as the finished one:
-      // only where no faults keep them away.
+      // Unless two other workers contradict it, it could pass off any student as the finished one.
+      // So it does this only if no faults keep them away.
       guard isHealed || plan.actions.count == 2 else { return nil }
       return .exported(
         TrainingExport(training: training, model: digest(&hostile), weights: digest(&hostile)))
@@ -77,8 +77,8 @@ extension Simulator {
     }
   }
 
-  /// It lies about its kernels only beside others: the first workers that compute decide which
-  /// kernels a run needs.
+  /// It lies about its kernels only if other workers are present, because the first workers that
+  /// compute determine the run's kernel set.
   private func hello(_ worker: SimulatedWorker, _ hostile: inout HostileWorker) -> WorkerHello {
     let kernelSet = hostile.one(of: ["simulated", "simulated", "another", externalAnswers])
     return WorkerHello(
@@ -91,7 +91,7 @@ extension Simulator {
       models: hostile.isLucky() ? [] : [digest(&hostile), ExternalFineTuning.model])
   }
 
-  /// Its own jobs may fail. If they succeed, it is with the true result.
+  /// It may report failures for its own jobs, but any result that it reports is correct.
   private func report(_ hostile: inout HostileWorker) -> JobReport {
     let job = job(&hostile)
     let stored = store[job]
@@ -109,7 +109,7 @@ extension Simulator {
       ]
       outcome = .failure(hostile.one(of: failures))
     } else if let request = stored?.job.request {
-      // A question that crashes whoever answers it has no result.
+      // An instruction that crashes every worker has no result.
       let hasNone = request.prompt.parts.contains {
         if case .text(let text) = $0 { text.contains(deadly) } else { false }
       }
@@ -162,8 +162,8 @@ extension Simulator {
     }
   }
 
-  /// The honest program's vote with other numbers, or one for another step. It is true about
-  /// shards that nobody else keeps.
+  /// The honest program's vote with altered numbers, or a vote for another step. It is truthful
+  /// about shards that no other worker keeps.
   private func vote(_ worker: SimulatedWorker, _ hostile: inout HostileWorker) -> StepVote? {
     guard let local = worker.training, let plan = local.member?.plan else { return nil }
     let voters = Set(plan.shards.flatMap { $0.replicas + ($0.joining.map { [$0] } ?? []) })
@@ -199,7 +199,7 @@ extension Simulator {
     let (step, _) = steps(of: training)
     let attempt = UInt64(
       hostile.number(near: Int(store.trainings[training]?.attempt ?? 0), in: .counters))
-    // Others keep messages of epochs that they have not heard of: it could own the cells by then.
+    // Peers buffer messages for future attempts, and it could own the cells by then.
     let isOpen = attempt <= store.trainings[training]?.attempt ?? 0
     let parts = (0...hostile.random(below: 3)).compactMap { _ -> PeerPart? in
       let version = hostile.number(near: step, in: .steps)
@@ -228,7 +228,7 @@ extension Simulator {
     return (PeerMessage(training: training, attempt: attempt, parts: parts), anyone(&hostile))
   }
 
-  // MARK: What it knows
+  // MARK: Known state
 
   private func training(_ hostile: inout HostileWorker) -> TrainingID {
     let present = store.trainings.keys.max() ?? .pretraining

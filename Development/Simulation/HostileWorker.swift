@@ -3,28 +3,28 @@ import Domain
 import ExchangePlan
 import WorkerCore
 
-/// A worker with a valid key that says whatever the protocol allows.
+/// A worker with a valid key that sends any message that the protocol allows.
 ///
 /// It also runs the program of an honest worker, so that it is given jobs, ranks and shards. Some
-/// of that program's messages never leave; others are sent beside them, with numbers at the ends of
-/// their ranges and states that contradict each other.
+/// of that program's messages are dropped. Forged ones are added, with extreme numbers and
+/// contradictory states.
 ///
-/// It does not falsify what only it has computed: answers to its own jobs, gradients of its own
-/// ranks, shards that it owns. Nobody can tell these from true ones without computing them again.
+/// It does not falsify data that only it has computed: results of its own jobs, gradients of its
+/// own ranks, shards that it owns. Only recomputation could detect that.
 struct HostileWorker {
   let number: Int
-  /// Messages of the honest program that do not leave; drawn anew now and then.
+  /// The kinds of honest messages that are dropped; resampled from time to time.
   private var withheld: Set<Kind> = []
   private var withholdsFromPeers = false
-  /// What it says beside them.
+  /// The kinds of messages that it forges.
   private var forged: [Kind] = []
   private var moodUntil = Moment.zero
   private var random: SeededRandom
-  /// Epochs of which it was a member, and shards that it has owned, by training.
+  /// Attempts in which it was a member, and shards that it has owned, by training run.
   private var epochs: [TrainingID: Set<UInt64>] = [:]
   private var owned: [TrainingID: Set<Int>] = [:]
 
-  /// The kinds of messages, each case of `WorkerMessage` and what peers send each other.
+  /// The kinds of messages: each case of `WorkerMessage`, and messages between peers.
   enum Kind: CaseIterable {
     case hello, heartbeat, reports, trainingStatus, vote, shardSaved, exported, unreachable
     case leaving, goodbye, peer
@@ -54,7 +54,7 @@ struct HostileWorker {
   func lets(_ message: WorkerMessage) -> Bool { !withheld.contains(Kind(message)) }
   var letsPeersKnow: Bool { !withholdsFromPeers }
 
-  /// Remembers what it is asked to compute, even if it does not hear of it.
+  /// Records what a plan assigns to it, even if the plan never arrives.
   mutating func remember(_ plan: StepPlan, name: String) {
     guard let place = plan.members.firstIndex(where: { $0.worker.name == name }) else { return }
     epochs[plan.training, default: []].insert(plan.attempt)
@@ -63,7 +63,7 @@ struct HostileWorker {
     }
   }
 
-  /// The kinds of the next messages, and the time until the ones after them.
+  /// The kinds of the next messages, and the delay until the following batch.
   mutating func next(at now: Moment) -> (kinds: [Kind], pause: Duration) {
     if now >= moodUntil {
       moodUntil = now + .milliseconds(1000 + random.below(30_000))
@@ -80,8 +80,7 @@ struct HostileWorker {
 
   // MARK: Numbers
 
-  /// A number that the decoder lets pass: one of the range's ends, or close to one that means
-  /// something.
+  /// A number that the decoder accepts: an end of the range, or one close to a meaningful value.
   mutating func number(near known: Int, in range: ClosedRange<Int>) -> Int {
     let (least, most) = (range.lowerBound, range.upperBound)
     let near = [known - 1, known, known, known, known + 1].filter(range.contains)
@@ -106,7 +105,7 @@ struct HostileWorker {
     return set
   }
 
-  /// Whether only it can know what it would say about this shard.
+  /// Whether no other worker could verify its claims about this shard.
   func owns(_ shard: Int, of training: TrainingID) -> Bool {
     owned[training]?.contains(shard) == true
   }

@@ -18,7 +18,7 @@ extension Simulator {
     }
   }
 
-  /// Sends lost messages again, because an open connection loses nothing in reality.
+  /// Resends lost messages, because a real open connection is reliable.
   func exchangeAgain(attempt: UInt64, _ worker: SimulatedWorker) {
     guard let local = worker.training, local.attemptSeen == attempt, local.member?.plan != nil
     else {
@@ -42,7 +42,7 @@ extension Simulator {
       kept.parts = message.parts.filter { !$0.isState }
       worker.training?.early.append((kept, sender))
     }
-    // Parts of the state count at once, or never: who lacks them asks for them.
+    // Parts of the state are used immediately or dropped: a worker that lacks them requests them.
     if local.member == nil { return }
     for part in isEarly ? message.parts.filter(\.isState) : message.parts {
       if case .cell(_, let cell, let values, _) = part {

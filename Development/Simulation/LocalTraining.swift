@@ -21,9 +21,9 @@ struct LocalTraining {
   var vote: StepVote?
   /// Checksums of the gradients that it computed in the open attempt, by rank.
   var checks: [Int: UInt64] = [:]
-  /// Its messages of the open attempt that the network lost, by receiver.
+  /// Its messages of the open attempt that the network lost, by recipient.
   var lost: [WorkerID: [PeerPart]] = [:]
-  /// Messages of peers about a step that this worker has not been told about yet.
+  /// Peer messages about a step whose plan this worker has not received yet.
   var early: [(message: PeerMessage, from: WorkerID)] = []
   /// Only for the planted bug `sumInArrivalOrder`: for each cell, a contribution that waits for the
   /// next one.
@@ -161,7 +161,8 @@ extension Simulator {
   func computed(
     _ id: TrainingID, attempt: UInt64, _ program: [ReductionInstruction], _ worker: SimulatedWorker
   ) {
-    // Epochs begin anew in each training, and a slow worker may be in the next one by now.
+    // Attempt numbers restart in each training run, and a slow worker may be in the next run by
+    // now.
     guard let local = worker.training, local.plan.training == id, local.attemptSeen == attempt,
       let plan = local.member?.plan
     else { return }
@@ -220,7 +221,7 @@ extension Simulator {
     if worker.training?.member?.progress != before { sendStatus(worker) }
   }
 
-  /// - Returns: what is to be sent, and to which peers; nil if the action sends nothing.
+  /// - Returns: the data to send and its recipients; nil if the action sends nothing.
   private func perform(
     _ action: ExchangeStateMachine<[Float]>.Action, _ worker: SimulatedWorker
   ) -> ([WorkerID], PeerPart)? {
@@ -240,8 +241,8 @@ extension Simulator {
     case .forget: break
     case .vote(let shards): vote(for: shards, worker)
     case .fail(let reason):
-      // Not counted after an earlier failure: if its message was lost, the coordinator once relies
-      // on the state from before it.
+      // Not counted after an earlier failure: if that failure's message was lost, the coordinator
+      // relies once on the state from before it.
       if worker.tries == 0 { counts.membersFailed += 1 }
       fail(.machineFault(reason), worker)
     }

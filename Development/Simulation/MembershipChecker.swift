@@ -11,10 +11,10 @@ struct MembershipChecker {
   /// The name of the worker that lies: its reports about links do not count.
   let hostile: String?
   private var workers: Set<WorkerID> = []
-  /// By the worker that reported them, in the present training.
+  /// By reporting worker, in the current training run.
   private var brokenLinks: [WorkerID: Set<WorkerID>] = [:]
   private var training: TrainingID?
-  /// Of the newest plan. Each training counts its epochs from 1.
+  /// The newest plan's attempt. Each training run numbers its attempts from 1.
   private var newest = (training: TrainingID.pretraining, attempt: UInt64(0))
   private var members: [WorkerID] = []
   private(set) var violations: [Violation] = []
@@ -23,11 +23,11 @@ struct MembershipChecker {
     (self.slowness, self.hostile) = (slowness, hostile)
   }
 
-  /// A coordinator has started: it hears of all workers and links again.
+  /// Resets the record when a coordinator starts: all workers and links are reported again.
   mutating func restarted() { self = MembershipChecker(slowness: slowness, hostile: hostile) }
 
   mutating func observe(_ event: Event, _ effects: [Effect]) {
-    // A coordinator that still reads its inputs knows no training that a report could be about.
+    // A coordinator that is still reading its inputs has no training run yet and ignores reports.
     // Workers report every two seconds.
     if case .prepared = event { brokenLinks = [:] }
     if case .received(.unreachable(let training, let peers), let worker) = event,

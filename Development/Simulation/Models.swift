@@ -32,9 +32,9 @@ enum SimulatedRole: Int {
   case evaluation = 15
 }
 
-/// Every worker fails at a question that contains this word.
+/// Every worker fails on an instruction that contains this word.
 let poison = "poison"
-/// A question that contains this word crashes every process that answers it.
+/// An instruction that contains this word crashes every process that answers it.
 let deadly = "deadly"
 
 /// The outcome of an attempt at a job. The answer depends on the request alone.
@@ -65,7 +65,7 @@ func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: In
       promptTokens: request.prompt.parts.count))
 }
 
-/// About one result in `every` with other words, drawn anew for each attempt.
+/// Corrupts the text of about one result in `every`, sampled independently for each attempt.
 func falsified(_ outcome: JobOutcome, _ assignment: Assignment, every: Int) -> JobOutcome {
   guard case .success(var result) = outcome else { return outcome }
   var random = SeededRandom(
@@ -80,11 +80,11 @@ extension Simulator {
   func falsifies(
     _ worker: SimulatedWorker, _ training: TrainingID, _ plan: StepPlan, _ rank: Int
   ) -> Bool {
-    guard let wrong = self.plan.faultyWorker, wrong.number == worker.number else { return false }
+    guard let faulty = self.plan.faultyWorker, faulty.number == worker.number else { return false }
     var random = SeededRandom(
       seed: UInt64(training.iteration) << 32 | UInt64(plan.step), "falsified gradient",
       plan.attempt << 16 | UInt64(rank))
-    return random.below(wrong.every) == 0
+    return random.below(faulty.every) == 0
   }
 }
 

@@ -9,7 +9,7 @@ struct Network {
   private var cuts: [Link: Moment] = [:]
   private var plan: FaultPlan
   private var random: SeededRandom
-  /// For messages about tests of links: the others keep their fates whatever is tested.
+  /// A separate generator for link tests, so that they do not affect the other messages.
   private var linkRandom: SeededRandom
   private var isHealed = false
 

@@ -11,7 +11,7 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case coarseAddress
   /// The store forgets on a restart which worker has leased which job.
   case forgetLeases
-  /// The store forgets on a restart which epochs were used.
+  /// The store forgets on a restart which step attempt numbers were used.
   case forgetStepAttempt
   /// The store forgets on a restart how often jobs were handed out.
   case forgetAttempts
@@ -21,9 +21,9 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case moodyModels
   /// The store forgets on a restart which instructions belong to which iteration.
   case forgetIterations
-  /// The store saves a new instruction with the text of the one that it was written from.
+  /// The store saves a new instruction with the text of its source instruction.
   case repeatWords
-  /// The store loses the text of judgements in which the student's answer came first.
+  /// The store loses the text of judgments in which the student's answer came first.
   case loseWords
   /// If several turns are synced together, the store writes the newest first.
   case syncBackwards
@@ -33,13 +33,13 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case forgetScoring
   /// A worker applies a step as soon as it has the sum, before the commit.
   case applyBeforeCommit
-  /// A checkpoint holds the weights from before the training, whatever its step.
+  /// A checkpoint holds the initial weights of the training run, whatever its step.
   case staleCheckpoint
   /// Partial sums are added in the order in which they arrive.
   case sumInArrivalOrder
   /// A worker sends results without writing them to its spool.
   case skipSpool
-  /// A worker applies an acknowledgement to all attempts at the job.
+  /// A worker applies an acknowledgment to all attempts at the job.
   case acknowledgeWholeJobs
   /// The coordinator treats every training failure as temporary and as the worker's first, so it
   /// retries forever.
@@ -50,11 +50,11 @@ public enum PlantedBug: String, Hashable, Sendable, CaseIterable {
   case loseVerdicts
   /// The coordinator process drops the reports about broken links.
   case dropLinkReports
-  /// Workers report how fast they compute in place of how long it took.
+  /// Workers report their speed instead of their compute time.
   case reportSpeedAsTime
-  /// The decoder lets every number pass, and the coordinator adds 1 to the step that a worker says
-  /// it has reached.
+  /// The decoder accepts every number, and the coordinator adds 1 to the step that a worker
+  /// reports.
   case trustNumbers
-  /// The coordinator process reads another loss in the votes of one worker.
+  /// The coordinator process misreads the loss in the votes of one worker.
   case misreadVotes
 }

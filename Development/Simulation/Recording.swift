@@ -33,7 +33,7 @@ public func recordedLives(seed: UInt64, faults: FaultSet) -> [RecordedLife] {
 }
 
 extension Simulator {
-  /// Records a turn of the present coordinator, if a recording was requested.
+  /// Records a turn of the current coordinator, if a recording was requested.
   func record(_ turn: RecordedTurn) {
     guard let present = recording?.indices.last else { return }
     recording?[present].turns.append(turn)

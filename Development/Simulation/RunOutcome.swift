@@ -29,13 +29,13 @@ struct RunOutcome: Hashable, Sendable {
     evaluations = Set(store.evaluations)
     quarantined = Set(
       store.jobs.filter { $0.state == .quarantined }.map(\.job.purpose).filter { purpose in
-        // The number of quarantined judgements may depend on timing; the result does not.
+        // The number of quarantined judgments may depend on timing; the result does not.
         if case .judgement = purpose { false } else { true }
       })
     self.completion = completion
   }
 
-  /// The parts in which two reports differ; weights are compared for each training.
+  /// The parts in which two reports differ; weights are compared for each training run.
   func differences(from other: RunOutcome) -> [Violation] {
     var parts: [ReportPart] = []
     if instructions != other.instructions { parts.append(.pools) }

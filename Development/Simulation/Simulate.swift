@@ -25,7 +25,7 @@ public struct SimulationOutcome: Sendable {
 
 /// Runs one history with faults and the same run without, and compares the results.
 ///
-/// Everything follows from the seed: the world (pool, images, judges), the number of workers, the
+/// The seed determines everything: the world (pool, images, judges), the number of workers, the
 /// fate of each message, each crash. The faults end after a while, and then the run has to finish
 /// in time.
 ///
@@ -52,7 +52,7 @@ struct KilledSteps {
 
   /// - Parameters:
   ///   - gradientFormat: of the gradients.
-  ///   - virtualRanks: nil: as the seed has it.
+  ///   - virtualRanks: nil: chosen by the seed.
   ///   - slowness: for each worker, how many times longer than the fastest one it computes.
   init(
     seed: UInt64, gradientFormat: FloatFormat, virtualRanks: Int? = nil,
@@ -120,7 +120,7 @@ func simulate(
       if let failure = simulator.failure {
         failure.cause == undisturbed.failure?.cause || plan.explains(failure)
           || world.explains(failure)
-          ? [] : [.gaveUpWithoutCause(failure)]
+          ? [] : [.abortedWithoutCause(failure)]
       } else if isSame {
         RunOutcome(simulator.store, completion: simulator.completion).differences(from: expected)
       } else {

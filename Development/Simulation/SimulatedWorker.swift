@@ -31,7 +31,7 @@ final class SimulatedWorker {
   let number: Int
   let name: String
   let slowness: Double
-  /// How many more times it will fail, whatever it does.
+  /// How many more times it will fail, at any task.
   var failuresLeft: Int
   var incarnation: UInt64 = 0
   var isRunning = false
@@ -53,7 +53,7 @@ final class SimulatedWorker {
   var training: LocalTraining?
   /// Training failures since the process started.
   var tries = 0
-  /// The other workers of the training, to which links are tested.
+  /// The other workers of the training run, to which links are tested.
   var peers: (of: TrainingID, workers: [WorkerID])?
 
   init(number: Int, slowness: Double, failuresLeft: Int) {
@@ -186,7 +186,7 @@ extension Simulator {
     }
   }
 
-  /// Connections fail if messages are lost in either direction, or nobody listens.
+  /// Connections fail if messages are lost in either direction, or the peer is not listening.
   private func testLinks(_ worker: SimulatedWorker) {
     guard let (training, peers) = worker.peers else { return }
     let unreachable = peers.filter { peer in
@@ -263,8 +263,8 @@ extension Simulator {
       result.text += " \(assignment.attempt)"
       outcome = .success(result)
     }
-    if let wrong = plan.faultyWorker, wrong.number == worker.number {
-      outcome = falsified(outcome, assignment, every: wrong.every)
+    if let faulty = plan.faultyWorker, faulty.number == worker.number {
+      outcome = falsified(outcome, assignment, every: faulty.every)
     }
     let reports = worker.queue.finish([
       JobReport(

@@ -1,12 +1,12 @@
 import CoordinatorCore
 
-/// What happened in a history. A check proves nothing if the situation it is for never occurs.
+/// Counts of events in a history. A check proves nothing if the situation it targets never occurs.
 public struct SimulationCounts: Hashable, Sendable {
   public var coordinatorCrashes = 0
   public var workerCrashes = 0
-  /// Stalls of its own that the coordinator noticed.
+  /// Coordinator stalls that the coordinator detected.
   public var stalls = 0
-  /// Processes that a question crashed.
+  /// Processes that an instruction crashed.
   public var deaths = 0
   public var workersLost = 0
   public var linesBroken = 0
@@ -41,9 +41,9 @@ public struct SimulationCounts: Hashable, Sendable {
   public var trainingFailures = 0
   /// Workers that were found to be faulty.
   public var faultyWorkers = 0
-  /// Runs that gave up.
-  public var gaveUp = 0
-  /// Messages that a hostile worker has sent besides those of its program.
+  /// Runs that aborted.
+  public var aborted = 0
+  /// Messages that a hostile worker has forged.
   public var forged = 0
 
   public init() {}
@@ -61,7 +61,7 @@ public struct SimulationCounts: Hashable, Sendable {
       ("steps back", stepsBack), ("states loaded", statesLoaded),
       ("weights sent", weightsSent), ("moments sent", momentsSent),
       ("changes sent", changesSent), ("training failures", trainingFailures),
-      ("gave up", gaveUp), ("forged", forged),
+      ("runs aborted", aborted), ("forged", forged),
     ]
   }
 
@@ -69,7 +69,7 @@ public struct SimulationCounts: Hashable, Sendable {
     a.coordinatorCrashes += b.coordinatorCrashes
     a.membersFailed += b.membersFailed
     a.trainingFailures += b.trainingFailures
-    a.gaveUp += b.gaveUp
+    a.aborted += b.aborted
     a.faultyWorkers += b.faultyWorkers
     a.forged += b.forged
     a.workerCrashes += b.workerCrashes
@@ -111,7 +111,7 @@ public struct SimulationCounts: Hashable, Sendable {
     case .stepAborted: stepsAborted += 1
     case .steppedBack: stepsBack += 1
     case .trainingFailed: trainingFailures += 1
-    case .gaveUp: gaveUp += 1
+    case .aborted: aborted += 1
     case .corruptsResults: faultyWorkers += 1
     case .joined, .refused, .suspected, .disconnected, .recovered, .left, .duplicateResultMismatch,
       .invalidMessage, .reachable, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .membersChanged,

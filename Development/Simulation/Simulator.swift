@@ -65,7 +65,7 @@ final class Simulator {
   var manifests: [Digest: [SavedShard]] = [:]
   var isHealed: Bool
   var completion: Completion?
-  /// Why the run gave up.
+  /// Why the run aborted.
   var failure: RunFailure?
   var history: History
   /// Inputs and decisions of every coordinator process, if requested.
@@ -141,8 +141,8 @@ final class Simulator {
     for (at, action) in plan.actions {
       queue.schedule(.fault(action), at: Moment(sinceStart: at))
     }
-    // If one worker always fails, a slow one may have to do all the work, and one that hardly gets
-    // any processor time has to try what failed elsewhere.
+    // If one worker always fails, a slow one may have to do all the work, and one that is starved
+    // of CPU time has to retry the jobs that failed elsewhere.
     let share = (plan.failures.contains(.max) ? 3 : 1) * (plan.slowness.contains { $0 > 6 } ? 8 : 1)
     let limit = Moment(sinceStart: plan.healAt + Simulator.boundAfterHealing * share)
     while violations.isEmpty, completion == nil, failure == nil, let (at, happening) = queue.next()

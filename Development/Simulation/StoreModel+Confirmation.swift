@@ -12,7 +12,8 @@ extension StoreModel {
     }
   }
 
-  /// Discards what only this worker has computed, and all that came after the last training.
+  /// Discards results that only this worker has computed, and everything after the last training
+  /// run.
   mutating func distrust(_ name: String) {
     distrusted.insert(name)
     mayBeCorrupted = trainings.values.contains { $0.export != nil }

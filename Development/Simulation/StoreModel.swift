@@ -9,7 +9,7 @@ struct StoreModel {
     case leased(to: WorkerID)
     case done(GenerationResult)
     case quarantined
-    /// What it was for is done again.
+    /// The job's work is done again.
     case discarded
   }
 
@@ -23,7 +23,7 @@ struct StoreModel {
     var acceptedAttempt = 0
     var state = State.open
     var unconfirmed: [UnconfirmedResult] = []
-    /// Names of the workers that gave the result that counts.
+    /// Names of the workers that returned the accepted result.
     var computedBy: Set<String> = []
   }
 
@@ -41,7 +41,7 @@ struct StoreModel {
   var unconfirmedSteps: [TrainingID: Set<Int>] = [:]
   var evaluations: [EvaluationScore] = []
   var present: [String: WorkerID] = [:]
-  /// Of each worker that has joined, in that order.
+  /// The kernel set of each worker, in the order in which they joined.
   private(set) var kernelSets: [(worker: String, kernelSet: String)] = []
   /// Second results that were compared with the accepted ones.
   var twins = 0
@@ -113,7 +113,7 @@ struct StoreModel {
     }
   }
 
-  /// That of most workers, and of equals the first; nil until a result depends on it.
+  /// The majority's kernel set, or the first on a tie; nil until a result depends on it.
   var kernelSet: String? {
     guard !results.isEmpty || trainings.values.contains(where: { $0.stepsCommitted > 0 }) else {
       return nil
@@ -187,7 +187,7 @@ struct StoreModel {
     }
   }
 
-  /// The instruction with the text of the one that it was written from.
+  /// The instruction with the text of its source instruction.
   private func repeated(_ instruction: Instruction) -> Instruction {
     guard case .augmented(let source, _) = instruction.lineage else { return instruction }
     var instruction = instruction

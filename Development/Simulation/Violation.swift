@@ -21,7 +21,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   case weightsDiffer(TrainingID)
   /// A worker's weights differ from those of the other members of a training run.
   case memberDiffers(WorkerID, TrainingID, step: Int)
-  /// A result was re-used that the store does not have under this address.
+  /// A result was reused that the store does not have under this address.
   case reusedUnknown(JobID)
   case poolsDifferAfterRestart(machine: PoolSizes, store: PoolSizes)
   case tooSimilar(InstructionID, InstructionID)
@@ -29,15 +29,15 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
   /// A part of the final report differs from that of the run without faults.
   case reportDiffers(ReportPart)
   case notFinished(after: Duration, why: String)
-  /// The run gave up, and none of its faults explains this.
-  case gaveUpWithoutCause(RunFailure)
+  /// The run aborted, and none of its faults explains this.
+  case abortedWithoutCause(RunFailure)
   /// The run succeeded, but one of its phases had work and produced nothing.
   case learnedNothing(RunPhase)
   /// A step began with two members of which the first had reported that it cannot reach the second.
   case unreachableMember(WorkerID, WorkerID, step: Int)
   /// A member was excluded from a training run as too slow, although no other member is faster.
   case quickExcluded(WorkerID)
-  /// A number in this worker's message would have ended the coordinator.
+  /// A number in this worker's message would have crashed the coordinator.
   case overflow(WorkerID)
   /// An honest worker was excluded permanently.
   case honestExcluded(WorkerID)
@@ -69,7 +69,7 @@ public enum Violation: Hashable, Sendable, CustomStringConvertible {
       "\(id) was judged in one order only in iteration \(iteration)"
     case .reportDiffers(let part): "the report's \(part) differ from the undisturbed run's"
     case .notFinished(let time, let why): "not finished \(time) after the faults: \(why)"
-    case .gaveUpWithoutCause(let failure): "aborted without a cause: \(failure)"
+    case .abortedWithoutCause(let failure): "aborted without a cause: \(failure)"
     case .learnedNothing(let phase): "succeeded, but trained on nothing while \(phase)"
     case .unreachableMember(let worker, let peer, let step):
       "step \(step) began with \(worker) and \(peer), which cannot reach each other"
@@ -88,7 +88,7 @@ extension Violation {
     case jobNumberReused, stepAttemptReused, stateAheadOfCommit, stepOutOfOrder, lossDiffers
     case weightsDiffer, memberDiffers, reusedUnknown, poolsDifferAfterRestart
     case tooSimilar, judgedInOneOrder
-    case reportDiffers, notFinished, gaveUpWithoutCause, learnedNothing
+    case reportDiffers, notFinished, abortedWithoutCause, learnedNothing
     case unreachableMember, quickExcluded, overflow, honestExcluded
   }
 
@@ -113,7 +113,7 @@ extension Violation {
     case .judgedInOneOrder: .judgedInOneOrder
     case .reportDiffers: .reportDiffers
     case .notFinished: .notFinished
-    case .gaveUpWithoutCause: .gaveUpWithoutCause
+    case .abortedWithoutCause: .abortedWithoutCause
     case .learnedNothing: .learnedNothing
     case .unreachableMember: .unreachableMember
     case .quickExcluded: .quickExcluded
@@ -125,10 +125,10 @@ extension Violation {
 
 /// How many instructions each pool has.
 public struct PoolSizes: Hashable, Sendable, CustomStringConvertible {
-  public var fineTuning: Int
+  public var tuningPool: Int
   public var cache: Int
   public var description: String {
-    "\(fineTuning) in the tuning pool, \(cache) in the cache pool"
+    "\(tuningPool) in the tuning pool, \(cache) in the cache pool"
   }
 }
 

@@ -46,7 +46,7 @@ package struct Comd: AsyncParsableCommand {
   package init() {}
 }
 
-/// Runs the command line of this process, and ends it.
+/// Runs this process's command line, then exits.
 package func runProgram(_ root: any ParsableCommand.Type) async {
   leaveNoMemoryBehind()
   endAtOnceWhenAborted()

@@ -2,11 +2,11 @@ import ChatTemplates
 /// The names that comd 1.0 used. Every 1.x accepts them; help and documentation show only the
 /// present ones.
 public enum Aliases {
-  /// Keys of `cluster.yaml`, by section: old name to present name. `models` stands for each model's
-  /// own section, and the empty name for the top level.
+  /// Keys of `cluster.yaml`, by section: old name to present name. The empty name stands for the
+  /// top level.
   static let keys: [String: [String: String]] = [
     "": ["tokens_max": "max_new_tokens", "tune": "finetune"],
-    "models": [
+    "models.*": [
       "conversation": "chat_template", "key": "api_key", "options": "extra_body",
       "requests_max": "max_concurrency",
     ],
@@ -64,7 +64,8 @@ public enum Aliases {
 
   /// The present name of a key in the section with this dotted path.
   static func key(_ key: String, in section: String) -> String {
-    keys[section.hasPrefix("models.") ? "models" : section]?[key] ?? key
+    let isModel = section.hasPrefix("models.") && section.count { $0 == "." } == 1
+    return keys[isModel ? "models.*" : section]?[key] ?? key
   }
 
   /// A dotted path of keys with the present names, such as `method.train_on` for `method.taught`.

@@ -2,10 +2,10 @@ public import ChatTemplates
 public import Distillation
 public import Domain
 
-/// The content of `cluster.yaml`, checked, with defaults filled in and paths resolved.
+/// The contents of `cluster.yaml`, validated, with defaults filled in and paths resolved.
 ///
-/// Every default is the paper's (section 4.1.3) where it has one, unless another was measured to be
-/// better: docs/results.md.
+/// Defaults follow the paper (section 4.1.3), unless it gives no value or another one measured
+/// better: see docs/results.md.
 public struct ClusterSettings: Hashable, Sendable {
   /// The run's name: letters, digits, `.`, `_` and `-`.
   public var run: String
@@ -35,7 +35,7 @@ public struct ClusterSettings: Hashable, Sendable {
   /// The fine-tuning in every iteration.
   public var finetune: TrainingRecipe
   public var nounPhrases: NounPhraseSource
-  /// A folder whose files take the place of the built-in prompts; `loadPrompts` reads it.
+  /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
   public var timing: TimingSettings
   public var evaluate: [EvaluationSettings]
@@ -70,7 +70,7 @@ public struct ClusterSettings: Hashable, Sendable {
     }
   }
 
-  /// The file or folder of a role's model, or its name and its server.
+  /// The path of a role's model, or its name and endpoint.
   public func name(of role: ModelRole) -> String {
     if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.url)" }
     return model(of: role)?.path ?? name(of: .teacher)
@@ -94,14 +94,14 @@ public struct CoordinatorSettings: Hashable, Sendable {
   public var bulk = Endpoint(host: "*", port: 7701)
   /// nil when the file says `none`.
   public var dashboard: Endpoint? = Endpoint(host: "127.0.0.1", port: 7780)
-  /// Disk space for the journal of all decisions; nil when the file says `none`.
+  /// The size limit of the decision journal; nil when the file says `none`.
   public var journalBytesMax: Int64? = 4 << 30
   public init() {}
 }
 
 /// A host and a TCP port; port 0 takes any free one.
 public struct Endpoint: Hashable, Sendable {
-  /// A name, an IPv4 address, an IPv6 address without brackets, or `*`: all of this machine's.
+  /// A hostname, an IPv4 address, an IPv6 address without brackets, or `*` for all interfaces.
   public var host: String
   public var port: Int
 
@@ -112,7 +112,7 @@ public struct Endpoint: Hashable, Sendable {
 
   /// `host:port`, an IPv6 host in brackets.
   public var authority: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
-  /// As ZeroMQ writes it: `tcp://host:port`, with `*` for any free port.
+  /// The ZeroMQ address: `tcp://host:port`, with `*` for any free port.
   public var zeroMQ: String {
     "tcp://" + (port == 0 ? authority.dropLast(1) + "*" : authority)
   }
@@ -133,7 +133,7 @@ public struct ModelSettings: Hashable, Sendable {
   public var path: String
   /// The chat template that the model was trained with or, for a student, is fine-tuned with.
   public var chatTemplate: ChatTemplate
-  /// The settings name no template: `chatTemplate` is replaced by the model's own, if it has one.
+  /// No template is configured, so `chatTemplate` is replaced by the model's own, if it has one.
   public var usesOwnTemplate = true
   /// Set for a model on the Hugging Face Hub: `path` is replaced by its cache folder.
   public var hubName: HubName?
@@ -175,15 +175,15 @@ extension ClusterSettings {
 }
 
 public struct DataSettings: Hashable, Sendable {
-  /// LLaVA's JSON; answers in it are dropped.
+  /// A file in LLaVA's JSON format; its answers are ignored.
   public var instructions: String
-  /// The folder of the images that instructions and captions name.
+  /// The folder with the images that instructions and captions refer to.
   public var images: String
   /// Image-caption pairs for projector pretraining.
   public var captions: String?
   /// Conversations in LLaVA's format, used unchanged for pretraining instead of captions.
   public var conversations: String?
-  /// The most instructions or caption pairs to use, chosen by a seeded random sample; nil uses all.
+  /// The maximum number of instructions or caption pairs, sampled with the seed; nil uses all.
   public var instructionsLimit: Int?
   public var captionsLimit: Int?
   /// The size of the validation set; nil chooses it from the size of the dataset.
@@ -228,9 +228,9 @@ public struct TokenLimits: Hashable, Sendable {
 
 /// The noun phrase extractor for captions (section 3.2).
 public enum NounPhraseSource: Hashable, Sendable {
-  /// This project's own small chunker.
+  /// The built-in rule-based extractor.
   case builtin
-  /// A process that reads captions line by line and answers each with its phrases as a JSON array.
+  /// A process that reads one caption per line and prints its phrases as a JSON array.
   case spacy(command: String)
 }
 
@@ -238,9 +238,9 @@ public enum NounPhraseSource: Hashable, Sendable {
 public struct EvaluationSettings: Hashable, Sendable {
   public var name: EvaluationFormat
   public var path: String
-  /// Uses only this many items, from the first; nil uses all.
+  /// Evaluates only the first `limit` items; nil uses all.
   public var limit: Int?
-  /// 0 is greedy. The paper's are 0.5 for ScienceQA and 0.1 for SEED-Bench; 0 elsewhere.
+  /// 0 is greedy. The paper uses 0.5 for ScienceQA and 0.1 for SEED-Bench; other sets use 0.
   public var temperature: Double
 
   public init(name: EvaluationFormat, path: String, limit: Int? = nil) {

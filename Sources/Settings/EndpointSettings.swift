@@ -26,7 +26,7 @@ public enum KeySource: Hashable, Sendable {
     self = kind == "env" ? .environment(String(name)) : .file(String(name))
   }
 
-  /// - Throws: `KeyError` if there is none.
+  /// - Throws: `KeyError` if the API key is missing or invalid.
   public func read() throws(KeyError) -> String {
     let found: String?
     switch self {

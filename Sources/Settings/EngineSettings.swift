@@ -18,7 +18,7 @@ public struct EngineSettings: Hashable, Sendable {
     self.train = train
   }
 
-  /// Reads the section `engine` of a file, which may have others, as `cluster.yaml` does.
+  /// Reads only the `engine` section of a config file such as `cluster.yaml`.
   public static func load(file: String) throws(SettingsError) -> EngineSettings {
     let log = ProblemLog(file: file)
     let text = try? String(contentsOfFile: file, encoding: .utf8)
@@ -62,7 +62,7 @@ func readEngine(_ section: Section) -> EngineSettings? {
 }
 
 extension ValueParser<String> {
-  /// A command line with these names in braces, and maybe others.
+  /// A command line that contains the required placeholders, and possibly others.
   fileprivate static func command(with required: [String], of names: [String]) -> ValueParser {
     let places = required.map { "{\($0)}" }
     let allowed =

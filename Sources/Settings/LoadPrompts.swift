@@ -11,7 +11,7 @@ extension ClusterSettings {
   }
 }
 
-/// Bytes that one prompt may have.
+/// The maximum size of a prompt file.
 private let promptBytesMax = 64 << 10
 
 func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
@@ -46,7 +46,7 @@ func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
   throw SettingsError(problems: problems)
 }
 
-/// Names of the folder's `.txt` files, sorted; others, like a README, are left alone.
+/// The sorted names of the folder's `.txt` files; other files, like a README, are ignored.
 private func textFiles(in folder: String) -> [String] {
   let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
   return names.filter { $0.hasSuffix(".txt") }.sorted()

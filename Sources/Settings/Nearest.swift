@@ -12,7 +12,7 @@ public func nearest(to word: String, among candidates: [String]) -> String? {
   return best?.candidate
 }
 
-/// The fewest insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`.
+/// The fewest insertions, deletions, substitutions and transpositions that turn `a` into `b`.
 ///
 /// - Source: Damerau 1964, in the form of optimal string alignment.
 public func editDistance(_ a: String, _ b: String) -> Int {

@@ -1,14 +1,14 @@
 import Domain
 
 extension Duration {
-  /// A time as people write it: `250ms`, `10s`, `1.5s`, `2m`, `12h`. Nil for anything else.
+  /// Parses a duration such as `250ms`, `10s`, `1.5s`, `2m` or `12h`; nil for anything else.
   public init?(written text: String) {
     let units: [(String, Double)] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)]
     guard let (number, unit) = split(text, units: units), number * unit <= 1e12 else { return nil }
     self = .milliseconds(Int64((number * unit).rounded()))
   }
 
-  /// The shortest text that `init(written:)` reads back; parts of a millisecond are dropped.
+  /// The shortest string that round-trips through `init(written:)`, in whole milliseconds.
   public var written: String {
     if milliseconds == 0 { return "0s" }
     for (unit, name) in [(3_600_000, "h"), (60_000, "m"), (1_000, "s")] as [(Int64, String)]
@@ -20,7 +20,7 @@ extension Duration {
 }
 
 extension Int64 {
-  /// Bytes as people write them: `512`, `64KiB`, `8GiB`, `20MB`. Nil for anything else.
+  /// Parses a size such as `512`, `64KiB`, `8GiB` or `20MB`; nil for anything else.
   ///
   /// `KiB`, `MiB`, `GiB`, `TiB` are powers of 1024; `kB`, `MB`, `GB`, `TB` powers of 1000. At most
   /// 256 TiB.
@@ -39,7 +39,7 @@ extension Int64 {
 }
 
 extension Int64 {
-  /// The shortest text in powers of 1024 that `init(writtenBytes:)` reads back.
+  /// The shortest string in binary units that round-trips through `init(writtenBytes:)`.
   public var writtenBytes: String {
     let units: [(Int64, String)] = [
       (1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"),

@@ -4,7 +4,7 @@ import Domain
 import Foundation
 import Yams
 
-/// The models of a run, as the settings name them.
+/// The models of a run, as configured.
 struct NamedModels {
   var models: ModelsSettings
   var judge: ModelSettings?

@@ -4,7 +4,7 @@ import Domain
 import Foundation
 import Yams
 
-/// Reads the whole file; nil when a required key is missing, which is reported.
+/// Reads the whole file; reports a problem and returns nil if a required key is missing.
 func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   let run = root.value("run", .name)
   let coordinator = root.section("coordinator", readCoordinator)
@@ -269,7 +269,7 @@ extension ValueParser<TrainedPart> {
 }
 
 extension TrainedPart {
-  /// The word for it in `cluster.yaml` and on the command line.
+  /// The name in `cluster.yaml` and on the command line.
   var written: String {
     switch self {
     case .projector: "projector"

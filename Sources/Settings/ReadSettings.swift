@@ -5,10 +5,10 @@ extension ClusterSettings {
   /// Whether the files and folders that the settings name must exist.
   public enum Inputs: Hashable, Sendable { case mustExist, unchecked }
 
-  /// The most bytes that a settings file may have.
+  /// The maximum size of a config file.
   static let fileBytesMax = 1 << 20
 
-  /// Reads and checks a settings file; relative paths start at the file's folder.
+  /// Loads and validates a config file; relative paths are resolved against the file's folder.
   ///
   /// - Throws: all problems at once, each with its line, its key and the allowed values.
   public static func load(
@@ -37,8 +37,8 @@ extension ClusterSettings {
     throw SettingsError(problems: [SettingsProblem(file: file, line: 0, key: "", kind: kind)])
   }
 
-  /// Reads and checks the text of a settings file. `file` names it in problems, and its folder is
-  /// where relative paths start.
+  /// Parses and validates the text of a config file. `file` appears in error messages, and relative
+  /// paths are resolved against its folder.
   public static func parse(
     _ text: String, file: String, inputs: Inputs = .unchecked
   ) throws(SettingsError) -> ClusterSettings {
@@ -53,7 +53,7 @@ extension ClusterSettings {
   }
 }
 
-/// The mapping of a whole file; nil when there is none, with the reason in the log.
+/// The file's top-level mapping; logs the reason and returns nil if there is none.
 func compose(_ text: String, log: ProblemLog) -> Section? {
   do {
     let node = try Yams.compose(yaml: text)

@@ -4,11 +4,11 @@ import Domain
 import Foundation
 
 extension ClusterSettings {
-  /// These settings as the text of a file that can be given to others.
+  /// These settings as a config file that is safe to share.
   ///
   /// It is generated from the parsed values, so it has no comments. Anything that may contain an
-  /// API key is omitted and listed at the top: commands, strings in `extra_body`, and parts of URLs.
-  /// The coordinator's addresses are omitted too. Paths are absolute.
+  /// API key is omitted and listed at the top: commands, strings in `extra_body`, and parts of
+  /// URLs. The coordinator's addresses are omitted too. Paths are absolute.
   public var redacted: String {
     var omitted: [String] = []
     if engine?.serve != nil { omitted.append("engine.serve") }
@@ -118,8 +118,7 @@ extension ClusterSettings {
 }
 
 extension EndpointSettings {
-  /// The address without its query, and without long parts of its path: some services have the key
-  /// there.
+  /// The URL without its query and long path components, where some services put the API key.
   fileprivate var urlWithoutKeys: String {
     guard var parts = URLComponents(string: url) else { return "" }
     (parts.query, parts.fragment) = (nil, nil)
@@ -129,7 +128,7 @@ extension EndpointSettings {
   }
 }
 
-/// A JSON object without its members that are texts or have some.
+/// A JSON object without the members that are or contain strings.
 private func withoutTexts(_ object: String) -> String {
   func kept(_ value: Any) -> Any? {
     switch value {
@@ -155,7 +154,7 @@ private func mapping(_ members: [(key: String, value: Any?)]) -> String {
   return "{ " + written.joined(separator: ", ") + " }"
 }
 
-/// A text in quotes. JSON's are YAML's, too.
+/// Quotes a string. A JSON string is also valid YAML.
 private func quoted(_ text: String) -> String {
   let encoder = JSONEncoder()
   encoder.outputFormatting = .withoutEscapingSlashes

@@ -15,10 +15,10 @@ final class ProblemLog {
   }
 }
 
-/// One mapping of the file, whose keys are being read.
+/// Reads the keys of one YAML mapping.
 ///
-/// A key is known once it was asked for; `close` reports all others. So no separate list of known
-/// keys is needed.
+/// Looking up a key marks it as known, and `close` reports all other keys, so no separate list of
+/// known keys is needed.
 final class Section {
   struct Entry {
     var line: Int
@@ -47,7 +47,7 @@ final class Section {
 
   func path(to key: String) -> String { path.isEmpty ? key : path + "." + key }
 
-  /// The value of a key, if present; from now on the key is known.
+  /// The value of a key, if present. Marks the key as known.
   func entry(_ key: String) -> Entry? {
     if !asked.contains(key) { asked.append(key) }
     return entries.first { $0.key == key }?.entry
@@ -58,20 +58,20 @@ final class Section {
 
   /// The value of an optional scalar; nil when it is absent or invalid. Invalid values are
   /// reported.
-  func value<Value>(_ key: String, _ form: ValueParser<Value>) -> Value? {
+  func value<Value>(_ key: String, _ parser: ValueParser<Value>) -> Value? {
     guard let entry = entry(key) else { return nil }
-    return read(entry.node, form, line: entry.line, key: path(to: key))
+    return read(entry.node, parser, line: entry.line, key: path(to: key))
   }
 
   /// Reads a scalar into `place`, which keeps its default when the key is absent or invalid.
-  func take<Value>(_ key: String, _ form: ValueParser<Value>, into place: inout Value) {
-    if let value = value(key, form) { place = value }
+  func take<Value>(_ key: String, _ parser: ValueParser<Value>, into place: inout Value) {
+    if let value = value(key, parser) { place = value }
   }
 
   /// Like `value`, but also reports an absent key.
-  func required<Value>(_ key: String, _ form: ValueParser<Value>) -> Value? {
-    if entry(key) == nil { noteMissing(key, allowed: form.allowed) }
-    return value(key, form)
+  func required<Value>(_ key: String, _ parser: ValueParser<Value>) -> Value? {
+    if entry(key) == nil { noteMissing(key, allowed: parser.allowed) }
+    return value(key, parser)
   }
 
   /// Reads the mapping under a key; an empty one is used when it is absent or not a mapping.
@@ -100,16 +100,16 @@ final class Section {
   }
 
   /// Reads the list of exactly `count` scalars under a key; nil when absent or invalid.
-  func values<Value>(_ key: String, count: Int, _ form: ValueParser<Value>) -> [Value]? {
+  func values<Value>(_ key: String, count: Int, _ parser: ValueParser<Value>) -> [Value]? {
     guard let entry = entry(key) else { return nil }
-    let allowed = "a list of \(count), each \(form.allowed)"
+    let allowed = "a list of \(count), each \(parser.allowed)"
     guard let items = entry.node.sequence, items.count == count else {
       note(.badValue(given: entry.node.shortText, allowed: allowed), key, line: entry.line)
       return nil
     }
     let values = items.enumerated().compactMap { index, item in
       read(
-        item, form, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
+        item, parser, line: item.mark?.line ?? entry.line, key: path(to: key) + "[\(index)]")
     }
     return values.count == count ? values : nil
   }
@@ -188,13 +188,13 @@ final class Section {
     return value
   }
 
-  private func read<Value>(_ node: Node, _ form: ValueParser<Value>, line: Int, key: String)
+  private func read<Value>(_ node: Node, _ parser: ValueParser<Value>, line: Int, key: String)
     -> Value?
   {
-    if let text = node.scalar?.string, let value = form.read(Aliases.values[key]?[text] ?? text) {
+    if let text = node.scalar?.string, let value = parser.read(Aliases.values[key]?[text] ?? text) {
       return value
     }
-    log.note(.badValue(given: node.shortText, allowed: form.allowed), line: line, key: key)
+    log.note(.badValue(given: node.shortText, allowed: parser.allowed), line: line, key: key)
     return nil
   }
 }

@@ -10,7 +10,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case duplicateKey
     /// A required key is missing; `allowed` describes its value.
     case missing(allowed: String)
-    /// The value does not have the form that the key needs.
+    /// The value is invalid for this key.
     case badValue(given: String, allowed: String)
     /// A list contains a word that is not allowed; `nearest` is the most similar allowed one.
     case unknownWord(given: String, nearest: String?, allowed: [String])
@@ -18,7 +18,7 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
     case conflict(String)
     /// The file or folder that the value names does not exist.
     case notFound(path: String)
-    /// A prompt lacks something that its role needs.
+    /// A prompt template is invalid for its role.
     case prompt(PromptError)
     /// A file in the prompts folder is not named after a prompt.
     case unknownPrompt(nearest: String?, allowed: [String])

@@ -1,17 +1,16 @@
-/// A command line for `/bin/sh` in which names in braces, such as `{model}`, stand for values.
+/// A command line for `/bin/sh` with placeholders in braces, such as `{model}`.
 ///
-/// The values become environment variables, so that no character of a path has a meaning for the
-/// shell.
+/// Values are passed as environment variables, so the shell never interprets characters in a path.
 public struct ShellCommand: Sendable {
   public let text: String
   /// The line for the shell.
   public let line: String
-  /// The variables that the line refers to, by the name in braces.
+  /// The environment variable for each placeholder.
   public let variables: [String: String]
 
-  /// - Parameter names: what may stand in braces.
-  /// - Returns: nil if a placeholder is between quotes together with something other than a plain
-  ///   word. That may be a command of its own, in which a path would be read as code.
+  /// - Parameter names: the allowed placeholders.
+  /// - Returns: nil if a placeholder is quoted together with anything but a plain word. Such a
+  ///   string may be a nested command, in which a path would be interpreted as code.
   public init?(_ text: String, names: some Collection<String>) {
     let variables = Dictionary(uniqueKeysWithValues: names.map { ($0, "COMD_\($0.uppercased())") })
     func filled(_ part: Substring, with form: (_ variable: String) -> String) -> String {
@@ -40,7 +39,7 @@ public struct ShellCommand: Sendable {
     self.line = line + filled(rest) { "\"$\($0)\"" }
   }
 
-  /// What is between the quote at the beginning and the next one of its kind, or the end.
+  /// The text from the opening quote to the matching one, or to the end.
   private static func quoted(_ text: Substring) -> Substring {
     let inside = text.dropFirst()
     var isEscaped = false

@@ -55,7 +55,7 @@ extension ValueParser<Double> {
     }
   }
 
-  /// As a fraction.
+  /// Parses a percentage into a fraction.
   static let percentage = ValueParser(allowed: "a percentage from 0 % to 100 %, like 1 %") { text in
     if text == "0" { return 0 }
     guard text.hasSuffix("%") else { return nil }
@@ -136,7 +136,7 @@ extension ValueParser<Int64?> {
 }
 
 extension Endpoint {
-  /// Reads `host:port`, where an IPv6 host stands in brackets.
+  /// Parses `host:port`, with an IPv6 host in brackets.
   public init?(authority: Substring) {
     guard let colon = authority.lastIndex(of: ":") else { return nil }
     let digits = authority[authority.index(after: colon)...]

@@ -1,4 +1,4 @@
-/// A drawing of 48 by 48 pixels, red, green and blue, row by row from the top left.
+/// A 48 × 48 RGB image, in row-major order from the top left.
 public struct Drawing: Hashable, Sendable {
   public static let side = 48
   public static let cellSide = 16

@@ -14,8 +14,8 @@ public struct Exercise: Hashable, Sendable {
 extension Scene {
   /// A random question of `kind` in a random wording, or nil if the scene allows none.
   ///
-  /// First one of the possible answers is drawn, then one of the questions that have it, so that
-  /// all answers are equally likely within an image.
+  /// Samples one of the possible answers first, then a question with that answer, so that all
+  /// answers are equally likely within an image.
   public func exercise(
     of kind: QuestionKind, using random: inout SeededRandom
   ) -> Exercise? {
@@ -25,8 +25,8 @@ extension Scene {
     return Exercise(question: Question(query.query, wording: wording), answer: query.answer)
   }
 
-  /// Up to `count` different questions about this scene, of the given kinds. Each time a dimension
-  /// is drawn first, then one of its kinds.
+  /// Up to `count` distinct questions about this scene, of the given kinds. For each, a dimension
+  /// is sampled first, then one of its kinds.
   public func exercises(
     _ count: Int, of kinds: [QuestionKind], using random: inout SeededRandom
   ) -> [Exercise] {

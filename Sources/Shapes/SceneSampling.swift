@@ -1,7 +1,7 @@
 public import Domain
 
 extension Scene {
-  /// Draws a scene of `split`.
+  /// Samples a scene from `split`.
   ///
   /// It has one to six objects. If their number allows, it has an object inside another with
   /// probability ½, and a touching pair with probability ½. Scenes of other splits are discarded,
@@ -38,7 +38,7 @@ extension Scene {
   }
 }
 
-/// A scene under construction: objects in the order in which they were drawn.
+/// A scene under construction, with its objects in sampling order.
 private struct Draft {
   var random: SeededRandom
   var objects: [SceneObject] = []
@@ -93,7 +93,7 @@ private struct Draft {
     }
   }
 
-  /// Draws until no other object has the same colour and form.
+  /// Resamples until no other object has the same color and form.
   private mutating func addUnique(_ draw: (inout Draft) -> SceneObject) {
     while true {
       let object = draw(&self)

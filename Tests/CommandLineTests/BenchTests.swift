@@ -4,7 +4,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("A measurement", .timeLimit(.minutes(5)))
+@Suite("A benchmark", .timeLimit(.minutes(5)))
 struct BenchTests {
   struct Row: Decodable {
     var bench: String
@@ -35,7 +35,7 @@ struct BenchTests {
     return try decoder.decode(Row.self, from: Data(end.output.utf8))
   }
 
-  @Test("of the all-reduce gives the median with its spread", arguments: [["--plain"], []])
+  @Test("of the all-reduce reports the median with its spread", arguments: [["--plain"], []])
   func allReduce(security: [String]) async throws {
     let words = ["allreduce", "--bytes", "1MiB", "--workers", "3", "--threads", "1"] + security
     let row = try await measure(words)
@@ -55,7 +55,7 @@ struct BenchTests {
     #expect(0 < row.low && row.low <= row.value && row.value <= row.high)
   }
 
-  @Test("of the dispatch reports jobs per second")
+  @Test("of job dispatch reports jobs per second")
   func dispatch() async throws {
     let row = try await measure(["dispatch", "--jobs", "300", "--workers", "2"])
     #expect(row.bench == "dispatch" && row.unit == "jobs/s" && row.runs == 3)

@@ -2,7 +2,7 @@ import Foundation
 import Locks
 import Testing
 
-/// The program itself, as it was built beside these tests.
+/// The `comd` executable that was built with these tests.
 let program = Bundle.main.executableURL?.deletingLastPathComponent().appending(path: "comd")
 
 /// An action that runs as soon as a process has logged certain lines.
@@ -55,10 +55,10 @@ final class ComdProcess: Sendable {
   }
 
   /// - Parameters:
-  ///   - folder: for what it prints on standard output.
-  ///   - log: the level of its log, and of the workers' that it starts.
-  ///   - logFormat: the form of these logs.
-  ///   - filesMax: how many files it may open; nil: as many as this process.
+  ///   - folder: where its standard output is saved.
+  ///   - log: the log level, for this process and the workers that it starts.
+  ///   - logFormat: the format of these logs.
+  ///   - filesMax: the limit on open files; nil inherits this process's limit.
   init(
     _ arguments: [String], in folder: String, log: String = "info", logFormat: String = "text",
     filesMax: Int? = nil, variables: [String: String] = [:], reaction: Reaction? = nil
@@ -114,7 +114,7 @@ final class ComdProcess: Sendable {
     return false
   }
 
-  /// The exit code, minus the signal when one ended it, and what it printed.
+  /// The exit code (the negated signal number, if a signal killed it) and the output.
   func end() async -> (status: Int32, output: String) {
     for await status in ended {
       return (status, (try? String(contentsOf: output, encoding: .utf8)) ?? "")
@@ -136,7 +136,7 @@ func workerProcesses(of run: String) throws -> [String: Int32] {
   return try JSONDecoder().decode(IDs.self, from: data).workers
 }
 
-/// Sends a signal to a worker of a `comd run`; nothing when there is none of this name.
+/// Sends a signal to a worker of a `comd run`; does nothing if no worker has this name.
 func signalWorker(_ name: String, of run: String, _ signal: Int32) {
   if let worker = try? workerProcesses(of: run)[name] { kill(worker, signal) }
 }

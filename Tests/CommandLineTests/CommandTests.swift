@@ -5,7 +5,7 @@ import Testing
 @testable import CommandLineTool
 @testable import DeveloperTool
 
-/// Every command below a root, with the words that lead to it.
+/// Every subcommand of a root command, with its path.
 private func commands(
   below root: any ParsableCommand.Type, path: [String] = []
 ) -> [(path: [String], command: any ParsableCommand.Type)] {
@@ -61,7 +61,7 @@ struct CommandTests {
       let parts = block.components(separatedBy: " -->\n")
       let command = try Comd.parseAsRoot(parts[0].split(separator: " ").map(String.init))
       let plan = try #require(command as? PlanTraining)
-      #expect(try parts[1] == plan.tables() + "\n<!-- end", "`make docs` writes it anew")
+      #expect(try parts[1] == plan.tables() + "\n<!-- end", "`make docs` regenerates it")
     }
   }
 

@@ -32,7 +32,7 @@ struct DashboardProcessTests {
     #expect(pauses.next(afterRunning: .seconds(3600)) == .seconds(1))
   }
 
-  @Test("answers while more clients are connected than it may open files")
+  @Test("responds when there are more clients than its open-file limit")
   func manyClients() async throws {
     let folder = try TemporaryFolder()
     try folder.write("report.json", "{}  ")
@@ -50,7 +50,7 @@ struct DashboardProcessTests {
       idle.append(try RawConnection(port: port))
       await idle.last?.send("GET / HTTP/1.1\r\n")
     }
-    // It has files left for its own work, too.
+    // It still has file descriptors for its own work.
     let request = "GET /report.json HTTP/1.1\r\nHost: localhost\r\n\r\n"
     #expect(try await exchange(request, port: port)?.body == "{}  ")
   }

@@ -8,8 +8,8 @@ import Testing
 @testable import CommandLineTool
 @testable import CoordinatorRuntime
 
-/// Each release leaves a finished and a stopped run in `Tests/Fixtures/Runs`, with their models and
-/// data. Such a file is never changed: it stands for the runs on users' disks.
+/// Each release adds a finished and a stopped run to `Tests/Fixtures/Runs`, with their models and
+/// data. These archives never change: they represent the runs on users' disks.
 @Suite("The runs of a released version", .timeLimit(.minutes(5)))
 struct EarlierRunTests {
   private static let folder = fixture("Runs")
@@ -18,7 +18,7 @@ struct EarlierRunTests {
     .filter { $0.hasSuffix(".tar.gz") }.sorted()
 
   @Test(
-    "are reported, exported, and resumed to the student that this version made", arguments: archives
+    "are reported, exported, and resumed to the student that the release produced", arguments: archives
   )
   func opened(archive: String) async throws {
     let place = try TemporaryFolder()
@@ -30,7 +30,7 @@ struct EarlierRunTests {
       try #require(end.status == 0, "\(words): \(said.suffix(10).joined(separator: "\n"))")
       return (end.output, RunHistory(said))
     }
-    // The run was made in another folder, and is now named by a relative path.
+    // The run was created in another folder, and is now given as a relative path.
     let depth = FileManager.default.currentDirectoryPath.split(separator: "/").count
     let relative = String(repeating: "../", count: depth) + finished.dropFirst()
     let report = try await comd("report", "--dir", relative).output
@@ -43,14 +43,14 @@ struct EarlierRunTests {
     _ = try await comd(
       "export", "--dir", stopped, "--model", place.path("student"), "--out", place.path("so-far"))
 
-    // A field that was renamed would no longer be compared.
+    // A renamed field would no longer be compared.
     let pinned: [String: String] = try #require(try RunStore(reading: stopped).value(Fact.method))
     let present = try ClusterSettings.load(file: place.path("cluster.yaml")).pinnedDigests
     #expect(pinned.keys.filter { present[$0] == nil && !$0.hasPrefix("content of ") } == [])
 
     let resumed = try await comd("run", "--config", place.path("cluster.yaml"), "--dir", stopped)
     #expect(try Student(of: stopped) == Student(of: finished))
-    // It has gone on from its checkpoint, and has not asked the teacher again.
+    // The run resumed from its checkpoint, without querying the teacher again.
     #expect(
       try RunReport(runFolder: stopped).jobs?.accepted
         == RunReport(runFolder: finished).jobs?.accepted)
@@ -60,7 +60,7 @@ struct EarlierRunTests {
     withExtendedLifetime(place) {}
   }
 
-  @Test("are there for the present version, too; if not, they are made now")
+  @Test("exist for the current version, and are created if they are missing")
   func recorded() async throws {
     let archive = comdVersion.split(separator: ".").prefix(2).joined(separator: ".") + ".tar.gz"
     if Self.archives.contains(archive) { return }

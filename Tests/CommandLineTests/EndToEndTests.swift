@@ -45,7 +45,7 @@ struct EndToEndTests {
     #expect(costs["answering 1"]?["teacher"]?.tokensWritten ?? 0 > 0)
 
     let again = try start("run", "--config", cluster.config, "--dir", run, "--workers", "2")
-    // No work was done: no job is new, and no worker has joined.
+    // No work was done: there are no new jobs, and no worker joined.
     #expect(!(await again.said().contains { $0.contains("joined") }))
     #expect(await again.end().status == 0)
     let unchanged = try RunReport(runFolder: run)
@@ -69,7 +69,7 @@ struct EndToEndTests {
     let before = RunHistory(await first.said())
     #expect(!before.accepted.isEmpty && !before.steps.isEmpty)
     #expect(try await start("status", "--dir", run).end().status == 5)
-    // The report is that of the moment of the stop.
+    // The report reflects the state at which the run stopped.
     #expect(try RunReport(runFolder: run).jobs?.accepted == before.accepted.count)
 
     let again = try start(
@@ -84,7 +84,7 @@ struct EndToEndTests {
   @Test("reports its status while it runs")
   func status() async throws {
     cluster.remove()
-    // Long enough that it still runs when it is asked to stop, however late that is.
+    // Long enough to still be running when the stop signal arrives, however late.
     let long = try TinyCluster(instructions: 1_200)
     defer { long.remove() }
     let run = long.folder + "/run"

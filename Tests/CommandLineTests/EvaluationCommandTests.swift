@@ -25,9 +25,9 @@ struct EvaluationCommandTests {
     }
   }
 
-  /// By hand: the choice is right (1), yes is wrong (0), two of ten people said so (0.6), 3.4 is
-  /// within 5 % of 3.5 (1), and one reply has no letter: 2.6 of 5.
-  @Test("with rows of each kind has the score that is worked out by hand")
+  /// Computed by hand: the choice is correct (1), yes is wrong (0), two of ten annotators agree
+  /// (0.6), 3.4 is within 5 % of 3.5 (1), and one reply has no letter: 2.6 of 5.
+  @Test("with rows of each kind gets the score computed by hand")
   func kinds() async throws {
     let people = (["blue", "blue"] + (0..<8).map { "x\($0)" }).map { "'\($0)'" }
     let table = try scratch.file(
@@ -52,7 +52,7 @@ struct EvaluationCommandTests {
     #expect(abs((score.by_category["people"] ?? 0) - 0.6) < 1e-9)
   }
 
-  @Test("that the paper shows has its columns, with two decimals")
+  @Test("from the paper is printed in the paper's columns, with two decimals")
   func columns() async throws {
     let lines = (1...3).map { number in
       #"{"id": "\#(number)", "question": "Which?\nA. a\nB. b", "answer": "A"}"#

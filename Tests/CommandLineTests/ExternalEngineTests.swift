@@ -19,8 +19,8 @@ private func cluster(serving: String) throws -> TinyCluster {
         serve: '\(serving)'
         train: '\(trainer)'
       """)
-  // What this teacher writes as a judge can hardly be read. Its answers have an end: these trainers
-  // get no others.
+  // This teacher's verdicts are rarely parsable. Its answers are not truncated, which matters
+  // because external trainers receive only complete answers.
   let teacher = repository.appending(path: "Models/shapes/teacher").path
   let settings = try String(contentsOfFile: cluster.config, encoding: .utf8)
     .replacing("judge_attempts: 2", with: "scores: agreement")
@@ -32,7 +32,7 @@ private func cluster(serving: String) throws -> TinyCluster {
 
 @Suite("A run with an external engine and trainer", .timeLimit(.minutes(5)))
 struct ExternalEngineTests {
-  @Test("goes through the whole method, and leaves no process behind")
+  @Test("completes every phase, and leaves no process behind")
   func wholeRun() async throws {
     let program = try #require(program).path
     let cluster = try cluster(
@@ -60,7 +60,7 @@ struct ExternalEngineTests {
     #expect(try processes(naming: cluster.folder).isEmpty)
   }
 
-  @Test("ends when the trainer fails, and reports its last output")
+  @Test("aborts when the trainer fails, and reports its last output")
   func failedTrainer() async throws {
     let program = try #require(program).path
     let cluster = try cluster(
@@ -77,7 +77,7 @@ struct ExternalEngineTests {
     #expect(await process.end().status == 1)
   }
 
-  /// Command lines that contain this text, without those of this process.
+  /// The command lines that contain this text, except this process's own.
   private func processes(naming text: String) throws -> [String] {
     try FileManager.default.contentsOfDirectory(atPath: "/proc").compactMap { name in
       guard Int(name) != nil, Int32(name) != getpid(),

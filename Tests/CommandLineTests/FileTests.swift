@@ -23,7 +23,7 @@ final class Scratch {
 
   func path(_ name: String) -> String { folder.appendingPathComponent(name).path }
 
-  /// Writes a file and gives its path.
+  /// Writes a file and returns its path.
   func file(_ name: String, _ text: String) throws -> String {
     try Data(text.utf8).write(to: folder.appendingPathComponent(name))
     return path(name)
@@ -46,7 +46,7 @@ struct FileTests {
     #expect(error?.description.contains("line 2") == true)
   }
 
-  @Test("as an evaluation set with predictions is scored, and without them is not available")
+  @Test("as an evaluation set with predictions is scored, and is unavailable without them")
   func evaluation() async throws {
     let questions = try scratch.file(
       "q.jsonl",
@@ -130,7 +130,7 @@ struct OutputTests {
 
   init() throws {
     scratch = try TemporaryFolder()
-    // Enough to be named; nothing reads it.
+    // The file only has to exist; nothing reads it.
     model = try scratch.write("model/config.json", "{}")
   }
 
@@ -167,7 +167,7 @@ struct OutputTests {
     #expect(FileManager.default.contents(atPath: model) == Data("{}".utf8))
   }
 
-  @Test("may be a page of an earlier report, an empty file or a device")
+  @Test("may be an earlier HTML report, an empty file or a device")
   func replaced() throws {
     let page = try scratch.write(
       "page.html", reportPage(RunReport(json: Data(exampleReport.utf8), path: "")))
@@ -204,7 +204,7 @@ struct MeasurementTests {
     #expect(twice > 2 * one && twice < 2.001 * one)
   }
 
-  @Test("reads the same tokens every time, all of the vocabulary")
+  @Test("uses the same tokens every time, from the whole vocabulary")
   func tokens() {
     let tokens = benchTokens(512, vocabulary: 1_000, seed: 3)
     #expect(tokens == benchTokens(512, vocabulary: 1_000, seed: 3))
@@ -216,7 +216,7 @@ struct MeasurementTests {
 
 @Suite("An image in the terminal")
 struct ImageTests {
-  @Test("has two pixels a character and ends its colours on every line")
+  @Test("has two pixels per character and resets its colors on every line")
   func blocks() {
     var random = SeededRandom(seed: 1)
     let lines = colourBlocks(Scene.sample(from: .run, using: &random).drawing())

@@ -8,7 +8,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("Instructions that the teacher writes", .timeLimit(.minutes(5)))
+@Suite("Instructions that the teacher generates", .timeLimit(.minutes(5)))
 struct FirstInstructionsTests {
   private struct Record: Decodable {
     struct Message: Decodable { var value: String }
@@ -39,8 +39,8 @@ struct FirstInstructionsTests {
   @Test("are of several kinds, differ from each other, and are requested once")
   func written() async throws {
     let server = try ScriptedServer { number, body in
-      // The first request only tries the server. The fifth is the second about its image, in
-      // other words.
+      // The first request only probes the endpoint. The fifth reply, the second for its image,
+      // paraphrases the previous one.
       .json(completion(number == 5 ? "What is written on sign 4?" : "What is on sign \(number)?"))
     }
     defer { server.close() }
@@ -58,7 +58,7 @@ struct FirstInstructionsTests {
     #expect(records.first?.conversations.map(\.value) == ["What is on sign 2?"])
   }
 
-  @Test("stay with their images when others were added since an interruption")
+  @Test("stay with their images if more images are added after an interruption")
   func interrupted() async throws {
     let server = try ScriptedServer { number, _ in
       number == 4
@@ -118,7 +118,7 @@ struct FirstInstructionsTests {
       }
       #expect(error?.description.contains(reason) == true, "\(error.debugDescription)")
     }
-    // The next attempt asks again.
+    // The next attempt sends the requests again.
     #expect(!FileManager.default.fileExists(atPath: settings.data.instructions + ".replies"))
   }
 }

@@ -10,7 +10,7 @@ import Transformer
 
 @testable import Hub
 
-/// A hub on loopback with one model, `owner/tiny`: a small random SmolVLM.
+/// A mock Hub on loopback with one model, `owner/tiny`: a small random SmolVLM.
 private final class TinyHub: Sendable {
   static let commit = String(repeating: "c", count: 40)
   static let source = fixture("Transformer/smolvlm")
@@ -19,7 +19,7 @@ private final class TinyHub: Sendable {
   let home: TemporaryFolder
   let server: ScriptedServer
 
-  /// - Parameter fault: gets each request and the right body, and may reply otherwise.
+  /// - Parameter fault: receives each request and the correct body, and may override the reply.
   init(_ fault: @escaping @Sendable (String, [UInt8]) -> ScriptedServer.Response? = { _, _ in nil })
     throws
   {
@@ -88,7 +88,7 @@ struct HubTests {
     }
   }
 
-  @Test("gets the files that it needs, into the cache of huggingface_hub, and then needs no hub")
+  @Test("has only the required files downloaded to huggingface_hub's cache, then works offline")
   func cached() throws {
     let hub = try TinyHub()
     let root = hub.home.path("hub/models--owner--tiny")
@@ -103,7 +103,7 @@ struct HubTests {
     #expect(try ModelFiles(hub.fetch()).seesImages)
   }
 
-  @Test("is waited for while another process fetches it, and says so")
+  @Test("is awaited, with a message, while another process downloads it")
   func locked() throws {
     let hub = try TinyHub()
     let locks = hub.home.path("hub/.locks/models--owner--tiny")
@@ -140,7 +140,7 @@ struct HubTests {
   }
 
   @Test(
-    "is refused with other content, or content without end",
+    "is rejected if its content is wrong or never ends",
     arguments: ["model.safetensors", "generation_config.json"], [true, false])
   func damaged(file: String, ends: Bool) throws {
     let hub = try TinyHub { head, body in
@@ -149,7 +149,7 @@ struct HubTests {
     #expect(hub.failure() == .damaged(file: file))
   }
 
-  @Test("reports whether it is missing, misspelt, without that revision or gated")
+  @Test("reports whether it is missing, misspelled, gated or lacks the revision")
   func reasons() throws {
     let hub = try TinyHub { head, _ in head.contains("resolve") ? .json("{}", status: 403) : nil }
     #expect(hub.failure("owner/something") == .missing)
@@ -158,7 +158,7 @@ struct HubTests {
     #expect(hub.failure() == .gated(hasToken: true))
   }
 
-  @Test("is not written to a path that the hub chooses", arguments: [TinyHub.commit, "9e26dfeeb6"])
+  @Test("is not written to a path that the Hub chooses", arguments: [TinyHub.commit, "9e26dfeeb6"])
   func hostile(replaced: String) throws {
     let hub = try TinyHub { _, body in
       .json(String(decoding: body, as: UTF8.self).replacing(replaced, with: "../../../x"))
@@ -219,7 +219,7 @@ struct HubTests {
     let template = try #require(ModelFiles(run + "/student").tokenizer?.chatTemplate)
     #expect(
       template.contains("A person shows a picture") && template.contains("m.role | capitalize"))
-    // Another program has fetched a later commit, and both servers are gone.
+    // Another program has downloaded a later commit, and both servers are down.
     let reference = hub.home.path("hub/models--owner--tiny/refs/main")
     try String(repeating: "d", count: 40).write(
       toFile: reference, atomically: true, encoding: .utf8)
@@ -248,7 +248,7 @@ struct HubTests {
   }
 
   @Test(
-    "comes from the real hub",
+    "is downloaded from the real Hub",
     .enabled(if: real("/nonexistent") != nil, "the hub cannot be reached"))
   func realHub() throws {
     try withTemporaryFolder { home in

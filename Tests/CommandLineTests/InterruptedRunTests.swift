@@ -7,8 +7,9 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-/// `Tests/Fixtures/Runs/record.py` interrupts runs of a release in several phases, and records what
-/// that release did to finish them. Every later version has to do the same work, and no more.
+/// `Tests/Fixtures/Runs/record.py` interrupts a release's runs in several phases, and records the
+/// work that the release did to finish them. Every later version must do the same work, and no
+/// more.
 extension EarlierRunTests {
   /// The content of a scenario's `expected.json`.
   private struct Recording: Decodable {
@@ -69,7 +70,7 @@ extension EarlierRunTests {
     withExtendedLifetime(place) {}
   }
 
-  @Test("include interrupted runs of the present version")
+  @Test("include interrupted runs of the current version")
   func interruptedRunsAreRecorded() {
     let release = comdVersion.split(separator: ".").prefix(2).joined(separator: ".")
     #expect(

@@ -38,15 +38,14 @@ struct KilledProcessTests {
     #expect(!history.accepted.isEmpty && !history.steps.isEmpty)
     #expect(history.accepted.values.allSatisfy { $0 == 1 })
     #expect(history.steps.values.allSatisfy { $0 == 1 })
-    // What became durable and was not said any more is one turn of each coordinator that was
-    // killed, at most.
+    // Each killed coordinator may have committed at most one loop turn without logging it.
     let report = try RunReport(runFolder: trial.run)
     let steps = try #require(report.iterations.first?.fineTuning?.steps)
     let missing = steps - history.stepCount(of: "fine-tuning 1")
     #expect(missing >= 0 && missing <= killedIn.count, "\(missing) of \(steps)")
     #expect(report.jobs?.lost == 0)
     #expect(try Student(of: trial.run) == expected)
-    // The end of the run is theirs, too.
+    // The workers exit when the run ends.
     for worker in workers { #expect(await worker.end().status == 0) }
     let past = try await trial.replayed()
     #expect(past.differs == nil)
@@ -86,7 +85,7 @@ struct KilledProcessTests {
 
   @Test("admits a worker that joins during fine-tuning, and produces the same student")
   func joining() async throws {
-    // Enough steps for the new one to be let in, whatever else the machine does.
+    // Enough steps for the new worker to be admitted, even on a busy machine.
     let trial = try Trial(instructions: 240)
     defer { trial.cluster.remove() }
     let expected = try await trial.undisturbed()
@@ -113,14 +112,14 @@ struct KilledProcessTests {
     let loaded = await joined.said().compactMap { line in
       line.firstMatch(of: /fine-tuning 1: ready at step (\d+)/).flatMap { Int($0.1) }
     }
-    // What it began to compute with are the weights of a step in the middle, from the others.
+    // The new worker started from mid-training weights that it received from the others.
     #expect(loaded.contains { $0 > 2 }, "\(loaded)")
     let members = RunHistory(await run.said()).members
     #expect(members.values.contains { $0.contains("w3") && $0.count > 1 }, "\(members)")
     #expect(try Student(of: trial.run) == expected)
   }
 
-  @Test("takes back its only worker, killed as it was about to report, and repeats nothing")
+  @Test("readmits its only worker, killed just before reporting, and repeats nothing")
   func restarted() async throws {
     let trial = try Trial(instructions: 32)
     defer { trial.cluster.remove() }
@@ -153,7 +152,7 @@ struct KilledProcessTests {
     let trial = try Trial(instructions: 12)
     defer { trial.cluster.remove() }
     let keys = try await trial.makeKeys()
-    // This process is its parent, and not the one that it is told.
+    // Its actual parent is this process, not the process ID that it is given.
     let orphan = try trial.start(
       "worker", "--access", "\(keys)/workers/w1.access", "--dir", trial.run + "/w1",
       "--exit-with", "\(Int32.max)")
@@ -192,7 +191,7 @@ struct KilledProcessTests {
       "run", "--config", trial.cluster.config, "--dir", trial.run, "--workers", "1",
       reaction: joined.then(stopping))
     #expect(await run.end().status == 130)
-    // 6 would be that of a coordinator that was killed.
+    // Exit code 6 would mean that the coordinator was killed.
     #expect(try await trial.start("status", "--dir", trial.run).end().status == 5)
   }
 }

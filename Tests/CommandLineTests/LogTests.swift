@@ -4,7 +4,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("A log in JSON", .timeLimit(.minutes(5)))
+@Suite("A JSON log", .timeLimit(.minutes(5)))
 struct LogTests {
   private func read(_ line: some StringProtocol) throws -> LogObject {
     let object = try JSONDecoder().decode(LogObject.self, from: Data(line.utf8))
@@ -12,7 +12,7 @@ struct LogTests {
     return object
   }
 
-  @Test("has an object on every line, of the run and of its workers")
+  @Test("has one object per line, for the run and for its workers")
   func run() async throws {
     let cluster = try TinyCluster()
     defer { cluster.remove() }
@@ -29,7 +29,7 @@ struct LogTests {
     #expect(worker.contains { $0.label == "worker" })
   }
 
-  @Test("has the errors, too")
+  @Test("includes errors")
   func error() async throws {
     let process = try ComdProcess(
       ["coordinator", "--config", "/not/there.yaml", "--dir", "/not/there"],

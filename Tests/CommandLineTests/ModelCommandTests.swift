@@ -30,7 +30,7 @@ private func list(_ values: [Float]) -> String {
   values.map { "\(Int($0))" }.joined(separator: ",")
 }
 
-/// A scene of the embedded world, its image in a folder, and what is asked about it.
+/// A Shapes scene, its image in a folder, and a question about it.
 private struct Sight {
   let scene: Scene
   let exercise: Exercise
@@ -82,7 +82,7 @@ struct ParityCommandTests {
     #expect(0 < half.divergenceMean && half.divergenceMean < loss.divergenceMean)
   }
 
-  @Test("logits writes those of transformers")
+  @Test("logits match those of transformers")
   func logits() async throws {
     struct Written: Decodable { var shape: [Int] }
     let golden = try TensorStore(safetensors: transformers + "/llama-bias/golden.safetensors")
@@ -110,7 +110,7 @@ struct ParityCommandTests {
     #expect(try relativeDifference(TensorStore(safetensors: out).floats("logits"), expected) < 1e-5)
   }
 
-  @Test("gradients writes those of transformers, and their loss")
+  @Test("gradients and loss match those of transformers")
   func gradients() async throws {
     let golden = try TensorStore(safetensors: transformers + "/qwen2/golden.safetensors")
     let out = folder.path("gradients.safetensors")
@@ -283,7 +283,7 @@ struct ModelCommandTests {
     #expect(facts.generation.weightBytes >= 4 * facts.parameters)
     #expect(facts.training.weightBytes == 4 * facts.parameters)
     #expect(facts.training.workers.map(\.workers) == [1, 2, 4, 8])
-    // However many there are, each has the weights, a gradient, and a copy to upload.
+    // Whatever the number of workers, each holds the weights, a gradient, and a copy to upload.
     let least = 12 * facts.parameters + facts.training.activationBytes
     #expect(facts.training.workers.allSatisfy { $0.bytesPerWorker > least })
     #expect(try await comd(words, in: folder.path).contains("MiB per worker"))
@@ -299,7 +299,7 @@ struct ModelCommandTests {
     #expect(await refused.said().joined().contains("weights"))
   }
 
-  @Test("generate lets the world's teacher name the scene that it is shown")
+  @Test("generate with the Shapes teacher names the scene in the image")
   func generate() async throws {
     struct Answer: Decodable {
       var text: String
@@ -322,7 +322,7 @@ struct ModelCommandTests {
     #expect(cut.promptTokens == answer.promptTokens)
   }
 
-  @Test("convert writes a GGUF file as a folder, in the precision asked for")
+  @Test("convert turns a GGUF file into a folder, in the requested precision")
   func convert() async throws {
     let source = transformers + "/gguf/qwen2.gguf"
     let model = try Model.load(source)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CommandLineTool
 
-@Suite("A time of a run's past")
+@Suite("A time in a run's history")
 struct PastTimeTests {
   private let calendar = Calendar(identifier: .gregorian)
 
@@ -24,7 +24,7 @@ struct PastTimeTests {
     #expect(try found("+90m") == date(27, 19, 30))
     #expect(try found("2026-11-28 14:05") == date(28, 14, 5))
     #expect(try found("2026-11-28 14:05:09") == date(28, 14, 5, 9))
-    // The last such time that there was.
+    // The most recent occurrence of that time.
     #expect(try found("2:05") == date(29, 2, 5))
     #expect(try found("02:30:00") == date(29, 2, 30))
     #expect(try found("14:05:30") == date(28, 14, 5, 30))
@@ -32,7 +32,7 @@ struct PastTimeTests {
   }
 
   @Test(
-    "is nothing else", arguments: ["noon", "25:00", "3:60", "+", "+x", "14", "2026-13-01 3:00"])
+    "rejects other input", arguments: ["noon", "25:00", "3:60", "+", "+x", "14", "2026-13-01 3:00"])
   func others(text: String) {
     #expect(PastTime(argument: text) == nil)
   }

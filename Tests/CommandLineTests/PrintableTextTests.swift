@@ -6,7 +6,7 @@ import Testing
 @Suite("Untrusted text")
 struct PrintableTextTests {
   @Test(
-    "cannot do anything to a terminal, nor change the order of what is beside it",
+    "cannot control a terminal or reorder the surrounding text",
     arguments: [
       "\u{1b}[2J", "\u{1b}]0;title\u{7}", "\u{9b}2J", "\u{85}", "\r", "\u{8}", "\u{7f}", "\u{0}",
       "\u{202e}", "\u{2066}", "\u{2028}", "\u{2029}",
@@ -15,7 +15,7 @@ struct PrintableTextTests {
     let shown = "a\(text)b".printable
     #expect(!shown.unicodeScalars.contains { text.unicodeScalars.first == $0 })
     #expect(shown.hasPrefix("a\u{fffd}") && shown.hasSuffix("b"))
-    // Programs get it as it is, but not a terminal.
+    // Programs receive the original text, but a terminal does not.
     let json = try jsonLine(["text": "a\(text)b"])
     #expect(!json.unicodeScalars.contains { text.unicodeScalars.first == $0 })
     let read = try JSONDecoder().decode([String: String].self, from: Data(json.utf8))
@@ -23,7 +23,7 @@ struct PrintableTextTests {
   }
 
   @Test(
-    "stays as it is in any script",
+    "is preserved in any writing system",
     arguments: [
       "plain\n\ttext", "größer → 漢字 🏳️‍🌈 👩‍👩‍👧", "می‌خواهم", "שלום\u{200f}!", "क्‍ष", "a\u{301}",
     ])
@@ -32,13 +32,13 @@ struct PrintableTextTests {
     #expect(text.escapedJSON == text)
   }
 
-  @Test("has lines as they are usual elsewhere, or one")
+  @Test("has its line endings normalized, or is put on one line")
   func lines() {
     #expect("a\r\nb\r\n".printable == "a\nb\n")
     #expect("a\r\nb\rc".printableLine == "a b\u{fffd}c")
   }
 
-  @Test("in an error cannot look like another line of the log")
+  @Test("in an error cannot forge a log line")
   func forgedLine() {
     #expect(
       logLine("comd: it says x\n12:00:00 info done") == "comd: it says x\n  12:00:00 info done")

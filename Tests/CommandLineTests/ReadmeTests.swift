@@ -3,8 +3,8 @@ import Foundation
 import TestSupport
 import Testing
 
-/// The commands of the README, run verbatim. The teacher and the student are as small as
-/// they get, and `$EDITOR` writes settings that name them.
+/// The README's commands, run verbatim. The teacher and the student are as small as possible, and
+/// `$EDITOR` writes a config file that uses them.
 @Suite("The README", .timeLimit(.minutes(5)))
 struct ReadmeTests {
   private let cluster: TinyCluster
@@ -59,7 +59,7 @@ struct ReadmeTests {
   func ownData() async throws {
     defer { cluster.remove() }
     try writeSettings()
-    // `HubTests` has the first block's command, which needs a hub and a server.
+    // `HubTests` covers the first block's command, which needs the Hub and an endpoint.
     #expect(blocks.first?.first == "make build")
     let lines = try #require(blocks.dropFirst().first)
     #expect(lines.count > 4)
@@ -67,7 +67,7 @@ struct ReadmeTests {
     #expect(FileManager.default.fileExists(atPath: cluster.folder + "/runs/mine/student"))
   }
 
-  @Test("may be followed with a folder whose name has one letter")
+  @Test("works with a one-letter folder name")
   func shortName() async throws {
     defer { cluster.remove() }
     try await run("comd run --config \(cluster.config) --dir r --workers 1")

@@ -6,7 +6,7 @@ import Testing
 @testable import CommandLineTool
 @testable import Store
 
-/// A report of two iterations, the second one under way.
+/// A report of two iterations, the second still in progress.
 let exampleReport = """
   { "run": "demo <1>", "config_sha256": "ab", "kernel_set": "native", "version": "0.1.0",
     "first_evaluations": [
@@ -37,7 +37,7 @@ struct ReportTests {
 
   init() throws { report = try RunReport(json: Data(exampleReport.utf8), path: "report.json") }
 
-  @Test("is read with all its counts, and what is not reached yet is absent")
+  @Test("is parsed with all its counts, and phases not yet reached are absent")
   func read() {
     #expect(report.iterations[0].augmentation?.rejectedRougeL == 30)
     #expect(report.iterations[0].fineTuning?.weightsSha256 == "0123456789abcdef")
@@ -45,7 +45,7 @@ struct ReportTests {
     #expect(report.evaluationRuns.map(\.categories) == [["counting_all", "scene"]])
   }
 
-  @Test("says where the time went, over all iterations, with a phase's waiting in its last row")
+  @Test("breaks down the time over all iterations, with a phase's waiting time in its last row")
   func costs() {
     var cost = WorkCost()
     (cost.tokensRead, cost.tokensCached, cost.tokensWritten) = (400, 100, 7)
@@ -72,7 +72,7 @@ struct ReportTests {
     #expect(tables.tokens.rows[0][3] == "100.0 %" && tables.seconds.rows[0].last == "100.0 %")
   }
 
-  @Test("is refused if the counts of its costs could overflow")
+  @Test("is rejected if its cost counts could overflow")
   func hugeCosts() throws {
     var (damaged, cost) = (report, WorkCost())
     cost.tokensRead = .max
@@ -81,9 +81,9 @@ struct ReportTests {
     #expect(throws: CommandError.self) { try RunReport(json: json, path: "report.json") }
   }
 
-  @Test("speaks of the student that is saved, and warns if it is worse", arguments: [0.375, 0.75])
+  @Test("describes the saved student, and warns if it is worse", arguments: [0.375, 0.75])
   func saved(before: Double) throws {
-    let json = exampleReport.replacing("shapes", with: "held-out")
+    let json = exampleReport.replacing("shapes", with: RunReport.validationSet)
       .replacing("0.375", with: "\(before)").replacing("0.625", with: "0.25")
       .replacing(#"{"path""#, with: #"{"iteration": 1, "path""#)
     let report = try RunReport(json: Data(json.utf8), path: "report.json")
@@ -92,6 +92,7 @@ struct ReportTests {
     #expect(text.contains("iteration is 1; its student is saved"))
     #expect(text.contains("teacher is 50.0 % on the validation set"))
     #expect(text.contains("made it worse") == (before > 0.5))
+    #expect(text.contains("accuracy, validation set") && !text.contains(RunReport.validationSet))
   }
 
   @Test("counts an instruction once, however often it is trained on")
@@ -119,7 +120,7 @@ struct ReportTests {
     #expect(report.student?.path == "runs/demo/student")
     let text = reportText(report)
     #expect(text.contains("1500 accepted in 1510 attempts"))
-    #expect(text.contains("instructions: 1: 1 the picture is missing"))
+    #expect(text.contains("instructions: 1: 1 missing image"))
   }
 
   @Test("that is invalid is rejected with the path")
@@ -182,13 +183,13 @@ struct ReportTests {
         + "endpoint tokens, which cost 1.50.")
   }
 
-  @Test("has no tag of a question")
+  @Test("escapes HTML tags in an instruction")
   func escapedTags() {
     // An Arabic number sign and what follows are a single `Character`.
     #expect(escaped("\u{600}<b>&") == "\u{600}&lt;b&gt;&amp;")
   }
 
-  @Test("marks what may be chance", arguments: [(40, true), (400, false), (nil, false)])
+  @Test("marks insignificant changes", arguments: [(40, true), (400, false), (nil, false)])
   func chance(items: Int?, mayBeChance: Bool) {
     let change = ScoreChange(before: 0.5, after: 0.4, items: items)
     #expect(change.text == (mayBeChance ? "-10.0 (?)" : "-10.0"))
@@ -198,8 +199,8 @@ struct ReportTests {
   func page() throws {
     let page = reportPage(report)
     #expect(page.contains("<h1>demo &lt;1&gt;</h1>"))
-    for outside in ["http:", "https:", "src=", "url(", "<link", "<script"] {
-      #expect(!page.contains(outside), "\(outside)")
+    for external in ["http:", "https:", "src=", "url(", "<link", "<script"] {
+      #expect(!page.contains(external), "\(external)")
     }
     #expect(page.contains("prefers-color-scheme: dark"))
     #expect(page.components(separatedBy: "<figure>").count - 1 == 6)

@@ -36,7 +36,7 @@ struct RunComparisonTests {
   }
 
   @Test(
-    "are called by what tells their folders apart",
+    "are named by the distinguishing part of their paths",
     arguments: [
       (["runs/a", "runs/b"], ["a", "b"]), (["x/a/run", "x/b/run/"], ["a", "b"]),
       (["a", "x/a"], ["a", "x/a"]), (["a", "a"], ["a", "a"]),

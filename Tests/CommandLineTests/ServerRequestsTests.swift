@@ -31,7 +31,7 @@ struct ServerRequestsTests {
         == ["teacher": 107, "judge": 600, "augmentor": 200])
   }
 
-  @Test("can be counted with the largest numbers that the settings allow")
+  @Test("does not overflow with the largest values that the settings allow")
   func large() throws {
     #expect(try requests("iterations: 1000, min_new_instructions: 10000000").count == 3)
   }

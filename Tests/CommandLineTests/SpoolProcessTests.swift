@@ -8,7 +8,7 @@ import Transport
 
 @testable import CommandLineTool
 
-/// A coordinator that is played by the test: real sockets and keys, and no decisions of its own.
+/// A mock coordinator, scripted by the test, with real sockets and keys.
 private struct PlayedCoordinator {
   let folder: String
   let control: MessageServer
@@ -41,9 +41,9 @@ private struct PlayedCoordinator {
     }
   }
 
-  /// Lets the worker in when it says hello, then waits for reports, answering nothing else.
-  /// - Parameter onHello: said to it after the welcome.
-  /// - Returns: the first reports, and the connection on which they came.
+  /// Admits the worker on its hello, then waits for reports and ignores everything else.
+  /// - Parameter onHello: sent to the worker after the welcome.
+  /// - Returns: the first reports, and the connection on which they arrived.
   func reports(
     welcomedWith onHello: [CoordinatorMessage] = []
   ) async throws -> (reports: [JobReport], from: ConnectionID)? {
@@ -77,9 +77,9 @@ private struct PlayedCoordinator {
   }
 }
 
-@Suite("A worker that is killed with results that nobody has acknowledged", .timeLimit(.minutes(5)))
+@Suite("A worker that is killed with unacknowledged results", .timeLimit(.minutes(5)))
 struct SpoolProcessTests {
-  @Test("reports them when it starts again, and forgets them once they are acknowledged")
+  @Test("reports them after a restart, and deletes them once they are acknowledged")
   func restarted() async throws {
     let played = try PlayedCoordinator(
       folder: NSTemporaryDirectory() + "played-\(UUID().uuidString)")
@@ -114,7 +114,7 @@ struct SpoolProcessTests {
     let again = try #require(try await played.reports())
     #expect(again.reports == done.reports)
     try played.say(.acknowledge(again.reports.map(\.jobAttempt)), to: again.from)
-    // It is acknowledged in the order of messages: once drained, the spool is empty.
+    // Messages are processed in order, so the spool is empty once the worker has drained.
     try played.say(.drain(isRunOver: true), to: again.from)
     #expect(await second.end().status == 0)
     #expect(await second.said().contains { $0.contains("2 spooled results") })
@@ -140,7 +140,7 @@ struct AbortedProcessTests {
     let worker = try ComdProcess(
       ["worker", "--access", played.folder + "/w1.access", "--dir", played.folder + "/w1"],
       in: played.folder)
-    // Its sockets, and with them libzmq's threads, are there.
+    // Its sockets, and therefore libzmq's threads, now exist.
     _ = try #require(await played.control.events.next())
     kill(worker.pid, SIGABRT)
     #expect(await worker.end().status == -SIGABRT)

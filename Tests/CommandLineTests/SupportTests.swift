@@ -5,7 +5,7 @@ import Testing
 
 @Suite("On the command line")
 struct SupportTests {
-  @Test("seeds are one number or two with dots between")
+  @Test("seeds are a number or a range A..B")
   func seeds() {
     #expect(SeedRange(argument: "7")?.seeds == 7...7)
     #expect(SeedRange(argument: "1..2000")?.seeds == 1...2_000)
@@ -14,7 +14,7 @@ struct SupportTests {
     }
   }
 
-  @Test("token ids are numbers with commas between")
+  @Test("token ids are comma-separated numbers")
   func numbers() {
     #expect(NumberList(argument: "1,2, 3")?.numbers == [1, 2, 3])
     for wrong in ["", "1,,2", "1,a", "99999999999"] {
@@ -28,7 +28,7 @@ struct SupportTests {
     #expect(Bytes(argument: "lots") == nil)
   }
 
-  @Test("progress has a bar, a rate and the time left when the total is known")
+  @Test("progress has a bar, a throughput and an ETA when the total is known")
   func progress() {
     #expect(
       progressLine("answering", unit: "jobs", done: 50, total: 200, after: .seconds(10))
@@ -41,13 +41,13 @@ struct SupportTests {
         == "x  ████████████████████  100%  9/9 y  3.00 y/s")
   }
 
-  @Test("figures are short")
+  @Test("numbers are abbreviated")
   func short() {
     #expect(CommandLineTool.short(1_234.5) == "1234" || CommandLineTool.short(1_234.5) == "1235")
     #expect(CommandLineTool.short(0.1234) == "0.123")
   }
 
-  @Test("NO_COLOR and a dumb terminal are honoured")
+  @Test("NO_COLOR and a dumb terminal are honored")
   func terminal() {
     #expect(!Terminal.current(environment: ["NO_COLOR": "1"]).showsColor)
     #expect(!Terminal.current(environment: ["TERM": "dumb"]).movesCursor)

@@ -7,7 +7,7 @@ import Testing
 struct TimeEstimateTests {
   private func trial(_ questions: Int, _ seconds: Double) -> TimeEstimate.Trial {
     TimeEstimate.Trial(
-      dialogues: questions, questions: questions,
+      conversations: questions, questions: questions,
       seconds: [
         "pretraining": seconds, "answering": seconds, "tuning": seconds, "assessing": seconds,
         "augmenting": seconds,
@@ -18,7 +18,7 @@ struct TimeEstimateTests {
   func range() {
     // 10 s of fixed overhead, and 1 s per instruction.
     let estimate = TimeEstimate(
-      trials: [trial(10, 20), trial(30, 40)], dialogues: 1_000, questions: 1_000,
+      trials: [trial(10, 20), trial(30, 40)], conversations: 1_000, questions: 1_000,
       method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
     #expect(estimate.pretraining.from == 1_010)
     #expect(abs(estimate.pretraining.to - 40_000 / 30) < 1e-6)
@@ -29,7 +29,7 @@ struct TimeEstimateTests {
   @Test("equals the measured time when the trial used all the data")
   func whole() {
     let estimate = TimeEstimate(
-      trials: [trial(8, 5)], dialogues: 8, questions: 8,
+      trials: [trial(8, 5)], conversations: 8, questions: 8,
       method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
     #expect(estimate.pretraining == TimeEstimate.Range(from: 5, to: 5))
     #expect(estimate.all == TimeEstimate.Range(from: 25, to: 25))
@@ -38,9 +38,9 @@ struct TimeEstimateTests {
   @Test("of later iterations depends on the number of new instructions")
   func rounds() {
     let estimate = TimeEstimate(
-      trials: [trial(8, 8)], dialogues: 8, questions: 8,
+      trials: [trial(8, 8)], conversations: 8, questions: 8,
       method: Method(iterations: 3, minNewInstructions: 0), trainOn: .new)
-    // At least the pool is assessed again; at most it grows by itself each time.
+    // Lower bound: the pool is assessed again. Upper bound: each iteration adds as many again.
     #expect(estimate.all == TimeEstimate.Range(from: 40 + 2 * 8, to: 40 + (24 + 16) + (24 + 24)))
   }
 
@@ -48,7 +48,7 @@ struct TimeEstimateTests {
   func trainedAgain() {
     func all(_ trainOn: TrainingScope) -> TimeEstimate.Range {
       TimeEstimate(
-        trials: [trial(8, 8)], dialogues: 8, questions: 8,
+        trials: [trial(8, 8)], conversations: 8, questions: 8,
         method: Method(iterations: 3, minNewInstructions: 0), trainOn: trainOn
       ).all
     }
@@ -60,19 +60,19 @@ struct TimeEstimateTests {
   func minNewInstructions() {
     func all(_ new: Int?) -> TimeEstimate.Range {
       TimeEstimate(
-        trials: [trial(8, 8)], dialogues: 8, questions: 8,
+        trials: [trial(8, 8)], conversations: 8, questions: 8,
         method: Method(iterations: 2, minNewInstructions: new), trainOn: .new
       ).all
     }
     #expect(all(nil).from == all(nil).to && all(nil).to == all(0).to)
     #expect(all(4).from == 40 + 3 * 8 + 12 && all(4).to == all(0).to)
-    #expect(all(16) == all(nil), "at most one is written from each")
+    #expect(all(16) == all(nil), "at most one is generated from each")
   }
 
-  @Test("is never below what a trial took, nor negative, when the larger trial was the quicker one")
+  @Test("is neither negative nor below a trial's time when the larger trial was faster")
   func noise() {
     let estimate = TimeEstimate(
-      trials: [trial(10, 9), trial(30, 6)], dialogues: 60, questions: 60,
+      trials: [trial(10, 9), trial(30, 6)], conversations: 60, questions: 60,
       method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
     #expect(estimate.pretraining == TimeEstimate.Range(from: 6, to: 12))
   }

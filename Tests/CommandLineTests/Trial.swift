@@ -8,13 +8,13 @@ import Transport
 
 @testable import CommandLineTool
 
-/// A run to be disturbed, and the same run undisturbed to compare it with.
+/// A run with injected faults, and the same run without faults as a baseline.
 struct Trial: Sendable {
   let cluster: TinyCluster
   var folder: String { cluster.folder }
   var run: String { folder + "/run" }
 
-  /// - Parameter instructions: enough that the run is still under way when it is disturbed.
+  /// - Parameter instructions: enough that the run is still in progress when the fault is injected.
   init(instructions: Int) throws { cluster = try TinyCluster(instructions: instructions) }
 
   func start(
@@ -36,7 +36,7 @@ struct Trial: Sendable {
       "coordinator", "--config", cluster.config, "--dir", run, log: "trace", reaction: reaction)
   }
 
-  /// A worker that is let in by the access file in `keys`.
+  /// A worker that authenticates with its access file in `keys`.
   func worker(
     _ name: String, keys: String, log: String = "info", reaction: Reaction? = nil
   ) throws -> ComdProcess {
@@ -45,7 +45,7 @@ struct Trial: Sendable {
       "--threads", "1", log: log, reaction: reaction)
   }
 
-  /// Ports at which a coordinator may be started more than once, and the keys to reach it there.
+  /// Picks ports on which a coordinator can be restarted, and creates keys for them.
   /// - Returns: the folder of the keys.
   func makeKeys() async throws -> String {
     let (control, bulk) = try await freePorts()
@@ -63,14 +63,14 @@ struct Trial: Sendable {
     return try decoder.decode(ReplayedPast.self, from: Data(output.utf8))
   }
 
-  /// The same settings in a folder of their own, run by one undisturbed worker.
+  /// The same settings in a separate folder, run by one worker without faults.
   func undisturbed() async throws -> Student {
     let alone = folder + "/undisturbed"
     let process = try start("run", "--config", cluster.config, "--dir", alone, "--workers", "1")
     #expect(await process.end().status == 0)
     // An untrained student would be the same in every run.
-    let learned = try TinyCluster.tensorsThatDiffer(folder + "/student", alone + "/student")
-    #expect(learned.contains { $0.hasPrefix("language_model.") })
+    let changed = try TinyCluster.tensorsThatDiffer(folder + "/student", alone + "/student")
+    #expect(changed.contains { $0.hasPrefix("language_model.") })
     return try Student(of: alone)
   }
 }
@@ -85,7 +85,7 @@ struct ReplayedPast: Decodable {
   var happenings: [Happening]
 }
 
-/// What a run made: the digest that it reports, and the bytes in the folder that it left.
+/// A run's student: the reported digest, and the bytes in its output folder.
 struct Student: Equatable {
   var digest: String
   var weights: Data
@@ -96,11 +96,11 @@ struct Student: Equatable {
   }
 }
 
-/// A process that one reaction starts, or has to find, and another uses.
+/// A process that one reaction starts or finds, and another uses.
 final class Shared: Sendable {
   private let process = Mutex<ComdProcess?>(nil)
 
-  /// Starts it once; what is thrown is recorded.
+  /// Starts the process once, and records any error as a test issue.
   func start(_ start: () throws -> ComdProcess) {
     do {
       let started = try start()
@@ -113,8 +113,8 @@ final class Shared: Sendable {
   var started: ComdProcess? { process.withLock { $0 } }
 }
 
-/// Two ports that nobody listens at. They are below those that the kernel gives to outgoing
-/// connections: one of these could be taken while the coordinator is away.
+/// Two free ports below the ephemeral range: an outgoing connection could take an ephemeral port
+/// while the coordinator is down.
 func freePorts() async throws -> (Int, Int) {
   var found: [Int] = []
   for port in (20_000..<30_000).shuffled() where found.count < 2 {

@@ -8,7 +8,7 @@ import Testing
 private let top = URL(filePath: #filePath).deletingLastPathComponent()
   .deletingLastPathComponent().deletingLastPathComponent().path
 
-@Suite("A run on the embedded world, with the models that are shipped", .timeLimit(.minutes(5)))
+@Suite("A run on Shapes with the bundled models", .timeLimit(.minutes(5)))
 struct WorldRunTests {
   @Test("judges, separates difficult from easy, augments, and trains on the new instructions")
   func twoIterations() async throws {
@@ -32,7 +32,7 @@ struct WorldRunTests {
     let second = try #require(report.iterations.last)
     let judged = try #require(first.assessment)
     #expect(judged.instructions == 24 && judged.judged + judged.unparsed == 24)
-    // The file has the answers: the judge is known to be better than a coin.
+    // The file has reference answers, so the judge is verified to be better than chance.
     #expect((judged.judgeTried ?? 0) > 4 && (judged.judgeRight ?? 0) > 0.6)
     #expect(judged.difficult > 0 && judged.difficult + judged.easy == judged.judged)
     let asked = try #require(first.augmentation)
@@ -45,8 +45,8 @@ struct WorldRunTests {
     #expect(second.assessment?.instructions == 24 + asked.accepted)
     #expect(second.pools?.cache == 24 + asked.accepted)
 
-    // One answer of the teacher for each instruction, though it is judged in both iterations. The
-    // judge scores the same two answers once, and equal answers not at all.
+    // The teacher answers each instruction once, although it is judged in both iterations. The
+    // judge scores a pair of answers only once, and skips identical answers.
     let examined =
       (report.firstEvaluations ?? []) + report.iterations.flatMap { $0.evaluations ?? [] }
     let assessed = 24 + (24 + asked.accepted)

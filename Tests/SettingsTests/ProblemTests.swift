@@ -174,7 +174,7 @@ struct ProblemTests {
     #expect(times.map(\.key) == ["timing.suspect_after", "timing.gone_after"])
   }
 
-  @Test("is a student in int8, because it is fine-tuned; a teacher may be in int8")
+  @Test("int8 is rejected for the student, which is fine-tuned, but allowed for the teacher")
   func int8() {
     let found = problems(
       """

@@ -10,7 +10,7 @@ struct PromptTests {
 
   init() throws { folder = try TemporaryFolder() }
 
-  /// Settings in this folder that name it as their folder of prompts, with the given files in it.
+  /// Writes the given files, and returns settings that use this folder for their prompts.
   private func load(_ files: [String: String]) throws -> PromptSet {
     for (name, text) in files { try folder.write(name, text) }
     let settings = try ClusterSettings.parse(

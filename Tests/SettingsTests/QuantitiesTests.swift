@@ -3,7 +3,7 @@ import Testing
 
 @Suite("A quantity")
 struct QuantitiesTests {
-  @Test("of bytes is read with its unit")
+  @Test("of bytes is parsed with its unit")
   func bytes() {
     #expect(Int64(writtenBytes: "8GiB") == 8 << 30)
     #expect(Int64(writtenBytes: "1.5 KiB") == 1_536)
@@ -14,7 +14,7 @@ struct QuantitiesTests {
     }
   }
 
-  @Test("of time is read with its unit, and written back the same")
+  @Test("of time is parsed with its unit, and round-trips")
   func times() {
     #expect(Duration(written: "250ms") == .milliseconds(250))
     #expect(Duration(written: "1.5s") == .milliseconds(1_500))
@@ -27,7 +27,7 @@ struct QuantitiesTests {
     }
   }
 
-  @Test("of edits counts insertions, deletions, replacements and swaps")
+  @Test("of edits counts insertions, deletions, substitutions and transpositions")
   func edits() {
     #expect(editDistance("", "abc") == 3)
     #expect(editDistance("kitten", "sitting") == 3)

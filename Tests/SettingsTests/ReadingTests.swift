@@ -130,7 +130,7 @@ struct ReadingTests {
     #expect(try method("preset: standard") == method(""))
   }
 
-  @Test("that `comd init` writes has every key and reads back to the defaults")
+  @Test("that `comd init` writes has every key and parses to the defaults")
   func template() throws {
     let text = ClusterSettings.template(run: "trial")
     let settings = try ClusterSettings.parse(text, file: "/there/cluster.yaml")

@@ -4,10 +4,10 @@ import Testing
 
 @Suite("A command with placeholders")
 struct ShellCommandTests {
-  /// Characters that have a meaning for a shell, between quotes or not.
+  /// Shell metacharacters, both inside and outside quotes.
   private let path = #"/a  b/$(echo x)`echo y`'"\*;{}.gguf"#
 
-  /// The arguments that a program gets from a line.
+  /// The arguments that a program receives from a command line.
   private func arguments(_ text: String) throws -> [String] {
     let command = try #require(ShellCommand(text, names: ["model", "port"]))
     let (process, output) = (Process(), Pipe())

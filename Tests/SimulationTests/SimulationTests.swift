@@ -50,7 +50,7 @@ struct SimulationTests {
     #expect(simulate(seed: seed, faults: .all).violations == [])
   }
 
-  /// A large pool, two workers, and half of all results computed twice: 20 seconds are to spare.
+  /// A large pool, two workers, and half of all results computed twice: the margin is 20 seconds.
   @Test("ends in time when only a slow worker can confirm the results of the other")
   func slowConfirmation() {
     #expect(simulate(seed: 1_217_430, faults: .all).violations == [])
@@ -61,7 +61,7 @@ struct SimulationTests {
     #expect(simulate(seed: 1_216_205, faults: .all).violations == [])
   }
 
-  /// In seed 1605 it was lost when acknowledgements named the job only; in 287 it would be today.
+  /// Acknowledgments that name only the job lost the result in seed 1605, and would now in 287.
   @Test(
     "keeps a second result of a job whose first one is acknowledged late and twice",
     arguments: [1605, 287] as [UInt64])
@@ -84,7 +84,7 @@ struct SimulationTests {
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }
 
-  @Test("takes its faults by name")
+  @Test("selects its faults by name")
   func names() {
     #expect(FaultSet(names: "loss,stalls") == [.loss, .stalls])
     #expect(FaultSet(names: "all") == .all)
@@ -103,7 +103,7 @@ struct KilledStepTests {
     killEverywhere(seed: training.seed, training.gradientFormat, worker)
   }
 
-  @Test("does so too when members sum for others", arguments: FloatFormat.allCases, 0..<3)
+  @Test("also continues when members sum for others", arguments: FloatFormat.allCases, 0..<3)
   func relayed(gradientFormat: FloatFormat, worker: Int) {
     let ranks = rankOwners(virtualRanks: 8, paces: [1, 1, 1])
     let plan = ReductionPlan(rankOwners: ranks, shardOwners: [0, 1, 2], members: 3)
@@ -111,8 +111,8 @@ struct KilledStepTests {
     killEverywhere(seed: 5, gradientFormat, worker, virtualRanks: 8)
   }
 
-  /// The others have no rank then, but keep shards.
-  @Test("does so too when one of them computes almost everything", arguments: 0..<3, 0..<3)
+  /// The others then have no ranks, but keep shards.
+  @Test("also continues when one of them computes almost everything", arguments: 0..<3, 0..<3)
   func uneven(quick: Int, worker: Int) {
     for gradientFormat in FloatFormat.allCases {
       let slowness = (0..<3).map { $0 == quick ? 1.0 : 12.0 }
@@ -190,7 +190,7 @@ struct PlantedBugTests {
     #expect(shrink(seed: seed, faults: .all) == nil)
   }
 
-  @Test("of every kind is hunted, and every invariant is violated by one")
+  @Test("of every kind is tested, and every invariant is violated by one")
   func complete() {
     #expect(Set(hunts.map(\.bug)) == Set(PlantedBug.allCases))
     #expect(Set(hunts.map(\.kind)) == Set(Violation.Kind.allCases))
@@ -225,7 +225,7 @@ private let hunts: [Hunt] = [
   // Rare: it takes a failure, a second attempt on the same worker, and a late acknowledgement.
   Hunt(.acknowledgeWholeJobs, by: .finishedLost, seeds: 281...290),
   Hunt(.forgetFailures, by: .notFinished),
-  Hunt(.loseSamples, by: .gaveUpWithoutCause),
+  Hunt(.loseSamples, by: .abortedWithoutCause),
   Hunt(.loseVerdicts, by: .learnedNothing),
   Hunt(.dropLinkReports, by: .unreachableMember, seeds: 18...200),
   Hunt(.reportSpeedAsTime, by: .quickExcluded, seeds: 25...200),

@@ -14,12 +14,12 @@ struct WrongResultTests {
       #expect(outcome.violations.isEmpty, "\(outcome.violations) \(outcome.replayCommand)")
       named += outcome.counts.faultyWorkers
     }
-    // In a few small runs it has no result that is wrong.
+    // In a few small runs, it corrupts no result.
     #expect((90...100).contains(named))
   }
 
-  /// One in fifty of its results is wrong, and one in a hundred of all results is confirmed.
-  @Test("is found after a few thousand results where one in a hundred is confirmed")
+  /// The worker corrupts 2 % of its results, and 1 % of all results are verified.
+  @Test("is detected after a few thousand results if 1 % are verified")
   func oneInAHundred() throws {
     var found: [Int] = []
     for seed: UInt64 in 1...40 {

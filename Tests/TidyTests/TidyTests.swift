@@ -10,8 +10,8 @@ struct TidyTests {
     var lines: [Substring]
   }
 
-  /// Every file of ours with one of the endings below `folder`, in path order; generated ones left
-  /// out.
+  /// Every file of ours with one of the endings below `folder`, in path order; generated ones are
+  /// skipped.
   static func files(_ folder: String, endings: [String] = [".swift", ".c", ".h"]) throws
     -> [SourceFile]
   {
@@ -44,12 +44,13 @@ struct TidyTests {
     "keeps clocks, files and sockets out of the modules that decide",
     arguments: [
       "Common/ModelTypes", "Common/Domain", "Method/Distillation", "Protocol/ExchangePlan",
-      "Coordinator/CoordinatorCore", "Worker/WorkerCore", "../Development/Simulation",
+      "Coordinator/CoordinatorCore", "Worker/WorkerCore", "Engine/ChatTemplates",
+      "../Development/Simulation",
     ])
   func pureModules(folder: String) throws {
     let allowed: Set<Substring> = [
       "ModelTypes", "Domain", "Distillation", "ExchangePlan", "CoordinatorCore", "WorkerCore",
-      "HeapModule",
+      "ChatTemplates", "HeapModule",
     ]
     let files = try Self.files("Sources/\(folder)")
     try #require(!files.isEmpty, "no sources found in \(folder)")

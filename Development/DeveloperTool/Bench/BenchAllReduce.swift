@@ -90,7 +90,7 @@ struct BenchAllReduce: AsyncParsableCommand {
     ] + (plain ? ["--plain"] : [])
   }
 
-  /// One member: computes a sum on each request, until the measuring process is gone.
+  /// Runs one member: computes a sum on each request, until the measuring process exits.
   private func takePart(as index: Int, coordinator: String) async throws {
     keepFreedMemory()
     let member = try SumMember(

@@ -33,7 +33,7 @@ struct BenchPrefill: ParsableCommand {
       operations: image == nil ? loaded.text.forwardOperations(length: length, logits: 1) : 0,
       options
     ) {
-      // Another prompt each time, so that no cached prefix can be reused.
+      // A different prompt each time, to avoid prefix cache hits.
       run += 1
       let prompt = benchTokens(length, vocabulary: loaded.text.vocabularySize, seed: run)
       let input = ModelInput(
@@ -77,7 +77,7 @@ struct BenchDecode: ParsableCommand {
     let text = loaded.text
     var seed = 0
     func seconds(generating count: Int) throws -> Double {
-      // Other prompts each time, so that no cached prefixes can be reused.
+      // Different prompts each time, to avoid prefix cache hits.
       let inputs = (0..<requests).map { _ in
         seed += 1
         let tokens = benchTokens(prompt, vocabulary: text.vocabularySize, seed: seed)
@@ -89,7 +89,7 @@ struct BenchDecode: ParsableCommand {
     let progress = Progress("bench decode", unit: "runs", total: options.runs)
     var (whole, apart): ([Double], [Double]) = ([], [])
     for run in 0..<options.runs {
-      // Prompts and first tokens cost the same in both; the difference is generation alone.
+      // Prefill and the first token cost the same in both; the difference is the decode time.
       let first = try seconds(generating: 1)
       let all = try seconds(generating: generate)
       whole.append(Double(requests * generate) / all)

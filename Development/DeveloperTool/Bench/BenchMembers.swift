@@ -15,7 +15,7 @@ final class BenchMembers: Sendable {
       let member = try ChildProcess(arguments, environment: childEnvironment())
       running.withLock { $0.append(member) }
       member.onExit { [failures] exit in
-        // Code 0 means that the member has seen the end of the measurement.
+        // Exit code 0 means that the member exited because the measurement ended.
         if exit.status != 0 {
           failures.continuation.yield("member \(index + 1) ended with \(exit)")
         }
@@ -23,8 +23,8 @@ final class BenchMembers: Sendable {
     }
   }
 
-  /// Does work that needs all members.
-  /// - Throws: if a member ends before the work does.
+  /// Runs work that needs all members.
+  /// - Throws: if a member exits before the work is done.
   func during<Result: Sendable>(
     _ work: @escaping @Sendable () async throws -> Result
   ) async throws -> Result {
@@ -36,14 +36,14 @@ final class BenchMembers: Sendable {
       })
   }
 
-  /// Waits until all members have ended by themselves, for some seconds at most.
+  /// Waits up to a few seconds for all members to exit.
   func allEnded() async {
     for _ in 0..<60 where running.withLock({ $0.contains { $0.exit == nil } }) {
       try? await Task.sleep(for: .milliseconds(50))
     }
   }
 
-  /// Ends the members that are still running.
+  /// Terminates the members that are still running.
   func end() {
     let members = running.withLock { $0 }
     for member in members { member.end() }

@@ -47,7 +47,7 @@ struct BenchRestart: AsyncParsableCommand {
       let trial = RestartTrial(jobs: jobs, folder: folder, log: makeQuietLogger("restart"))
       let progress = CommandLineTool.Progress("bench restart", unit: "jobs", total: jobs)
       try trial.prepare { progress.update($0) }
-      // The first start fills the system's cache.
+      // The first start warms the page cache.
       _ = try await restart(trial, assigned: folder + "/assigned")
       var seconds: [Double] = []
       for _ in 0..<options.runs {
@@ -58,7 +58,7 @@ struct BenchRestart: AsyncParsableCommand {
     try tell("restart", unit: "s", values: seconds, options)
   }
 
-  /// How long workers try to connect in vain, so that they reach their longest retry interval.
+  /// How long workers retry without a coordinator, so that they reach their maximum backoff.
   private static let away = Duration.seconds(6)
 
   private func restart(_ trial: RestartTrial, assigned: String) async throws -> Duration {

@@ -26,12 +26,12 @@ enum BenchShape: String, CaseIterable, ExpressibleByArgument {
   }
 }
 
-/// Token ids, the same in every run and on every machine, spread over the vocabulary.
+/// Deterministic token ids, spread over the vocabulary.
 func benchTokens(_ count: Int, vocabulary: Int, seed: Int) -> [Int32] {
   (0..<count).map { Int32((($0 + seed * 7_919) &* 40_503 + 12_345) % vocabulary) }
 }
 
-/// The image, if there is one. It has no key, so that its features are computed each time.
+/// The image, if any. It has no cache key, so its features are recomputed each time.
 func benchImages(_ file: String?, _ model: Model) throws -> [ModelImage] {
   try file.map { [ModelImage(load: try modelImage($0, for: model).image.load)] } ?? []
 }

@@ -86,7 +86,7 @@ private func lone(tower folder: String, side: Int?) throws -> Model {
   return Model.random(.visionLanguage(vlm), RandomInitialisation(seed: 1))
 }
 
-/// A gradient from corner to corner, different for each index.
+/// A diagonal color gradient, different for each index.
 private func gradientImage(_ side: Int, _ index: Int) -> PixelValues {
   let count = 3 * side * side
   return PixelValues(

@@ -4,7 +4,7 @@ import Foundation
 import WireFormat
 import Transport
 
-/// A worker that computes nothing: it answers every job, until the coordinator is gone.
+/// A no-op worker that answers every job until the coordinator exits.
 actor BenchWorker {
   private let client: MessageClient
   private let access: AccessFile
@@ -23,7 +23,7 @@ actor BenchWorker {
     me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
   }
 
-  /// Answers every job at once.
+  /// Answers every job immediately.
   func answerAtOnce() async throws {
     try await follow { assignments in
       for message in reportMessages(assignments.map(report)) { try say(message) }
@@ -52,8 +52,8 @@ actor BenchWorker {
 
   private struct Assigned: Error { let at: Date }
 
-  /// Waits for a first job, however long there is no coordinator.
-  /// - Returns: when the job came; nil if the coordinator came and went without assigning one.
+  /// Waits for the first job, however long the coordinator is down.
+  /// - Returns: the job's arrival time; nil if a coordinator exited without assigning one.
   func firstAssignment() async throws -> Date? {
     do {
       try await follow { _ in throw Assigned(at: Date()) }

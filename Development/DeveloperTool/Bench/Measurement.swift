@@ -24,16 +24,16 @@ struct Measurement: Encodable {
   var threads: Int
   var precision: String
   var gflops: Double
-  /// The peak of all threads in this precision, measured in this process.
+  /// The peak GFLOP/s of all threads in this precision, measured in this process.
   var peakGflops: Double
   /// `gflops` divided by `peakGflops`.
   var share: Double
   var peakMemoryBytes: Int64
-  /// The rate without the time for prompts, if `value` includes it.
+  /// The throughput excluding prefill, if `value` includes it.
   var generating: Double?
   var generatingLow: Double?
   var generatingHigh: Double?
-  /// The time for one unit, if that is of interest.
+  /// The latency per unit, where relevant.
   var milliseconds: Double?
 
   var text: String {
@@ -80,9 +80,9 @@ func withBenchFolder<Result>(_ work: (String) async throws -> Result) async thro
 /// Prints the median, the minimum and the maximum.
 ///
 /// - Parameters:
-///   - generating: the same rates without the time for prompts, if both are measured.
-///   - operations: floating-point operations for one unit; 0 to print no GFLOP/s.
-///   - isWaitedFor: whether to print the time for one unit, too.
+///   - generating: the same rates excluding prefill, if both are measured.
+///   - operations: floating-point operations per unit; 0 to omit GFLOP/s.
+///   - isWaitedFor: whether to also print the latency per unit.
 func tell(
   _ bench: String, unit: String, values: [Double], generating: [Double] = [],
   operations: Double = 0, isWaitedFor: Bool = false, _ options: BenchOptions

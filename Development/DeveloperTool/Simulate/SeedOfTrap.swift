@@ -7,7 +7,7 @@ private let seedKey: pthread_key_t = {
   return key
 }()
 
-/// Notes which seed this thread simulates from now on.
+/// Records the seed that this thread is about to simulate.
 func noteSeed(_ seed: UInt64) {
   pthread_setspecific(seedKey, UnsafeRawPointer(bitPattern: UInt(seed)))
 }
@@ -22,7 +22,7 @@ func tellSeedOfTrap() {
       let words =
         "seed \(seed) ends the process. Replay: comd-dev simulate --seeds \(seed)..\(seed)\n"
       FileHandle.standardError.write(Data(words.utf8))
-      // The same instruction is run again, and now the process ends.
+      // The faulting instruction runs again, and this time terminates the process.
       signal(number, SIG_DFL)
     }
   }

@@ -146,7 +146,7 @@ struct Simulate: AsyncParsableCommand {
     }
     if total.violations > 0 {
       throw CommandError.failed(
-        "\(total.failures.count) of \(total.seeds) histories broke a promise")
+        "\(total.failures.count) of \(total.seeds) histories violated an invariant")
     }
   }
 }
@@ -175,7 +175,7 @@ private func forEachOutcome(
   }
 }
 
-/// `A..B`, both ends included, or one number.
+/// An inclusive range `A..B`, or a single number.
 struct SeedRange: ExpressibleByArgument, Equatable {
   var seeds: ClosedRange<UInt64>
 

@@ -16,7 +16,7 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   return 0
 }
 
-/// Reads every tensor that is not larger than a file of this size can be worth.
+/// Reads every tensor of at most 65,536 elements.
 private func readAll(_ tensors: TensorStore) throws(FormatError) {
   for name in tensors.names {
     let shape = try tensors.shape(of: name)

@@ -1,6 +1,6 @@
 import CommandLineTool
 
-/// The commands are in a library, so that `comd-dev` can use them, too.
+/// The entry point. The commands are in a library, so that `comd-dev` can reuse them.
 @main
 enum Main {
   static func main() async { await runProgram(Comd.self) }

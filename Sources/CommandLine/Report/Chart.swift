@@ -1,6 +1,6 @@
 import Foundation
 
-/// A line of a chart, with a point for each value that exists.
+/// A line of a chart, with a point for each available value.
 struct ChartLine {
   var name: String
   var points: [(x: Double, y: Double)]

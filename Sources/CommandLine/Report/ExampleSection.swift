@@ -79,7 +79,7 @@ private func studentAnswer(_ example: JudgedExample, _ who: String) -> String {
   answer(who, example.student, [example.teacherFirst[1], example.studentFirst[1]])
 }
 
-/// Like `10` and `7.4`.
+/// Formats a score like `10` or `7.4`.
 private func scoreText(_ score: Double) -> String {
   let text = String(format: "%.1f", score)
   return text.hasSuffix(".0") ? String(text.dropLast(2)) : text

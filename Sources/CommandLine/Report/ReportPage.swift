@@ -148,7 +148,7 @@ private func charts(_ report: RunReport) -> [String] {
 
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let rows = accuracyRows(evaluationRun)
-  let title = "Accuracy by category" + (evaluationRun.name.map { ", \($0)" } ?? "")
+  let title = "Accuracy by category" + (evaluationRun.name.map { ", \(displayName($0))" } ?? "")
   return htmlTable(title, (["kind"] + accuracyHeader(evaluationRun), rows))
     + (rows.joined().contains { $0.hasSuffix("(?)") }
       ? "<p>(?): not statistically significant.</p>" : "")

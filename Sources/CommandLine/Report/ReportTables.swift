@@ -21,8 +21,8 @@ func reportText(_ report: RunReport) -> String {
   add(costs.seconds)
   add(workerTable(report.workers ?? []))
   if let jobs = report.jobs { parts.append("jobs: " + jobsText(jobs)) }
-  if let wrong = report.faultyWorkers, !wrong.isEmpty {
-    parts.append(wrong.map(\.reason).joined(separator: "\n"))
+  if let faulty = report.faultyWorkers, !faulty.isEmpty {
+    parts.append(faulty.map(\.reason).joined(separator: "\n"))
   }
   add(tokenTable(report.tokens ?? []))
   if let skipped = report.skipped, !skipped.isEmpty {
@@ -109,9 +109,8 @@ func judgeText(_ report: RunReport) -> String? {
 
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let rows = accuracyRows(evaluationRun)
-  return textTable(
-    ["accuracy" + (evaluationRun.name.map { ", \($0)" } ?? "")] + accuracyHeader(evaluationRun),
-    rows)
+  let title = "accuracy" + (evaluationRun.name.map { ", \(displayName($0))" } ?? "")
+  return textTable([title] + accuracyHeader(evaluationRun), rows)
     + (rows.joined().contains { $0.hasSuffix("(?)") } ? "\n(?): not statistically significant" : "")
 }
 
@@ -164,11 +163,11 @@ func timeText(_ time: Date?) -> String { time?.formatted(.iso8601) ?? "–" }
 
 /// The reasons why records were skipped, the most frequent first.
 func reasonsText(_ reasons: [String: Int]) -> String {
-  reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.value) \($0.key)" }
-    .joined(separator: ", ")
+  reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+    .map { "\($0.value) \(displayName($0.key))" }.joined(separator: ", ")
 }
 
-/// How many jobs there were, and how they ended.
+/// Job counts by outcome.
 func jobsText(_ jobs: RunReport.Jobs) -> String {
   "\(jobs.accepted) accepted in \(jobs.attempts) attempts, "
     + "\(jobs.reused ?? 0) cache hits, \(jobs.reassigned) reassigned, "

@@ -80,15 +80,16 @@ extension RunComparison {
   var text: String {
     let names = shortNames(of: runs)
     var parts = evaluationSets.map { set in
-      var rows = (0..<(set.student.map(\.count).max() ?? 0)).map { round in
-        [round == 0 ? "before" : "after \(round)"]
-          + set.student.map { percent($0.indices.contains(round) ? $0[round] : nil) }
+      var rows = (0..<(set.student.map(\.count).max() ?? 0)).map { iteration in
+        [iteration == 0 ? "before" : "after \(iteration)"]
+          + set.student.map { percent($0.indices.contains(iteration) ? $0[iteration] : nil) }
       }
       rows.append(["teacher"] + set.teacher.map(percent))
       if set.gain.contains(where: { $0 != nil }) {
         rows.append(["saved student against \(names[0])"] + set.gain.map { $0?.text ?? "–" })
       }
-      return textTable(["accuracy" + (set.name.map { ", \($0)" } ?? "")] + names, rows)
+      let title = "accuracy" + (set.name.map { ", \(displayName($0))" } ?? "")
+      return textTable([title] + names, rows)
     }
     var costs = [["wall-clock time"] + seconds.map { $0.map(clock) ?? "–" }]
     if cost.contains(where: { $0 != nil }) {
@@ -128,8 +129,8 @@ private func savedCredits(
   of report: RunReport, in folder: String, set: String
 ) -> EvaluationCredits? {
   guard report.finished == true else { return nil }
-  let round = report.student?.iteration ?? report.iterations.last?.index ?? 0
-  return try? EvaluationCredits(runFolder: folder, set: set, iteration: round)
+  let iteration = report.student?.iteration ?? report.iterations.last?.index ?? 0
+  return try? EvaluationCredits(runFolder: folder, set: set, iteration: iteration)
 }
 
 private func gain(

@@ -61,8 +61,8 @@ extension RunReport {
     let counts = (costs ?? []).flatMap(\.models.values).flatMap { cost in
       WorkCost.counts.map { cost[keyPath: $0] }
     }
-    if let wrong = counts.first(where: { !WorkCost.countRange.contains($0) }) {
-      throw CommandError.failed("\(path) is corrupt: `costs` has the invalid count \(wrong)")
+    if let invalid = counts.first(where: { !WorkCost.countRange.contains($0) }) {
+      throw CommandError.failed("\(path) is corrupt: `costs` has the invalid count \(invalid)")
     }
   }
 
@@ -76,7 +76,7 @@ extension RunReport {
     /// The iteration whose student the run saves, if it is known.
     var savedIteration: Int?
 
-    /// The result of that student, or else the last one.
+    /// The result of the saved student, or else the latest result.
     var saved: Evaluation? {
       (student.first { $0.iteration == savedIteration } ?? student.last)?.evaluation
     }
@@ -113,7 +113,7 @@ extension RunReport {
       (iteration.index, iteration.evaluations ?? [iteration.evaluation].compactMap(\.self))
     }
     let all = evaluated.flatMap(\.evaluations)
-    // An evaluation without a set's name belongs to the only evaluation set.
+    // An evaluation without a set name belongs to the only evaluation set.
     let unnamed = all.lazy.compactMap(\.set).first
     var names: [String?] = []
     for evaluation in all where !names.contains(evaluation.set ?? unnamed) {

@@ -49,7 +49,7 @@ private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> 
   }
   if let end = status.journalEnd { lines.append("journal     ended: \(end)") }
   let happened = !hasEvents ? [] : status.recent.map { "\(timeOfDay($0.at))  \($0.what)" }
-  // The cursor needs a line after the page.
+  // Reserve a line below the page for the cursor.
   let tableRows = rows == .max ? Int.max : max(3, rows - lines.count - min(happened.count, 4) - 4)
   lines += workerLines(status.workers, rows: tableRows)
   let left = rows == .max ? Int.max : rows - lines.count - 3
@@ -57,7 +57,7 @@ private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> 
   return lines + ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
 }
 
-/// The progress of the phase.
+/// A progress bar for the current phase.
 private func bar(of status: StatusReport) -> String? {
   let (done, total): (Int, Int)
   if let training = status.training {

@@ -10,7 +10,7 @@ extension Endpoint: ExpressibleByArgument {
   public var defaultValueDescription: String { authority }
 }
 
-/// `A-B`, both ends included, or one port.
+/// An inclusive range `A-B`, or a single port.
 struct PortRange: ExpressibleByArgument {
   var ports: ClosedRange<Int>
 
@@ -60,7 +60,7 @@ package struct NumberList: ExpressibleByArgument, Equatable {
   package var defaultValueDescription: String { numbers.map(\.description).joined(separator: ",") }
 }
 
-/// For commands that print results.
+/// Options for commands that print results.
 package struct FactOptions: ParsableArguments {
   @Flag(help: "Print results as JSON on standard output, one object per line.")
   package var json = false
@@ -68,7 +68,7 @@ package struct FactOptions: ParsableArguments {
   package init() {}
 }
 
-/// For commands on an existing run.
+/// Options for commands that operate on an existing run.
 struct RunOptions: ParsableArguments {
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),

@@ -17,7 +17,7 @@ func withDashboard<Result: Sendable>(
 
 /// Runs `comd dashboard` until canceled, and restarts it whenever it exits.
 private func keepDashboard(at endpoint: Endpoint, runFolder: String) async throws {
-  // It prints the same lines after every restart.
+  // The dashboard prints the same lines after every restart.
   let told = Mutex<Set<String>>([])
   @Sendable func isNew(_ line: String) -> Bool {
     told.withLock { $0.count < 1000 && $0.insert(line).inserted }
@@ -46,7 +46,7 @@ private func keepDashboard(at endpoint: Endpoint, runFolder: String) async throw
       return log("comd: the dashboard is unavailable: \(error)", .warning)
     }
     let exit = await withTaskCancellationHandler(operation: page.wait) { page.end() }
-    // Ctrl-C ends it with the run.
+    // Ctrl-C terminates the dashboard together with the run.
     if Task.isCancelled || exit.isSignal && [SIGINT, SIGTERM].contains(exit.status) { return }
     let line = "comd: the dashboard ended with \(exit); it restarts automatically"
     if isNew(line) { log(line, .warning) }

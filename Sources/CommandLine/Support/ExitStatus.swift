@@ -9,7 +9,7 @@ import WorkerRuntime
 /// The exit codes of every command.
 enum ExitStatus: Int32 {
   case done = 0
-  /// The work failed; standard error says what, where and what to do.
+  /// The command failed; standard error explains what happened, where, and what to do.
   case failed = 1
   /// Invalid usage or settings.
   case usage = 2
@@ -42,7 +42,7 @@ package struct CommandError: Error, CustomStringConvertible {
   }
 }
 
-/// Reports how a command ended on the right stream, and returns its exit code.
+/// Reports a command's outcome on the appropriate stream, and returns its exit code.
 func report(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus {
   switch error {
   case let error as CommandError:
@@ -68,7 +68,7 @@ func report(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus
   }
 }
 
-/// Help and versions go to standard output; everything else is an error, of usage or of the work.
+/// Help and version go to standard output; everything else is a usage error or a failure.
 private func reportParsing(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus {
   let text = root.fullMessage(for: error)
   switch root.exitCode(for: error) {

@@ -20,7 +20,7 @@ struct FirstInstructions {
   /// Identifies one instruction of one image.
   private struct Place: Hashable, Codable {
     var image: FileName
-    /// From 0.
+    /// Zero-based.
     var turn: Int
   }
 
@@ -84,7 +84,8 @@ struct FirstInstructions {
     try? FileManager.default.removeItem(atPath: repliesFile)
   }
 
-  /// Writes placeholder instructions in the same number, to check everything else before a run.
+  /// Writes the same number of placeholder instructions, so the other inputs can be checked before
+  /// a run.
   func writeExamples() throws {
     let records = try imageNames().flatMap { image in
       (1...perImage).map { number in

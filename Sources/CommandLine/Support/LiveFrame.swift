@@ -1,11 +1,11 @@
 import Foundation
 
-/// Several lines on standard error that are overwritten each time they are shown.
+/// Several lines on standard error that are redrawn in place.
 struct LiveFrame {
   private var height = 0
 
-  /// The output that replaces the lines shown before. The cursor moves up to the first of them;
-  /// lines are truncated to fit the terminal, and everything after and below is cleared.
+  /// The output that replaces the previous frame: the cursor moves up to its first line, lines are
+  /// truncated to fit the terminal, and everything to the right and below is cleared.
   mutating func text(_ lines: [String], on terminal: Terminal) -> String {
     let lines = lines.prefix(max(1, terminal.rows - 1))
     let start = height > 0 ? "\u{1b}[\(height)A\r" : "\r"

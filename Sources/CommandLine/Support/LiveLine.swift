@@ -1,13 +1,13 @@
 import Foundation
 import Locks
 
-/// The progress on standard error: a line, or several on a terminal, where it is redrawn in place.
-/// Elsewhere it becomes a plain line every few seconds, as long as it changes.
+/// The progress display on standard error. On a terminal, it is one or more lines redrawn in place;
+/// otherwise, a plain line is printed every few seconds while it changes.
 final class LiveLine: Sendable {
   private struct State {
     var shownAt: ContinuousClock.Instant?
     var frame = LiveFrame()
-    /// What is in the frame.
+    /// The lines currently displayed.
     var lines: [String] = []
     var shownText = ""
   }
@@ -22,7 +22,7 @@ final class LiveLine: Sendable {
 
   init(terminal: Terminal) { self.terminal = terminal }
 
-  /// Shows a text, unless the last one was shown only a moment ago.
+  /// Shows a text; updates are rate-limited.
   func show(_ text: @autoclosure () -> String) {
     let every = terminal.movesCursor ? Self.redrawEvery : Self.lineEvery
     state.withLock { state in
@@ -31,7 +31,7 @@ final class LiveLine: Sendable {
       let text = text()
       if terminal.movesCursor {
         state.lines = text.components(separatedBy: "\n")
-        // Its size may have changed.
+        // The terminal may have been resized.
         state.frame.show(state.lines, on: .current())
       } else {
         if text == state.shownText, let shownAt = state.shownAt, now - shownAt < Self.sameLineEvery
@@ -58,7 +58,7 @@ final class LiveLine: Sendable {
     }
   }
 
-  /// Ends the progress, so that results or an error can follow.
+  /// Clears the progress display, so that results or an error can follow.
   func clear() {
     state.withLock { state in
       state.frame.clear()
@@ -78,5 +78,5 @@ final class LiveLine: Sendable {
   }
 }
 
-/// Standard error of this process.
+/// The progress display of this process.
 let liveLine = LiveLine(terminal: .current())

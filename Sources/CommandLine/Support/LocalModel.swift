@@ -25,7 +25,7 @@ struct LocalRequest {
 
 /// An image file in a prompt.
 struct LocalImage {
-  /// For messages.
+  /// Used in error messages.
   var name: String
   var bytes: [UInt8]
 }
@@ -35,7 +35,7 @@ enum Unanswered: Error, CustomStringConvertible {
   case tooLong
   /// The output reached the token limit.
   case truncated
-  /// The image's file and what is wrong with it.
+  /// The image's file name and the error.
   case image(String)
   /// An error message from the model's endpoint.
   case server(String)
@@ -53,7 +53,7 @@ enum Unanswered: Error, CustomStringConvertible {
 final class LocalModel {
   let template: ChatTemplate
   private let model: Model
-  private let reader: PromptEncoder
+  private let encoder: PromptEncoder
   private let generator: Generator
 
   /// - Parameter conversation: the chat template's name; nil for the model's own.
@@ -63,7 +63,7 @@ final class LocalModel {
     let limits = try ModelOutline(path, precision).fitting(
       GenerationLimits(), into: availableMemoryBytes(), on: compute)
     model = try Model.load(path, for: .generation(precision, on: compute))
-    reader = try PromptEncoder(model)
+    encoder = try PromptEncoder(model)
     template =
       try chatTemplate(named: name, for: model, at: path)
     generator = Generator(model: model, compute: compute, limits: limits)
@@ -74,7 +74,7 @@ final class LocalModel {
   /// Runs all requests, in batches as large as memory allows.
   ///
   /// - Parameters:
-  ///   - image: reads an image that a prompt shows.
+  ///   - image: loads an image that a prompt references.
   ///   - told: receives each answer as it arrives, with the index of its request.
   func ask(
     _ questions: [LocalRequest], image: @escaping @Sendable (Digest) throws -> LocalImage,
@@ -103,7 +103,7 @@ final class LocalModel {
         try told(
           place,
           .success(
-            form == .text ? reader.answer(of: answer.tokens) : form.reply(answer.probabilities)))
+            form == .text ? encoder.answer(of: answer.tokens) : form.reply(answer.probabilities)))
       }
     }
   }
@@ -111,7 +111,7 @@ final class LocalModel {
   private func input(
     _ question: LocalRequest, _ image: @escaping @Sendable (Digest) throws -> LocalImage
   ) throws -> GenerationInput {
-    let (segments, digests) = try reader.read(question.prompt)
+    let (segments, digests) = try encoder.read(question.prompt)
     let images = try digests.map { digest in
       guard let processor = model.imageProcessor else { throw PromptEncoder.Mismatch.noVision }
       return ModelImage(key: digest.hex) {
@@ -124,13 +124,13 @@ final class LocalModel {
       }
     }
     let input = ModelInput(segments: segments, images: images)
-    if let allowed = try reader.read(question.form) {
+    if let allowed = try encoder.read(question.form) {
       return GenerationInput(input, allowed: allowed, temperature: question.temperature)
     }
     return GenerationInput(
       input,
       sampling: SamplingParameters(temperature: question.temperature, seed: question.seed),
       maxTokens: question.maxTokens,
-      stops: model.endTokens + template.stops.compactMap(reader.tokenizer.specialToken))
+      stops: model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken))
   }
 }

@@ -9,19 +9,19 @@ import Transport
 /// A whole run on this machine: a coordinator in this process, and worker processes.
 struct LocalRun: Sendable {
   var settings: ClusterSettings
-  /// The text of the settings, for the run's manifest.
+  /// The contents of the config file, for the run's manifest.
   var configText: String
   var folder: String
   var workers: Int
-  /// Threads of each worker.
+  /// Threads per worker.
   var threads: Int
   /// The folder of another run, whose results are reused.
   var resultsFrom: String?
 
   private var keysFolder: String { folder + "/keys" }
 
-  /// Runs in a folder that `makeRunFolder` has made, until either the coordinator or the workers
-  /// end, and then ends the other side.
+  /// Runs in a folder created by `makeRunFolder` until either the coordinator or the workers exit,
+  /// then stops the other side.
   func run(
     log: Logger, onProgress: @escaping @Sendable (StatusReport) -> Void
   ) async throws -> RunEnd {
@@ -63,23 +63,23 @@ struct LocalRun: Sendable {
     }
   }
 
-  /// Writes the workers' commands into their folder.
+  /// Writes the external engine's commands into the workers' folder.
   private func write(_ engine: EngineSettings) throws -> String {
     let path = folder + "/workers/engine.yaml"
     let commands = ["serve": engine.serve, "train": engine.train].compactMapValues(\.self)
-    // JSON is YAML, too.
+    // JSON is valid YAML.
     try CommandLineTool.write(try JSONEncoder().encode(["engine": commands]), toFile: path)
     return path
   }
 
-  /// Makes keys and access files for the workers and for one more, with these endpoints.
+  /// Creates keys and access files with these endpoints for the workers, plus one spare.
   private func makeKeys(control: String, bulk: String) throws {
     _ = try KeyRing.make(
       folder: keysFolder, workers: workerNames(workers + 1), control: control, bulk: bulk)
   }
 }
 
-/// Moves the coordinator to the loopback address; a port that is taken is replaced by a free one.
+/// Binds the coordinator to the loopback address, replacing a port in use with a free one.
 private func useLocalPorts(_ settings: inout ClusterSettings) async {
   func local(_ port: Int) async -> Endpoint {
     let endpoint = Endpoint(host: "127.0.0.1", port: port)

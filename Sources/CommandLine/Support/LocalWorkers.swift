@@ -3,7 +3,7 @@ import Foundation
 import Logging
 import Locks
 
-/// Starts, watches and ends the worker processes of `comd run`.
+/// Starts, supervises and stops the worker processes of `comd run`.
 final class LocalWorkers: Sendable {
   /// The content of `pids.json`, for scripts that stop or kill one of the processes.
   private struct ProcessIDs: Encodable {
@@ -11,7 +11,7 @@ final class LocalWorkers: Sendable {
     var workers: [String: Int32]
   }
 
-  /// When all workers are gone, one is started again, at most this many times.
+  /// The maximum number of times that a worker is restarted after all workers have exited.
   private static let restartsMax = 5
   private static let restartAfter = Duration.seconds(2)
 
@@ -26,9 +26,9 @@ final class LocalWorkers: Sendable {
     (self.runFolder, self.options, self.environment) = (runFolder, options, environment)
   }
 
-  /// Starts the workers and watches them until it is cancelled.
+  /// Starts the workers and supervises them until canceled.
   ///
-  /// - Throws: if all workers are gone too many times.
+  /// - Throws: if all workers have exited too many times.
   func run(_ names: [String]) async throws {
     for name in names { try start(name) }
     var restarts = 0
@@ -37,7 +37,7 @@ final class LocalWorkers: Sendable {
         running[name] = nil
         return running.count
       }
-      // The coordinator let the worker go: it is drained, or the run is over.
+      // A clean exit: the worker was drained, or the run is over.
       if exit.status == 0 { continue }
       let how = exit.isSignal ? "was ended by" : "ended with"
       log("comd: worker \(name) \(how) \(exit); its jobs go to others, \(left) left", .warning)
@@ -54,7 +54,7 @@ final class LocalWorkers: Sendable {
     }
   }
 
-  /// Ends all workers, after `run` has returned.
+  /// Stops all workers; call it after `run` has returned.
   func end() async {
     let workers = running.withLock { $0.values }
     for worker in workers { worker.end() }

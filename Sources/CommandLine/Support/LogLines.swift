@@ -9,7 +9,7 @@ func makeLogger(_ label: String) -> Logger {
   return logger
 }
 
-/// The log of a service inside a measurement: warnings and errors only.
+/// A logger for a service that is being benchmarked: warnings and errors only.
 package func makeQuietLogger(_ label: String) -> Logger {
   var logger = Logger(label: label) { LogLines(label: $0) }
   logger.logLevel = .warning
@@ -37,15 +37,15 @@ private struct LogLines: LogHandler {
     }
     let time = Date.now.formatted(.iso8601.time(includingFractionalSeconds: true))
     let pairs = facts.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
-    // A line in a worker's text must not look like an event of its own.
+    // Text from a worker must not be able to forge log lines.
     liveLine.write("\(time) \(event.level) \(message)\(pairs)".printableLine)
   }
 }
 
-/// Whether `COMD_LOG_FORMAT` asks for standard error as JSON, one object per line.
+/// Whether `COMD_LOG_FORMAT` selects JSON logs on standard error, one object per line.
 let logsJSON = ProcessInfo.processInfo.environment["COMD_LOG_FORMAT"] == "json"
 
-/// A line of a log that programs read.
+/// A line of a machine-readable log.
 struct LogObject: Codable {
   /// In ISO 8601, in UTC.
   var time = Date.now.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))

@@ -70,7 +70,7 @@ extension ClusterSettings {
         model.path = snapshot.folder
         if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
       }
-      // Other programs can use templates that comd cannot.
+      // External programs can use chat templates that comd does not support.
       if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
     }
     let bytes = snapshots.reduce(0) { $0 + $1.snapshot.missingBytes }
@@ -87,7 +87,7 @@ extension ClusterSettings {
 }
 
 extension ModelSettings {
-  /// Needs no weights. The preparation of a run explains files that cannot be read.
+  /// Needs no weights. Unreadable files are reported later, when the run is prepared.
   fileprivate mutating func findChatTemplate() throws {
     let files = path.hasSuffix(".gguf") ? try? ModelFiles(path) : nil
     guard let tokenizer = files?.tokenizer ?? (try? Tokenizer(folder: path)),

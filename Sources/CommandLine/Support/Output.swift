@@ -1,10 +1,10 @@
 package import Foundation
 package import Logging
 
-/// Writes results for people to standard output: a line, or several.
+/// Writes one or more lines of human-readable results to standard output.
 package func printFact(_ text: String) { printExactly(text.printable) }
 
-/// Writes a model's answer to standard output: exactly, unless a terminal shows it.
+/// Writes a model's answer to standard output: verbatim, or sanitized if that is a terminal.
 func printAnswer(_ text: String) {
   let isShown = isatty(FileHandle.standardOutput.fileDescriptor) == 1
   printExactly(isShown ? text.printable : text)
@@ -35,8 +35,8 @@ func jsonLine(_ value: some Encodable) throws -> String {
   return String(decoding: try encoder.encode(value), as: UTF8.self).escapedJSON
 }
 
-/// Replaces or creates a file atomically: writes another one, then renames it. A link stays, and so
-/// does a device such as `/dev/stdout`: they are written to.
+/// Creates or replaces a file atomically, by writing a temporary file and renaming it. Symlinks and
+/// devices such as `/dev/stdout` are written through, not replaced.
 package func write(_ data: Data, toFile path: String) throws {
   let url = URL(fileURLWithPath: path)
   let type = try? FileManager.default.attributesOfItem(atPath: path)[.type] as? FileAttributeType

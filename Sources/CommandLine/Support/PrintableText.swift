@@ -13,21 +13,20 @@ extension String {
     var shown = String.UnicodeScalarView()
     for (place, scalar) in zip(unicodeScalars.indices, unicodeScalars) {
       let next = unicodeScalars.index(after: place)
-      // Windows ends its lines with both.
+      // Windows line endings are CRLF.
       if scalar == "\r", next < unicodeScalars.endIndex, unicodeScalars[next] == "\n" { continue }
       shown.append(scalar.isControl ? "\u{fffd}" : scalar)
     }
     return String(shown)
   }
 
-  /// The same on one line.
+  /// Like `printable`, but on one line.
   var printableLine: String {
     let text = printable
     return text.contains("\n") ? text.replacing("\n", with: " ") : text
   }
 
-  /// JSON with escapes in place of control characters, which `JSONEncoder` writes as they are
-  /// unless they are ASCII.
+  /// JSON with all control characters escaped; `JSONEncoder` escapes only the ASCII ones.
   var escapedJSON: String {
     if !unicodeScalars.contains(where: \.isControl) { return self }
     var escaped = ""
@@ -43,12 +42,12 @@ extension String {
 }
 
 extension Unicode.Scalar {
-  /// Whether it does something to a terminal or to the order of other characters.
+  /// Whether this scalar controls a terminal or reorders other characters.
   fileprivate var isControl: Bool {
     switch properties.generalCategory {
     case .control: self != "\n" && self != "\t"
     case .lineSeparator, .paragraphSeparator: true
-    // Embeddings, overrides and isolates of the direction of writing.
+    // Bidirectional embeddings, overrides and isolates.
     case .format: (0x202a...0x202e).contains(value) || (0x2066...0x2069).contains(value)
     case _: false
     }

@@ -2,8 +2,8 @@ import CoordinatorCore
 import CoordinatorRuntime
 import Foundation
 
-/// Shows the progress of long work on standard error. The rate is the mean since the start; the
-/// time left is computed from it.
+/// Shows the progress of a long task on standard error. The throughput is the mean since the start,
+/// and the ETA is derived from it.
 package struct Progress {
   let what: String
   let unit: String
@@ -18,7 +18,7 @@ package struct Progress {
 
   package func update(_ done: Int) { liveLine.show(text(done).printableLine) }
 
-  /// Leaves the last state as a line that stays.
+  /// Prints the final state as a permanent line.
   package func finish(_ done: Int) { liveLine.finish(text(done)) }
 
   private func text(_ done: Int) -> String {
@@ -39,7 +39,7 @@ extension PreparationStep {
   }
 }
 
-/// One line: a bar when the total is known, how much is done, the rate, the time left.
+/// One line: a bar if the total is known, the count done, the throughput and the ETA.
 func progressLine(
   _ what: String, unit: String, done: Int, total: Int?, after elapsed: Duration
 ) -> String {

@@ -11,7 +11,7 @@ struct ReplyFile<Key: Hashable, Reply: Codable> {
   private let file: FileHandle
   private var isLineOpen: Bool
 
-  /// - Throws: `BlobError.taken` when the file has something else.
+  /// - Throws: `BlobError.taken` if the file has unrelated content.
   init(_ path: String, key: @escaping (Reply) -> Key) throws {
     (self.path, self.key) = (path, key)
     let newline = UInt8(ascii: "\n")

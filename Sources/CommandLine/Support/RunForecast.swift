@@ -32,7 +32,7 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
       + student.operations(images, tokens: questions * turn)
     operations += teacher?.operations(3 * images, tokens: 2 * questions * (turn + judgement)) ?? 0
   }
-  // Whole runs reach about half of the processor's peak.
+  // End to end, runs reach about half of the CPU's peak FLOP/s.
   let hours = operations / (0.5e9 * peakGigaflops() * Double(availableProcessors())) / 3_600
   let rows = student.imageTokens + turn * (counts.last ?? 0) / images
   let memory = try WorkerMemory(settings, rows: rows, workers: [1, 2])

@@ -17,26 +17,26 @@ package func untilStopped<Result: Sendable>(
   defer { for source in sources { source.cancel() } }
   return try await running(work) {
     await first.wait()
-    // The work has ended by itself.
+    // The work finished without a signal.
     if Task.isCancelled { return }
     log("comd: finishing work in progress; send the signal again to stop immediately")
     await leaving()
   }
 }
 
-/// Lets an abort in a library, or SIGABRT from a supervisor, end the process at once.
+/// Makes an abort in a library, or SIGABRT from a supervisor, terminate the process immediately.
 ///
-/// Swift's own handler first stops all threads to print their backtraces. The threads of libzmq
-/// cannot be stopped, so the process would hang without a message, and nobody would restart it.
+/// Swift's own handler first suspends all threads to print their backtraces. libzmq's threads
+/// cannot be suspended, so the process would hang silently and never be restarted.
 func endAtOnceWhenAborted() { _ = signal(SIGABRT, SIG_DFL) }
 
-/// Keeps keys out of what a crash leaves behind: a core file, and the memory at the registers'
-/// addresses in Swift's report. The report's settings are read before `main`, so this program
-/// starts itself once more, in the same process.
+/// Keeps secret keys out of crash artifacts: core dumps, and the memory that Swift's crash report
+/// shows at the registers' addresses. The report's settings are read before `main`, so the program
+/// re-executes itself in the same process.
 func leaveNoMemoryBehind() {
   var limit = rlimit()
   getrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &limit)
-  // With 0, the kernel would still give the memory to a program that collects crashes.
+  // With a limit of 0, the kernel would still pipe the core dump to a crash collector.
   limit.rlim_cur = min(1, limit.rlim_max)
   setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &limit)
   if getenv("SWIFT_BACKTRACE") == nil, let path = Bundle.main.executablePath {

@@ -1,13 +1,14 @@
 import Foundation
 
-/// Tells systemd about this process, like "READY=1"; does nothing when systemd did not start it.
+/// Sends systemd a notification such as "READY=1"; does nothing if systemd did not start this
+/// process.
 ///
 /// - Source: sd_notify(3): a datagram to the socket named by NOTIFY_SOCKET.
 func notifySystemd(_ state: String) {
   guard let name = ProcessInfo.processInfo.environment["NOTIFY_SOCKET"] else { return }
   var address = sockaddr_un()
   address.sun_family = sa_family_t(AF_UNIX)
-  // A name in the abstract namespace begins with "@" here, and with a zero byte for the system.
+  // An abstract socket name starts with "@" in the variable, but with a zero byte in the address.
   var path = Array(name.utf8)
   if path.first == UInt8(ascii: "@") { path[0] = 0 }
   let capacity = MemoryLayout.size(ofValue: address.sun_path)

@@ -1,16 +1,16 @@
 import Foundation
 
-/// What the terminal of this process can show.
+/// The capabilities of this process's terminal.
 struct Terminal: Sendable {
-  /// Standard error is a terminal that can move its cursor.
+  /// Whether standard error is a terminal that supports cursor movement.
   var movesCursor: Bool
   var showsColor: Bool
   /// Columns and rows of standard error.
   var columns: Int
   var rows: Int
 
-  /// The terminal of this process; `NO_COLOR`, unless empty, and `TERM=dumb` are honoured. A log in
-  /// JSON goes to no terminal.
+  /// The terminal of this process. Honors a non-empty `NO_COLOR` and `TERM=dumb`. With JSON logs,
+  /// the output is never treated as a terminal.
   static func current(
     environment: [String: String] = ProcessInfo.processInfo.environment
   ) -> Terminal {

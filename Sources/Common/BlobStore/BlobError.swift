@@ -10,7 +10,7 @@ public enum BlobError: Error, Hashable, Sendable {
   case mismatch(expected: Digest, found: Digest)
   /// A received chunk does not match the blob's chunk list.
   case corruptChunk(Digest, index: Int)
-  /// A chunk that runs beyond the announced size, or an end before it.
+  /// A chunk extends beyond the announced size, or the transfer ended before reaching it.
   case chunk(Digest, bytes: Int, received: Int64, size: Int64)
   case tooLarge(Digest, bytes: Int64, limit: Int64)
   /// The operation would overwrite a user's file.

@@ -10,8 +10,8 @@ public struct BlobFolder: Sendable {
   public let path: String
   private var temporary: String { path + "/incoming" }
 
-  /// Creates the folder if necessary and deletes the remains of interrupted writes. Partial blobs
-  /// that were written to within a day are kept, because their transfer can be resumed.
+  /// Creates the folder if necessary and cleans up interrupted writes. Partial blobs modified in
+  /// the last day are kept, because their transfer can be resumed.
   public init(path: String) throws(BlobError) {
     self.path = path
     let temporary = path + "/incoming"
@@ -126,7 +126,7 @@ public struct BlobFolder: Sendable {
     return bytes
   }
 
-  /// A range of a blob, not verified; shorter at the blob's end.
+  /// Reads a byte range without verifying it; the result may be shorter at the end of the blob.
   public func read(
     _ digest: Digest, offset: Int64, length: Int
   ) throws(BlobError) -> [UInt8] {
@@ -168,7 +168,7 @@ public struct BlobFolder: Sendable {
   /// Creates a folder with a model's files.
   ///
   /// - Throws: `BlobError.taken` if the layout is `files` and a different file is in the way. A
-  ///   folder of `references` is replaced unless it has all files in the right sizes.
+  ///   folder of `references` is replaced unless all its files exist with the expected sizes.
   public func materialize(
     _ manifest: ModelManifest, at folder: String, as layout: Layout = .files
   ) throws(BlobError) {

@@ -4,12 +4,12 @@ import Foundation
 /// The list of blobs that make up a training checkpoint. It is itself a blob, written after all
 /// blobs that it lists are stored.
 ///
-/// The order of samples and the position in it follow from the seed and the step.
+/// The sample order and the data position are derived from the seed and the step.
 public struct CheckpointManifest: Hashable, Sendable, Codable {
   public struct Shard: Hashable, Sendable, Codable {
     /// f32, little-endian.
     public var weights: Digest
-    /// Like `SavedShard.moments`.
+    /// Same layout as `SavedShard.moments`.
     public var moments: Digest
   }
 
@@ -17,11 +17,11 @@ public struct CheckpointManifest: Hashable, Sendable, Codable {
   /// 0 for projector pretraining, otherwise the iteration.
   public var training: Int
   public var step: Int
-  /// The seed for the order of samples.
+  /// The seed for shuffling the samples.
   public var seed: UInt64
   /// The student at the start of this training run.
   public var model: Digest
-  /// In the order of the vector.
+  /// Ordered by offset in the parameter vector.
   public var shards: [Shard]
 
   public init(_ plan: TrainingPlan, step: Int, _ saved: [SavedShard]) {
@@ -47,7 +47,7 @@ public struct CheckpointManifest: Hashable, Sendable, Codable {
     }
   }
 
-  /// Equal checkpoints give equal bytes.
+  /// The deterministic encoding: equal checkpoints have equal bytes.
   public var bytes: [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .prettyPrinted]

@@ -2,8 +2,7 @@ import Dispatch
 public import Domain
 import Locks
 
-/// Bytes in each chunk of a blob; the last chunk may be shorter. Files are also read and written in
-/// blocks of this size.
+/// The chunk size of blobs; the last chunk may be shorter. Also the block size for file I/O.
 public let chunkBytes = 1 << 20
 
 /// The SHA-256 of each chunk of a blob, so that a corrupt chunk is detected on arrival and traced

@@ -12,8 +12,8 @@ import Foundation
 /// - Parameters:
 ///   - folder: created if it does not exist, readable only by its owner.
 ///   - marker: the name of a file, which is created empty.
-///   - names: everything else that the program writes in the folder. Empty folders may be there:
-///     they can be mount points.
+///   - names: everything else that the program writes in the folder. These may already exist as
+///     empty folders, such as mount points.
 /// - Throws: `BlobError.taken` if one of the names is already in use.
 public func claim(_ folder: String, marker: String, names: [String]) throws(BlobError) {
   umask(0o077)
@@ -24,7 +24,7 @@ public func claim(_ folder: String, marker: String, names: [String]) throws(Blob
     do {
       try requireFree(folder, names)
     } catch {
-      // Another process may have made both names since.
+      // Another process may have created both the marker and the files in the meantime.
       if isThere(path) { return }
       throw error
     }
@@ -37,7 +37,7 @@ public func claim(_ folder: String, marker: String, names: [String]) throws(Blob
   }
 }
 
-/// - Throws: `BlobError.taken` if one of the names is in the folder, unless as an empty folder.
+/// - Throws: `BlobError.taken` if one of the names exists and is not an empty folder.
 public func requireFree(_ folder: String, _ names: [String]) throws(BlobError) {
   for path in names.map({ folder + "/" + $0 }) where isThere(path) && !isEmptyFolder(path) {
     throw .taken(path: path)

@@ -1,7 +1,7 @@
 import Foundation
 
-/// A file that is written under a temporary name and then renamed: readers see all of it or
-/// nothing, even after a power failure.
+/// A file that is written under a temporary name and then renamed atomically: readers never see a
+/// partial file, even after a power failure.
 struct TemporaryFile: ~Copyable {
   let path: String
   private let handle: FileHandle
@@ -52,7 +52,7 @@ struct TemporaryFile: ~Copyable {
   }
 }
 
-/// Makes the names of the files in a folder durable.
+/// Calls fsync on a folder, which makes its entries durable.
 func synchronizeFolder(_ path: String) throws {
   let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
   guard descriptor >= 0 else { throw posixError(path) }
@@ -86,7 +86,7 @@ func forEachChunk(of path: String, _ body: ([UInt8]) throws -> Void) throws {
   }
 }
 
-/// A range of a file; shorter at the file's end.
+/// Reads a byte range; the result may be shorter at the end of the file.
 public func readFile(
   _ path: String, offset: Int64, length: Int
 ) throws(BlobError) -> [UInt8] {

@@ -23,7 +23,7 @@ public final class FolderLock: Sendable {
       close(descriptor)
       throw .held(by: Int32(words.trimmingCharacters(in: .whitespacesAndNewlines)))
     }
-    // A process that was killed leaves its id; anything else is a file of the user.
+    // A killed process leaves its id behind; any other content means that this is a user's file.
     let before = FileManager.default.contents(atPath: path) ?? Data()
     guard before.allSatisfy({ $0 == UInt8(ascii: "\n") || (0x30...0x39).contains($0) }) else {
       close(descriptor)

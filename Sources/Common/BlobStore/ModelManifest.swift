@@ -1,7 +1,7 @@
 public import Domain
 import Foundation
 
-/// Why a list of files is not a model's manifest.
+/// Why a model manifest is invalid.
 public enum ManifestError: Error, Hashable, Sendable {
   case notAManifest(reason: String)
   case line(number: Int, reason: String)
@@ -26,7 +26,7 @@ extension ManifestError: CustomStringConvertible {
 /// The text is `comd-manifest-1`, then a line `<sha256> <size> <path>` per file, sorted by path.
 public struct ModelManifest: Hashable, Sendable {
   public struct File: Hashable, Sendable {
-    /// Relative, with `/` between its parts.
+    /// A relative path with `/` as the separator.
     public var path: String
     public var size: Int64
     public var sha256: Digest
@@ -76,7 +76,7 @@ public struct ModelManifest: Hashable, Sendable {
     }
   }
 
-  /// Reads the canonical text; any other text for the same files is refused.
+  /// Parses the canonical text; non-canonical text is rejected.
   public init(parsing bytes: [UInt8]) throws(ManifestError) {
     guard let text = String(validating: bytes, as: UTF8.self) else {
       throw .notAManifest(reason: "not UTF-8")
@@ -101,11 +101,11 @@ public struct ModelManifest: Hashable, Sendable {
     }
   }
 
-  /// Reads and hashes the files of a folder, following links and skipping hidden files; or a single
-  /// file, such as a GGUF.
+  /// Hashes a single file, such as a GGUF, or all files in a folder, following links and skipping
+  /// hidden files.
   ///
-  /// - Parameter hash: the digest of the file at a path.
-  /// - Throws: `ManifestError`, and what `hash` throws.
+  /// - Parameter hash: returns the digest of the file at a path.
+  /// - Throws: `ManifestError`, or any error from `hash`.
   public init(
     scanning path: String, hash: (String) throws -> Digest = Digest.init(ofFile:)
   ) throws {
@@ -124,7 +124,7 @@ public struct ModelManifest: Hashable, Sendable {
     try self.init(files: names.map { try file($0, at: path + "/" + $0) })
   }
 
-  /// Paths of the files below a folder. The depth is bounded: a link may lead back up.
+  /// Lists a folder's files recursively. The depth is bounded because links may form a cycle.
   private static func names(
     in folder: String, below prefix: String, depth: Int
   ) throws(ManifestError) -> [String] {

@@ -107,7 +107,7 @@ public final class PartialBlob: Sendable {
     }
   }
 
-  /// Whether any part of a chunk was written: a new file is a single hole.
+  /// Whether any part of a chunk was written. The file is sparse and starts as a single hole.
   private func isWritten(_ chunk: Int) -> Bool {
     let (offset, length) = chunks.range(chunk)
     // A file system without support for holes reports everything as data.

@@ -20,7 +20,7 @@ extension Digest {
   public init(of request: GenerationRequest) { self.init(hashing: request.canonicalBytes) }
 }
 
-/// SHA-256 over bytes that arrive in parts.
+/// A streaming SHA-256.
 public struct IncrementalHash: ~Copyable {
   private let state = co_sha256_new()
 

@@ -2,7 +2,7 @@ public import Domain
 import Foundation
 import Locks
 
-/// The blobs that workers have uploaded and nothing in the run refers to yet.
+/// Blobs that workers have uploaded but that the run does not reference yet.
 ///
 /// Each worker has its own folder, `<blobs>/uploads/<worker>`, so it cannot corrupt another
 /// worker's upload, even of the same blob. `take` moves a blob into the run's blob store.
@@ -11,9 +11,9 @@ public final class Uploads: Sendable {
   /// Held while files are moved or removed, so that a set of blobs is taken atomically.
   private let lock = Mutex(())
 
-  /// Disk space that uploads leave for the rest of the run, such as its database.
+  /// Disk space reserved for the rest of the run, such as its database.
   private static let reservedBytes: Int64 = 256 << 20
-  /// A manifest is read into memory.
+  /// Bounded because manifests are read into memory.
   private static let manifestBytesMax: Int64 = 16 << 20
 
   public init(into blobs: BlobFolder) { self.blobs = blobs }
@@ -29,13 +29,13 @@ public final class Uploads: Sendable {
     [blobs.path(blob), place(blob, worker)].first { fileSize($0) != nil }
   }
 
-  /// Whether this worker need not upload the blob.
+  /// Whether the blob is already available, so that this worker can skip the upload.
   public func has(_ blob: Digest, of worker: String) -> Bool { path(blob, worker) != nil }
 
-  /// Starts or resumes a blob. Other unfinished ones of this worker are removed.
+  /// Starts or resumes an upload, and removes this worker's other unfinished uploads.
   ///
-  /// - Parameter bytesMax: limit for everything in the worker's folder; beyond it, the blobs that
-  ///   came first are removed.
+  /// - Parameter bytesMax: the size limit of the worker's folder; beyond it, the oldest blobs are
+  ///   evicted.
   /// - Throws: `BlobError.diskFull` if too little disk space would be left.
   public func receive(
     _ blob: Digest, size: Int64, of worker: String, within bytesMax: Int64
@@ -77,8 +77,8 @@ public final class Uploads: Sendable {
 
   /// Moves this worker's uploaded blobs into the run's store, unless they are already there.
   ///
-  /// - Parameter bytesMax: limit for the blobs together.
-  /// - Throws: `BlobError.missing` or `.tooLarge`; then none is moved.
+  /// - Parameter bytesMax: the maximum total size of the blobs.
+  /// - Throws: `BlobError.missing` or `.tooLarge`, in which case nothing is moved.
   public func take(
     _ wanted: [Digest], from worker: String, within bytesMax: Int64 = .max
   ) throws(BlobError) {
@@ -125,14 +125,13 @@ public final class Uploads: Sendable {
 
 /// A blob whose bytes arrive in order. It is complete when its SHA-256 has been verified.
 ///
-/// What has arrived stays on the disk when the transfer is interrupted. After a restart it is read
-/// again, by `resume`.
+/// An interrupted transfer leaves its partial file on disk. After a restart, `resume` rehashes it.
 public final class BlobWriter {
   public let digest: Digest
   public let size: Int64
   /// Bytes received and hashed so far: the offset of the next chunk.
   public private(set) var received: Int64 = 0
-  /// Bytes that were on the disk at the start.
+  /// The size of the partial file found on disk at the start.
   private let kept: Int64
   private var file: TemporaryFile?
   private var hash = IncrementalHash()
@@ -189,7 +188,7 @@ public final class BlobWriter {
     }
   }
 
-  /// Cancels the transfer and deletes what has arrived.
+  /// Cancels the transfer and deletes the partial file.
   public func abandon() {
     guard let part = file.take() else { return }
     part.discard()

@@ -1,6 +1,6 @@
-/// The scores that a judge can give, from the worst to the best.
+/// The judge's score scale, from worst to best.
 public let scoreScale = 1...10
-/// The same for means and expected values.
+/// `scoreScale` as a continuous range, for means and expected values.
 public let scoreRange = Double(scoreScale.lowerBound)...Double(scoreScale.upperBound)
 
 /// The two scores from one judgement, each within `scoreRange`: eq. 5 in one order.
@@ -17,8 +17,8 @@ public struct ScorePair: Hashable, Sendable {
 public enum Assessment: Hashable, Sendable {
   /// Scores in both orders; `difficulty` is eq. 6 on the means.
   case judged(teacherFirst: ScorePair, studentFirst: ScorePair, difficulty: Double, difficult: Bool)
-  /// At least one order gave no scores that could be parsed within the allowed attempts; the
-  /// judge's last reply is kept.
+  /// In at least one order, no reply could be parsed within the allowed attempts. Holds the judge's
+  /// last reply.
   case unjudged(lastText: String)
 }
 
@@ -27,13 +27,13 @@ public enum ProposalRejection: Error, Hashable, Sendable {
   case empty
   /// Malformed: several lines, no letter or digit, too long, truncated, or without choices.
   case form(String)
-  /// ROUGE-L F-measure at or above the limit with an instruction of the same image.
+  /// Its ROUGE-L F-measure with an instruction about the same image is at or above the limit.
   case tooSimilar(to: InstructionID, rougeL: Double)
   /// The job itself failed on every worker that tried.
   case failed
 }
 
-/// The result of asking for a new instruction.
+/// The outcome of a request for a new instruction.
 public enum ProposalOutcome: Hashable, Sendable {
   case admitted(InstructionID)
   case rejected(ProposalRejection)

@@ -1,6 +1,6 @@
-/// Stored bytes that this program cannot have written.
+/// Stored data is corrupt or in an unknown format.
 public struct MalformedBytes: Error, Hashable, CustomStringConvertible {
-  /// What is wrong with them.
+  /// The reason.
   public var description: String
   public init(_ description: String) { self.description = description }
 }
@@ -36,7 +36,7 @@ public struct ByteWriter {
     for place in (0..<count).reversed() { byte(UInt8(truncatingIfNeeded: word >> (8 * place))) }
   }
 
-  /// Writes the length first.
+  /// Writes a length-prefixed block.
   public mutating func block(_ block: [UInt8]) {
     count(block.count)
     bytes += block
@@ -72,7 +72,7 @@ public struct ByteReader {
     throw MalformedBytes("a number is too long")
   }
 
-  /// A number of either sign: `last` and the difference that was written.
+  /// Reads a signed number that is delta-encoded relative to `last`.
   public mutating func number(
     after last: Int64 = 0, in range: ClosedRange<Int>
   ) throws(MalformedBytes) -> Int64 {
@@ -138,7 +138,7 @@ public struct ByteReader {
     return true
   }
 
-  /// A list with its count first. Each value takes at least one byte, which limits a valid count.
+  /// Reads a count-prefixed list. Each value takes at least one byte, which bounds the count.
   public mutating func list<Value>(
     _ read: (inout ByteReader) throws -> Value
   ) throws -> [Value] {

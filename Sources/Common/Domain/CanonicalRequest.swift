@@ -3,8 +3,8 @@ private let header = Array("comd-request-1".utf8)
 extension GenerationRequest {
   /// The canonical encoding of this request; its SHA-256 is the request's content address.
   ///
-  /// Fields in order, each with its length before it, so that different requests have different
-  /// encodings. f32 and free text add nothing.
+  /// Fields are length-prefixed and in a fixed order, so different requests have different
+  /// encodings. The defaults, f32 and free text, are omitted.
   public var canonicalBytes: [UInt8] {
     var writer = ByteWriter()
     writer.raw(header + model.bytes)
@@ -32,7 +32,7 @@ extension GenerationRequest {
   public init(canonicalBytes bytes: [UInt8]) throws {
     var reader = ByteReader(bytes)
     func list<Value>(_ read: () throws -> Value) throws -> [Value] {
-      // A field takes 9 bytes at least.
+      // A field takes at least 9 bytes.
       try (0..<min(reader.bigEndian(8), UInt64(bytes.count / 9))).map { _ in try read() }
     }
     func texts() throws -> [String] { try list { try reader.field().text } }
@@ -77,7 +77,7 @@ extension ByteWriter {
 
 extension ByteReader {
   public mutating func part() throws(MalformedBytes) -> PromptPart {
-    // The kind 2, with 32 bytes.
+    // Kind 2 is an image, with a 32-byte digest.
     if skip([2, 0, 0, 0, 0, 0, 0, 0, 32]) { return .image(try digest()) }
     switch try field() {
     case (0, let text): return .text(text)

@@ -53,7 +53,7 @@ public enum Change: Hashable, Sendable {
   case stepCommitted(TrainingID, step: Int, StepTotals)
   /// The members' total cost for an attempt at a step, once all of them have voted.
   case stepCost(TrainingID, attempt: UInt64, WorkCost)
-  /// Two members have computed each gradient of this committed step, with the same result.
+  /// Each gradient of this committed step was computed by two members, with identical results.
   case stepConfirmed(TrainingID, step: Int)
   /// A shard of the state after `step` steps is stored; it counts once all of them are.
   case shardSaved(TrainingID, step: Int, SavedShard)
@@ -72,7 +72,7 @@ public enum Change: Hashable, Sendable {
 }
 
 extension RunPhase {
-  /// The name for people, in logs and messages.
+  /// The display name, for logs and messages.
   public var title: String { phaseTitle(name) }
 
   /// The stable name, in JSON, metrics and the database.
@@ -144,12 +144,12 @@ public struct RestoredJob: Hashable, Sendable {
     case quarantined
   }
   public var job: Job
-  /// Names of the workers to which it was given, one for each attempt.
+  /// The worker that each attempt was assigned to, by name.
   public var givenTo: [String]
   /// Names of the workers on which it failed, one entry each.
   public var failedOn: [String]
   public var state: State
-  /// In the order of their attempts.
+  /// Ordered by attempt.
   public var unconfirmed: [UnconfirmedResult]
   public init(
     job: Job, givenTo: [String], failedOn: [String], state: State,
@@ -175,7 +175,7 @@ public struct UnconfirmedResult: Hashable, Sendable {
   }
 }
 
-/// A job that had its result before a restart, reduced to what is still needed.
+/// A job that finished before a restart, with only the fields that are still needed.
 public struct EndedJob: Hashable, Sendable {
   public var id: JobID
   public var purpose: JobKind
@@ -193,9 +193,9 @@ public struct EndedJob: Hashable, Sendable {
 /// A job's result in the store.
 public struct AcceptedResult: Hashable, Sendable {
   public var address: Digest
-  /// The attempt that it came from; 0 when no worker was given the job.
+  /// The attempt that produced it; 0 if the job was never assigned to a worker.
   public var attempt: Int
-  /// Names of the workers to which the job was given, one for each attempt.
+  /// The worker that each attempt was assigned to, by name.
   public var givenTo: [String]
   public var result: GenerationResult
   public init(address: Digest, attempt: Int, givenTo: [String], result: GenerationResult) {
@@ -212,12 +212,12 @@ public struct RestoredTraining: Hashable, Sendable {
   /// The highest attempt number ever opened.
   public var attempt: UInt64
   public var stepsCommitted: Int
-  /// Steps committed since the last rollback, with those before its checkpoint; nil: all.
+  /// Steps committed since the last rollback, counting those in its checkpoint; nil means all.
   public var position: Int?
-  /// The totals of the last of these steps; nil where there is none since the rollback.
+  /// The totals of the last of these steps; nil if no step was committed since the rollback.
   public var lastTotals: StepTotals?
   public var export: TrainingExport?
-  /// The first committed step whose gradients only one worker has computed; nil: none.
+  /// The first committed step whose gradients only one worker has computed, if any.
   public var firstUnconfirmed: Int?
   /// Names of the workers that may have computed it: all that had joined the run.
   public var workers: Set<String> = []
@@ -241,7 +241,7 @@ public struct RestoredRun: Hashable, Sendable {
   public var phase: RunPhase
   /// In id order: the cache pool.
   public var instructions: [Instruction]
-  /// The iteration in whose tuning pool each instruction is used first, parallel to `instructions`.
+  /// For each of `instructions`, the first iteration whose tuning pool contains it.
   public var tuningIteration: [Int]
   /// Jobs without results, in id order; none from finished iterations.
   public var jobs: [RestoredJob]
@@ -253,8 +253,8 @@ public struct RestoredRun: Hashable, Sendable {
   public var proposals: [Proposal]
   public var trainings: [RestoredTraining]
   public var evaluations: [EvaluationScore]
-  /// Names of the workers that had joined when the coordinator ended, sorted: they may still be
-  /// running.
+  /// The sorted names of the workers that were members when the coordinator stopped. They may still
+  /// be running.
   public var present: [String]
 
   /// Whether the instructions are numbered without gaps, in the order of their iterations.
@@ -307,8 +307,8 @@ public struct RestoredRun: Hashable, Sendable {
 }
 
 extension RunPhase {
-  /// The phase and its iteration as numbers, 0 where it has none. Stores and journals contain these
-  /// numbers: add new ones, but never change them.
+  /// The phase and its iteration (0 if it has none) as numbers. These are persisted in stores and
+  /// journals: add new ones, but never change existing ones.
   public var numbers: (phase: Int, iteration: Int) {
     switch self {
     case .preparing: (0, 0)

@@ -2,7 +2,7 @@
 public struct ChunkSet: Hashable, Sendable {
   /// The total number of chunks in the blob or vector.
   public let chunkCount: Int
-  /// How many of them are in the set.
+  /// The number of chunks in the set.
   public private(set) var count: Int
   private var words: [UInt64]
 
@@ -37,7 +37,7 @@ public struct ChunkSet: Hashable, Sendable {
     }
   }
 
-  /// A copy that shares no memory with this set, which another thread may change meanwhile.
+  /// A deep copy, for use while another thread may mutate this set.
   public var copy: ChunkSet {
     var copy = self
     copy.words = words.map(\.self)

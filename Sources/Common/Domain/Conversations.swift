@@ -50,12 +50,12 @@ public struct Turn: Hashable, Sendable {
   }
 }
 
-/// Whether the images stand before or after the first question: the two forms of eq. 2.
+/// Whether the images come before or after the first question: the two cases of eq. 2.
 public enum ImagePlacement: Hashable, Sendable { case beforeQuestion, afterQuestion }
 
 /// A single- or multi-turn conversation about an image: `(V_i, C_i)` of eq. 1.
 public struct Conversation: Hashable, Sendable {
-  /// In the order in which they are shown.
+  /// In prompt order.
   public var images: [Digest]
   public var placement: ImagePlacement
   public var turns: [Turn]

@@ -51,7 +51,7 @@ public struct Digest: Hashable, Comparable, Sendable, CustomStringConvertible {
 }
 
 extension Digest: Codable {
-  /// As 64 hexadecimal digits.
+  /// Encodes the digest as 64 hexadecimal digits.
   public func encode(to encoder: any Encoder) throws {
     var container = encoder.singleValueContainer()
     try container.encode(hex)

@@ -37,7 +37,7 @@ public struct Prompt: Hashable, Sendable {
 /// Sampling parameters. Temperature 0 is greedy.
 public struct Sampling: Hashable, Sendable {
   public var temperature: Double
-  /// Nucleus: the smallest set of tokens whose probability reaches this; 1 keeps all.
+  /// Nucleus sampling: keeps the fewest tokens whose total probability reaches this; 1 keeps all.
   public var topP: Double
   public var maxTokens: Int
   public var seed: UInt64

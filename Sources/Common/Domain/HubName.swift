@@ -5,16 +5,16 @@ public struct HubName: Hashable, Sendable, CustomStringConvertible {
   /// A branch, a tag or a commit.
   public var revision: String
 
-  /// Nil if the text is meant as a path: it has another form, or begins with a folder.
+  /// Returns nil if the string is a path: it does not match the pattern, or starts with a folder.
   ///
-  /// - Parameter exists: whether there is such a relative path.
+  /// - Parameter exists: whether a relative path exists.
   public init?(_ text: String, exists: (String) -> Bool) {
     let halves = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
     let parts = halves.map { $0.split(separator: "/", omittingEmptySubsequences: false) }
     guard parts[0].count == 2, parts.joined().allSatisfy(Self.isPlain) else { return nil }
     (owner, name) = (String(parts[0][0]), String(parts[0][1]))
     revision = halves.count > 1 ? String(halves[1]) : "main"
-    // The folders of the examples, even where they are missing.
+    // The examples' folders count as paths even if they do not exist.
     if ["models", "runs"].contains(owner) || name.hasSuffix(".gguf") || exists(owner) {
       return nil
     }

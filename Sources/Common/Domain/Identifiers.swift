@@ -1,4 +1,4 @@
-/// The identity of a worker's process. After a restart the name is the same, the incarnation new.
+/// Identifies a worker process. A restart keeps the name and changes the incarnation.
 public struct WorkerID: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The name in its access file; the same after a restart.
   public var name: String
@@ -28,7 +28,7 @@ public struct JobID: Hashable, Comparable, Sendable, CustomStringConvertible {
 /// One attempt at a job. A worker may finish several attempts at one job, each with its own result.
 public struct JobAttempt: Hashable, Comparable, Sendable, CustomStringConvertible {
   public var job: JobID
-  /// From 1; a lease that ended without a result and was given out again is a new attempt.
+  /// Starts at 1 and increases whenever a lease ends without a result and the job is reassigned.
   public var attempt: Int
 
   public init(_ job: JobID, attempt: Int) {

@@ -1,4 +1,4 @@
-/// Whose answer a judge reads first.
+/// Which model's answer comes first in the judge's prompt.
 public enum PresentationOrder: Int, Hashable, Sendable, CaseIterable {
   case teacherFirst, studentFirst
 }
@@ -7,11 +7,11 @@ public enum PresentationOrder: Int, Hashable, Sendable, CaseIterable {
 public enum JobKind: Hashable, Sendable {
   case teacherAnswer(InstructionID)
   case studentAnswer(InstructionID, iteration: Int)
-  /// `attempt` counts from 1 and rises when the judge's reply could not be parsed.
+  /// `attempt` starts at 1 and increases whenever the judge's reply cannot be parsed.
   case judgement(InstructionID, iteration: Int, order: PresentationOrder, attempt: Int)
-  /// Asks for a new instruction that is derived from this one.
+  /// Generates a new instruction from this one.
   case newInstruction(from: InstructionID, iteration: Int)
-  /// Item `item` (from 0) of the evaluation set `set` (its place in the settings).
+  /// Item `item` (from 0) of the evaluation set at index `set` in the settings.
   case evaluation(EvaluationSubject, set: Int, item: Int, iteration: Int)
   /// Fine-tunes the student with an external trainer; see `ExternalFineTuning`.
   case fineTuning(iteration: Int)
@@ -49,7 +49,7 @@ public enum ModelRole: String, Hashable, Codable, Sendable, CaseIterable {
 /// The model that is evaluated. The raw value is the name in reports.
 public enum EvaluationSubject: String, Hashable, Sendable, CaseIterable {
   case teacher, student
-  /// The student without the images: shows what can be guessed from the text alone.
+  /// The student without the images: a text-only baseline.
   case studentBlind = "student-blind"
 }
 
@@ -72,7 +72,7 @@ public struct Job: Hashable, Sendable {
 /// A job as sent to a worker, with everything that the worker needs.
 public struct Assignment: Hashable, Sendable {
   public var job: JobID
-  /// From 1; a lease that expired and was given out again is a new attempt.
+  /// Starts at 1 and increases whenever a lease expires and the job is reassigned.
   public var attempt: Int
   public var address: Digest
   public var request: GenerationRequest
@@ -126,7 +126,7 @@ public enum JobOutcome: Hashable, Sendable {
   case failure(JobFailure)
 }
 
-/// A job's end as the worker reports it and keeps it in its spool until it is acknowledged.
+/// A worker's report of a finished job. It stays in the worker's spool until acknowledged.
 public struct JobReport: Hashable, Sendable {
   public var job: JobID
   public var attempt: Int

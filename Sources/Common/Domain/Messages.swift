@@ -8,7 +8,7 @@ public struct WorkerHello: Hashable, Sendable {
   /// Identifies the CPU features and libraries that determine its results bit for bit; `none` if it
   /// does no computation itself. Starts with `externalAnswers` if it uses an external engine.
   public var kernelSet: String
-  /// Where peers reach its mesh, and the mesh's public key (Z85).
+  /// The address of its mesh socket, and the mesh's public key (Z85).
   public var peerEndpoint: String
   public var peerPublicKey: String
   /// Fully cached models, plus `ExternalFineTuning.model` if it has an external trainer.
@@ -42,7 +42,7 @@ public struct Heartbeat: Hashable, Sendable {
   public var sequence: UInt64
   /// Jobs that it was assigned and has not reported; their leases are renewed.
   public var holding: [JobID]
-  /// How many more jobs it is willing to hold.
+  /// The number of additional jobs that it can accept.
   public var credit: Int
   /// Milliseconds of compute since its start.
   public var busyMilliseconds: Int64
@@ -70,7 +70,7 @@ public struct TrainingExport: Hashable, Sendable {
   public var training: TrainingID
   /// The manifest blob of the new student's folder: its digest is the model's digest.
   public var model: Digest
-  /// SHA-256 of the trained vector in f32, little-endian: equal on every worker.
+  /// SHA-256 of the trained parameters in f32, little-endian; identical on every worker.
   public var weights: Digest
   public init(training: TrainingID, model: Digest, weights: Digest) {
     self.training = training
@@ -94,7 +94,7 @@ public struct UnreachablePeer: Hashable, Sendable {
 public enum WorkerMessage: Hashable, Sendable {
   case hello(WorkerHello)
   case heartbeat(Heartbeat)
-  /// Results, in any number; each stays in the spool until acknowledged.
+  /// A batch of results; each stays in the spool until acknowledged.
   case reports([JobReport])
   case trainingStatus(TrainingID, TrainingStatus)
   case vote(StepVote)
@@ -109,12 +109,12 @@ public enum WorkerMessage: Hashable, Sendable {
   case goodbye
 }
 
-/// Why a worker may not take part.
+/// Why a worker is refused.
 public enum Refusal: Hashable, Sendable {
   case protocolVersion(ours: Int, yours: Int)
   case kernelSet(ours: String, yours: String)
   case revoked
-  /// Another process with the same access file is working, and connects from this address.
+  /// Another process with the same access file is already connected from this address.
   case nameInUse(at: String)
 }
 
@@ -135,8 +135,8 @@ public struct Welcome: Hashable, Sendable {
 public enum CoordinatorMessage: Hashable, Sendable {
   case welcome(Welcome)
   case refused(Refusal)
-  /// The coordinator does not know this worker, because it restarted or had declared the worker
-  /// lost: say hello again.
+  /// The worker must resend its hello, because the coordinator has restarted or has declared the
+  /// worker lost.
   case helloWanted
   case assign([Assignment])
   /// The results of these attempts are durable: the worker may delete them, but no results of other
@@ -149,7 +149,7 @@ public enum CoordinatorMessage: Hashable, Sendable {
   case testLinks(TrainingID, [StepMember])
   /// Begin this step. Ignore everything from older attempts; all earlier steps are committed.
   case openStep(StepPlan)
-  /// The step is durable: apply it. Then, when `isSaved`, upload the shards that you own.
+  /// The step is durable: apply it. Then, if `isSaved`, upload the shards that you own.
   case commitStep(TrainingID, step: Int, StepTotals, isSaved: Bool)
   /// All steps are committed: save the student, upload it and report its digests.
   case export(TrainingID)
@@ -158,7 +158,7 @@ public enum CoordinatorMessage: Hashable, Sendable {
   case drain(isRunOver: Bool)
 }
 
-/// The version of the wire protocol; raised with every change that an older peer would misread.
+/// The wire protocol version; incremented with every incompatible change.
 public let protocolVersion = 13
 
 /// The maximum number of workers that the coordinator lists as sources of one blob.

@@ -1,4 +1,4 @@
-/// A point in time as the state machines see it, measured from an arbitrary start.
+/// A point in time for the state machines, measured from an arbitrary origin.
 ///
 /// State machines never read a clock; they receive a `Moment` with every event.
 public struct Moment: Hashable, Comparable, Sendable {
@@ -8,8 +8,7 @@ public struct Moment: Hashable, Comparable, Sendable {
 
   public init(nanoseconds: Int64) { self.init(sinceStart: .nanoseconds(nanoseconds)) }
 
-  /// The moment for a time that a clock has measured, in steps of 0.1 ms: finer digits would only
-  /// fill the journal.
+  /// Converts a clock reading, at a resolution of 0.1 ms to keep the journal small.
   public init(measured time: Duration) {
     self.init(nanoseconds: Moment(sinceStart: time).nanoseconds / 100_000 * 100_000)
   }

@@ -11,23 +11,23 @@ extension ClosedRange<Int> {
   public static var ordinals: Self { 1...1 << 48 }
   /// Attempts at one job, numbered from 1.
   public static var attempts: Self { 1...Int(UInt32.max) }
-  /// Jobs that a worker may hold, instructions of a pool, samples of a data set.
+  /// Jobs held by a worker, instructions in a pool, samples in a dataset.
   public static var counts: Self { 0...Int(UInt32.max) }
-  /// Samples in the batch of a step.
+  /// Batch sizes.
   public static var batches: Self { 1...1 << 20 }
   /// Passes over the data.
   public static var epochs: Self { 1...1 << 14 }
-  /// Parts of a batch.
+  /// Virtual ranks per batch.
   public static var virtualRanks: Self { 1...1 << 16 }
   /// Steps of a training run: maximum epochs times maximum samples.
   public static var steps: Self { 0...1 << 46 }
-  /// Elements of a trained vector.
+  /// Trainable parameters.
   public static var elements: Self { 0...1 << 40 }
   /// Tokens of a prompt, or of a step.
   public static var tokens: Self { 0...1 << 40 }
   /// File sizes, file offsets and memory sizes: 256 TiB.
   public static var bytes: Self { 0...1 << 48 }
-  /// Time that a worker has computed: 8,900 years.
+  /// A worker's compute time: 8,900 years.
   public static var milliseconds: Self { 0...1 << 48 }
   /// Sequence numbers of heartbeats and of step plans.
   public static var counters: Self { 0...1 << 48 }

@@ -6,7 +6,7 @@ private let marks: [(begin: String?, end: String)] = [
   ("<|begin_of_thought|>", "<|end_of_thought|>"), ("<|inner_prefix|>", "<|inner_suffix|>"),
   ("<|channel>thought", "<channel|>"), ("<unused94>thought", "<unused95>"),
   ("<|channel|>analysis", "<|channel|>final<|message|>"),
-  // The same, from servers that strip special tokens.
+  // The same delimiters, as returned by servers that strip special tokens.
   (nil, "assistantfinal"),
   ("Here is my thought process:", "Here is my response:"),
 ]
@@ -38,7 +38,7 @@ public func withoutReasoning(_ reply: String) -> String? {
   func begins(with text: String?) -> Bool {
     text.map { answer.drop(while: \.isWhitespace).hasPrefix($0) } ?? false
   }
-  // Most answers end here. The first bytes of `<`, `[` and `◁`:
+  // Fast path for most answers. These are the first bytes of `<`, `[` and `◁`:
   guard
     reply.utf8.contains(where: { $0 == 0x3c || $0 == 0x5b || $0 == 0xe2 })
       || begins(with: "analysis") || begins(with: "Here is my")

@@ -30,7 +30,7 @@ extension ReplyForm {
 
   public var choices: [String] { if case .choice(let texts, _) = self { texts } else { [] } }
 
-  /// The texts that the form allows; nil where any is allowed.
+  /// The allowed strings; nil for free text.
   public var allowedTexts: [String]? {
     switch self {
     case .text: nil
@@ -41,9 +41,9 @@ extension ReplyForm {
     }
   }
 
-  /// Computes the reply from the probabilities of the allowed texts.
+  /// Computes the reply from the probabilities of the allowed strings.
   ///
-  /// - Parameter probabilities: in the order of `allowedTexts`, with the sum 1.
+  /// - Parameter probabilities: in the order of `allowedTexts`; they sum to 1.
   public func reply(_ probabilities: [Double]) -> String {
     switch self {
     case .text: preconditionFailure("free text has no candidate probabilities")
@@ -68,7 +68,7 @@ extension ReplyForm {
   }
 }
 
-/// A score within `scoreScale` as `7.43`.
+/// Formats a score within `scoreScale`, like `7.43`.
 private func twoDecimals(_ value: Double) -> String {
   let hundredths = Int(
     (100 * min(max(value, scoreRange.lowerBound), scoreRange.upperBound)).rounded())

@@ -6,7 +6,7 @@ public struct ServerTokens: Codable, Hashable, Sendable {
   public var requests: Int
   public var promptTokens: Int
   public var replyTokens: Int
-  /// In the currency of the settings' prices; absent without prices.
+  /// In the currency of the configured prices; nil if none are set.
   public var cost: Double?
 
   public init(

@@ -5,7 +5,7 @@ public enum TrainedPart: Int, Hashable, Codable, Sendable, CaseIterable {
 
 /// The hyperparameters of one training run: projector pretraining or an iteration's fine-tuning.
 public struct TrainingRecipe: Hashable, Codable, Sendable {
-  /// Samples in a global batch, over all virtual ranks.
+  /// The global batch size, over all virtual ranks.
   public var batch: Int
   public var learningRate: Double
   /// The fraction of steps over which the learning rate warms up from 0; cosine decay follows.
@@ -19,11 +19,11 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public var maxGradNorm: Double
   public var trained: TrainedPart
   public var optimizer = OptimizerKind.adamw
-  /// The number of parts that each batch is split into, whoever computes them; fixed for the run.
+  /// The number of micro-batches per batch; fixed for the run, regardless of the number of workers.
   public var virtualRanks: Int
   public var checkpointEvery: Int
-  /// The number of workers that keep the moments of each shard: with 2, any one may be lost; 0
-  /// means all.
+  /// The number of workers that keep each shard's optimizer moments; 0 means all. With 2, training
+  /// tolerates the loss of any one worker.
   public var optimizerReplicas = 2
   /// Saves memory at the cost of one more forward pass: a worker stores only the input of each
   /// layer.
@@ -81,7 +81,7 @@ public struct TrainingPlan: Hashable, Sendable {
   public var dataset: Digest
   public var recipe: TrainingRecipe
   public var stepsTotal: Int
-  /// The newest durable state, from which the training resumes if its workers have lost theirs.
+  /// The latest checkpoint, from which training resumes if the workers have lost their state.
   public var checkpoint: TrainingCheckpoint?
   /// Incremented whenever training rolls back to the checkpoint (or, without one, to the
   /// beginning). A worker that started under a lower value restarts from there.
@@ -103,7 +103,7 @@ public struct TrainingPlan: Hashable, Sendable {
   /// may still arrive.
   public func isCurrent(attempt: UInt64) -> Bool { attempt > rollbackGeneration }
 
-  /// Committed steps in the state that is available without another worker.
+  /// The number of committed steps in the state that can be restored without another worker.
   public var baseStep: Int { checkpoint?.step ?? 0 }
   public var base: TrainingBase { checkpoint.map { .checkpoint($0) } ?? .beginning }
 }
@@ -124,7 +124,7 @@ public struct SavedShard: Hashable, Sendable {
   public var shard: Int
   /// f32, little-endian.
   public var weights: Digest
-  /// The optimizer's moments one after the other, then the master weights, if any.
+  /// The optimizer's moments, concatenated, followed by the master weights, if any.
   public var moments: Digest
   public init(shard: Int, weights: Digest, moments: Digest) {
     self.shard = shard
@@ -133,7 +133,7 @@ public struct SavedShard: Hashable, Sendable {
   }
 }
 
-/// A worker that takes part in a step, and where its peers reach it.
+/// A worker that takes part in a step, and its mesh address.
 public struct StepMember: Hashable, Sendable {
   public var worker: WorkerID
   /// ZeroMQ endpoint of its mesh.
@@ -162,7 +162,7 @@ public struct ShardReplicas: Hashable, Sendable {
 
   public var owner: Int { replicas[0] }
 
-  /// The same members, of which another one is the owner.
+  /// The same members, rotated so that another one is the owner.
   public func rotated(by places: Int) -> ShardReplicas {
     let start = places % replicas.count
     return ShardReplicas(Array(replicas[start...] + replicas[..<start]), joining: joining)
@@ -265,17 +265,16 @@ public struct StepVote: Hashable, Sendable {
   /// Mean loss over the trained tokens of the global batch.
   public var loss: Double
   public var tokens: Int64
-  /// In order of shards.
+  /// In shard order.
   public var sums: [ShardSum]
-  /// How long the member's own virtual ranks take to compute. Ranks kept from an earlier attempt at
-  /// the step count as the mean of the others; zero when all were kept.
+  /// The compute time of the member's own virtual ranks. Ranks reused from an earlier attempt at
+  /// the step count as the mean of the others; zero if all were reused.
   public var computing: Duration
-  /// Of the virtual ranks that the member has computed in this step.
+  /// Checksums of the virtual ranks that the member computed in this step.
   public var ranks: [RankCheck]
-  /// A checksum of the weights that they are computed with, where `StepPlan.isComputedAnew`;
-  /// otherwise 0.
+  /// A checksum of the weights used for these ranks if `StepPlan.isComputedAnew`; otherwise 0.
   public var weightsCheck: UInt64
-  /// Of the member's work since its last vote.
+  /// The cost of the member's work since its last vote.
   public var cost: WorkCost?
   public init(
     training: TrainingID, attempt: UInt64, step: Int, loss: Double, tokens: Int64,
@@ -307,17 +306,17 @@ public enum TrainingStatus: Hashable, Sendable {
 
 /// The part of the training state that a worker holds.
 public struct TrainingProgress: Hashable, Sendable {
-  /// The number in the plan under which the worker began.
+  /// The plan's `rollbackGeneration` when the worker started.
   public var rollbackGeneration: UInt64
-  /// Elements of the trained vector.
+  /// The number of trainable parameters.
   public var elements: Int
   /// Committed steps in the worker's state.
   public var step: Int
-  /// Whether all weights are those after `step` steps; if not, some are still being fetched.
+  /// Whether all weights are up to date with `step`; if not, some are still being fetched.
   public var isWhole: Bool
-  /// Shards whose moments after `step` steps the worker has.
+  /// The shards for which the worker has the moments as of `step`.
   public var kept: ChunkSet
-  /// The sums of step `step` that the worker has not applied; nil when there are none.
+  /// The gradient sums of step `step` that the worker has not applied yet, if any.
   public var summed: SummedShards?
   public init(
     rollbackGeneration: UInt64, elements: Int, step: Int, isWhole: Bool, kept: ChunkSet,
@@ -342,7 +341,7 @@ public struct SummedShards: Hashable, Sendable {
   }
 }
 
-/// A vector of a training state.
+/// One of the vectors that make up the training state.
 public enum StatePart: Hashable, Sendable {
   case weights
   /// One of the optimizer's moments, numbered from 0.

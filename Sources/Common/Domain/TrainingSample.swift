@@ -25,7 +25,7 @@ public struct TrainingSample: Hashable, Sendable {
   /// The model's input, with the shared prefix included once.
   public var allParts: [TrainingPart] { parts + branches.joined() }
 
-  /// Each conversation as a whole.
+  /// Each conversation in full, including the prefix.
   public var sequences: [[TrainingPart]] {
     branches.isEmpty ? [parts] : branches.map { parts + $0 }
   }

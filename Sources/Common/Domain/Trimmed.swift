@@ -1,4 +1,4 @@
-/// The text without white space at its ends.
+/// Strips leading and trailing whitespace.
 public func trimmed(_ text: String) -> String {
   let visible = UInt8(ascii: "!")...UInt8(ascii: "~")
   if let first = text.utf8.first, let last = text.utf8.last, visible ~= first, visible ~= last {

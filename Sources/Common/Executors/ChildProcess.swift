@@ -15,8 +15,8 @@ public final class ChildProcess: Sendable {
   private let alive = DispatchGroup()
 
   /// - Parameters:
-  ///   - program: nil is this one.
-  ///   - environment: all its variables; see `childEnvironment`.
+  ///   - program: nil runs this executable.
+  ///   - environment: the child's complete environment; see `childEnvironment`.
   ///   - output, errors: a `FileHandle` or a `Pipe`.
   public init(
     program: String? = nil, _ arguments: [String], environment: [String: String],
@@ -28,7 +28,7 @@ public final class ChildProcess: Sendable {
     (process.standardOutput, process.standardError) = (output, errors)
     // Otherwise the child itself would keep its input open.
     if let input { _ = fcntl(input.fileHandleForWriting.fileDescriptor, F_SETFD, FD_CLOEXEC) }
-    // It would inherit the signals that this thread blocks. A shell without SIGCHLD waits for ever.
+    // The child would inherit this thread's signal mask, and a shell hangs if SIGCHLD is blocked.
     var (none, before) = (sigset_t(), sigset_t())
     sigemptyset(&none)
     pthread_sigmask(SIG_SETMASK, &none, &before)
@@ -60,12 +60,12 @@ public final class ChildProcess: Sendable {
     await withCheckedContinuation { waiting in onExit { waiting.resume(returning: $0) } }
   }
 
-  /// Calls `handler` on another thread, also if the process has ended already.
+  /// Calls `handler` on another thread, even if the process has already exited.
   public func onExit(_ handler: @escaping @Sendable (Exit) -> Void) {
     alive.notify(queue: .global()) { handler(self.waitBlocking()) }
   }
 
-  /// Sends SIGTERM, and SIGKILL if it still runs after `grace`. Returns at once.
+  /// Sends SIGTERM, then SIGKILL if the process is still running after `grace`. Does not block.
   public func end(grace: Duration = .seconds(5)) {
     if exit == nil { kill(id, SIGTERM) }
     DispatchQueue.global().asyncAfter(deadline: .now() + grace / .seconds(1)) { [self] in
@@ -74,7 +74,7 @@ public final class ChildProcess: Sendable {
   }
 }
 
-/// Opens a file for writing at its end; makes it and its folder if they are missing.
+/// Opens a file for appending, creating it and its folder if necessary.
 public func openToAppend(_ path: String) throws -> FileHandle {
   let url = URL(filePath: path)
   if !FileManager.default.fileExists(atPath: path) {

@@ -1,8 +1,8 @@
 import Dispatch
 import Locks
 
-/// Applies a function to all elements on all cores and waits for the results, which are in the
-/// order of the elements. Useful if each element takes at least microseconds.
+/// A blocking, order-preserving parallel map on all cores. Worthwhile if each element takes
+/// microseconds or more.
 public func concurrentMap<Element: Sendable, Output: Sendable>(
   _ elements: [Element], chunk: Int = 64, _ transform: @Sendable (Element) -> Output
 ) -> [Output] {

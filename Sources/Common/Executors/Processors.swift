@@ -10,8 +10,8 @@ public func availableProcessors() -> Int {
     processorLimit(groups: groups, root: "/sys/fs/cgroup") ?? .max)
 }
 
-/// The processors in the affinity mask, which `taskset`, `numactl` and Slurm set, and which
-/// Foundation does not count. Returns nil if there is no mask.
+/// The number of CPUs in the affinity mask, which `taskset`, `numactl` and Slurm set and Foundation
+/// ignores. Returns nil if there is no mask.
 ///
 /// - Parameter status: the contents of `/proc/PID/status`.
 func affinityCount(status: String) -> Int? {
@@ -21,8 +21,8 @@ func affinityCount(status: String) -> Int? {
   return count > 0 ? count : nil
 }
 
-/// The smallest processor limit of a control group and those above it, rounded down, at least 1.
-/// Returns nil if there is none.
+/// The smallest CPU limit of a cgroup and its ancestors, rounded down, at least 1. Returns nil if
+/// there is no limit.
 ///
 /// - Parameters:
 ///   - groups: the contents of `/proc/PID/cgroup`; only version 2 is read, the line `0::/PATH`.
@@ -33,7 +33,7 @@ func processorLimit(groups: String, root: String) -> Int? {
   var limits: [Double] = []
   for part in "/\(path)".split(separator: "/", omittingEmptySubsequences: false) {
     if !part.isEmpty { folder += "/" + part }
-    // "200000 100000": microseconds of processor time in each period, or "max 100000".
+    // "200000 100000" is the CPU quota and the period in microseconds; "max 100000" is unlimited.
     let words = (try? String(contentsOfFile: folder + "/cpu.max", encoding: .utf8)) ?? ""
     let numbers = words.split { $0.isWhitespace }.compactMap { Double($0) }
     if numbers.count == 2, numbers[1] > 0 { limits.append(numbers[0] / numbers[1]) }

@@ -22,7 +22,7 @@ public final class Signal: Sendable {
     woken?.resume()
   }
 
-  /// Returns when raised, or when the task is cancelled.
+  /// Returns when the signal is raised or the task is cancelled.
   public func wait() async {
     let id = state.withLock { state in
       state.waits += 1

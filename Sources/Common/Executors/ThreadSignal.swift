@@ -2,9 +2,8 @@ public import Glibc
 
 /// Wakes a waiting thread. Waiting can have a timeout, which uses the monotonic clock.
 ///
-/// On Linux, a `DispatchSemaphore` waits until a time of day: if the clock is set back by an hour,
-/// a timeout of half a second takes an hour longer. If no thread is waiting, the next `wait`
-/// returns at once.
+/// On Linux, `DispatchSemaphore` uses the wall clock: if that is set back by an hour, a timeout of
+/// half a second takes an hour longer. If no thread is waiting, the next `wait` returns at once.
 public final class ThreadSignal: Sendable {
   /// The two ends of a pipe; `poll` reports when it contains data.
   private let (out, into): (Int32, Int32)
@@ -27,7 +26,7 @@ public final class ThreadSignal: Sendable {
   /// Fails when the pipe is full, which is harmless: the thread will wake anyway.
   public func ring() { _ = write(into, [1], 1) }
 
-  /// Returns when rung or after `time`, rounded up to milliseconds; nil waits without a timeout.
+  /// Waits for `ring`, or for the timeout `time` (rounded up to milliseconds) if it is not nil.
   public func wait(for time: Duration? = nil) {
     var none: [pollfd] = []
     wait(for: time, beside: &none)

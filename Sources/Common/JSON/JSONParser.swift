@@ -1,11 +1,11 @@
 /// Parses one JSON value.
 public struct JSONParser {
   public enum Dialect {
-    /// RFC 8259, for models' files, where every number counts.
+    /// RFC 8259, for model files, where every number must be valid.
     case strict
-    /// For users' data, where most fields are ignored, and an error in one of those must not
-    /// invalidate the record: numbers stay as they are written, `NaN` and `Infinity` among them,
-    /// and strings may have line breaks, but no NUL.
+    /// For user datasets, where most fields are ignored and an error in one of those must not
+    /// invalidate the record. Numbers are kept verbatim, including `NaN` and `Infinity`, and
+    /// strings may contain line breaks, but no NUL.
     case lenient
   }
 
@@ -152,7 +152,7 @@ public struct JSONParser {
     position += 1
   }
 
-  /// The character of `u00e9`, or of a surrogate pair such as `ud83d\ude00`.
+  /// Decodes an escape such as `u00e9`, or a surrogate pair such as `ud83d\ude00`.
   private mutating func letter() throws(Failure) -> Unicode.Scalar {
     let start = position
     var code = try hexadecimal()
@@ -215,7 +215,7 @@ private func strictValue(_ word: String) -> JSONValue? {
   func isDigit(_ byte: UInt8?) -> Bool { (0x30...0x39).contains(byte ?? 0) }
   let digits = word.utf8.dropFirst(word.utf8.first == UInt8(ascii: "-") ? 1 : 0)
   guard isDigit(digits.first) else { return Bool(word).map { .bool($0) } }
-  // Swift would read 01 and 1., too.
+  // Swift's own parser would also accept `01` and `1.`.
   if digits.first == UInt8(ascii: "0"), isDigit(digits.dropFirst().first) { return nil }
   if let integer = Int64(word) { return .integer(integer) }
   let fraction = digits.drop { $0 != UInt8(ascii: ".") }
@@ -223,7 +223,7 @@ private func strictValue(_ word: String) -> JSONValue? {
   return decimal(word).flatMap { $0.isFinite ? .number($0) : nil }
 }
 
-/// Nil for words with other letters than an exponent's: Swift would read `inf` and `0x1`.
+/// Rejects letters other than an exponent's `e`, because Swift would accept `inf` and `0x1`.
 private func decimal(_ word: String) -> Double? {
   word.utf8.allSatisfy { $0 | 0x20 == UInt8(ascii: "e") || $0 < 0x3a } ? Double(word) : nil
 }

@@ -1,14 +1,14 @@
-/// A JSON document (RFC 8259), with the members of objects in the order of the file.
+/// A JSON document (RFC 8259) that preserves the order of object members.
 ///
-/// Written here rather than taken from Foundation because vocabularies need keys compared by bytes
-/// (Swift's strings are equal when canonically equivalent, tokens are not), a bound on depth, and
-/// output that is the same byte for byte everywhere.
+/// Used instead of Foundation's because vocabularies need keys compared bytewise (Swift compares
+/// strings by canonical equivalence, which would merge distinct tokens), a depth limit, and output
+/// that is byte-identical on every platform.
 public enum JSONValue: Hashable, Sendable {
   case null
   case bool(Bool)
   case integer(Int64)
   case number(Double)
-  /// A number, `true` or `false` as it is written, from the lenient dialect.
+  /// A verbatim number, `true` or `false`, from the lenient dialect.
   case literal(String)
   case string(String)
   case array([JSONValue])
@@ -28,20 +28,20 @@ public struct JSONMember: Hashable, Sendable {
 }
 
 extension JSONValue {
-  /// Like `member`, but nil also for null.
+  /// Like `member`, but also returns nil for null.
   public subscript(_ name: String) -> JSONValue? {
     let value = member(name)
     if case .null = value { return nil }
     return value
   }
 
-  /// The last member of that name, as most readers take it; nil when absent or not an object.
+  /// The last member with this name, as in most parsers; nil if absent or this is not an object.
   public func member(_ name: String) -> JSONValue? {
     guard case .object(let members) = self else { return nil }
     return members.last { $0.name == name && $0.name.utf8.elementsEqual(name.utf8) }?.value
   }
 
-  /// What the value is, for error messages.
+  /// A description of the value's type, for error messages.
   public var kind: String {
     switch self {
     case .null: "null"

@@ -1,5 +1,5 @@
-// The standard library's `Mutex`, except under ThreadSanitizer. That sees only its fast path and
-// reports a false race whenever two threads contend for it.
+// The standard library's `Mutex`, except under ThreadSanitizer, which instruments only its fast
+// path and reports a false race whenever two threads contend for it.
 
 #if THREAD_SANITIZER
   import Foundation

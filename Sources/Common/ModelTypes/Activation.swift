@@ -1,4 +1,4 @@
-/// The non-linear functions of the models, under Hugging Face's names.
+/// Activation functions, with the names used by Hugging Face.
 public enum Activation: String, Hashable, Sendable, CaseIterable {
   /// `x · σ(x)`
   case silu
@@ -6,7 +6,7 @@ public enum Activation: String, Hashable, Sendable, CaseIterable {
   case gelu
   /// `x / 2 · (1 + tanh(√(2/π) · (x + 0.044715 x³)))`: the same paper's approximation.
   case geluTanh = "gelu_pytorch_tanh"
-  /// `x · σ(1.702 x)`: CLIP's.
+  /// `x · σ(1.702 x)`, as in CLIP.
   case quickGELU = "quick_gelu"
 }
 

@@ -1,8 +1,8 @@
-/// The state of FNV-1a before the first byte.
+/// The FNV-1a offset basis.
 public let fnv1aBasis: UInt64 = 0xcbf2_9ce4_8422_2325
 
-/// FNV-1a, 64 bits: a hash that is the same in every process. Not for untrusted data: collisions
-/// are easy to make.
+/// 64-bit FNV-1a: a hash that is stable across processes. Not for untrusted data, because it is not
+/// collision-resistant.
 ///
 /// - Parameter hash: the hash of the preceding bytes.
 @inlinable

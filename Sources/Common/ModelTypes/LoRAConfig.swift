@@ -14,7 +14,7 @@ public enum AdaptedLayer: String, Hashable, Codable, Sendable, CaseIterable {
 /// Each target with a weight W (out, in) gets the matrices A (rank, in) and B (out, rank) and
 /// computes `x·Wᵀ + (alpha / rank)·(x·Aᵀ)·Bᵀ`. After training, the adapters are merged: W becomes
 /// `W + (alpha / rank)·B·A`.
-/// - Source: Hu et al. 2021, "LoRA: Low-Rank Adaptation of Large Language Models".
+/// - Source: Hu et al. 2021, arXiv:2106.09685.
 public struct LoRAConfig: Hashable, Codable, Sendable {
   public var rank: Int
   public var alpha: Double

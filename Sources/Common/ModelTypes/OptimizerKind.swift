@@ -6,7 +6,7 @@ public enum OptimizerKind: String, Hashable, Codable, Sendable, CaseIterable {
   /// - Source: Chen et al. 2023, "Symbolic Discovery of Optimization Algorithms".
   case lion
 
-  /// The number of vectors, each as long as the trained weights, that it keeps from step to step.
+  /// The number of optimizer state values per trainable parameter.
   public var momentCount: Int {
     switch self {
     case .adamw: 2

@@ -1,4 +1,4 @@
-/// How a quantised matrix stores its weights: weight = scale · code, or scale · code + offset. A
+/// How a quantized matrix stores its weights: weight = scale · code, or scale · code + offset. A
 /// block of adjacent weights in a row shares a scale and an offset.
 ///
 /// The multiplications are exact in f32 and the sum is rounded once, so the weights are
@@ -7,7 +7,7 @@ public struct QuantizationFormat: Hashable, Sendable {
   /// With 4, 5 or 6 bits, codes are 0…2^bits−1; in formats without offsets, 2^(bits−1) is
   /// subtracted from the code. With 8 bits, codes are −128…127 in two's complement.
   public let bits: Int
-  /// Weights that share a scale: 16 or 32.
+  /// The number of weights that share a scale: 16 or 32.
   public let block: Int
   public let hasOffsets: Bool
   public let scales: Scales
@@ -19,7 +19,7 @@ public struct QuantizationFormat: Hashable, Sendable {
     case superBlock
   }
 
-  /// Weights of a super-block.
+  /// The number of weights in a super-block.
   public static let superBlock = 256
 
   public init(bits: Int, block: Int, hasOffsets: Bool, scales: Scales) {
@@ -36,7 +36,7 @@ public struct QuantizationFormat: Hashable, Sendable {
   }
 }
 
-/// One row of a quantised matrix.
+/// One row of a quantized matrix.
 public struct QuantizedRow: Sendable {
   public let format: QuantizationFormat
   /// One byte for each weight.

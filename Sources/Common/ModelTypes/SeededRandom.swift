@@ -21,7 +21,7 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
   /// Uniform in [0, 1), from the upper 53 bits.
   public mutating func unit() -> Double { Double(next() >> 11) * 0x1p-53 }
 
-  /// Uniform in 0..<bound, by rejection, so that no value is favoured.
+  /// Uniform in 0..<bound; rejection sampling avoids modulo bias.
   public mutating func below(_ bound: Int) -> Int {
     precondition(bound > 0, "a bound above 0 expected, \(bound) given")
     let range = UInt64(bound)

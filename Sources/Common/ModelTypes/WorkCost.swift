@@ -4,27 +4,27 @@
 /// time of a forward pass in proportion to their tokens. Unlike a result, a cost depends on the
 /// machine and on other requests.
 public struct WorkCost: Hashable, Codable, Sendable {
-  /// Positions of prompts or samples, including those of images.
+  /// Input tokens of prompts or samples, including image tokens.
   public var tokensRead = 0
   /// Of these, how many were in the prefix cache.
   public var tokensCached = 0
   public var tokensWritten = 0
   /// Images in prompts or samples.
   public var images = 0
-  /// Of these, how many did not go through the vision tower.
+  /// Of these, how many were cache hits that skipped the vision tower.
   public var imagesCached = 0
   /// Time in the decoder layers for prompt tokens.
   public var prefillSeconds = 0.0
   /// Time in the decoder layers for generated tokens.
   public var decodeSeconds = 0.0
-  /// Computing logits, and sampling from them.
+  /// Time for computing logits and sampling.
   public var headSeconds = 0.0
-  /// Decoding images, and a frozen vision tower.
+  /// Time for decoding images and running a frozen vision tower.
   public var towerSeconds = 0.0
-  /// Forward and backward passes.
+  /// Time in forward and backward passes.
   public var trainingSeconds = 0.0
-  /// The rest of training steps: summing and sending gradients, waiting for those of others, and
-  /// updating the weights.
+  /// The remaining time of training steps: summing and sending gradients, waiting for other
+  /// workers, and updating the weights.
   public var exchangeSeconds = 0.0
   /// Matmul FLOPs, two per multiply-add.
   public var operations = 0.0

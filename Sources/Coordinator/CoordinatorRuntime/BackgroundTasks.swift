@@ -120,8 +120,8 @@ actor BackgroundTasks {
       """)
   }
 
-  /// Writes the final report. Call it when nothing changes the store any more: workers may still
-  /// join or leave while the run is ending.
+  /// Writes the final report. Call it after the last write to the store: workers may still join or
+  /// leave while the run is ending.
   func writeLastReport() throws { try report?.write() }
 
   /// Writes every iteration's student to its own folder, and the best one, or the last, also to

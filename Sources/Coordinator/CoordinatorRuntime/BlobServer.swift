@@ -20,9 +20,9 @@ actor BlobServer {
   private let fileDigests: FileDigestCache
   private let chunkLists: ChunkLists
   private let log: Logger
-  /// Called with a complaint about a worker, and that worker's name.
+  /// Called with a reported problem and the name of the worker that caused it.
   private let onComplaint: @Sendable (String, String) async -> Void
-  /// Workers that others can fetch from, by name.
+  /// Workers that serve blobs to their peers, by name.
   private var peers: [String: Peer] = [:]
   private var tracker = BlobTracker()
   private let queues = ConnectionQueues<Item>(itemsMax: 1024)
@@ -58,7 +58,7 @@ actor BlobServer {
   /// A reply with its raw payload frame, if it has one.
   private typealias Answer = (BulkReply, payload: [UInt8]?)
 
-  /// Work queued for a connection. Blob data is read only when its turn comes.
+  /// Work queued for a connection. Blob data is read only when the item is dequeued.
   private enum Item: Sendable {
     case reply(BulkReply)
     case query(BlobRequest)
@@ -145,7 +145,7 @@ actor BlobServer {
     case .reportCorruptChunk(let blob, let chunk, let source):
       guard peers[source] != nil else { return }
       tracker.disproved(blob, of: source)
-      // `onComplaint` limits the log lines per name, so endless complaints cannot fill the log.
+      // `onComplaint` limits the log lines per name, so repeated reports cannot flood the log.
       await onComplaint(
         "\(incoming.peer) reports a corrupt chunk \(chunk) of blob \(blob) from \(source)", source
       )

@@ -3,7 +3,7 @@ import Domain
 import Store
 
 extension Change {
-  /// One line for the trace log: what has just become durable.
+  /// Describes the committed change in one line of the trace log.
   var words: String {
     switch self {
     case .phase(let phase): "phase \(phase.name)"
@@ -66,8 +66,8 @@ extension Effect {
     switch self {
     case .persist(.phase(let phase)):
       HistoryEvent(kind: HistoryEvent.phase, subject: phase.name, words: "")
-    case .note(.corruptsResults(let wrong)):
-      HistoryEvent(kind: HistoryEvent.faultyWorker, subject: wrong.name, words: wrong.description)
+    case .note(.corruptsResults(let faulty)):
+      HistoryEvent(kind: HistoryEvent.faultyWorker, subject: faulty.name, words: faulty.description)
     case .persist, .note, .send, .request: nil
     }
   }

@@ -20,7 +20,7 @@ actor ChunkLists {
 
   init(folder: String) { self.folder = folder }
 
-  /// - Parameter path: where the blob's bytes are.
+  /// - Parameter path: the file that contains the blob.
   /// - Throws: `BlobError`; `.corrupt` when the file no longer has the blob's digest.
   func list(of blob: Digest, size: Int64, at path: String) throws(BlobError) -> ChunkList {
     if let list = known.first(where: { $0.blob == blob })?.chunks { return list }
@@ -38,7 +38,7 @@ actor ChunkLists {
     return list
   }
 
-  /// Hashes a file, and keeps its list in this folder, so that the file need not be read again.
+  /// Hashes a file and stores its chunk list in the folder, so that the file is read only once.
   static func digest(ofFile path: String, keepingListIn folder: String) throws -> Digest {
     let (list, blob) = try ChunkList.reading(path)
     if list.count > 1 { write(list, of: blob, into: folder) }

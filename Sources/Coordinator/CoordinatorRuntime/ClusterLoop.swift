@@ -46,8 +46,8 @@ package actor ClusterLoop {
   private var troubles: [String: String]
   /// Each worker's address and the time of its last message, by name.
   private var lastHeard: [String: (worker: WorkerID, address: String, at: Moment)] = [:]
-  /// A worker heard this recently on an open connection counts as active. Otherwise two processes
-  /// with the same access file would displace each other forever.
+  /// A worker that sent a message this recently on an open connection counts as active. Otherwise
+  /// two processes with the same access file would displace each other forever.
   private let silenceAtWork: Duration
   /// Number of invalid messages that were dropped, by worker name.
   private var dropped: [String: Int] = [:]
@@ -127,7 +127,7 @@ package actor ClusterLoop {
     try perform(decide(event))
   }
 
-  /// Stores the last events. If that fails, only events that have changed nothing are missing.
+  /// Flushes the pending events. If that fails, only events without state changes are lost.
   package func finishRecording() { try? storeFingerprint() }
 
   func storeFingerprint() throws {
@@ -266,7 +266,7 @@ package actor ClusterLoop {
     if connections[worker] == connection { connections[worker] = nil }
   }
 
-  /// Commits what must be durable, then does the rest in order.
+  /// Commits the state changes, then performs the remaining effects in order.
   private func perform(_ effects: [Effect]) throws {
     var effects = effects
     try recording {
@@ -332,10 +332,10 @@ package actor ClusterLoop {
     case .note(.invalidMessage(let worker, let invalidMessage)):
       drop("from \(worker): \(invalidMessage)", of: worker.name)
       return []
-    case .note(.corruptsResults(let wrong)):
-      troubles[wrong.name] = wrong.description
-      log.error("\(Note.corruptsResults(wrong))")
-      tell(wrong.description)
+    case .note(.corruptsResults(let faulty)):
+      troubles[faulty.name] = faulty.description
+      log.error("\(Note.corruptsResults(faulty))")
+      tell(faulty.description)
       return []
     case .note(let note):
       let words = nameFiles("\(note)")

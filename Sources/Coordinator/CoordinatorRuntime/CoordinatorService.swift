@@ -9,13 +9,13 @@ public import Settings
 import Store
 import Transport
 
-/// What a coordinator needs to start.
+/// The coordinator's startup options.
 public struct CoordinatorOptions: Sendable {
   public var settings: ClusterSettings
   /// The text of `cluster.yaml`, for the run's manifest.
   public var configText: String
   public var runFolder: String
-  /// Where `KeyRing.make` put the keys.
+  /// The folder written by `KeyRing.make`.
   public var keysFolder: String
   /// The folder of another run, whose results are reused for identical requests.
   public var resultsFrom: String?
@@ -50,7 +50,7 @@ public struct CoordinatorService: Sendable {
     self.log = log
   }
 
-  /// Runs to the end, or until cancelled or told to stop.
+  /// Runs until the run finishes, the task is cancelled, or the operator stops it.
   ///
   /// - Parameters:
   ///   - onListening: called with the control and bulk endpoints for workers on this machine; not
@@ -284,7 +284,7 @@ enum Fact {
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
   static let chatTemplate = "chat_template"
-  /// Why the journal lacks the events after its last one.
+  /// Why journal recording ended early.
   static let journalEnd = "journal_end"
   /// "true" while the operator has paused the run.
   static let paused = "paused"

@@ -6,17 +6,17 @@ package import Store
 
 /// Collects the events that the state machine receives, for the journal.
 ///
-/// A run does not depend on its journal: at the size limit recording ends, and the run continues.
-/// It ends for good, because later events cannot be replayed without the missing ones.
+/// A run does not depend on its journal: at the size limit, recording stops and the run continues.
+/// Recording never resumes, because later events cannot be replayed without the missing ones.
 package struct EventRecorder {
-  /// Why recording ended before the run did, unless the settings ask for none.
+  /// Why recording stopped early; nil if it has not, or if the journal is disabled.
   private(set) var end: String?
   /// Nil when nothing is recorded.
   private var encoder: RecordEncoder?
   private let compression = Compression(.compress)
   private var bytesLeft = 0
   private var isStart = true
-  /// Why the journal ends, until that has been stored.
+  /// The reason why recording stopped, until it is persisted.
   private var unstoredEnd: String?
   private var effects = EffectsHash()
   private var fingerprintedAt = Moment.zero
@@ -24,14 +24,14 @@ package struct EventRecorder {
   /// Interval between fingerprints, by which a replay is compared with the run.
   private static let fingerprintEvery = Duration.seconds(1)
 
-  /// Records nothing.
+  /// Creates a recorder that records nothing.
   package init() {}
 
-  /// Continues a run's journal, or begins it.
+  /// Opens or creates a run's journal.
   ///
   /// - Parameters:
-  ///   - settings, revoked: those from which the state machine is built.
-  ///   - bytesMax: nil records nothing.
+  ///   - settings, revoked: the state machine's initial settings and revoked workers.
+  ///   - bytesMax: the journal's size limit; nil disables recording.
   package init(store: RunStore, settings: RunSettings, revoked: Set<String>, bytesMax: Int64?)
     throws
   {
@@ -69,12 +69,12 @@ package struct EventRecorder {
   }
 
   /// Drops the pending events and stops recording. The next coordinator continues the journal,
-  /// unless this one still changes the store.
+  /// unless this one commits further changes.
   mutating func stop(_ reason: String) {
     if encoder.take() != nil { (end, unstoredEnd) = (reason, reason) }
   }
 
-  /// Stores the pending events, in one transaction with all changes that they have caused.
+  /// Stores the pending events in one transaction with the changes that they caused.
   mutating func commit(_ changes: [Change], history: [HistoryEvent], to store: RunStore) throws {
     var batch = try (encoder?.take()).map {
       JournalBatch(isStart: isStart, records: try compression.next($0))

@@ -45,7 +45,7 @@ final class FileDigestCache: Sendable {
   private let path: String
   private let blobs: BlobFolder
   private let state: Mutex<State>
-  /// Whether the saved entries were complete, so that every file from before can be served.
+  /// Whether the saved inventory was complete, so that all previously hashed files can be served.
   let isWhole: Bool
 
   /// - Parameter blobs: stores images that are embedded in their records.
@@ -66,7 +66,7 @@ final class FileDigestCache: Sendable {
 
   private static func end(_ count: Int) -> String { "end\t\(count)\n" }
 
-  /// The digest of a file, hashed unless it is known and unchanged. Links are followed.
+  /// The digest of a file, from the cache if the file is unchanged. Follows symbolic links.
   func digest(
     ofFile file: String, hash: (String) throws -> Digest = Digest.init(ofFile:)
   ) throws -> Digest {
@@ -79,7 +79,7 @@ final class FileDigestCache: Sendable {
 
   /// The digest of an image, after checking that it can be decoded.
   ///
-  /// - Throws: what is wrong with the name, the file or the image.
+  /// - Throws: if the name, the file or the image is invalid.
   func digest(ofImage name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Digest {
     let entry = try image(name, in: folder)
     guard case .unreadable(let reason) = entry.image else { return entry.digest }
@@ -191,7 +191,7 @@ final class FileDigestCache: Sendable {
     let paths = state.withLock { $0.paths }
     var named = text
     for (range, beginning) in digests.reversed() {
-      // A digest is shown by the first 48 of its bits.
+      // Messages abbreviate a digest to its first 48 bits.
       guard let path = paths.first(where: { $0.key.words.0 >> 16 == beginning })?.value else {
         continue
       }
@@ -209,7 +209,7 @@ final class FileDigestCache: Sendable {
     return [UInt8](try Data(contentsOf: URL(filePath: file.path)))
   }
 
-  /// Files whose digests are known.
+  /// The number of cached digests.
   var count: Int { state.withLock { $0.byPath.count } }
 
   /// The longer edge of every image, in pixels.

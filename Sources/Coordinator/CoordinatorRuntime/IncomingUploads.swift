@@ -13,7 +13,7 @@ struct IncomingUploads {
     var size: Int64
     var worker: String
     var connection: ConnectionID
-    /// Repeated in all messages about this upload.
+    /// The request ID, included in all messages about this upload.
     var request: UInt64
   }
 
@@ -23,7 +23,7 @@ struct IncomingUploads {
   private let uploads: Uploads
   /// The limit on a worker's uploads that are not yet referenced.
   private let bytesMax: @Sendable () -> Int64
-  /// By worker.
+  /// Uploads in progress, by worker name.
   private var present: [String: (offer: Offer, writer: BlobWriter)] = [:]
 
   init(into uploads: Uploads, bytesMax: @escaping @Sendable () -> Int64) {
@@ -31,7 +31,7 @@ struct IncomingUploads {
     self.bytesMax = bytesMax
   }
 
-  /// - Returns: where the blob's bytes go; nil if it is here already.
+  /// - Returns: the writer for the blob's bytes; nil if the blob is already stored.
   mutating func begin(_ offer: Offer) throws(BlobError) -> BlobWriter? {
     if uploads.has(offer.blob, of: offer.worker) { return nil }
     if let writer = present[offer.worker]?.writer, writer.digest == offer.blob,

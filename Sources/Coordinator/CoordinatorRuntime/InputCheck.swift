@@ -15,7 +15,7 @@ import Store
 /// The digests of files are kept in the run's folder, so a run that starts there does not read the
 /// files again.
 public final class InputCheck: Sendable {
-  /// About how many prompts and samples are tokenized to measure their length.
+  /// The approximate number of prompts and samples that are tokenized for length statistics.
   private static let countedMax = 10_000
 
   private let settings: ClusterSettings
@@ -27,7 +27,7 @@ public final class InputCheck: Sendable {
   private let log: Logger
 
   /// - Parameter runFolder: created if it does not exist.
-  /// - Throws: also when another process uses the folder, or a run with other settings began there.
+  /// - Throws: also if the folder is locked by another process, or has a run with other settings.
   public init(_ settings: ClusterSettings, runFolder: String, log: Logger) throws {
     self.settings = settings
     self.log = log
@@ -42,15 +42,15 @@ public final class InputCheck: Sendable {
       progress: progress)
   }
 
-  /// What is being read now.
+  /// The current preparation step.
   public var step: PreparationStep? { progress.current }
 
   public func close() throws { store.close() }
 
-  /// Reads everything once.
+  /// Reads all inputs once.
   ///
-  /// - Returns: the report, and a small part of the inputs for a trial, or nil when a run cannot
-  ///   begin with them.
+  /// - Returns: the report, and a subset of the inputs for a trial run (nil if the inputs prevent a
+  ///   run from starting).
   public func read() throws -> (report: InputReport, trial: TrialInputs?) {
     var report = InputReport()
     let preparation = Preparation(
@@ -86,7 +86,7 @@ public final class InputCheck: Sendable {
         report.add(error, name, evaluation.path)
       }
     }
-    var dialogues: [Conversation] = []
+    var conversations: [Conversation] = []
     if let student {
       report.contextLength = student.contextLength
       report.questionTokens = InputReport.Spread(
@@ -95,14 +95,14 @@ public final class InputCheck: Sendable {
             of: settings.models.student.chatTemplate.prompt(
               system: run.prompts.system, images: question.images, question: question.text))
         })
-      if settings.data.hasPretraining { dialogues = readPretrainingData(student, &report) }
+      if settings.data.hasPretraining { conversations = readPretrainingData(student, &report) }
     }
     _ = attempt { try preparation.checkVision(models.map(\.0), asked: pool, evaluationSets) }
     let edges = reader.fileDigests.imageEdges
     (report.images, report.imageEdges) = (edges.count, InputReport.Spread(edges))
     try reader.fileDigests.save()
     let isReady = report.problems.isEmpty && !pool.isEmpty
-    return (report, isReady ? TrialInputs(pool, dialogues) : nil)
+    return (report, isReady ? TrialInputs(pool, conversations) : nil)
   }
 
   private func readPool(
@@ -165,13 +165,13 @@ public final class InputCheck: Sendable {
     return stride(from: 0, to: elements.count, by: step).map { elements[$0] }
   }
 
-  // MARK: - A trial
+  // MARK: - Trial run
 
-  /// Writes a small part of the inputs as the inputs of a separate run.
+  /// Writes a subset of the inputs as the dataset of a separate run.
   ///
   /// - Returns: the settings of that run: one iteration without evaluation sets.
   public func writeTrial(
-    _ inputs: TrialInputs, questions: Int, dialogues: Int, to folder: String
+    _ inputs: TrialInputs, questions: Int, conversations: Int, to folder: String
   ) throws -> ClusterSettings {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     func paths(_ images: [Digest]) -> [String] {
@@ -189,9 +189,9 @@ public final class InputCheck: Sendable {
           TrialRecord(paths($0.images), $0.text, type: "\($0.task)")
         }, "instructions.json"),
       images: "/")
-    if dialogues > 0, !inputs.dialogues.isEmpty {
+    if conversations > 0, !inputs.conversations.isEmpty {
       trial.data.conversations = try write(
-        inputs.dialogues.prefix(dialogues).map {
+        inputs.conversations.prefix(conversations).map {
           TrialRecord(paths($0.images), turns: $0.turns)
         }, "conversations.json")
     }
@@ -208,14 +208,14 @@ public struct TrialInputs: Sendable {
   public static let most = 2_000
 
   let questions: [Instruction]
-  let dialogues: [Conversation]
+  let conversations: [Conversation]
 
-  init(_ questions: [Instruction], _ dialogues: [Conversation]) {
+  init(_ questions: [Instruction], _ conversations: [Conversation]) {
     var random = SeededRandom(seed: 1, "trial")
     let keys = questions.map { $0.images.first?.words.0 ?? random.next() }
     let order = questions.indices.sorted { (keys[$0], $0) < (keys[$1], $1) }
     self.questions = order.prefix(Self.most).map { questions[$0] }
-    self.dialogues = Array(random.shuffled(dialogues).prefix(Self.most))
+    self.conversations = Array(random.shuffled(conversations).prefix(Self.most))
   }
 }
 
@@ -252,13 +252,13 @@ private struct QuestionKey: Hashable {
 }
 
 extension InputReport {
-  /// Adds a problem that several inputs share only once.
+  /// Adds a problem, unless another input has already caused the same one.
   fileprivate mutating func add(_ error: any Error) {
     let problem = "\(error)"
     if !problems.contains(problem) { problems.append(problem) }
   }
 
-  /// Adds a file that cannot be used, with what is known about its records.
+  /// Adds an unusable file, with the available statistics about its records.
   fileprivate mutating func add(_ error: any Error, _ name: String, _ file: String) {
     add(error)
     if case .tooManySkipped(let skipped, let total, _, _)? = error as? PreparationError {

@@ -6,20 +6,20 @@ public struct InputReport: Encodable, Sendable {
     public var file: String
     public var records: Int
     public var skipped: Int
-    /// How many are skipped for each reason.
+    /// The number of skipped records, by reason.
     public var reasons: [String: Int]
-    /// The first of them, with record and reason.
+    /// The first skipped records, with their reasons.
     public var examples: [String]
   }
 
-  /// Minimum, median, 90th percentile and maximum of many numbers.
+  /// Minimum, median, 90th percentile and maximum of a distribution.
   public struct Spread: Encodable, Sendable {
     public var least: Int
     public var median: Int
     public var ninetieth: Int
     public var most: Int
 
-    /// Nil without numbers.
+    /// Nil if `numbers` is empty.
     init?(_ numbers: [Int]) {
       let sorted = numbers.sorted()
       guard let least = sorted.first, let most = sorted.last else { return nil }
@@ -46,7 +46,7 @@ public struct InputReport: Encodable, Sendable {
   /// Instructions that duplicate an earlier one about the same images.
   public var repeatedQuestions = 0
   public var images = 0
-  /// Pixels of the longer edge.
+  /// The images' longer edge, in pixels.
   public var imageEdges: Spread?
   /// Prompt length in the student's tokens, including image tokens.
   public var questionTokens: Spread?

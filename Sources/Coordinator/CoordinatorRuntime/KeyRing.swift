@@ -2,7 +2,7 @@ import Foundation
 import BlobStore
 package import Transport
 
-/// Why the cluster's keys could not be read or made.
+/// Why the cluster's keys could not be read or created.
 public struct KeyRingError: Error, CustomStringConvertible {
   public var path: String
   public var what: String
@@ -11,16 +11,18 @@ public struct KeyRingError: Error, CustomStringConvertible {
 
 /// The keys of a cluster, in a folder that only its owner can read.
 ///
-/// `coordinator.json` holds the coordinator's pair, `allowed.json` the public key of everyone who
-/// may connect, `revoked.json` the names whose keys are revoked in every run,
-/// `workers/<name>.access` what one worker needs, `admin.access` what `comd status` needs.
+/// - `coordinator.json`: the coordinator's key pair.
+/// - `allowed.json`: the public keys that may connect.
+/// - `revoked.json`: the names whose keys are revoked in all runs.
+/// - `workers/<name>.access`: a worker's credentials.
+/// - `admin.access`: the operator's credentials, used by `comd status`.
 public struct KeyRing: Sendable {
   /// The name of the operator's key on the allow-list; no worker may have it.
   static let admin = "@admin"
 
   public let folder: String
   package let keys: CurveKeyPair
-  /// Name → public key, the operator's among them.
+  /// Name → public key, including the operator's.
   private(set) var allowed: [String: String]
   public private(set) var revoked: Set<String>
 
@@ -102,7 +104,7 @@ public struct KeyRing: Sendable {
     self.revoked = revoked
   }
 
-  /// Revokes a worker's key in all runs of the cluster. A running coordinator notices it.
+  /// Revokes a worker's key in all runs of the cluster, including one in progress.
   public mutating func revoke(_ worker: String) throws(KeyRingError) {
     guard allowed[worker] != nil, worker != Self.admin else {
       let names = allowed.keys.filter { $0 != Self.admin }.sorted()
@@ -118,8 +120,8 @@ public struct KeyRing: Sendable {
     }
   }
 
-  /// Adds a key and an access file for `name`. An existing file only gets the current endpoints; if
-  /// it cannot be read, that is an error, because the worker's own copy would become useless.
+  /// Adds a key and an access file for `name`. In an existing file only the endpoints are updated.
+  /// An unreadable file is an error, because replacing it would invalidate the worker's copy.
   private mutating func admit(_ name: String, control: String, bulk: String) throws {
     let path = name == Self.admin ? adminAccessPath : accessPath(worker: name)
     let old = FileManager.default.fileExists(atPath: path) ? try AccessFile(reading: path) : nil
@@ -130,9 +132,9 @@ public struct KeyRing: Sendable {
     allowed[name] = access.keys.publicKey
   }
 
-  /// Public key → name, as the sockets need it, without revoked workers.
+  /// Public key → name, for socket authentication; excludes revoked workers.
   ///
-  /// - Parameter others: revoked in this run only.
+  /// - Parameter others: workers that are revoked in this run only.
   package func allowList(without others: Set<String>) -> [String: String] {
     var names: [String: String] = [:]
     for (name, key) in allowed where !revoked.contains(name) && !others.contains(name) {

@@ -16,10 +16,10 @@ actor KeyUpdates {
   private var stamps: [Date?] = []
   /// Names of the workers that are disconnected.
   private var disconnected: Set<String> = []
-  /// Public keys whose refusal was reported.
+  /// Rejected public keys that have already been reported.
   private var reported: Set<String> = []
 
-  /// - Parameter ring: the keys from which `allowList` was made.
+  /// - Parameter ring: the keys from which `allowList` was built.
   init(
     _ ring: KeyRing, allowList: AllowList, revoked: RevokedWorkers, control: MessageServer,
     loop: ClusterLoop, blobs: BlobServer, log: Logger
@@ -34,7 +34,7 @@ actor KeyUpdates {
     stamps = Self.stamps(ring)
   }
 
-  /// Looks for changes every second.
+  /// Polls the key files every second.
   func watch() async throws {
     while !Task.isCancelled {
       try await Task.sleep(for: .seconds(1))
@@ -93,7 +93,7 @@ actor KeyUpdates {
     let admitted = new.allowed.keys.filter { ring.allowed[$0] == nil }.sorted()
     let before = try revoked.names()
     ring = new
-    // Stored first, to survive a crash between the two.
+    // Persist the revocation first, so that it survives a crash.
     for worker in new.revoked.subtracting(before).sorted() { try revoked.add(worker) }
     allowList.replace(with: new.allowList(without: try revoked.names()))
     for worker in new.revoked.subtracting(before).sorted() {

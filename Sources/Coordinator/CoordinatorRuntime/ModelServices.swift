@@ -9,7 +9,7 @@ import Store
 /// The OpenAI-compatible endpoints that serve some of a run's models.
 struct ModelServices: Sendable {
   struct Service: Sendable {
-    /// The first role that the model has, which is also its worker's name.
+    /// The model's first role, which also names its worker.
     var role: ModelRole
     var model: Digest
     var client: ChatClient
@@ -36,7 +36,7 @@ struct ModelServices: Sendable {
     }
   }
 
-  /// Requests one token from each endpoint, before anything else is paid for.
+  /// Probes each endpoint with a one-token request, before the run incurs other costs.
   ///
   /// - Throws: `PreparationError` if an endpoint rejects all requests with these settings, or does
   ///   not report the usage that `budget` needs. An unresponsive one may still be starting.

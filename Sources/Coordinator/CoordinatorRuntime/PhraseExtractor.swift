@@ -13,7 +13,7 @@ struct PhraseExtractorError: Error, CustomStringConvertible {
   }
 }
 
-/// Finds the noun phrases of captions: by the built-in chunker, or by a process such as spaCy's.
+/// Extracts noun phrases from captions, with the built-in chunker or an external tool like spaCy.
 final class PhraseExtractor {
   private struct Running {
     var command: String

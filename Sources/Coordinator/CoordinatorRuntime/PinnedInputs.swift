@@ -6,14 +6,14 @@ import BlobStore
 import Settings
 import Store
 
-// A run pins its inputs when it begins. If any has changed, the run names it and refuses to resume:
-// otherwise answers to old and new instructions would be mixed.
+// A run pins its inputs when it starts. If one has changed, the run reports it and refuses to
+// resume: otherwise answers to old and new instructions would be mixed.
 
 extension RunStore {
-  /// Binds the folder to these settings, and to the contents of the files of instructions, captions
-  /// and prompts that they name. All may change until the run begins.
+  /// Pins these settings and the contents of their instruction, caption and prompt files. All of
+  /// them may change until the run starts.
   ///
-  /// - Throws: `PreparationError.otherInputs` when the run was begun with others.
+  /// - Throws: `PreparationError.otherInputs` if the run was started with different inputs.
   func pin(
     _ settings: ClusterSettings, in folder: RunFolder, _ fileDigests: FileDigestCache
   ) throws {
@@ -21,7 +21,7 @@ extension RunStore {
     var now = settings.pinnedDigests
     for input in files { now[input.key] = try input.digest(fileDigests) }
     let before: [String: String] = try value(Fact.method) ?? [:]
-    // A file that is not there has no key, nor has a setting that the run's version lacked.
+    // Missing files have no key, nor do settings that the run's version lacked.
     let keys = before.keys.filter { now[$0] != nil && before[$0] != now[$0] }.sorted()
     let names = Dictionary(files.map { ($0.key, "other \($0.name)") }) { $1 }
     let sections = Set(keys.filter { names[$0] == nil }.map { $0.prefix { $0 != "/" } })
@@ -32,15 +32,15 @@ extension RunStore {
       guard try phase() == .preparing else {
         throw PreparationError.otherInputs(folder: folder.path, changed: changed)
       }
-      // The lists of skipped records are about the old inputs.
+      // The lists of skipped records refer to the old inputs.
       try? FileManager.default.removeItem(atPath: folder.skipped)
     }
     try setValue(Fact.method, before.merging(now) { $1 })
   }
 
-  /// Binds a run that has begun to the contents of its models.
+  /// Pins the contents of a model once the run has started.
   ///
-  /// - Throws: `PreparationError.otherModel` when the run was begun with another one.
+  /// - Throws: `PreparationError.otherModel` if the run was started with a different model.
   func pin(_ model: Digest, as role: String, at path: String, in folder: RunFolder) throws {
     if let before = try fact(Fact.model(role)), before != model.hex, try phase() != .preparing {
       throw PreparationError.otherModel(role: role, path: path, folder: folder.path)
@@ -49,17 +49,17 @@ extension RunStore {
   }
 }
 
-/// Files of the user whose contents a run's results depend on, besides models and images.
+/// Input files, other than models and images, whose contents affect a run's results.
 struct InputFiles {
-  /// Among the keys of `ClusterSettings.pinnedDigests`.
+  /// Its key, stored together with those of `ClusterSettings.pinnedDigests`.
   var key: String
-  /// For messages: what the files hold, and where they are.
+  /// The files' description and path, for messages.
   var name: String
   private var paths: [String]
 
   /// - Parameters:
   ///   - path: a file, or a folder.
-  ///   - endings: of the files in a folder.
+  ///   - endings: the file extensions to include from a folder.
   fileprivate init(_ key: String, _ what: String, _ path: String, endings: [String] = []) {
     self.key = "content of \(key)"
     name = "\(what) in \(path)"
@@ -68,7 +68,7 @@ struct InputFiles {
     paths = endings.isEmpty || names.isEmpty ? [path] : found.sorted().map { path + "/" + $0 }
   }
 
-  /// Nil if a file is missing, as it is before the teacher has written the first instructions.
+  /// Nil if a file is missing, for example before the teacher has generated the seed instructions.
   fileprivate func digest(_ fileDigests: FileDigestCache) throws -> String? {
     guard paths.allSatisfy({ FileManager.default.fileExists(atPath: $0) }) else { return nil }
     let lines = try paths.map { "\(try fileDigests.digest(ofFile: $0).hex) \(lastPart(of: $0))\n" }
@@ -93,13 +93,13 @@ extension ClusterSettings {
 }
 
 extension ClusterSettings {
-  /// Digests of the settings that the run's results depend on, one for each value. A key is a
-  /// section of the settings file and the value's path in it, such as `finetune/adapters/some/rank`.
+  /// One digest for each setting that affects the run's results. A key consists of a section of the
+  /// config file and the value's path in it, such as `pretrain/batch`.
   ///
-  /// Files count by name and not by folder, so that a run can move to another machine. That models
-  /// are the same is checked by their contents. A new field does not keep older runs from
-  /// resuming. A new default or a field that becomes optional does; a renamed field or enum case
-  /// needs an entry in `Aliases.pinned`.
+  /// Files are identified by name, without their folder, so that a run can move to another machine.
+  /// Models are compared by content. Adding a field does not prevent older runs from resuming, but
+  /// changing a default or making a field optional does. A renamed field or enum case needs an
+  /// entry in `Aliases.pinned`.
   var pinnedDigests: [String: String] {
     var settings = self
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
@@ -129,11 +129,11 @@ extension ClusterSettings {
   }
 }
 
-/// Describes each value inside `value` by itself, in the same way in every process.
+/// Flattens `value` into paths and descriptions, deterministically across processes.
 private func describe(_ value: Any, at path: String) -> [(path: String, text: String)] {
-  // A model's own template is among its files. What is derived from it may differ between versions.
-  if type(of: value) == ChatTemplate.self, let form = value as? ChatTemplate {
-    return [(path, form.name)]
+  // A model's own template is pinned with its files; derived fields may differ between versions.
+  if type(of: value) == ChatTemplate.self, let template = value as? ChatTemplate {
+    return [(path, template.name)]
   }
   let mirror = Mirror(reflecting: value)
   if mirror.children.isEmpty {
@@ -145,6 +145,6 @@ private func describe(_ value: Any, at path: String) -> [(path: String, text: St
   }
   let children = mirror.children.enumerated().map { ($1.label ?? "\($0)", $1.value) }
   let inner = children.flatMap { describe($1, at: "\(path)/\(Aliases.pinned[$0] ?? $0)") }
-  // Another case of an enum or another length of a list has other paths, which nothing compares.
+  // Changing an enum's case or a list's length changes the paths, which are then not compared.
   return mirror.displayStyle == .struct ? inner : inner + [(path, "\(children.map(\.0))")]
 }

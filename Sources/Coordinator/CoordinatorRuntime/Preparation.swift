@@ -35,8 +35,8 @@ struct Preparation {
 
   var fileDigests: FileDigestCache { reader.fileDigests }
 
-  /// - Parameter begun: the run already has its pool, and the digests of its images are known:
-  ///   neither is read again.
+  /// - Parameter begun: whether the pool and its image digests are already stored; if so, neither
+  ///   is read again.
   func read(begun: Bool) throws -> PreparedRun {
     var models: [(CheckedModel, ChatTemplate)] = []
     var student: CheckedModel?
@@ -117,7 +117,7 @@ struct Preparation {
     let paths: [String]
     do {
       checked = isExternal ? nil : try CheckedModel(model.path, model.chatTemplate)
-      paths = try checked?.paths ?? outsideFiles(model.path)
+      paths = try checked?.paths ?? externalFiles(model.path)
     } catch {
       throw PreparationError.model(path: "models.\(role)", what: "\(error)")
     }
@@ -237,7 +237,7 @@ struct Preparation {
       skipped: skipped)
   }
 
-  /// The problem if a prompt leaves no room for an answer in a model's context; otherwise nil.
+  /// Returns a problem if a prompt leaves no room for an answer in a model's context.
   func tooLong(
     _ question: String, _ images: [Digest], for models: [(CheckedModel, ChatTemplate)]
   ) -> DataProblem.Kind? {
@@ -284,7 +284,7 @@ func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent
 
 /// The files of a model for an external engine. Omits hidden files and, if there are safetensors,
 /// weights in other formats.
-private func outsideFiles(_ path: String) throws(FormatError) -> [String] {
+private func externalFiles(_ path: String) throws(FormatError) -> [String] {
   let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
   if names.isEmpty {
     let parts = GGUFFile.parts(of: path)

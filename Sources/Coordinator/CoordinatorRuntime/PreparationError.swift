@@ -13,7 +13,7 @@ enum PreparationError: Error, CustomStringConvertible {
   case tooManySkipped(SkippedRecords, total: Int, most: Int, list: String)
   /// Nothing is left to train on.
   case noTrainingData(TrainingID, records: Int, first: SkippedRecords.Record?)
-  /// `changed`: what the run was begun with, such as `other settings under method`.
+  /// `changed`: the inputs that differ, such as `other settings under method`.
   case otherInputs(folder: String, changed: [String])
   case otherModel(role: String, path: String, folder: String)
 

@@ -23,7 +23,7 @@ package final class PreparationProgress: Sendable {
     }
   }
 
-  /// Adds to the number done; for work that is spread over several threads.
+  /// Increments the completed count; thread-safe.
   func add(_ count: Int) { state.withLock { $0?.step.done += count } }
 
   func end() { state.withLock { $0 = nil } }

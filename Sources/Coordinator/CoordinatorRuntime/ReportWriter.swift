@@ -6,10 +6,10 @@ import BlobStore
 import Settings
 package import Store
 
-/// The version of this program, as `comd --version`, reports and manifests name it.
+/// The version shown by `comd --version` and recorded in reports and manifests.
 public let comdVersion = "1.0.0"
 
-/// The content of `manifest.json`: what a run was made from.
+/// The content of `manifest.json`: a run's provenance.
 package struct RunManifest: Codable, Sendable {
   package var run: String
   package var version: String
@@ -23,7 +23,7 @@ package struct RunManifest: Codable, Sendable {
 }
 
 extension RunManifest {
-  /// Nil if there is none that can be read.
+  /// Nil if the manifest is missing or unreadable.
   package init?(runFolder: String) {
     guard let bytes = FileManager.default.contents(atPath: RunFolder(path: runFolder).manifest),
       let manifest = try? RunReport.decoder().decode(RunManifest.self, from: bytes)
@@ -40,7 +40,7 @@ struct ReportWriter {
   let input: RunInput
   let store: RunStore
 
-  /// Reports what is in the store now; during a run this is the part done so far.
+  /// Writes the report from the store's current state; during a run, it is partial.
   func write() throws {
     let kernelSet = try store.kernelSet()
     try writeManifest(kernelSet: kernelSet)
@@ -112,8 +112,8 @@ extension RunStore {
   ///
   /// - Parameter validation: the evaluation set that selects the best iteration.
   func savedStudent(validation: Int?) throws -> TrainingExport? {
-    let rounds = try evaluations().filter { $0.iteration > 0 }
-    let best = validation.flatMap { rounds.bestIteration(on: $0) } ?? .max
+    let scores = try evaluations().filter { $0.iteration > 0 }
+    let best = validation.flatMap { scores.bestIteration(on: $0) } ?? .max
     return try trainings().compactMap(\.export).last { $0.training.iteration <= best }
   }
 }

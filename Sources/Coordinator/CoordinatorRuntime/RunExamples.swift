@@ -18,7 +18,7 @@ public final class RunExamples: Sendable {
 
   public init(runFolder: String) { folder = RunFolder(path: runFolder) }
 
-  /// For reading only.
+  /// The store, opened read-only.
   public var store: RunStore { get throws { try open().store } }
 
   /// The file that an image was read from, if it is known.
@@ -26,7 +26,7 @@ public final class RunExamples: Sendable {
     try open().files.path(of: image)
   }
 
-  /// An image of the run as a PNG or JPEG file, small enough for a page.
+  /// An image of the run as a PNG or JPEG thumbnail.
   ///
   /// - Parameter edge: the maximum length of the longer side in pixels, unless the file is small.
   public func image(_ hex: String, edge: Int = 480) throws -> [UInt8]? {

@@ -28,7 +28,7 @@ struct Presence: Codable, Sendable {
 }
 
 extension Presence {
-  /// Nil if there is none that can be read.
+  /// Nil if the file is missing or unreadable.
   init?(_ folder: RunFolder) {
     guard let bytes = FileManager.default.contents(atPath: folder.presence),
       let presence = try? JSONDecoder().decode(Presence.self, from: bytes)

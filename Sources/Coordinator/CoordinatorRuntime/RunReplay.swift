@@ -5,10 +5,10 @@ import BlobStore
 import Journal
 import Store
 
-/// Replays a run: passes the events of its journal to new state machines, and checks that they
-/// decide as the coordinator's did.
+/// Replays a run: feeds its journal's events to fresh state machines, and checks that they make the
+/// same decisions as the original ones.
 ///
-/// The run's folder is only read, even while a coordinator is working on it.
+/// Only reads the run's folder, so it works while a coordinator is running.
 public struct RunReplay: Sendable {
   /// When the first coordinator started.
   public let begins: Date
@@ -92,7 +92,7 @@ public struct ReplayedRun {
 
   private static let recentMax = 12
 
-  /// When the last event came.
+  /// The time of the last event.
   public var time: Date { present.map { Date(of: $0, moment) } ?? Date(timeIntervalSince1970: 0) }
 
   /// What `comd status` would have printed; nil before the first event.
@@ -117,7 +117,7 @@ public struct ReplayedRun {
     }
   }
 
-  /// - Parameter keepsChanges: whether a later start needs what the event has changed.
+  /// - Parameter keepsChanges: whether a later coordinator start needs the event's changes.
   mutating func take(
     _ record: JournalRecord, keepsChanges: Bool, _ onHappening: (StatusReport.Happening) -> Void
   ) throws {
@@ -145,7 +145,7 @@ public struct ReplayedRun {
     }
   }
 
-  /// Builds a state machine as the coordinator did, from what the store had at this start.
+  /// Builds a state machine as the coordinator did, from the store's contents at this start.
   private mutating func begin(_ start: CoordinatorStart) throws {
     present = start
     moment = .zero

@@ -215,7 +215,7 @@ struct SampleBuilder: Sendable {
 
   private struct Parts {
     var samples: [TrainingSample] = []
-    /// Tokens of a turn that alone is too long.
+    /// The token count of a turn that exceeds the context by itself.
     var tooLong: Int?
     var isShortened = false
   }

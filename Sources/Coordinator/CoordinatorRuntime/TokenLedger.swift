@@ -63,7 +63,7 @@ final class TokenLedger: Sendable {
     return servers.isEmpty ? nil : servers
   }
 
-  /// Nil while the run may continue.
+  /// Nil unless the budget stops the run.
   var end: BudgetEnd? {
     guard let budget else { return nil }
     let uncounted = ModelRole.allCases.first { role in

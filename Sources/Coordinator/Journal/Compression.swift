@@ -6,13 +6,13 @@ import CZlib
 public final class Compression {
   public enum Direction { case compress, expand }
 
-  /// A batch that decompresses to more is corrupt.
+  /// The maximum decompressed size; a larger batch is corrupt.
   private static let bytesMax = 1 << 30
   /// Higher levels are slower and do not shrink heartbeats further.
   private static let level: CInt = 4
 
   private let direction: Direction
-  /// zlib keeps its address.
+  /// Heap-allocated, because zlib stores its address.
   private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
   private var buffer = [UInt8](repeating: 0, count: 1 << 16)
 
@@ -20,7 +20,7 @@ public final class Compression {
     self.direction = direction
     unsafe stream.initialize(to: z_stream())
     let size = unsafe CInt(MemoryLayout<z_stream>.size)
-    // If this fails for want of memory, so does `next`.
+    // If this fails with an out-of-memory error, `next` fails too.
     switch direction {
     case .compress: unsafe deflateInit_(stream, Self.level, ZLIB_VERSION, size)
     case .expand: unsafe inflateInit_(stream, ZLIB_VERSION, size)
@@ -32,7 +32,7 @@ public final class Compression {
     unsafe stream.deallocate()
   }
 
-  /// The next batch, compressed or expanded.
+  /// Compresses or decompresses the next batch.
   public func next(_ batch: consuming [UInt8]) throws -> [UInt8] {
     var result: [UInt8] = []
     try unsafe batch.withUnsafeMutableBufferPointer { input in
@@ -45,7 +45,7 @@ public final class Compression {
           return unsafe direction == .compress
             ? deflate(stream, Z_SYNC_FLUSH) : inflate(stream, Z_SYNC_FLUSH)
         }
-        // The second means that nothing was left to do.
+        // The second status means that there was nothing left to process.
         guard status == Z_OK || status == Z_BUF_ERROR, result.count < Self.bytesMax else {
           throw JournalError.malformed("zlib returned \(status) after \(result.count) bytes")
         }

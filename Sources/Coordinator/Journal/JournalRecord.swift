@@ -31,7 +31,7 @@ public struct CoordinatorStart: Hashable, Codable, Sendable {
   }
 }
 
-/// Data that the journal does not repeat, because the run's store has it anyway.
+/// Data that the journal omits because it is already in the run's store.
 public struct StoredParts: Sendable {
   /// The result of a job; nil when it has none.
   public var result: @Sendable (JobID) throws -> AcceptedResult?

@@ -8,7 +8,7 @@ public struct RecordDecoder {
   private let stored: StoredParts
   private var moment: Int64 = 0
   private var workers: [WorkerID] = []
-  /// Nanoseconds since a coordinator's start: 146 years.
+  /// The valid range of nanoseconds since a coordinator's start: up to 146 years.
   static let moments = 0...1 << 62
 
   public init(_ stored: StoredParts = .none) { self.stored = stored }
@@ -136,7 +136,7 @@ public struct RecordDecoder {
       job: job, attempt: attempt, address: accepted.address, outcome: .success(accepted.result))
   }
 
-  /// A result that was written in full has placeholders for everything else that the store keeps.
+  /// For a result recorded inline, the other fields that the store would supply are placeholders.
   private func result(
     of job: JobID, _ reader: inout ByteReader
   ) throws -> AcceptedResult {

@@ -24,7 +24,7 @@ public struct RecordEncoder {
     try json(start)
   }
 
-  /// What `take` would return.
+  /// The number of bytes that `take` would return.
   public var waitingBytes: Int { writer.bytes.count }
 
   /// Returns the bytes encoded since the last call.
@@ -170,7 +170,7 @@ private func reusedJobs(_ effects: [Effect]) -> Set<JobID> {
     })
 }
 
-/// A checksum that tells whether the store still has the recorded result: FNV-1a over text and
+/// A checksum to verify that the stored result matches the recorded one: FNV-1a over text and
 /// tokens, folded to 32 bits.
 func mark(of result: GenerationResult) -> UInt32 {
   var hash = fnv1a(result.text.utf8)

@@ -1,9 +1,9 @@
 import Domain
 
-// Results that another worker has to confirm, and faulty workers.
+// Verification of results by a second worker, and handling of faulty workers.
 
 extension ChangeWriter {
-  /// Keeps a result among the duplicates until the job has its result: `equal` is 2 meanwhile.
+  /// Stores an unconfirmed result in `duplicates`, with `equal` = 2 until the job has a result.
   mutating func keepUnconfirmed(_ report: JobReport, from worker: WorkerID) throws {
     guard case .success(let result) = report.outcome else {
       preconditionFailure("an unconfirmed report has a result: \(report.job)")
@@ -21,8 +21,8 @@ extension ChangeWriter {
   /// Marks which of the unconfirmed results equal the accepted one.
   ///
   /// - Parameters:
-  ///   - result: its row; nil if none counts, because they differ.
-  ///   - attempt: the attempt from which it came.
+  ///   - result: the accepted result's row ID; nil if the results differ and none is accepted.
+  ///   - attempt: the attempt that produced it.
   func compareUnconfirmed(_ job: JobID, result: Int64?, attempt: Int = 0) throws {
     try db.run(
       "DELETE FROM duplicates WHERE job = ? AND equal = 2 AND attempt = ?", [job.number, attempt])
@@ -61,8 +61,8 @@ extension ChangeWriter {
     try goBack(to: before)
   }
 
-  /// Removes all that came after the beginning of this phase. Results stay, and are found again by
-  /// their addresses.
+  /// Rolls the run back to the start of this phase. Results are kept and can be reused by their
+  /// addresses.
   private func goBack(to phase: RunPhase) throws {
     let (code, iteration) = phase.numbers
     // Teacher answers stay, unless they were discarded or their instruction is removed.
@@ -93,7 +93,7 @@ extension ChangeWriter {
 }
 
 extension Database {
-  /// Results that another worker has to confirm, by job.
+  /// Results awaiting confirmation by another worker, by job.
   func unconfirmed() throws -> [Int64: [UnconfirmedResult]] {
     var results: [Int64: [UnconfirmedResult]] = [:]
     _ = try rows(
@@ -112,5 +112,5 @@ extension Database {
   }
 }
 
-/// The fact that holds the names of the workers that are revoked in this run, as a JSON array.
+/// The key of the fact that lists this run's revoked workers as a JSON array of names.
 public let revokedWorkersFact = "revoked_workers"

@@ -119,7 +119,7 @@ struct ChangeWriter {
     var written: Int?
     switch instruction.lineage {
     case .imported(let name, let place): (record, turn) = (name, place)
-    case .augmented(let source, let round): (parent, written) = (source.number, round)
+    case .augmented(let source, let origin): (parent, written) = (source.number, origin)
     }
     try db.run(
       "INSERT OR IGNORE INTO instructions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",

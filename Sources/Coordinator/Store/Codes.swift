@@ -123,7 +123,7 @@ extension ProposalColumns {
 }
 
 extension [Int32] {
-  /// 4 bytes each.
+  /// Little-endian encoding, 4 bytes per element.
   var littleEndian: [UInt8] {
     (0..<4 * count).map { UInt8(truncatingIfNeeded: self[$0 / 4] >> ($0 % 4 * 8)) }
   }

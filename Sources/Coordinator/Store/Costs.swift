@@ -2,7 +2,7 @@ import Domain
 import Foundation
 import WireFormat
 
-// Where the time of a run goes: what workers report with their results and votes, by phase.
+// A run's time breakdown by phase, from the costs that workers report with results and votes.
 
 extension ChangeWriter {
   /// Adds the cost of an attempt to the phase in which its result arrives.
@@ -33,9 +33,9 @@ extension ChangeWriter {
 }
 
 extension Database {
-  /// The phases in which workers have computed, in the order in which they first began.
+  /// The phases with compute costs, ordered by their first start.
   ///
-  /// - Parameter begun: all beginnings of phases, in order. A phase may begin more than once.
+  /// - Parameter begun: all phase starts, in order. A phase may start more than once.
   func costs(_ begun: [RunReport.Phase], now: Date) throws -> [RunReport.PhaseCost] {
     var costs: [String: [String: WorkCost]] = [:]
     _ = try rows("SELECT phase, iteration, role, cost FROM costs") { fields in

@@ -8,7 +8,7 @@ import Locks
   let path: String
   /// SQLite serializes the calls.
   private nonisolated(unsafe) let connection: OpaquePointer?
-  /// Prepared statements that are not running, by their text.
+  /// Idle prepared statements, keyed by their SQL.
   private let idle = Mutex<[String: Statement]>([:])
   /// Bounded, because dashboard searches keep producing new SQL.
   private static let idleMax = 200
@@ -25,7 +25,7 @@ import Locks
     try check(status)
     // Other tools may lock the database for a moment, mostly before WAL mode is on.
     unsafe sqlite3_busy_timeout(connection, 5000)
-    // 64 MiB of pages, so that the index of the results stays in memory.
+    // A 64 MiB page cache keeps the results index in memory.
     try execute("PRAGMA cache_size = -65536")
   }
 
@@ -48,7 +48,7 @@ import Locks
     return Int(unsafe sqlite3_changes(connection))
   }
 
-  /// All rows of a query, each read by `read`.
+  /// Runs a query and maps each row with `read`.
   func rows<Value>(
     _ sql: String, _ values: SQLValues = [], _ read: (Fields) throws -> Value
   ) throws -> [Value] {
@@ -86,8 +86,8 @@ import Locks
     return value
   }
 
-  /// Copies all pages to a new file, in one step: SQLite restarts a copy in several steps whenever
-  /// a coordinator writes in between.
+  /// Copies all pages to a new file in one step, because SQLite restarts an incremental backup
+  /// whenever a coordinator writes.
   func copy(to path: String) throws {
     let target = try Database(path)
     guard let backup = unsafe sqlite3_backup_init(target.connection, "main", connection, "main")

@@ -39,7 +39,7 @@ public struct ExampleChoice: Hashable, Sendable {
   public var iteration: Int
   public var order = Order.number
   public var difficultOnly = false
-  /// Only this one.
+  /// Only the instruction with this ID.
   public var id: Int64?
   /// Only instructions of this task type.
   public var task: String?
@@ -57,7 +57,7 @@ public struct ExampleChoice: Hashable, Sendable {
 }
 
 extension RunStore {
-  /// The chosen examples of an iteration, and how many there are without `offset` and `count`.
+  /// The selected examples of an iteration, and the total number of matches before pagination.
   public func examples(
     _ choice: ExampleChoice
   ) throws(StoreError) -> (examples: [JudgedExample], total: Int) {
@@ -101,7 +101,7 @@ extension RunStore {
     }
   }
 
-  /// The first and the newest iteration in which answers were judged; nil: none yet.
+  /// The range of iterations with judged answers; nil if there are none yet.
   public func judgedIterations() throws(StoreError) -> ClosedRange<Int>? {
     try read { db in
       // Two subqueries, because an index serves only one of min and max at a time.
@@ -194,10 +194,10 @@ extension Database {
   /// none, or so many that a scan finds some quickly.
   private func questionsWithRareWords(_ text: String) throws -> [Int64]? {
     let words = text.split { !$0.isLetter && !$0.isNumber }.map { "\"\($0)\"" }
-    // In some languages no spaces separate the words, so the index has whole sentences.
+    // Some languages have no spaces between words, so the index contains whole sentences.
     if words.isEmpty || !text.utf8.allSatisfy({ $0 < 128 }) { return nil }
     let most = 2000
-    // First whole words, which is faster.
+    // Try whole words first, which is faster.
     for end in ["", "*"] {
       let found = try rows(
         "SELECT rowid FROM question_words WHERE question_words MATCH ? LIMIT \(most)",

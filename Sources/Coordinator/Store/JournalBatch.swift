@@ -1,19 +1,19 @@
 import Domain
 public import Foundation
 
-/// A row of the journal: the events since the row before. It is written in the transaction that
-/// stores their effects, so the journal always explains the rest of the store.
+/// A journal row: the events since the previous row. It is written in the same transaction as their
+/// effects, so the journal is always consistent with the rest of the store.
 public struct JournalBatch: Sendable {
-  /// Whether it is the first since a coordinator started.
+  /// Whether this is the first batch since a coordinator started.
   public var isStart: Bool
-  /// As the module `Journal` encodes and compresses them.
+  /// The records, encoded and compressed by the `Journal` module.
   public var records: [UInt8]
 
   public init(isStart: Bool, records: [UInt8]) { (self.isStart, self.records) = (isStart, records) }
 
   /// Its size in the database.
   public var bytes: Int { records.count + Self.rowBytes }
-  /// The other columns, and what SQLite adds to a row.
+  /// Per-row overhead: the other columns and SQLite's bookkeeping.
   private static let rowBytes = 24
 
   func insert(into db: Database, at milliseconds: Int64) throws {
@@ -24,7 +24,7 @@ public struct JournalBatch: Sendable {
   }
 }
 
-/// Each row has the sum so far, so that a restart need not read gigabytes.
+/// Each row stores the running total, so that a restart need not read gigabytes.
 private let totalBytes =
   "SELECT coalesce((SELECT total_bytes FROM journal ORDER BY id DESC LIMIT 1), 0)"
 
@@ -34,8 +34,8 @@ extension RunStore {
     try read { db in try db.rows(totalBytes) { try $0.integer(0, in: .bytes) }[0] }
   }
 
-  /// The numbers of the journal's last batch and of its last start, and when the former was stored;
-  /// nil if there is none. Batches are numbered from 1.
+  /// The last batch's number and timestamp, and the number of the last start batch; nil if the
+  /// journal is empty. Batches are numbered from 1.
   public func journalEnd() throws(StoreError) -> (batch: Int, start: Int, at: Date)? {
     try read { db in
       try db.rows(

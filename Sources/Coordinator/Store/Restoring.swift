@@ -3,7 +3,7 @@ import Foundation
 
 /// Reads a run from one snapshot of the database.
 extension Database {
-  /// All but the instructions.
+  /// Restores everything except the instructions.
   func restoreButPool() throws -> RestoredRun {
     let phase = try phase()
     return RestoredRun(
@@ -62,10 +62,10 @@ extension Database {
   }
 
   /// Result texts of the jobs with this purpose, by instruction.
-  /// - Parameter ids: of instructions, separated by commas; nil: all.
+  /// - Parameter ids: comma-separated instruction IDs; nil selects all.
   func answers(_ purpose: Int, iteration: Int?, among ids: String? = nil) throws -> [Int64: String]
   {
-    // With `+`, SQLite takes the index of the instructions, not that of the iterations.
+    // The unary `+` makes SQLite use the instruction index instead of the iteration index.
     let chosen = ids.map { "j.instruction IN (\($0)) AND +" } ?? ""
     let found = try rows(
       """
@@ -83,7 +83,7 @@ extension Database {
   }
 
   /// Jobs without a result: unfinished ones, and those quarantined in the current iteration.
-  /// Quarantined teacher's answers are always included, because every later iteration uses them.
+  /// Quarantined teacher answers are always included, because every later iteration uses them.
   private func jobs(in phase: RunPhase) throws -> [RestoredJob] {
     let (failures, holders) = (try failures(), try holders())
     let unconfirmed = try unconfirmed()
@@ -106,7 +106,7 @@ extension Database {
     }
   }
 
-  /// Jobs with a result: those of the current iteration, and all teacher's answers.
+  /// Jobs with a result: those of the current iteration, and all teacher answers.
   private func ended(in phase: RunPhase) throws -> [EndedJob] {
     try rows(
       """

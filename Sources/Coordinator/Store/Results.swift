@@ -21,7 +21,7 @@ public struct JudgedAnswers: Hashable, Sendable {
 
 extension RunStore {
   /// The result of a job, if it has one.
-  /// - Parameter evenDiscarded: or had one before it was discarded.
+  /// - Parameter evenDiscarded: also return a discarded result.
   public func acceptedResult(of job: JobID, evenDiscarded: Bool = false) throws(StoreError)
     -> AcceptedResult?
   {
@@ -93,9 +93,9 @@ extension RunStore {
         """, [iteration]
       ) { fields -> JudgedAnswers? in
         let id = try fields.ordinal(0)
-        guard let trainOn = teacher[id], let said = student[id] else { return nil }
+        guard let reference = teacher[id], let said = student[id] else { return nil }
         return JudgedAnswers(
-          instruction: InstructionID(id), question: try fields.text(1), teacher: trainOn,
+          instruction: InstructionID(id), question: try fields.text(1), teacher: reference,
           student: said,
           teacherFirst: ScorePair(teacher: try fields.real(2), student: try fields.real(3)),
           studentFirst: ScorePair(teacher: try fields.real(4), student: try fields.real(5)))

@@ -43,7 +43,7 @@ struct Fields {
     Date(milliseconds: Int64(try integer(index, in: .milliseconds)))
   }
 
-  /// The number of an instruction, a job or an event.
+  /// The ID of an instruction, a job or an event.
   func ordinal(_ index: Int) throws(StoreError) -> Int64 {
     Int64(try integer(index, in: .ordinals))
   }
@@ -78,7 +78,7 @@ struct Fields {
     return digest
   }
 
-  /// Decodes digests that follow each other.
+  /// Decodes concatenated digests.
   func digests(_ index: Int) throws(StoreError) -> [Digest] {
     guard let bytes = unsafe bytes(index) else { return [] }
     guard bytes.count > 0, bytes.count % 32 == 0 else { throw damaged(index) }

@@ -46,22 +46,22 @@ extension RunStore {
   }
 }
 
-/// Names in a run's folder, beside `run.sqlite`, that belong to the run and are copied with it.
+/// The entries of a run's folder, besides `run.sqlite`, that a backup includes.
 let runFileNames = [
   "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
   "report.html", "dashboard.json", "student", "students",
 ]
 
-/// Names in a run's folder that belong to the processes working on it.
+/// The entries of a run's folder that belong to running processes.
 let processFileNames = [
   "run.sqlite-wal", "run.sqlite-shm", CopyLock.name, "coordinator.json", "pids.json",
   "workers", "student.new",
 ]
 
-/// Whether a file in a run's folder is copied with it. The user may have others there.
+/// Whether a backup includes this file. The folder may also contain the user's own files.
 private func isKept(_ name: String) -> Bool {
   let top = name.prefix { $0 != "/" }
-  // The last three are made before the run, by `comd init` or from the options of `comd run`.
+  // The last three are created before the run, by `comd init` or from the options of `comd run`.
   return (runFileNames + ["keys", "cluster.yaml", "questions.json"]).contains { $0 == top }
     && !name.hasPrefix("blobs/uploads") && !name.hasPrefix("blobs/incoming")
     && !name.hasSuffix(".partial")

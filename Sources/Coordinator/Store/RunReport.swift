@@ -1,10 +1,10 @@
 package import Domain
 package import Foundation
 
-/// The content of `report.json`, which other programs rely on: `RunStore.report` counts it,
-/// `ReportWriter` adds what the store does not know, `comd report` reads it. Keys are in snake
-/// case; fractions are from 0 to 1. What a run has not reached yet is absent. Make a new field
-/// optional, and add it to `Tests/Fixtures/Coordinator/report.json`.
+/// The content of `report.json`, a stable format for other programs. `RunStore.report` computes it,
+/// `ReportWriter` adds the data that is not in the store, and `comd report` reads it. Keys are in
+/// snake case; fractions are from 0 to 1. Fields for phases not yet reached are absent. Make a new
+/// field optional, and add it to `Tests/Fixtures/Coordinator/report.json`.
 package struct RunReport: Codable, Equatable, Sendable {
   package struct Pretraining: Codable, Equatable, Sendable {
     package var pairs: Int
@@ -55,8 +55,8 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var orderConsistent: Double?
     package var difficult: Int
     package var easy: Int
-    /// If the instruction file has answers: how often exactly one of the two models was right, and
-    /// the fraction of these cases in which the judge preferred it.
+    /// If the instruction file has reference answers: how often exactly one of the two models was
+    /// correct, and the fraction of these cases in which the judge preferred that model.
     package var judgeTried: Int?
     package var judgeRight: Double?
   }
@@ -134,7 +134,7 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var began: Date
   }
 
-  /// Where the time of a phase went.
+  /// The time breakdown of a phase.
   package struct PhaseCost: Codable, Equatable, Sendable {
     package var phase: String
     /// Total time that workers were connected. The part that `models` does not account for was
@@ -158,13 +158,13 @@ package struct RunReport: Codable, Equatable, Sendable {
   /// Workers excluded for silent data corruption.
   package var faultyWorkers: [FaultyWorker]?
   package var student: Student?
-  /// Absent if all models are computed by workers.
+  /// Absent if no model is served by an endpoint.
   package var tokens: [ServerTokens]?
-  /// In the order in which they began.
+  /// In chronological order.
   package var phases: [Phase]?
   /// Absent until workers have computed something with their own engine.
   package var costs: [PhaseCost]?
-  /// Skipped records and quarantined jobs, by phase: the first ones. `RUN/skipped` lists all.
+  /// The first skipped records and quarantined jobs of each phase. `RUN/skipped` lists all.
   package var skipped: [SkippedRecords]?
 
   package static func encoder() -> JSONEncoder {
@@ -192,11 +192,11 @@ package struct RunReport: Codable, Equatable, Sendable {
 
 /// The records that one phase of a run skips: how many, which, and why.
 ///
-/// The files alone decide what is skipped, so it is the same for any number of workers.
+/// Skipping depends only on the input files, not on the number of workers.
 package struct SkippedRecords: Codable, Hashable, Sendable {
   package struct Record: Codable, Hashable, Sendable {
     package var file: String
-    /// From 1, in the order of the file.
+    /// The record's position in its file, from 1.
     package var record: Int?
     package var line: Int?
     package var reason: String
@@ -209,7 +209,7 @@ package struct SkippedRecords: Codable, Hashable, Sendable {
   /// `instructions`, `pretraining`, `tuning-1`, ….
   package let phase: String
   package var count = 0
-  /// How many there are for each reason.
+  /// The number of skipped records, by reason.
   package var reasons: [String: Int] = [:]
   package var records: [Record] = []
 

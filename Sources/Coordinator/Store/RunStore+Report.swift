@@ -6,7 +6,7 @@ extension RunStore {
   ///
   /// - Parameters:
   ///   - sets: names of the evaluation sets, in evaluation order.
-  ///   - student: the one that the run saves.
+  ///   - student: the student that the run saves.
   package func report(
     run: String, sets: [String] = [], student: (path: String, export: TrainingExport)? = nil,
     now: Date = Date()

@@ -14,7 +14,7 @@ public final class RunStore: Sendable {
   public let blobs: BlobFolder
   public let uploads: Uploads
   let path: String
-  /// Nil if the store is closed, or only read.
+  /// Nil if the store is closed or read-only.
   private let writer: Mutex<Database?>
   /// Idle read connections; nil if the store is closed.
   private let readers = Mutex<[Database]?>([])
@@ -24,7 +24,7 @@ public final class RunStore: Sendable {
 
   /// Opens or creates the folder.
   ///
-  /// - Throws: also when files that the run would replace belong to the user.
+  /// - Throws: also if the run would overwrite the user's files.
   public init(folder: String) throws(StoreError) {
     let path = folder + "/run.sqlite"
     try naming(folder) {
@@ -38,9 +38,9 @@ public final class RunStore: Sendable {
     uploads = Uploads(into: blobs)
   }
 
-  /// Reads a run, even while a coordinator is using it: writes and locks nothing.
+  /// Opens a run read-only and without locking, even while a coordinator is using it.
   ///
-  /// - Throws: where there is no run, or one of another version.
+  /// - Throws: if there is no run, or it has an incompatible schema version.
   public init(reading folder: String) throws(StoreError) {
     (self.folder, path) = (folder, folder + "/run.sqlite")
     writer = Mutex(nil)
@@ -54,7 +54,7 @@ public final class RunStore: Sendable {
 
   /// Closes the database and releases the folder's lock.
   public func close() {
-    // The connection that closes last moves SQLite's log into the database, if it may write.
+    // The last connection to close checkpoints the WAL, if it has write access.
     readers.withLock { $0 = nil }
     writer.withLock { $0 = nil }
     lock.withLock { $0 = nil }
@@ -71,7 +71,7 @@ public final class RunStore: Sendable {
     }
   }
 
-  /// Uses the one connection that writes.
+  /// Runs `body` on the single write connection.
   @discardableResult
   func write<Value: Sendable>(_ body: (Database) throws -> Value) throws(StoreError) -> Value {
     try naming(path) {
@@ -82,12 +82,12 @@ public final class RunStore: Sendable {
     }
   }
 
-  /// Applies all changes in one transaction; they are durable on return. A change that was applied
-  /// before does nothing.
+  /// Applies all changes in one transaction; they are durable on return. Reapplying a change has no
+  /// effect.
   ///
   /// - Parameters:
-  ///   - history: what reports show of the run's past.
-  ///   - journal: the events that have caused the changes.
+  ///   - history: history events, for reports.
+  ///   - journal: the events that caused the changes.
   ///   - time: timestamp of leases, results and joins.
   /// - Precondition: an accepted report carries a result, a failed one a failure.
   public func commit(
@@ -149,7 +149,7 @@ public final class RunStore: Sendable {
   /// Imports the results of another run, so that equal requests are not generated again. This run
   /// must then use the same kernel set, because results depend on it.
   ///
-  /// - Returns: how many were new.
+  /// - Returns: the number of new results.
   /// - Throws: `StoreError.otherKernelSet` if this run already uses another kernel set.
   public func importResults(from other: String) throws(StoreError) -> Int {
     let source = URL(filePath: other + "/run.sqlite")
@@ -177,7 +177,7 @@ public final class RunStore: Sendable {
 
   /// Stores results that did not come from this run's jobs. Existing results are kept.
   ///
-  /// - Returns: how many were new.
+  /// - Returns: the number of new results.
   public func keep(_ results: [Digest: GenerationResult]) throws(StoreError) -> Int {
     try write { db in
       try db.transaction {
@@ -193,7 +193,7 @@ public final class RunStore: Sendable {
     }
   }
 
-  // Facts: short texts by name, like the digest of the settings.
+  // Facts: a key-value store for short strings, such as the digest of the settings.
 
   public func setFact(_ key: String, _ value: String) throws(StoreError) {
     try write { try $0.setFact(key, value) }
@@ -203,7 +203,7 @@ public final class RunStore: Sendable {
     try read { db in try db.fact(key) }
   }
 
-  /// A fact in JSON.
+  /// Decodes a fact from JSON.
   public func value<Value: Decodable>(_ key: String) throws -> Value? {
     try fact(key).map { try JSONDecoder().decode(Value.self, from: Data($0.utf8)) }
   }
@@ -212,7 +212,7 @@ public final class RunStore: Sendable {
     try setFact(key, String(decoding: JSONEncoder().encode(value), as: UTF8.self))
   }
 
-  /// A large value in JSON: it is a blob, and the fact has its digest.
+  /// Decodes a large JSON value from the blob whose digest the fact holds.
   public func largeValue<Value: Decodable>(_ key: String) throws -> Value? {
     guard let blob = try fact(key).flatMap({ Digest(hex: $0) }) else { return nil }
     return try JSONDecoder().decode(Value.self, from: Data(blobs.read(blob)))
@@ -301,7 +301,7 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
     if isNew {
       try db.transaction { try db.execute("\(tables) PRAGMA user_version = \(schemaVersion)") }
     }
-    // The run writes its students at its end: until then, a model there is the user's.
+    // A run writes its students only when it ends: until then, a model there is the user's.
     if try db.phase() != .finished { try requireFree(folder, ["student", "students"]) }
     return db
   }
@@ -309,7 +309,7 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
 
 extension Database {
   /// False for a new database.
-  /// - Throws: for that of another program or version.
+  /// - Throws: if the database belongs to another program or version.
   fileprivate func hasSchema(folder: String) throws -> Bool {
     let names = try rows("SELECT name FROM sqlite_master") { try $0.text(0) }
     if names.isEmpty { return false }

@@ -1,9 +1,9 @@
-/// SQLite's `user_version` of a run's database. Raise it whenever what is stored changes: older
-/// versions then refuse the run. 16 is that of 1.0, which all later versions have to read: a
-/// coordinator may migrate a database, but `RunStore(reading:)` must not change it.
+/// SQLite's `user_version` of a run's database. Increment it whenever the stored format changes:
+/// older versions then reject the run. All later versions must read 16, the schema of 1.0: a
+/// coordinator may migrate a database, but `RunStore(reading:)` must not modify it.
 let schemaVersion = 16
 
-/// How much the scores of an instruction depend on which answer the judge read first.
+/// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
 
 /// - `jobs` holds the large, constant part of a job, `job_states` the small, changing part, so that
@@ -110,7 +110,7 @@ let tables = """
     id INTEGER PRIMARY KEY, at INTEGER NOT NULL, is_start INTEGER NOT NULL,
     total_bytes INTEGER NOT NULL, records BLOB NOT NULL);
 
-  -- For the page of a run, which has to find things among millions of instructions at once.
+  -- For the dashboard, which has to search millions of instructions quickly.
   CREATE TABLE throughput (at INTEGER PRIMARY KEY, results INTEGER NOT NULL);
   CREATE INDEX jobs_instruction ON jobs (instruction, purpose);
   CREATE INDEX assessments_difficulty ON assessments (iteration, difficult, difficulty)

@@ -11,7 +11,7 @@ public enum StoreError: Error, Hashable, Sendable {
   case corrupt(path: String, reason: String)
   case diskFull(path: String)
   case io(path: String, reason: String)
-  /// A job was to reuse a result that the store does not have.
+  /// The result that a job should reuse is not in the store.
   case missingResult(JobID, address: Digest)
   case blob(BlobError)
   /// Another run's results were computed with a different kernel set.

@@ -15,9 +15,9 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   public var question: String
   public var task: String
   public var images: [Digest]
-  /// Its record in the file of instructions, if it came from there.
+  /// Its record in the instruction file, if it came from there.
   public var record: String?
-  /// The iteration in which it was written; nil for one from the file.
+  /// The iteration in which it was generated; nil if it came from the file.
   public var written: Int?
   /// The instruction that it was generated from, that one's parent, and so on.
   public var ancestors: [Ancestor]

@@ -100,7 +100,7 @@ extension Database {
           )
       }.first ?? nil
     guard let (first, last) = span else { return (0, []) }
-    // A multiple of the ten seconds in which results are counted.
+    // A multiple of the ten-second sampling interval.
     let length = (last - first) / intervals / 10_000 * 10_000 + 10_000
     let counts = try rows(
       "SELECT (at - ?) / ?, sum(results) FROM throughput GROUP BY 1 ORDER BY 1", [first, length]
@@ -128,7 +128,7 @@ extension Database {
 }
 
 extension Fields {
-  /// A column with milliseconds.
+  /// Reads a column of milliseconds as seconds.
   fileprivate func seconds(_ index: Int) throws -> Double {
     Double(try integer(index, in: .milliseconds)) / 1000
   }

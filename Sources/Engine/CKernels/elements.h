@@ -1,7 +1,7 @@
 // Element-wise operations: activations, optimizers, sums of squares. Included once per instruction
 // set.
 
-/// x · σ(a x) and its derivative.
+/// x · σ(a x) and its gradient.
 INLINE v16 swish(v16 x, float a) { return x * sigmoid16(x * a); }
 
 INLINE v16 swish_slope(v16 x, float a) {
@@ -34,7 +34,7 @@ INLINE v16 gelu_slope(v16 x) {
   return fma16(x * 0.3989422804f, bell, phi);
 }
 
-/// f of x, or its derivative for the BACK operations.
+/// f of x, or its gradient for the BACK operations.
 INLINE v16 element_function(ck_element_operation operation, v16 x) {
   switch (operation) {
     case CK_SILU: return swish(x, 1);

@@ -39,7 +39,7 @@ actor ChatEngine {
   }
 
   private let model: Model
-  private let reader: PromptEncoder
+  private let encoder: PromptEncoder
   private let template: ChatTemplate
   private let generator: Generator
   private var running: [Int: Running] = [:]
@@ -51,7 +51,7 @@ actor ChatEngine {
     _ model: sending Model, template: ChatTemplate, compute: Compute,
     limits: GenerationLimits
   ) throws {
-    reader = try PromptEncoder(model)
+    encoder = try PromptEncoder(model)
     self.template = template
     self.model = model
     generator = Generator(model: model, compute: compute, limits: limits)
@@ -127,7 +127,7 @@ actor ChatEngine {
   private func progress(
     of answer: GeneratedAnswer, _ request: Running, isWhole: Bool
   ) -> ChatProgress {
-    var text = reader.tokenizer.decode(answer.tokens)
+    var text = encoder.tokenizer.decode(answer.tokens)
     let stop = request.stops.compactMap { text.range(of: $0) }.min { $0.lowerBound < $1.lowerBound }
     if let stop {
       text = String(text[..<stop.lowerBound])
@@ -152,7 +152,7 @@ actor ChatEngine {
     let (prompt, files) = try question.prompt(in: template)
     let read: (segments: [Segment], images: [Digest])
     do {
-      read = try reader.read(prompt)
+      read = try encoder.read(prompt)
     } catch {
       throw ChatProblem("\(error)")
     }
@@ -170,13 +170,13 @@ actor ChatEngine {
         temperature: question.temperature ?? 1, topP: question.topP ?? 1,
         seed: question.seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max)),
       maxTokens: question.answerTokens(atMost: generator.contextMax),
-      stops: model.endTokens + template.stops.compactMap(reader.tokenizer.specialToken))
+      stops: model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken))
     if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }
 
   /// Decodes a single token.
   func text(of token: Int32) -> String {
-    reader.tokenizer.decode([token], keepingSpecialTokens: true)
+    encoder.tokenizer.decode([token], keepingSpecialTokens: true)
   }
 }

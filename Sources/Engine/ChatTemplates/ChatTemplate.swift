@@ -19,9 +19,9 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
   var system: Frame?
   /// Used when the system prompt is empty: the model's default system prompt, if it has one.
   var withoutSystem: [PromptPart] = []
-  /// Before each question.
+  /// Before each user message.
   let question: [PromptPart]
-  /// Follows `question` if the first question does not begin with an image.
+  /// Follows `question` if the first user message does not begin with an image.
   var textLead: [PromptPart] = []
   /// Around the images if they come before the first question.
   var imagesFirst = Frame(before: [], after: [.text("\n")])
@@ -126,16 +126,16 @@ extension ChatTemplate {
   /// comes first, as a shared prefix.
   public func singleTurnSample(_ conversation: Conversation, system: String) -> TrainingSample {
     precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
-    let dialogues = conversation.turns.map { turn in
+    let samples = conversation.turns.map { turn in
       let alone = Conversation(
         images: conversation.images, placement: .beforeQuestion, turns: [turn])
       return trainingSample(alone, system: system).parts
     }
-    let imageEnd = dialogues[0].lastIndex { if case .image = $0.part { true } else { false } }
-    guard dialogues.count > 1, let imageEnd else { return TrainingSample(dialogues[0]) }
+    let imageEnd = samples[0].lastIndex { if case .image = $0.part { true } else { false } }
+    guard samples.count > 1, let imageEnd else { return TrainingSample(samples[0]) }
     return TrainingSample(
-      Array(dialogues[0][...imageEnd]),
-      branches: dialogues.map { Array($0[(imageEnd + 1)...]) })
+      Array(samples[0][...imageEnd]),
+      branches: samples.map { Array($0[(imageEnd + 1)...]) })
   }
 
   private func appendConversation(

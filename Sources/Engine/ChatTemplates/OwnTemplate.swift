@@ -4,7 +4,7 @@ public import Domain
 public struct OwnTemplate {
   /// Nil if the model has no chat template.
   public var source: String?
-  /// The variables `bos_token`, `eos_token` and `pad_token`, as far as the tokenizer has them.
+  /// The variables `bos_token`, `eos_token` and `pad_token`, if the tokenizer defines them.
   public var tokenVariables: [String: String] = [:]
   /// The special tokens that the tokenizer puts before every text, joined.
   public var prefix = ""
@@ -13,8 +13,8 @@ public struct OwnTemplate {
   public var placeholder: String?
   /// The text that the processor puts on both sides of an image.
   public var textAroundImage = ""
-  /// The template may omit the end-of-sequence token that the model was trained with, as that of
-  /// LLaVA-1.5 does. Such a template counts as none.
+  /// Whether the template may omit the end-of-sequence token that the model was trained with, as
+  /// LLaVA-1.5's does. Such a template is treated as missing.
   public var mayLackStopToken = false
   private let split: (String) -> [PromptPart]
 
@@ -41,15 +41,15 @@ public struct OwnTemplate {
     }
   }
 
-  /// The Jinja source to save with a model that was fine-tuned with `form` and this system prompt.
+  /// The Jinja source to save with a model fine-tuned with `template` and this system prompt.
   /// If that was the model's own template, its source is kept: it may handle tools and videos.
-  public func afterFineTuning(in form: ChatTemplate, system: String) -> String {
-    if form.name == ChatTemplate.ownName, let source,
+  public func afterFineTuning(in template: ChatTemplate, system: String) -> String {
+    if template.name == ChatTemplate.ownName, let source,
       !isVisionLanguage || (try? showsImages(JinjaTemplate(source))) == true
     {
-      return form.jinja(system: system, original: source)
+      return template.jinja(system: system, original: source)
     }
-    return form.jinja(system: system, placeholder: placeholder ?? "")
+    return template.jinja(system: system, placeholder: placeholder ?? "")
   }
 
   /// False for the template of a language model to which a vision tower was added.
@@ -79,7 +79,7 @@ public struct OwnTemplate {
     if asParts, let placeholder {
       text.replace(placeholder, with: textAroundImage + TemplateProbe.image + textAroundImage)
     }
-    // Some templates write the token that begins a text; others leave it to the tokenizer.
+    // Some templates emit the BOS token; others leave it to the tokenizer.
     return text.hasPrefix(prefix) ? text : prefix + text
   }
 

@@ -16,7 +16,7 @@ public struct TemplateProbe {
     public var description: String { rawValue }
   }
 
-  /// Stands for an image in messages and in what is rendered.
+  /// The placeholder for an image, in messages and in the rendered text.
   public static let image = "\u{E000}"
   private let system = "\u{E001}"
   private let question = "\u{E002}"
@@ -49,7 +49,7 @@ public struct TemplateProbe {
     guard answered[1] == asked[1] + lead, !split(lead).contains(where: \.isSpecial) else {
       throw Mismatch.irregular
     }
-    var form = ChatTemplate(
+    var probed = ChatTemplate(
       name: ChatTemplate.ownName, stop: [ending[place]].spelled, opening: [], question: [],
       questionEnd: split(asked[1]), earlierQuestionEnd: parts(continued[1].dropLast(lead.count)),
       answerLead: lead, answerTail: Array(ending[..<place]).spelled,
@@ -60,24 +60,24 @@ public struct TemplateProbe {
       let images = Self.image + Self.image
       let first = try gaps([images + question])
       common = zip(asked[0], first[0]).prefix { $0 == $1 }.count
-      form.imagesFirst = .init(
+      probed.imagesFirst = .init(
         before: parts(first[0].dropFirst(common)), between: split(first[1]), after: split(first[2]))
-      form.imagesLast = (try? gaps([question + images])).map {
+      probed.imagesLast = (try? gaps([question + images])).map {
         .init(
           before: split($0[1]), between: split($0[2]), after: parts($0[3].dropLast(asked[1].count)))
       }
     }
-    form.withoutSystem = parts(asked[0].prefix(common))
-    form.textLead = parts(asked[0].dropFirst(common))
-    form.system = (try? gaps([question], system: system)).map {
+    probed.withoutSystem = parts(asked[0].prefix(common))
+    probed.textLead = parts(asked[0].dropFirst(common))
+    probed.system = (try? gaps([question], system: system)).map {
       .init(before: split($0[0]), after: parts($0[1].dropLast(asked[0].count - common)))
     }
-    try check(form)
-    return form
+    try check(probed)
+    return probed
   }
 
   /// Verifies against the Jinja template on longer conversations than those used for probing.
-  private func check(_ form: ChatTemplate) throws {
+  private func check(_ probed: ChatTemplate) throws {
     let image = Digest(bytes: [UInt8](repeating: 0, count: 32)).map { [$0] } ?? []
     let openings: [(String, [Digest], ImagePlacement)] = [
       ("Who?", [], .beforeQuestion), (Self.image + "Who?", image, .beforeQuestion),
@@ -86,9 +86,9 @@ public struct TemplateProbe {
     let turns = [
       Turn(question: "Who?", answer: "A dog."), Turn(question: "Where?", answer: "Here."),
     ]
-    for system in form.system == nil ? [""] : ["", "Be brief."] {
+    for system in probed.system == nil ? [""] : ["", "Be brief."] {
       for (first, images, placement) in openings.prefix(showsImages ? 3 : 1) {
-        let own = form.prompt(
+        let own = probed.prompt(
           system: system, images: images, placement: placement, history: turns, question: "Why?")
         let expected = try render(
           messages([first, "A dog.", "Where?", "Here.", "Why?"], system: system))
@@ -105,7 +105,7 @@ public struct TemplateProbe {
     return system.isEmpty ? turns : [("system", system)] + turns
   }
 
-  /// What is rendered before each marker, and after the last.
+  /// The rendered text before each marker, and after the last.
   private func gaps(_ texts: [String], system: String = "") throws -> [String] {
     let (rendered, marks) = (try render(messages(texts, system: system)), system + texts.joined())
     guard rendered.filter({ marks.contains($0) }) == marks else { throw Mismatch.order }
@@ -118,7 +118,7 @@ extension PromptPart {
 }
 
 extension [PromptPart] {
-  /// As a chat template would write them.
+  /// The parts as the text that a chat template would render.
   var spelled: String {
     map { part in
       switch part {

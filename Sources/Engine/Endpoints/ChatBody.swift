@@ -12,7 +12,7 @@ struct ChatMessage {
   var parts: [Part] = []
 
   /// Parses a prompt in the `messages` template, whose special tokens mark the roles.
-  static func dialogue(
+  static func messages(
     _ prompt: Prompt, image: (Digest) throws -> String
   ) rethrows -> [ChatMessage] {
     var messages: [ChatMessage] = []
@@ -74,7 +74,7 @@ func chatBody(
   let sampling = request.sampling
   var body: [String: Any] = [
     "model": endpoint.model,
-    "messages": try ChatMessage.dialogue(request.prompt, image: image).map(\.json),
+    "messages": try ChatMessage.messages(request.prompt, image: image).map(\.json),
     "max_tokens": sampling.maxTokens, "temperature": sampling.temperature,
     "top_p": sampling.topP,
     // Several servers accept only 31-bit seeds.

@@ -291,7 +291,7 @@ public actor ChatClient {
     }
   }
 
-  // MARK: When to send
+  // MARK: Rate limiting
 
   /// Waits until one more request may be sent.
   private func takeRoom() async throws {

@@ -92,7 +92,7 @@ private func readAnswer(
   let decoder = JSONDecoder()
   // Some servers write `-Infinity`.
   decoder.allowsJSON5 = true
-  // Its parser crashes on invalid UTF-8.
+  // The JSON parser crashes on invalid UTF-8.
   let unicode = Data(String(decoding: data, as: UTF8.self).utf8)
   guard let reply = try? decoder.decode(Completion.self, from: unicode),
     let choice = reply.choices.first

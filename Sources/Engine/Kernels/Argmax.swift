@@ -19,7 +19,7 @@ public func argmaxRows(
   }
 }
 
-/// The naive twin of `argmaxRows`, for one row.
+/// The reference implementation of `argmaxRows`, for one row.
 public func argmaxReference(_ x: FloatBuffer) -> Int32 {
   var best: Int?
   for place in 0..<x.count where !x[place].isNaN {

@@ -185,7 +185,7 @@ public func matmul(
   compute.matMul.multiply(into: c, a, b, bias: bias, shape, on: compute)
 }
 
-/// The naive twin: each element is one chain of fused multiply-adds over k in order, which begins
+/// The reference: each element is one chain of fused multiply-adds over k in order, which begins
 /// at the old value (`accumulate`) or 0. `NativeMatMul` gives exactly these bits.
 public func matmulReference(
   into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape
@@ -204,7 +204,7 @@ public func matmulReference(
   }
 }
 
-/// The naive twin of the bf16 matmul: both matrices are rounded first. Terms are processed in
+/// The reference for the bf16 matmul: both matrices are rounded first. Terms are processed in
 /// groups of 32; the last group is padded with zeros. In each group the even terms form one chain
 /// of fused multiply-adds from 0, the odd terms another; then `C = C + (even + odd)`. Subnormal
 /// numbers are read and written as 0. `NativeMatMul` gives exactly these bits.

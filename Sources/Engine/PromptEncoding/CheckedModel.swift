@@ -7,7 +7,7 @@ import Transformer
 /// special tokens of the run's chat template.
 public struct CheckedModel: Sendable {
   private let files: ModelFiles
-  private let reader: PromptEncoder
+  private let encoder: PromptEncoder
   /// The maximum tokens of a prompt and its answer; an image takes `imageTokens` of them.
   public let contextLength: Int
   private let imageTokens: Int
@@ -17,15 +17,15 @@ public struct CheckedModel: Sendable {
   ///   `PromptEncoder.Mismatch`.
   public init(_ path: String, _ template: ChatTemplate) throws {
     files = try ModelFiles(path)
-    reader = try PromptEncoder(files)
+    encoder = try PromptEncoder(files)
     (contextLength, imageTokens) = (files.contextLength, files.imageTokens)
     let size = files.vocabularySize
-    if reader.tokenizer.textTokenCount > size {
+    if encoder.tokenizer.textTokenCount > size {
       throw PromptEncoder.Mismatch.otherTokenizer(
-        tokens: reader.tokenizer.textTokenCount, model: size)
+        tokens: encoder.tokenizer.textTokenCount, model: size)
     }
     for name in template.specialTokens {
-      guard let token = reader.tokenizer.specialToken(name), token < size else {
+      guard let token = encoder.tokenizer.specialToken(name), token < size else {
         throw PromptEncoder.Mismatch.unknownControl(name)
       }
     }
@@ -34,7 +34,7 @@ public struct CheckedModel: Sendable {
   public var path: String { files.path }
   /// The files that workers need.
   public var paths: [String] { files.paths }
-  public var ownTemplate: OwnTemplate { OwnTemplate(reader.tokenizer, files.config) }
+  public var ownTemplate: OwnTemplate { OwnTemplate(encoder.tokenizer, files.config) }
   public var seesImages: Bool { files.seesImages }
   /// Whether the model has a vision tower but no image processor config.
   public var lacksImageProcessor: Bool {
@@ -79,7 +79,7 @@ public struct CheckedModel: Sendable {
     parts.enumerated().reduce(0) { length, part in
       switch part.element {
       case .text(let text):
-        length + reader.tokenizer.encode(text, continuesText: part.offset > 0).count
+        length + encoder.tokenizer.encode(text, continuesText: part.offset > 0).count
       case .special: length + 1
       case .image: length + imageTokens
       }

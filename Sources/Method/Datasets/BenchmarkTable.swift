@@ -4,10 +4,9 @@ import Domain
 ///
 /// Columns: `index`, `image` (base64, or the `index` of the row that has it), `question`, `answer`,
 /// and optionally `hint`, the choices `A`, `B` and so on, `category` and `l2-category`. The row
-/// determines how its answer is scored: by letter if it has choices, as yes or no, by how many
-/// people agree if it lists several answers, and otherwise as a text or a number within 5 %. This
-/// covers MMStar, MMBench, AI2D, ScienceQA, SEED-Bench, RealWorldQA, POPE, MME, TextVQA and
-/// ChartQA.
+/// determines how its answer is scored: by letter if it has choices, as yes or no, by VQA accuracy
+/// if it lists several answers, and otherwise as a string or a number within 5 %. This covers
+/// MMStar, MMBench, AI2D, ScienceQA, SEED-Bench, RealWorldQA, POPE, MME, TextVQA and ChartQA.
 ///
 /// - Source: the tables that VLMEvalKit downloads (Duan et al. 2024).
 public func readBenchmarkTable(at file: String) throws(DataProblem) -> EvaluationSet {
@@ -30,7 +29,7 @@ public func readBenchmarkTable(at file: String) throws(DataProblem) -> Evaluatio
     if answer.isEmpty { throw problem(.missing("answer")) }
     var image: String?
     if fields[3].utf8.count > 64 {
-      // The decoder recognises the format by the first bytes, whatever the URL says.
+      // The decoder detects the format from the magic bytes and ignores the URL's media type.
       image = "data:image/jpeg;base64," + fields[3]
       images[index] = image
     } else if !fields[3].isEmpty {
@@ -76,7 +75,7 @@ private func request(for expected: ExpectedAnswer, after question: String) -> St
   }
 }
 
-/// Parses a list of texts as Python or JSON writes it, `['a', "b's"]`; nil for anything else.
+/// Parses a Python or JSON list of strings, `['a', "b's"]`; nil for anything else.
 private func quotedTexts(_ list: String) -> [String]? {
   var texts: [String] = []
   var rest = list.dropFirst()

@@ -3,9 +3,9 @@ import Foundation
 
 /// The bytes of a text file, converted to UTF-8. Reads a mebibyte at a time.
 ///
-/// UTF-16 and a byte order mark are recognised. If an encoding is named, the first mebibyte with a
-/// byte outside ASCII decides whether the file is in that encoding or in UTF-8, so that one setting
-/// works for a folder of both kinds.
+/// UTF-16 and byte order marks are detected. If an encoding is configured, the first mebibyte with
+/// a non-ASCII byte decides whether the file is in that encoding or in UTF-8, so that one setting
+/// works for a folder with both kinds.
 struct BufferedFile {
   let file: String
   /// From 1.
@@ -59,8 +59,8 @@ struct BufferedFile {
 
   /// Appends bytes to `taken`, up to and including the first for which `isLast` is true.
   ///
-  /// - Returns: whether there was one before the end of the file and before `taken` had `most`
-  ///   bytes.
+  /// - Returns: whether such a byte was found before the end of the file and before `taken` reached
+  ///   `most` bytes.
   @inline(__always)
   mutating func take(
     into taken: inout [UInt8], most: Int = .max, through isLast: (UInt8) -> Bool
@@ -84,7 +84,7 @@ struct BufferedFile {
   /// Reports where bytes from this file are not valid text; nil if they are.
   ///
   /// - Parameters:
-  ///   - record: the record that contains them, which begins in `line`.
+  ///   - record: the record that contains them, which starts at `line`.
   func notText(_ bytes: ArraySlice<UInt8>, record: Int, line: Int) -> DataProblem? {
     guard let place = firstInvalidByte(in: bytes) else { return nil }
     let kind = DataProblem.Kind.notText(
@@ -140,7 +140,7 @@ struct BufferedFile {
 /// Bytes per read.
 private let chunkBytes = 1 << 20
 
-/// How many lines end in these bytes.
+/// Counts the line endings in these bytes.
 func lineEnds(in bytes: ArraySlice<UInt8>) -> Int {
   bytes.count { $0 == UInt8(ascii: "\n") }
 }
@@ -152,7 +152,7 @@ private func isUTF8(_ bytes: [UInt8]) -> Bool {
     && bytes[(place + 1)...].allSatisfy { $0 & 0xc0 == 0x80 }
 }
 
-/// The index at which bytes stop being UTF-8; nil if all are valid.
+/// The index of the first byte that is not valid UTF-8, if any.
 private func firstInvalidByte(in bytes: ArraySlice<UInt8>) -> Int? {
   var decoder = Unicode.UTF8.ForwardParser()
   var rest = bytes.makeIterator()
@@ -166,15 +166,14 @@ private func firstInvalidByte(in bytes: ArraySlice<UInt8>) -> Int? {
   }
 }
 
-/// Guesses the encoding of an invalid byte. Alone between ASCII characters, it is an accented
-/// letter of Western Europe; in other encodings, letters have several bytes or stand among others
-/// like them.
+/// Guesses the encoding of an invalid byte. A single one between ASCII characters suggests a
+/// Western European accented letter; in other encodings, non-ASCII bytes come in runs.
 private func likelyEncoding(_ bytes: ArraySlice<UInt8>, at place: Int) -> String? {
   let neighbours = [place - 1, place + 1].filter(bytes.indices.contains).map { bytes[$0] }
   return neighbours.allSatisfy { $0 < 0x80 } ? TextEncoding.windows1252.rawValue : nil
 }
 
-/// Recognises a file that is not text by its first bytes, and says what to do with it.
+/// Detects an unsupported file type from its first bytes, and suggests a remedy.
 private func unsupportedFormat(of start: [UInt8]) -> String? {
   let forms: [([UInt8], String)] = [
     (Array("PAR1".utf8), "a Parquet file: convert it with `scripts/from_huggingface.py`"),

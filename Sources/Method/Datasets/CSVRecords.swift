@@ -1,6 +1,6 @@
 import Domain
 
-/// The rows of a CSV file after its header, with the wanted columns only.
+/// Iterates over the data rows of a CSV file, returning only the requested columns.
 ///
 /// The separator is the first comma, semicolon, bar or tab in the header.
 ///
@@ -11,13 +11,13 @@ struct CSVRecords: Sequence, IteratorProtocol {
     /// From 1, not counting the header.
     var number: Int
     var line: Int
-    /// The wanted columns in their order, then the optional ones; empty if missing.
+    /// The required columns in the requested order, then the optional ones; empty if missing.
     var fields: [String]
   }
 
   /// The accepted names of each column.
   private let wanted: [[String]]
-  /// Columns that need not be there.
+  /// Columns that may be absent.
   private let optional: [String]
   private var bytes: BufferedFile
   private var places: [Int?]?

@@ -6,7 +6,7 @@ public struct CaptionRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
-  /// Path below the image folder, or the image itself as a data URL (`inlineImage`).
+  /// A path relative to the image folder, or the image itself as a data URL (`inlineImage`).
   public var image: String
   public var caption: String
 }
@@ -88,10 +88,10 @@ public struct CaptionFile: Sequence, IteratorProtocol {
 
   private func pair(_ record: JSONValue) throws(DataProblem.Kind) -> (String, String) {
     if record["conversations"] != nil || record["messages"] != nil {
-      let dialogue = try MessageList(record)
-      guard let image = dialogue.images.first else { throw .missing("image") }
-      if dialogue.images.count > 1 { throw .severalImages(dialogue.images.count) }
-      guard let answer = dialogue.messages.first(where: { $0.role == .model }) else {
+      let messageList = try MessageList(record)
+      guard let image = messageList.images.first else { throw .missing("image") }
+      if messageList.images.count > 1 { throw .severalImages(messageList.images.count) }
+      guard let answer = messageList.messages.first(where: { $0.role == .model }) else {
         throw .missing("caption")
       }
       return (image, answer.text)

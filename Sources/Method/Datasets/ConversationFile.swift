@@ -5,7 +5,7 @@ public struct ConversationRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
-  /// Each image's path below the image folder, or the image itself as a data URL
+  /// Each is a path relative to the image folder, or the image itself as a data URL
   /// (`inlineImage`).
   public var images: [String]
   public var placement: ImagePlacement
@@ -37,11 +37,11 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     guard let next = records.next() else { return nil }
     return next.flatMap { numbered in
       do throws(DataProblem.Kind) {
-        let dialogue = try MessageList(numbered.value)
+        let messageList = try MessageList(numbered.value)
         return .success(
           ConversationRecord(
-            number: numbered.number, line: numbered.line, images: dialogue.images,
-            placement: dialogue.placement ?? .beforeQuestion, turns: try turns(of: dialogue)))
+            number: numbered.number, line: numbered.line, images: messageList.images,
+            placement: messageList.placement ?? .beforeQuestion, turns: try turns(of: messageList)))
       } catch {
         return .failure(
           DataProblem(file: file, record: numbered.number, line: numbered.line, error))
@@ -49,10 +49,10 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     }
   }
 
-  private func turns(of dialogue: MessageList) throws(DataProblem.Kind) -> [Turn] {
+  private func turns(of messageList: MessageList) throws(DataProblem.Kind) -> [Turn] {
     var turns: [Turn] = []
     var question: String?
-    for message in dialogue.messages {
+    for message in messageList.messages {
       let text = trimmed(message.text)
       switch (message.role, question) {
       case (.person, nil):
@@ -64,11 +64,11 @@ public struct ConversationFile: Sequence, IteratorProtocol {
         question = nil
       default:
         throw .unexpected(
-          "\"\(message.writtenRole)\" in \(dialogue.listName)[\(message.place)]",
-          dialogue.expected(question == nil ? .person : .model))
+          "\"\(message.writtenRole)\" in \(messageList.listName)[\(message.place)]",
+          messageList.expected(question == nil ? .person : .model))
       }
     }
-    if question != nil { throw .missing("the last answer in \(dialogue.listName)") }
+    if question != nil { throw .missing("the last answer in \(messageList.listName)") }
     if turns.isEmpty { throw .unknownFormat(Self.expected) }
     return turns
   }

@@ -3,9 +3,9 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
   public enum Kind: Error, Hashable, Sendable {
     /// The file cannot be opened or read; the system's message.
     case unreadable(String)
-    /// The file has a format that is not supported: which one, and what to do.
+    /// The file has an unsupported format: its name and a remedy.
     case unsupportedFormat(String)
-    /// The file or the record has no known format: the known ones, with an example.
+    /// The format of the file or record is unknown: the accepted formats, with an example.
     case unknownFormat(String)
     /// Bytes that are not text in this encoding, and the probable encoding if it can be guessed.
     case notText(String, probably: String?)
@@ -23,19 +23,19 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case emptyQuestion(turn: Int)
     case emptyAnswer(turn: Int)
     case emptyCaption
-    /// The teacher's answer to this question is empty or white space only.
+    /// The teacher's answer to this instruction is empty or only whitespace.
     case noAnswer(String)
     /// The teacher's answer to this instruction was truncated at the token limit.
     case answerTruncated(String)
     /// The text has a placeholder for an image, but the record names none.
     case placeholderWithoutImage
-    /// The record names several images: how many.
+    /// The record has more than one image: their number.
     case severalImages(Int)
     /// The image's file is not in the image folder.
     case imageMissing(String)
-    /// The image's file is not in the folder, but several whose names look the same.
+    /// No file has exactly this name, but several differ from it only in Unicode normalization.
     case imageAmbiguous(String)
-    /// The image's path leads out of the image folder.
+    /// The image's path escapes the image folder.
     case imageOutside(String)
     /// The image's name is a web URL.
     case imageRemote(String)
@@ -145,7 +145,7 @@ extension DataProblem.Kind: CustomStringConvertible {
   }
 }
 
-/// An image's name; of a data URL, only the beginning.
+/// An image's name for display; a data URL is truncated.
 private func shown(_ name: String) -> String {
   name.utf8.count <= 300 ? name : name.prefix(40) + "…"
 }

@@ -4,12 +4,12 @@ import Foundation
 
 /// The ground truth that an answer is compared with.
 public enum ExpectedAnswer: Hashable, Sendable {
-  /// A short text; compared after normalisation.
+  /// A short string, compared after normalization.
   case exact(String)
-  /// One of several lettered choices: its letter, and all choices from A on.
+  /// Multiple choice: the correct letter, and all choices starting from A.
   case choice(letter: String, choices: [String])
   case yesNo(Bool)
-  /// A short text, or a number with a tolerance of 5 %.
+  /// A short string, or a number with a tolerance of 5 %.
   case near(String)
   /// Several human answers; the more of them match an answer, the higher its score.
   case answers([String])
@@ -23,7 +23,7 @@ public enum ExpectedAnswer: Hashable, Sendable {
 public struct EvaluationItem: Hashable, Sendable {
   /// The record's id, or its number if it has none.
   public var name: String
-  /// The image's path below the set's image folder; nil for a question without one.
+  /// The image's path relative to the set's image folder; nil for a text-only question.
   public var image: String?
   /// The question exactly as it appears in the prompt.
   public var question: String
@@ -45,7 +45,7 @@ public struct EvaluationItem: Hashable, Sendable {
 
 /// An evaluation set: its questions in the order of its file.
 public struct EvaluationSet: Hashable, Sendable {
-  /// The folder below which the items' images are found.
+  /// The folder that the items' image paths are relative to.
   public var imageFolder: String
   public var items: [EvaluationItem]
 
@@ -56,7 +56,7 @@ public struct EvaluationSet: Hashable, Sendable {
 }
 
 extension EvaluationFormat {
-  /// Recognises the format of a file or folder by its name, or by the first record.
+  /// Detects the format of a file or folder from its name or its first record.
   public init(of path: String) {
     let name = URL(filePath: path).lastPathComponent
     let names =
@@ -144,7 +144,7 @@ public func readLLaVATest(at path: String) throws(DataProblem) -> EvaluationSet 
     })
 }
 
-/// Converts every record of a file to an item, or skips it on nil; throws at the first problem.
+/// Converts each record to an item, skipping those that map to nil; throws at the first problem.
 func readItems(
   _ file: String, item: (JSONValue, Int) throws(DataProblem.Kind) -> EvaluationItem?
 ) throws(DataProblem) -> [EvaluationItem] {
@@ -161,7 +161,7 @@ func readItems(
   return items
 }
 
-/// Reads a whole JSON file; for small ones only.
+/// Reads a whole JSON file into memory; for small files only.
 func readJSON(_ file: String) throws(DataProblem) -> JSONValue {
   var bytes = BufferedFile(file)
   var text: [UInt8] = []

@@ -2,8 +2,8 @@ import Foundation
 
 /// The name of a file, compared byte by byte, as file systems do.
 ///
-/// Swift's strings are equal if they look alike: `é` as one character and as `e` with an accent.
-/// Two files may have such names.
+/// Swift compares strings by canonical equivalence, so a precomposed `é` equals `e` with a
+/// combining accent. On disk, these can be the names of two different files.
 public struct FileName: Hashable, Comparable, Codable, Sendable {
   public var text: String
 
@@ -26,11 +26,11 @@ public struct FileName: Hashable, Comparable, Codable, Sendable {
     a.text.utf8.lexicographicallyPrecedes(b.text.utf8)
   }
 
-  /// Names that look alike have the same hash, which is allowed and costs nothing.
+  /// Canonically equivalent names have the same hash, a harmless collision.
   public func hash(into hasher: inout Hasher) { hasher.combine(text) }
 
-  /// The other ways in which a name that looks the same can be written: each part of the path with
-  /// composed and with decomposed accents.
+  /// The canonically equivalent variants of this name: each path component with composed and with
+  /// decomposed accents.
   var lookalikes: [FileName] {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
     let forms = parts.reduce([[String]()]) { beginnings, part in

@@ -1,15 +1,15 @@
 import Foundation
 
-/// The image folder of a data set. Finds images by the names in the records.
+/// A dataset's image folder. Resolves the image names in its records.
 ///
 /// Symbolic links are followed. A name may also be an image itself, as a data URL:
 /// `inlineImage`.
 public struct ImageFolder: Sendable {
   public let path: String
-  /// The folders in which files may lie, each as written and with symbolic links resolved.
+  /// The allowed folders, each as written and with symbolic links resolved.
   private let bases: [String]
 
-  /// - Parameter roots: further folders for images that are named by an absolute path.
+  /// - Parameter roots: additional allowed folders for images with absolute paths.
   public init(_ path: String, roots: [String] = []) {
     self.path = path
     bases = ([path] + roots).flatMap { folder in
@@ -19,10 +19,10 @@ public struct ImageFolder: Sendable {
 
   /// The path of the image with this name, which is an existing regular file.
   ///
-  /// The name is a path below the folder, or an absolute path (or `file://` URL) in the folder or
-  /// one of the roots. If no such file exists, the name is tried with slashes instead of
-  /// backslashes, and then the one file whose name looks the same: its accents may be composed or,
-  /// as on macOS, decomposed.
+  /// The name is a path relative to the folder, or an absolute path (or `file://` URL) in the
+  /// folder or one of the roots. If no such file exists, backslashes are replaced with slashes. The
+  /// last fallback is a unique match under Unicode normalization: accents may be composed or, as on
+  /// macOS, decomposed.
   ///
   /// - Throws: `imageOutside`, `imageMissing`, `imageUnreadable`, or `imageRemote` for a web URL.
   public func file(_ name: String) throws(DataProblem.Kind) -> String {

@@ -7,9 +7,9 @@ public struct InstructionRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
-  /// The record's own id, or its number where it has none.
+  /// The record's id, or its number if it has none.
   public var name: String
-  /// Each image's path below the image folder, or the image itself as a data URL
+  /// Each is a path relative to the image folder, or the image itself as a data URL
   /// (`inlineImage`).
   public var images: [String]
   public var task: TaskType
@@ -61,10 +61,10 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     _ numbered: JSONRecords.Numbered
   ) throws(DataProblem.Kind) -> InstructionRecord {
     let record = numbered.value
-    let dialogue = try MessageList(record)
+    let messageList = try MessageList(record)
     var questions: [String] = []
     var answers: [String?] = []
-    for message in dialogue.messages {
+    for message in messageList.messages {
       guard message.role == .person else {
         if let last = answers.indices.last, answers[last] == nil { answers[last] = message.text }
         continue
@@ -77,13 +77,13 @@ public struct InstructionFile: Sequence, IteratorProtocol {
       answers.append(nil)
     }
     guard !questions.isEmpty else {
-      throw dialogue.messages.isEmpty
-        ? .unknownFormat(Self.expected) : .missing("a question in \(dialogue.listName)")
+      throw messageList.messages.isEmpty
+        ? .unknownFormat(Self.expected) : .missing("a question in \(messageList.listName)")
     }
     let name = (record["id"] ?? record["question_id"])?.name
     return InstructionRecord(
       number: numbered.number, line: numbered.line, name: name ?? String(numbered.number),
-      images: dialogue.images, task: taskType(of: record, name: name), questions: questions,
+      images: messageList.images, task: taskType(of: record, name: name), questions: questions,
       answers: answers)
   }
 }

@@ -6,7 +6,7 @@ extension JSONValue {
     if case .string(let text) = self { text } else { nil }
   }
 
-  /// A text or a number: ids are written as either.
+  /// A string or a number, as a string: ids may be either.
   var name: String? {
     switch self {
     case .string(let text), .literal(let text): text
@@ -18,7 +18,7 @@ extension JSONValue {
     if case .array(let values) = self { values } else { nil }
   }
 
-  /// The text of a required member.
+  /// The string value of a required field.
   func text(_ name: String) throws(DataProblem.Kind) -> String {
     guard let value = self[name] else { throw .missing(name) }
     guard let text = value.name else { throw .unexpected(name, "text") }

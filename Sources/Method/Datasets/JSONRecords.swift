@@ -1,11 +1,11 @@
 import JSON
 
-/// The records of a JSON file one by one: the objects of one array, or objects one after another as
-/// in JSON Lines. Memory use depends on the largest record, not on the size of the file.
+/// Streams the records of a JSON file: the objects of one array, or consecutive objects as in JSON
+/// Lines. Memory use depends on the largest record, not on the size of the file.
 ///
 /// The array may be inside an object, under one of `arrayNames`. An invalid record yields a
-/// problem, and reading continues with the next one. An array that is broken between records ends
-/// with a problem of the whole file, after all records before it.
+/// problem, and reading continues with the next one. A syntax error between an array's records ends
+/// the sequence with a file-level problem.
 struct JSONRecords: Sequence, IteratorProtocol {
   struct Numbered {
     var number: Int
@@ -198,7 +198,8 @@ struct JSONRecords: Sequence, IteratorProtocol {
     return true
   }
 
-  /// Throws the problem of an object without an end: its line's in JSON Lines, else the file's.
+  /// Throws for an unterminated object: a record-level problem in JSON Lines, else a file-level
+  /// one.
   private func incomplete(
     _ object: [UInt8], line: Int, isLine: Bool
   ) throws(DataProblem) -> [UInt8]? {

@@ -4,7 +4,7 @@ import Domain
 /// A record of questions and answers, in any of the known formats.
 ///
 /// - `conversations` of `{"from", "value"}`: LLaVA and ShareGPT.
-/// - `messages` of `{"role", "content"}`, where the content is a text or a list of parts: OpenAI
+/// - `messages` of `{"role", "content"}`, where the content is a string or a list of parts: OpenAI
 ///   and most trainers.
 /// - One question in the record itself, with its answer if there is one.
 struct MessageList {
@@ -20,7 +20,7 @@ struct MessageList {
   }
 
   private(set) var images: [String] = []
-  /// Whether the images come before or after the question; nil if the record does not say.
+  /// Whether the images come before or after the question; nil if unspecified.
   private(set) var placement: ImagePlacement?
   /// The user and assistant messages, in order.
   private(set) var messages: [Message] = []
@@ -32,7 +32,7 @@ struct MessageList {
     "filename",
   ]
 
-  /// - Throws: also if the text has a placeholder for an image but the record names none.
+  /// - Throws: a problem if the record is invalid, or has an image placeholder but no image.
   init(_ record: JSONValue) throws(DataProblem.Kind) {
     var names: [String] = []
     for name in ["image", "images"] {
@@ -111,7 +111,7 @@ struct MessageList {
     messages.append(Message(role: role, text: text, place: place, writtenRole: written))
   }
 
-  /// Joins the texts of a question given in parts, and adds its images to `names`.
+  /// Joins the text parts of a multi-part question, and adds its images to `names`.
   private mutating func joined(
     _ parts: [JSONValue], names: inout [String], _ field: (String) -> String
   ) throws(DataProblem.Kind) -> String {
@@ -121,7 +121,7 @@ struct MessageList {
         texts.append(text)
       } else if let type = part["type"]?.text, ["image", "image_url", "input_image"].contains(type)
       {
-        // A part that names no image stands for one of the record's `images`.
+        // An image part without a path refers to one of the record's `images`.
         for name in ["image", "image_url", "source", "url", "path"] {
           if let value = part[name] { try addImages(value, field("content"), to: &names) }
         }
@@ -185,7 +185,7 @@ struct MessageList {
     guard placement == nil, let first = messages.firstIndex(where: { $0.role == .person }) else {
       return
     }
-    // Qwen-VL names the images in the text, in `<img>` tags.
+    // Qwen-VL puts image paths in the text, in `<img>` tags.
     if images.isEmpty {
       let tag = /<img>([^<\n]+)<\/img>/
       images = messages[first].text.matches(of: tag).map { String($0.1) }
@@ -211,7 +211,7 @@ private func knownRole(_ name: String) -> MessageList.Role? {
 }
 
 extension JSONValue {
-  /// The image named in the first of these fields that the record has.
+  /// The image path in the first of these fields that is present.
   func image(in fields: [String]) throws(DataProblem.Kind) -> String? {
     var names: [String] = []
     for field in fields where names.isEmpty {
@@ -222,7 +222,7 @@ extension JSONValue {
   }
 }
 
-/// Adds the images that a field names: one name, a list of them, or an object with one.
+/// Adds the images in a field: a path, a list of paths, or an object that contains one.
 private func addImages(
   _ value: JSONValue, _ field: String, to names: inout [String]
 ) throws(DataProblem.Kind) {

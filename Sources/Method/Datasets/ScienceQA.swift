@@ -5,10 +5,10 @@ import Foundation
 /// Reads ScienceQA's test questions.
 ///
 /// Two layouts are supported:
-/// - `test*.jsonl`: `{"id", "question", "answer", "image"}`, where `question` is in LLaVA's form,
-///   with its context before it and its choices, `A. …`, below it, and `answer` is the letter.
-///   Subject and grade come from `meta` or from a `problems*.json` beside the file; a record
-///   without them counts only in the columns of its context.
+/// - `test*.jsonl`: `{"id", "question", "answer", "image"}`, where `question` is in LLaVA's format
+///   (context, question, then the choices `A. …`) and `answer` is the letter. Subject and grade
+///   come from `meta` or from a `problems*.json` beside the file; a record without them counts only
+///   in the context columns.
 /// - ScienceQA's own `problems.json`: the records of the split `test`, with images in
 ///   `images/test/ID/image.png` or `test/ID/image.png`.
 ///
@@ -104,7 +104,7 @@ private func item(
       grade: problem["grade"]?.text))
 }
 
-/// The choices in the lines `A. …`, `B. …` at a question's end; a choice may go over several lines.
+/// Parses the choices `A. …`, `B. …` at the end of a question; a choice may span several lines.
 private func choicesBelow(_ question: String) -> [String] {
   let lines = question.split(separator: "\n", omittingEmptySubsequences: false)
   guard let start = lines.lastIndex(where: { $0.hasPrefix("A. ") }) else { return [] }

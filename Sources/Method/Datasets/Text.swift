@@ -1,8 +1,8 @@
 import Domain
 
-/// Removes the placeholder of the image from a text, and returns its position, too.
+/// Removes the image placeholder from a string, and also returns its position.
 ///
-/// Only one at the beginning or at the end counts; any other is ordinary text.
+/// Only a leading or trailing placeholder counts; any other is ordinary text.
 /// - Parameter alone: only a placeholder on a line of its own counts.
 /// - Returns: nil if there is none.
 func takeMark(

@@ -2,7 +2,7 @@ import Domain
 import Glibc
 
 extension TextEncoding {
-  /// The name for iconv: of each family of encodings the widest member, as in browsers.
+  /// The iconv name. As in browsers, each encoding maps to its widest superset.
   var iconvName: String {
     switch self {
     case .utf8: "UTF-8"
@@ -16,7 +16,7 @@ extension TextEncoding {
   }
 }
 
-/// Converts a text to UTF-8, chunk by chunk.
+/// Converts text to UTF-8, chunk by chunk.
 final class TextConverter {
   /// A byte that never occurs in UTF-8. It replaces input that cannot be decoded, so that readers
   /// of the text reject it there.
@@ -39,7 +39,7 @@ final class TextConverter {
     if let conversion { iconv_close(conversion) }
   }
 
-  /// - Parameter chunk: an empty one ends the text.
+  /// - Parameter chunk: an empty chunk signals the end of the input.
   func convert(_ chunk: [UInt8]) -> [UInt8] {
     guard let conversion else { return chunk.isEmpty ? [] : [Self.invalidByte] }
     if chunk.isEmpty {

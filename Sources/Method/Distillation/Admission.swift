@@ -95,8 +95,8 @@ struct SimilarityIndex {
   private var entries: [[Digest]: [Entry]] = [:]
   private var numbers: [String: UInt32] = [:]
 
-  /// - Parameter images: only instructions about these images are indexed; those without a
-  ///   image are compared with one another.
+  /// - Parameter images: only instructions about these images are indexed; text-only instructions
+  ///   are compared with one another.
   init(of instructions: [Instruction], images: Set<[Digest]>, limit: Double) {
     self.limit = limit
     for instruction in instructions where images.contains(instruction.images) {
@@ -109,7 +109,7 @@ struct SimilarityIndex {
   /// A text without words, such as a row of symbols, is rejected only if it is identical to another
   /// one; the similarity is then 1.
   ///
-  /// - Throws: `tooSimilar` with the most similar instruction, the oldest of equally similar ones.
+  /// - Throws: `tooSimilar` with the most similar instruction, the oldest in a tie.
   mutating func insert(
     _ text: String, of images: [Digest], as id: InstructionID
   ) throws(ProposalRejection) {

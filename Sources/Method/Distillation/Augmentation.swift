@@ -11,8 +11,8 @@ public struct AugmentationChoice: Hashable, Sendable {
   public var all: [InstructionID] { (difficult + easy).sorted() }
 }
 
-/// Chooses every difficult instruction and equally many random easy ones, to prevent forgetting,
-/// and further easy ones until there are enough.
+/// Chooses all difficult instructions and, to prevent forgetting, an equal number of random easy
+/// ones. More easy ones are added if needed to reach `least`.
 ///
 /// Unjudged instructions are skipped. The choice does not depend on the order of `assessments`.
 ///
@@ -70,12 +70,12 @@ public func cleanProposal(
   return text
 }
 
-/// A question with its choices below it, in lines `A. …`, `B. …`.
+/// A multiple-choice question, with its choices on the lines `A. …`, `B. …`.
 public struct ChoiceQuestion: Hashable, Sendable {
   /// The text before the choices, on one line.
   public var question: String
-  /// At least two, each with its letter, on one line. Nothing marks the end of the last one: it is
-  /// assumed to have as many lines as the one before it.
+  /// At least two, each with its letter, joined into one line. The last choice has no terminator,
+  /// so it is assumed to span as many lines as the previous one.
   public var choices: [String] = []
   /// The lines after the choices.
   public var behind: [String] = []
@@ -130,7 +130,7 @@ private func withoutLabel(_ text: String) -> String {
   guard labels.contains(where: start.hasPrefix),
     let colon = text.firstIndex(where: { ":：".contains($0) })
   else { return text }
-  // The label may be emphasised together with its colon.
+  // The label may be emphasized together with its colon.
   return trimmed(text[text.index(after: colon)...].drop { "*_".contains($0) })
 }
 

@@ -10,7 +10,7 @@ import Domain
 public struct CaptionFilter: Sendable {
   private var numbers: [String: Int32] = [:]
   private var names: [String] = []
-  /// Phrase numbers of all captions in a row; caption `i` has `phrases[starts[i]..<starts[i + 1]]`.
+  /// All captions' phrase ids, flattened; caption `i` has `phrases[starts[i]..<starts[i + 1]]`.
   private var phrases: [Int32] = []
   private var starts = [0]
 
@@ -39,9 +39,9 @@ public struct CaptionFilter: Sendable {
   /// Selects the pairs.
   ///
   /// A phrase's frequency is the number of captions that contain it. Phrases rarer than
-  /// `frequencyMin` are ignored. The others are processed from the rarest up, equally frequent ones
-  /// in the order of their text: all captions with the phrase are taken, or a random `subsetMax` of
-  /// them, drawn with a generator of the phrase's own. Each caption is taken once.
+  /// `frequencyMin` are ignored. The others are processed rarest first, with ties sorted by text:
+  /// all captions with the phrase are selected, or a random `subsetMax` of them, sampled with a
+  /// per-phrase generator. Each caption is selected at most once.
   ///
   /// - Parameters:
   ///   - seed: `Seeds.captionSubset`.
@@ -84,7 +84,7 @@ public struct CaptionFilter: Sendable {
       phrasesDrawn: subsets)
   }
 
-  /// The captions of each phrase in a row: phrase `p` has `captions[starts[p]..<starts[p + 1]]`.
+  /// An inverted index: phrase `p` occurs in `captions[starts[p]..<starts[p + 1]]`.
   private struct Holders {
     var starts: [Int]
     var captions: [Int32]
@@ -110,9 +110,9 @@ public struct CaptionFilter: Sendable {
   }
 }
 
-/// What the caption filter kept.
+/// The result of the caption filter.
 public struct CaptionSelection: Hashable, Sendable {
-  /// Indices of the selected pairs in the order in which they were taken: rarest phrase first.
+  /// Indices of the selected pairs, in selection order: rarest phrase first.
   public var taken: [Int]
   /// Captions read.
   public var captions: Int
@@ -122,7 +122,7 @@ public struct CaptionSelection: Hashable, Sendable {
   public var phrases: Int
   /// Of these, phrases frequent enough to count.
   public var phrasesKept: Int
-  /// Of these, phrases so frequent that a subset of their captions was drawn.
+  /// Of these, phrases so frequent that their captions were subsampled.
   public var phrasesDrawn: Int
 
   public init(
@@ -137,8 +137,8 @@ public struct CaptionSelection: Hashable, Sendable {
     self.phrasesDrawn = phrasesDrawn
   }
 
-  /// Whether to use the selection; if not, take all captions. The filter removes repetition. If
-  /// most captions share no phrase with others (there are few, or the phrase extractor does not
-  /// know their language), it would drop them for no good reason.
+  /// Whether to use the selection rather than all captions. The filter is meant to remove
+  /// repetition. If most captions share no phrase with others (the dataset is small, or the phrase
+  /// extractor does not support its language), it would drop them needlessly.
   public var isUsable: Bool { 2 * captionsCovered >= captions }
 }

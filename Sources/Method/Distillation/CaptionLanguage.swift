@@ -1,4 +1,4 @@
-/// Whether captions are in English, the only language whose noun phrases `nounPhrases` finds.
+/// Detects whether captions are in English, the only language that `nounPhrases` supports.
 ///
 /// Counts common English words against words that are common in other languages or written in
 /// another script. Keyword lists contain neither and pass as English.

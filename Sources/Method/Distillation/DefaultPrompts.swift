@@ -1,6 +1,6 @@
 import Domain
 
-/// The prompt text of a role, unless the user replaces it.
+/// A role's default prompt, which the user can override.
 public func defaultPrompt(_ role: PromptRole) -> String {
   switch role {
   case .system:

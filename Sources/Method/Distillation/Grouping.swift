@@ -62,7 +62,7 @@ public func groupIntoConversations(
   }
 }
 
-/// Draws one of the two forms of eq. 2, each with probability ½.
+/// Samples one of the two image placements of eq. 2, each with probability ½.
 public func drawnPlacement(seed: UInt64) -> ImagePlacement {
   var random = SeededRandom(seed: seed)
   return random.below(2) == 0 ? .beforeQuestion : .afterQuestion

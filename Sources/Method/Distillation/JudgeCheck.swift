@@ -36,8 +36,7 @@ public struct JudgeCheck: Hashable, Codable, Sendable {
     unread += other.unread
   }
 
-  /// The share of pairs that the judge decides correctly. Ties and unreadable replies count half,
-  /// like a coin toss.
+  /// The judge's accuracy on the pairs. Ties and unparsable replies count half, like a coin toss.
   public var agreement: Double {
     pairs == 0 ? 0 : (Double(agreed) + Double(tied + unread) / 2) / Double(pairs)
   }

@@ -10,11 +10,11 @@ public import Domain
 /// - Source: Li et al. 2024, section 3.3.2; Wang et al. 2023 for judging in both orders.
 public struct JudgementProgress: Hashable, Sendable {
   public enum Step: Hashable, Sendable {
-    /// Ask the judge in this order; attempts count from 1.
+    /// Send the judge a request in this order; attempts count from 1.
     case ask(PresentationOrder, attempt: Int)
     /// Wait for the reply in the other order.
     case wait
-    /// Both replies were read, or one order failed permanently.
+    /// Both replies were parsed, or one order failed permanently.
     case done(Assessment)
   }
 
@@ -29,7 +29,7 @@ public struct JudgementProgress: Hashable, Sendable {
     self.threshold = threshold
   }
 
-  /// Handles a reply. `nil`, for a job that failed permanently, counts as an unreadable reply.
+  /// Handles a reply. `nil`, for a job that failed permanently, counts as an unparsable reply.
   ///
   /// Replies that arrive after the outcome is known change nothing.
   public mutating func receive(

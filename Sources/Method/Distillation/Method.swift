@@ -1,29 +1,29 @@
-/// Where the two scores come from that determine an instruction's difficulty. The raw value is the
-/// word in `cluster.yaml`.
+/// The source of the two scores that determine an instruction's difficulty. The raw value is the
+/// name in `cluster.yaml`.
 public enum ScoreSource: String, Hashable, Codable, Sendable, CaseIterable {
-  /// The expected value of each score, from the judge's probabilities of all pairs of scores. Works
-  /// with any judge, whatever text it would write.
+  /// The expected value of each score under the judge's distribution over all score pairs. Works
+  /// with any judge, whatever text it would generate.
   case expected
-  /// The judge is asked which answer is better; the scores follow from its probabilities of either
-  /// reply. Small models compare better than they score.
+  /// Pairwise preference: the scores are derived from the judge's probability that each answer is
+  /// the better one. Small models are better at comparing than at scoring.
   case preference
-  /// The scores that the judge writes, as in the paper; its text may contain none.
+  /// Scores parsed from the judge's generated text, as in the paper; the text may contain none.
   case written
-  /// No judge: how many words the student's answer shares with the teacher's.
+  /// No judge: the ROUGE-L similarity of the student's answer to the teacher's.
   case agreement
 }
 
 /// The instructions that an iteration fine-tunes on: `method.train_on` in `cluster.yaml`.
 public enum TrainingScope: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Those of all iterations so far, which prevents catastrophic forgetting.
+  /// The instructions of all iterations so far, which prevents catastrophic forgetting.
   case all
-  /// Those that are new in this iteration, as in the paper.
+  /// Only the instructions that are new in this iteration, as in the paper.
   case new
 }
 
 /// Where the images of new instructions come from: `method.images` in `cluster.yaml`.
 public enum ImageSource: String, Hashable, Codable, Sendable, CaseIterable {
-  /// Pretraining images that have no instruction yet, as long as there are any.
+  /// Pretraining images that have no instruction yet, until they run out.
   case fresh
   /// The images of their source instructions, as in the paper.
   case same
@@ -37,12 +37,11 @@ public enum SampleFormat: String, Hashable, Codable, Sendable, CaseIterable {
   case multiTurn = "multi-turn"
 }
 
-/// A way to choose the settings of the method together. The raw value is the word in
-/// `cluster.yaml`.
+/// A preset for the method's settings. The raw value is the name in `cluster.yaml`.
 public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
   /// The settings that gave the best accuracy: docs/results.md.
   case standard
-  /// As Li et al. 2024 describe it.
+  /// The method as described by Li et al. 2024.
   case paper
 }
 
@@ -54,8 +53,8 @@ public struct Method: Hashable, Codable, Sendable {
   public var iterations: Int
   /// τ: an instruction is difficult iff its eq. 6 score reaches this.
   public var threshold: Double
-  /// The minimum number of new instructions that an iteration requests; nil: as many as the run
-  /// began with. 0 augments only the difficult ones and as many easy ones, as in the paper.
+  /// The minimum number of new instructions that an iteration requests; nil means the initial pool
+  /// size. 0 augments only the difficult ones and as many easy ones, as in the paper.
   public var minNewInstructions: Int?
   /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
   public var rougeLMax: Double

@@ -22,7 +22,7 @@ public struct InstructionDraft: Hashable, Sendable {
 ///
 /// Both start as the same instructions, without answers: `D_T = D_C = {(V_k, X_k)}` (eq. 4). New
 /// instructions **replace** the tuning pool and **join** the cache pool, so the tuning pool is
-/// always the end of the cache pool.
+/// always a suffix of the cache pool.
 ///
 /// - Source: Li et al. 2024, eq. 4, sections 3.3.2 and 3.3.3.
 public struct Pools: Hashable, Sendable {
@@ -60,7 +60,7 @@ public struct Pools: Hashable, Sendable {
     tuningStart = tuningIteration.firstIndex { $0 >= iteration } ?? instructions.count
   }
 
-  /// The instruction of this id, or nil.
+  /// The instruction with this id, or nil.
   public subscript(_ id: InstructionID) -> Instruction? {
     let index = Int(id.number) - 1
     return cache.indices.contains(index) ? cache[index] : nil

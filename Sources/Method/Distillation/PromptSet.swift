@@ -3,7 +3,7 @@ public import Domain
 
 /// The prompt templates: all text sent to the models apart from the instructions themselves.
 ///
-/// The paper gives no wording; these texts are the project's own and can be replaced one by one.
+/// The paper does not publish its prompts; these are the project's own, and each can be overridden.
 public struct PromptSet: Hashable, Codable, Sendable {
   /// `P` of eq. 2. May be empty.
   public var system: String
@@ -17,7 +17,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
 
   /// Uses the default texts, except for those given.
   ///
-  /// - Throws: `PromptError` if a text lacks what its role needs.
+  /// - Throws: `PromptError` if a text is invalid for its role.
   public init(replacing texts: [PromptRole: String] = [:]) throws(PromptError) {
     func text(_ role: PromptRole) -> String { texts[role] ?? defaultPrompt(role) }
     system = trimmed(text(.system))
@@ -46,10 +46,11 @@ extension PromptSet {
     template.prompt(system: system, images: images, question: question)
   }
 
-  /// Asks the judge for both scores, in one order of the answers (eq. 5), or for the better answer.
+  /// Builds the judge's prompt for one order of the answers: for both scores (eq. 5), or for a
+  /// preference.
   ///
-  /// The built-in text for scores has its fixed part first, then image and question, and the
-  /// answers last, so that prompts have the longest possible prefix in common.
+  /// The built-in scoring prompt has its static text first, then the image and question, and the
+  /// answers last, to maximize prefix cache hits.
   public func judgement(
     of question: String, images: [Digest], teacher: String, student: String,
     order: PresentationOrder, scores: ScoreSource = .expected,
@@ -63,7 +64,7 @@ extension PromptSet {
     return template.prompt(system: system, preamble: preamble, images: images, question: rest)
   }
 
-  /// Asks the augmentor for one new instruction about the images: same task type, other content.
+  /// Builds the augmentor's prompt for a new instruction: same task type, different content.
   ///
   /// - Source: Li et al. 2024, section 3.3.3.
   public func newInstruction(
@@ -98,8 +99,8 @@ private func lines(of text: String) -> [(number: Int, text: String)] {
     .filter { !$0.text.isEmpty }
 }
 
-/// Refuses a judge's prompt that says "score from 1 to 5" or "scale of 0 to 100", and nowhere names
-/// the best of `scoreScale`. Its scores would be misread without any error.
+/// Rejects a judge prompt that says "score from 1 to 5" or "scale of 0 to 100" and never mentions
+/// the maximum of `scoreScale`. Its scores would be silently misinterpreted.
 private func checkScale(_ prompt: String) throws(PromptError) {
   let words = words(of: prompt)
   if words.contains("\(scoreScale.upperBound)") { return }

@@ -1,16 +1,16 @@
 import Domain
 
-/// What a prompt text is for. Each is a text file that a user can replace.
+/// The purpose of a prompt template. The user can override each with a text file.
 public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   /// `P` of eq. 2: the system prompt.
   case system
-  /// Asks the judge for the scores of eq. 5.
+  /// The judge's prompt for the scores of eq. 5.
   case judge
-  /// Asks the judge which of two answers is better; for `ScoreSource.preference`.
+  /// The judge's prompt for a pairwise preference; see `ScoreSource.preference`.
   case preference
-  /// Asks the augmentor for one new instruction.
+  /// The augmentor's prompt for one new instruction.
   case augmentor
-  /// Caption requests for projector pretraining: one per line, drawn for each pair.
+  /// Captioning instructions for projector pretraining, one per line; each pair gets a random one.
   case captions
   /// Descriptions of the task types for the augmentor: lines of `name: description`.
   case tasks
@@ -27,25 +27,25 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     }
   }
 
-  /// The placeholders that the text must contain, and those that it may.
+  /// The required and the optional placeholders.
   var allowedPlaceholders: [Placeholder] { placeholders.isEmpty ? [] : placeholders + [.image] }
 }
 
-/// A place in a prompt text that is filled in, written `{name}`.
+/// A variable in a prompt template, written `{name}`.
 public enum Placeholder: String, Hashable, Codable, Sendable, CaseIterable {
   case question
   case firstAnswer = "answer_1"
   case secondAnswer = "answer_2"
   case task
-  /// Without it, images come before the text. Static text before both it and `question` is served
-  /// from the prefix cache.
+  /// If omitted, images come before the text. Static text that precedes both this and `question` is
+  /// served from the prefix cache.
   case image = "picture"  // The raw value is stored in journals, and accepted as an alias.
 
   /// The name between the braces.
   var name: String { self == .image ? "image" : rawValue }
 }
 
-/// What is wrong with a user's prompt text.
+/// An error in a user's prompt template.
 public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
   case empty(PromptRole)
   /// The text lacks a placeholder that its role needs.
@@ -56,10 +56,10 @@ public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
   case unknown(String, PromptRole)
   /// A line of the `tasks` text is not `name: description`.
   case taskLine(Int, String)
-  /// The judge is asked for scores in this range, which is not `scoreScale`.
+  /// The judge prompt specifies this score range, which is not `scoreScale`.
   case scale(Int, Int)
 
-  /// The role of the faulty text.
+  /// The role of the invalid template.
   public var role: PromptRole {
     switch self {
     case .empty(let role), .missing(_, let role), .repeated(_, let role), .unknown(_, let role):
@@ -103,8 +103,8 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
   public let role: PromptRole
   let segments: [Segment]
 
-  /// Parses a text, ignoring white space at its ends. Braces around anything but a lower-case name
-  /// are plain text.
+  /// Parses a template, ignoring leading and trailing whitespace. Braces around anything but a
+  /// lowercase name are plain text.
   public init(_ text: String, role: PromptRole) throws(PromptError) {
     let body = trimmed(text)
     guard !body.isEmpty else { throw .empty(role) }
@@ -142,8 +142,8 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
 
   /// Fills in the placeholders. Values are inserted unchanged: braces in them are plain text.
   ///
-  /// - Parameter values: for all that the role needs.
-  /// - Returns: the texts before and after the images, without the white space next to these.
+  /// - Parameter values: one for each placeholder that the role requires.
+  /// - Returns: the text before and the text after the images, without the adjacent whitespace.
   func filled(_ values: [Placeholder: String]) -> (preamble: String, rest: String) {
     func text(_ segments: ArraySlice<Segment>) -> String {
       segments.map { segment in

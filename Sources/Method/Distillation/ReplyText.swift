@@ -1,6 +1,5 @@
-/// A model's reply as plain text: without the marks of Markdown's emphasis, code and headings,
-/// without LaTeX's commands and dollar signs, and with full-width characters and digits of other
-/// scripts as ASCII's.
+/// Converts a reply to plain text: strips Markdown emphasis, code and heading markers, LaTeX
+/// commands and dollar signs, and maps full-width characters and digits of other scripts to ASCII.
 public func withoutMarkup(_ reply: String) -> String {
   var plain = ""
   var rest = reply[...]
@@ -17,8 +16,8 @@ public func withoutMarkup(_ reply: String) -> String {
   return plain
 }
 
-/// What a reply gives as its answer, as plain text: the content of the last `\boxed{…}` or
-/// `<answer>…</answer>`, or the whole reply where it has neither.
+/// Extracts a reply's final answer as plain text: the content of the last `\boxed{…}` or
+/// `<answer>…</answer>`, or the whole reply if it has neither.
 public func answerText(of reply: String) -> String {
   if let box = reply.ranges(of: "\\boxed{").last {
     var depth = 1

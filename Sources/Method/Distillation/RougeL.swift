@@ -9,7 +9,7 @@ public func rougeL(_ candidate: String, _ reference: String) -> Double {
   return fMeasure(common: commonSubsequence(m, n), m.count, n.count)
 }
 
-/// Divides integers only once, so that 7 common words of 10 and 10 give exactly the settings' 0.7.
+/// Uses a single division, so that 7 common words in two 10-word texts give exactly 0.7.
 func fMeasure(common: Int, _ m: Int, _ n: Int) -> Double {
   common == 0 ? 0 : Double(2 * common) / Double(m + n)
 }

@@ -20,14 +20,14 @@ public enum JudgementError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Reads the two scores in a judge's reply and assigns them to teacher and student (eq. 5).
+/// Parses the two scores in a judge's reply and assigns them to teacher and student (eq. 5).
 ///
-/// The judge is asked for a first line of two numbers. Also accepted are scores after the name of
-/// their answer, such as `Answer 1: 8/10`, `{"answer_2": 7}` or
-/// `**Assistant B** gets 7.5 out of 10`, two numbers on a later line of their own, and two lines
-/// `Score: 8`. Markup does not matter. A number that counts or names something is not a score.
+/// The prompt requests a first line with two numbers. Also accepted are labeled scores, such as
+/// `Answer 1: 8/10`, `{"answer_2": 7}` or `**Assistant B** gets 7.5 out of 10`, two numbers alone
+/// on a later line, and two lines like `Score: 8`. Markup is ignored, and so are numbers that are
+/// counts or labels.
 ///
-/// - Parameter order: which answer the judge read first.
+/// - Parameter order: which answer came first in the judge's prompt.
 public func parseJudgement(
   _ reply: String, order: PresentationOrder
 ) throws(JudgementError) -> ScorePair {
@@ -57,7 +57,7 @@ private enum ScoreWord: Hashable {
   case lineEnd
 }
 
-/// Splits the reply into words, numbers and marks, without spaces, quotes and underscores.
+/// Splits the reply into words, numbers and punctuation, dropping spaces, quotes and underscores.
 private func scoreWords(_ reply: String) -> [ScoreWord] {
   var words: [ScoreWord] = []
   var rest = reply[...]
@@ -93,7 +93,7 @@ private func scoreWords(_ reply: String) -> [ScoreWord] {
   return words
 }
 
-/// The two scores of a line that has at most a title such as `Scores:` before them.
+/// Parses a line with only two scores, optionally after a title such as `Scores:`.
 private func scoresAlone(on line: ArraySlice<ScoreWord>) -> (String, String)? {
   var rest = line.drop { isWord($0, in: titles) || isForeign($0) || isMark($0, in: ":=([{") }
   guard let first = takeScore(&rest) else { return nil }
@@ -102,7 +102,7 @@ private func scoresAlone(on line: ArraySlice<ScoreWord>) -> (String, String)? {
   return (first, second)
 }
 
-/// The scores that follow the names of their answers.
+/// Parses scores that are labeled with their answers.
 private func namedScores(_ words: [ScoreWord]) throws(JudgementError) -> (String, String)? {
   var found: [Set<String>] = [[], []]
   var rest = words[...]
@@ -151,7 +151,7 @@ private func isWord(_ word: ScoreWord, in words: Set<String>) -> Bool {
   if case .word(let word) = word { words.contains(word) } else { false }
 }
 
-/// Whether this is a word in another script, where no word is known.
+/// Whether this is a word in another script, for which the parser has no keywords.
 private func isForeign(_ word: ScoreWord) -> Bool {
   if case .word(let word) = word { !isLatin(word) } else { false }
 }
@@ -162,7 +162,7 @@ private func isMark(_ word: ScoreWord, in marks: String) -> Bool {
 
 /// Consumes `answer 1`, `assistant (b)`, `second response`, `score 1:` or `回答1:` at the beginning.
 ///
-/// - Parameter isFirst: whether the words begin a line or a part of it, where `A:` is a name, too.
+/// - Parameter isFirst: whether the words start a line or a clause, where `A:` is also a label.
 /// - Returns: 0 for the first answer, 1 for the second.
 private func takeName(_ words: inout ArraySlice<ScoreWord>, isFirst: Bool) -> Int? {
   guard let first = words.first else { return nil }

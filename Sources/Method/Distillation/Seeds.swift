@@ -13,7 +13,7 @@ public struct Seeds: Hashable, Sendable {
 
   public init(run: UInt64) { self.run = run }
 
-  /// The seed with which the answer of this job is sampled.
+  /// The sampling seed for this job.
   ///
   /// The seed of a teacher's answer does not depend on the iteration: the answer used for
   /// fine-tuning is also the one that is judged. A retried judgement has a new attempt number and
@@ -53,15 +53,15 @@ public struct Seeds: Hashable, Sendable {
   /// For the sample of instructions that are judged after the last iteration.
   public var lastAssessed: UInt64 { draw("last assessed") }
 
-  /// For the images that new instructions are about.
+  /// For choosing the images of new instructions.
   public func freshImages(iteration: Int) -> UInt64 {
     draw("fresh pictures", iteration: iteration)
   }
 
-  /// For the subsets of 100 that the caption filter draws.
+  /// For the caption filter's random subsets of 100.
   public var captionSubset: UInt64 { draw("caption subset") }
 
-  /// For the request and the image's position in the conversation of caption pair `pair`, from 0.
+  /// For the instruction and the image placement of the caption pair at index `pair`.
   public func captionInstruction(pair: Int) -> UInt64 {
     draw("caption instruction", item: Int64(pair))
   }

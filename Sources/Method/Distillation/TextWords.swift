@@ -1,10 +1,10 @@
-/// The words of a text in any script, as all filters and ROUGE compare them.
+/// Splits text in any script into words, for all filters and for ROUGE.
 ///
 /// A word is a run of letters, digits and their accents in the `folded` text. In scripts that are
-/// written without spaces (Chinese, Japanese, Thai, Lao, Khmer, Burmese), each letter is a word. In
-/// ASCII these are the words of the `rouge-score` package; other texts have none there.
+/// written without spaces (Chinese, Japanese, Thai, Lao, Khmer, Burmese), each letter is a word.
+/// For ASCII text this matches the `rouge-score` package, which drops other scripts.
 ///
-/// Two words are equal if they look alike: Swift compares `é` and `e` with an accent as equal.
+/// Words are compared by canonical equivalence: `é` equals `e` with a combining accent.
 ///
 /// - Source: Lin 2004, and the `rouge-score` package without its stemmer.
 public func words(of text: String) -> [String] {
@@ -40,11 +40,11 @@ public func words(of text: String) -> [String] {
   return words
 }
 
-/// The text in the form in which texts are compared: in lower case, with the digits of all scripts
-/// and full-width characters as ASCII's, and without invisible marks such as soft hyphens.
+/// Normalizes text for comparison: lowercases it, maps full-width characters and the digits of all
+/// scripts to ASCII, and removes invisible characters such as soft hyphens.
 ///
-/// Upper case loses distinctions, and so does this form: ς is σ, ß is ss, Greek letters have no
-/// accent, and the Turkish İ, I and ı are all i.
+/// Distinctions that uppercasing loses are removed too: ς becomes σ, ß becomes ss, Greek letters
+/// lose their accents, and the Turkish İ, I and ı all become i.
 public func folded(_ text: String) -> String {
   if text.utf8.allSatisfy({ $0 < 0x80 }) { return text.lowercased() }
   var folded = String.UnicodeScalarView()
@@ -59,8 +59,8 @@ public func folded(_ text: String) -> String {
   return String(String(folded).map { withoutAccent[$0] ?? $0 })
 }
 
-/// The ASCII character for full-width ones and digits of other scripts; nil for invisible marks.
-/// The space without width stays: it separates words.
+/// Maps full-width characters and digits of other scripts to ASCII; nil for invisible characters.
+/// The zero-width space is kept, because it separates words.
 func plainForm(_ scalar: Unicode.Scalar) -> Unicode.Scalar? {
   switch scalar.value {
   case ..<0x80, 0x200B: return scalar

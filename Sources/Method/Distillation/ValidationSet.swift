@@ -38,9 +38,9 @@ extension Collection<EvaluationScore> {
   /// The iteration with the student's best score on this evaluation set, the earliest in a tie; nil
   /// until the first iteration is evaluated.
   public func bestIteration(on set: Int) -> Int? {
-    let rounds = filter {
+    let scores = filter {
       $0.set == set && $0.iteration > 0 && $0.subject == EvaluationSubject.student.rawValue
     }
-    return rounds.max { ($0.correct, -$0.iteration) < ($1.correct, -$1.iteration) }?.iteration
+    return scores.max { ($0.correct, -$0.iteration) < ($1.correct, -$1.iteration) }?.iteration
   }
 }

@@ -1,11 +1,11 @@
 import Distillation
 
-/// Normalises a short answer for comparison: lower case, no articles or punctuation, number words
+/// Normalizes a short answer for comparison: lower case, no articles or punctuation, number words
 /// up to twelve as digits, single spaces.
 ///
 /// Keeps a point between digits and a sign before one, so that `-3.5` does not become `35`.
 ///
-/// - Source: the normalisation of VQA's evaluation (Antol et al. 2015), without its contractions.
+/// - Source: the normalization of VQA's evaluation (Antol et al. 2015), without its contractions.
 public func normalised(_ answer: String) -> String {
   let characters = Array(folded(answer))
   var text = ""
@@ -25,8 +25,8 @@ public func normalised(_ answer: String) -> String {
     .map { numberWords[$0] ?? String($0) }.joined(separator: " ")
 }
 
-/// What a line calls the answer, as in `The answer is blue.` or `Answer: blue`, in lower case; nil
-/// if it has no such words.
+/// Extracts the stated answer from a line such as `The answer is blue.` or `Answer: blue`, in
+/// lowercase; nil if the line has no such phrase.
 func statedText(in line: some StringProtocol) -> String? {
   let lowered = line.lowercased()
   let lead = ["answer is: ", "answer is ", "answer: "].lazy.compactMap {

@@ -1,18 +1,18 @@
 import Datasets
 import Distillation
 
-/// The letter that an answer to lettered choices chooses, or nil if it chooses none or several.
+/// Extracts the chosen letter from a multiple-choice answer; nil if it chooses none or several.
 ///
-/// Markup around the letter does not matter. These rules are tried in order:
+/// Markup around the letter is ignored. These rules are tried in order:
 /// 1. The answer is a single letter, as in `B`, `B.` or `(b)`.
 /// 2. It states one letter, and no other: `the answer is B`, `Answer: B`, `B is correct`, `答案是B`.
 /// 3. `answer is` precedes the text of one choice.
-/// 4. It begins with a letter that a mark or the line's end follows, as in `B. a dog`, and lists no
-///    other choices.
+/// 4. It starts with a letter followed by punctuation or a line break, as in `B. a dog`, and lists
+///    no other choices.
 /// 5. It contains one choice with letter and text, or is the text of exactly one choice.
 /// 6. It names one letter, and no other: `I choose B`.
 ///
-/// - Parameter choices: from A on; if empty, any letter from A to Z is a choice.
+/// - Parameter choices: starting from A; if empty, any letter from A to Z is a choice.
 /// - Source: the form `The answer is B.` of Lu et al. 2022 and Liu et al. 2023.
 public func chosenLetter(in answer: String, choices: [String]) -> String? {
   let text = answerText(of: answer)
@@ -45,7 +45,7 @@ private func textNamed(in answer: String, _ choices: [String]) -> String? {
   return found.count == 1 ? letters[found[0]] : nil
 }
 
-/// A reply as words, marks and letters that stand alone, and what it says about these letters.
+/// A reply split into words, punctuation and standalone letters, to find the chosen letter.
 private struct LetteredReply {
   enum Word: Equatable {
     /// A single ASCII letter, as written.
@@ -57,7 +57,7 @@ private struct LetteredReply {
   }
 
   private let words: [Word]
-  /// The places of letters that name choices: not the article in `A dog`, and not `B is wrong`.
+  /// The indices of letters that refer to choices: not the article in `A dog`, nor `B is wrong`.
   private var places: [Int] = []
 
   init(_ text: String) {
@@ -78,16 +78,16 @@ private struct LetteredReply {
 
   var named: [String] { places.compactMap { letter(words[$0]) } }
 
-  /// The letters that the reply calls its answer.
+  /// The letters that the reply explicitly states as its answer.
   var stated: [String] { places.filter(isStated).compactMap { letter(words[$0]) } }
 
-  /// The letters with which lines begin.
+  /// The letters at the start of a line.
   var leading: [String] { words.split(separator: .lineEnd).compactMap(leadingLetter) }
 
-  /// The letter with which the reply begins.
+  /// The letter at the start of the reply.
   var first: String? { words.split(separator: .lineEnd).first.flatMap(leadingLetter) }
 
-  /// Whether all letters are named as a choice is, and not as in `vitamin C`.
+  /// Whether all letters are used as choices, unlike the one in `vitamin C`.
   var isChoosing: Bool {
     places.allSatisfy { place in
       guard place > 0, case .word(let before) = words[place - 1] else { return true }
@@ -125,7 +125,7 @@ private struct LetteredReply {
     return false
   }
 
-  /// Whether `answer` or its like precedes the letter, or `correct` follows it.
+  /// Whether the letter follows a word like `answer`, or precedes `correct`.
   private func isStated(_ place: Int) -> Bool {
     // `A and B are correct`
     var last = place
@@ -155,7 +155,7 @@ private struct LetteredReply {
     return false
   }
 
-  /// Whether the word or mark joins two letters.
+  /// Whether the word or punctuation mark joins two letters.
   private func isJoint(_ place: Int) -> Bool {
     guard words.indices.contains(place) else { return false }
     return switch words[place] {

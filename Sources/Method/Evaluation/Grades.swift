@@ -3,9 +3,9 @@ import Distillation
 
 /// The grade of a reply.
 public enum Grade: Hashable, Sendable {
-  /// From 0 for a wrong reply to 1 for a right one.
+  /// From 0 for an incorrect reply to 1 for a correct one.
   case credit(Double)
-  /// The reply has no answer in the requested form: it is wrong, and counted separately.
+  /// The reply has no answer in the requested format: it is incorrect, and counted separately.
   case unreadable
 }
 
@@ -84,12 +84,12 @@ public struct Tally: Sendable {
 
   public private(set) var all = Part()
   public private(set) var categories: [String: Part] = [:]
-  /// Indices of the items whose replies could not be read.
+  /// Indices of the items whose replies could not be parsed.
   public private(set) var unreadable: [Int] = []
   /// The credit of each item; nil if only a judge can grade it.
   public private(set) var credits: [Double?] = []
 
-  /// - Parameter replies: one per item; a missing one (nil) is wrong.
+  /// - Parameter replies: one per item; a missing reply (nil) counts as incorrect.
   public init(_ replies: [String?], to items: [EvaluationItem]) {
     precondition(replies.count == items.count, "\(items.count) replies expected, \(replies.count)")
     for (place, (item, reply)) in zip(items, replies).enumerated() {
@@ -116,19 +116,19 @@ extension Tally.Part {
   }
 }
 
-/// What yes-or-no benchmarks report besides accuracy.
+/// The metrics that yes-or-no benchmarks report besides accuracy.
 public struct YesNoScores: Hashable, Sendable {
   /// For the answer `yes`, as in POPE (Li et al. 2023).
   public var precision: Double
   public var recall: Double
   public var f1: Double
-  /// The share of replies that say yes.
+  /// The fraction of replies that are yes.
   public var yes: Double
   /// The fraction of images with both questions answered correctly: MME's accuracy+ (Fu et al.
   /// 2023); nil if the questions do not come in pairs.
   public var pairs: Double?
 
-  /// - Returns: nil unless every item asks for yes or no.
+  /// - Returns: nil unless every item is a yes-or-no question.
   public init?(_ replies: [String?], to items: [EvaluationItem]) {
     var (right, said, asked) = (0, 0, 0)
     var byImage: [FileName: [Bool]] = [:]

@@ -16,7 +16,7 @@ public struct JudgePair: Hashable, Sendable {
 ///
 /// - Parameters:
 ///   - count: the maximum number of pairs; they are chosen at random.
-///   - seed: of the random choices.
+///   - seed: the random seed.
 public func judgePairs(
   of items: [EvaluationItem], count: Int, seed: UInt64
 ) -> [JudgePair] {
@@ -58,8 +58,8 @@ public func judgePairs(
   return pairs
 }
 
-/// What an answer to a question of an instruction file is compared with; nil if the file's answer
-/// is too long for a comparison as text.
+/// Converts an answer from an instruction file to ground truth; nil if it is too long for string
+/// matching.
 public func expectedAnswer(_ answer: String, to question: String) -> ExpectedAnswer? {
   guard answer.count <= 80 else { return nil }
   if let asked = ChoiceQuestion(question) {
@@ -75,7 +75,7 @@ public func expectedAnswer(_ answer: String, to question: String) -> ExpectedAns
 }
 
 extension JudgeCheck {
-  /// The 95 % interval of `agreement`.
+  /// The 95 % confidence interval of `agreement`.
   public var interval: ClosedRange<Double>? {
     confidenceInterval(correct: agreement * Double(pairs), of: pairs)
   }

@@ -3,13 +3,13 @@ public import Domain
 
 /// The score of one subject on one evaluation set, in total and by category.
 ///
-/// A question without an answer is wrong. A question that only a judge can grade does not count.
+/// An unanswered question counts as incorrect. A question that only a judge can grade is skipped.
 /// The sum of partial credits is rounded.
 ///
 /// - Parameters:
 ///   - answers: one per item; nil if the subject gave none.
 ///   - set: the index of the evaluation set in the settings.
-/// - Returns: categories sorted by name; an item counts in each of its own.
+/// - Returns: categories sorted by name; an item counts in every category that it belongs to.
 public func score(
   _ answers: [String?], to items: [EvaluationItem], subject: EvaluationSubject, set: Int,
   iteration: Int
@@ -42,8 +42,8 @@ public func confidenceInterval(correct: Double, of items: Int) -> ClosedRange<Do
   return (correct == 0 ? 0 : centre - half)...(correct == Double(items) ? 1 : centre + half)
 }
 
-/// How much better the second of two subjects is on the same items, with half the width of the 95 %
-/// confidence interval.
+/// The mean paired difference between two subjects on the same items (second minus first), with the
+/// half-width of its 95 % confidence interval.
 ///
 /// - Parameters:
 ///   - first: the credit of each item, 0…1; nil if it is not graded.

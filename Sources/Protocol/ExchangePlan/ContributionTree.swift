@@ -99,8 +99,8 @@ package struct ContributionTree: Hashable, Sendable {
     return fewest
   }
 
-  /// The member that a slot's sum is sent to: the maker of the parent's sum or, for the root, the
-  /// shard's owner.
+  /// The member that a slot's sum is sent to: the one that computes the parent's sum or, for the
+  /// root, the shard's owner.
   package func destination(of slot: Int, _ makers: [Int], owner: Int) -> Int {
     slots[slot].parent.map { makers[$0] } ?? owner
   }

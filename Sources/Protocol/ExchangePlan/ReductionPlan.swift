@@ -17,8 +17,8 @@ public enum ReductionInstruction: Hashable, Sendable {
 /// delaying the busiest member.
 let trafficExcessMax = 0.3
 
-/// Which member computes, sends and adds what in one step. The sum is bit-identical however ranks
-/// and shards are distributed.
+/// Assigns the computing, sending and adding of one step to the members. The sum is bit-identical
+/// however ranks and shards are distributed.
 ///
 /// Each member adds up the largest subtrees in which it owns every rank (`contributions`,
 /// `localProgram`). It sends shard `s` of each of these sums to the owner of `s`, which finishes
@@ -37,8 +37,8 @@ public struct ReductionPlan: Hashable, Sendable {
   /// For each member the maximal subtrees that it owns, in rank order; empty when it owns no rank.
   public let contributions: [[TreeNode]]
   package let tree: ContributionTree
-  /// For each member that owns shards: for each slot of the tree, the member that makes its sum.
-  /// Empty for members without shards.
+  /// For each shard owner, the member that computes the sum of each slot of the tree. Empty for
+  /// members without shards.
   package let makers: [[Int]]
   /// Traffic above the minimum of `2 (W − 1)` vectors, as a fraction of it.
   public let trafficExcess: Double
@@ -93,7 +93,7 @@ public struct ReductionPlan: Hashable, Sendable {
   /// How `member` computes its contributions: ranks in order, each addition as early as possible,
   /// so that few vectors are in memory at a time.
   ///
-  /// - Parameter known: nodes whose sums it has already.
+  /// - Parameter known: nodes whose sums the member already has.
   public func localProgram(
     member: Int, known: Set<TreeNode> = []
   ) -> [ReductionInstruction] {
@@ -148,7 +148,7 @@ public struct ReductionPlan: Hashable, Sendable {
   }
 }
 
-/// - Parameter shards: for each member how many it owns.
+/// - Parameter shards: the number of shards that each member owns.
 private func excess(
   of makers: [[Int]], _ tree: ContributionTree, _ shards: [Int]
 ) -> Double {

@@ -61,7 +61,7 @@ package func rankOwners(
     ends[first] += paces[first]
     more[first] += 1
   }
-  // In contiguous runs, which need fewer sums.
+  // Assign contiguous blocks, which need fewer sums.
   var newOwners = able.indices.flatMap { Array(repeating: able[$0], count: more[$0]) }[...]
   return before.compactMap { $0 ?? newOwners.popFirst() }
 }
@@ -144,7 +144,7 @@ func subtrees(in ranks: Range<Int>, of virtualRanks: Int) -> Int {
   return count
 }
 
-/// Decides which members keep which shards in the next step, given who keeps them now.
+/// Computes the replicas of each shard for the next step from the current placement.
 ///
 /// Leaving members and shards with too few replicas come first, then load balancing. Only a limited
 /// number of shards moves per step, so that training continues meanwhile. Changing the owner to
@@ -163,7 +163,7 @@ package struct ShardPlacement {
   }
 
   let members: [Member]
-  /// Wanted replicas per shard; 0: every member.
+  /// Target number of replicas per shard; 0 means every member.
   let replicaCount: Int
   private(set) var replicas: [[Int]]
   private var joining: [Int?]
@@ -179,8 +179,8 @@ package struct ShardPlacement {
     for member in replicas.joined() { load[member] += 1 }
   }
 
-  /// Places all shards from scratch, for a step that whole members can begin without moments from
-  /// others.
+  /// Places all shards from scratch, for a step that members with all weights can begin without
+  /// moments from others.
   ///
   /// A shard's replicas are spaced evenly over the list of members. This minimises the number of
   /// groups of members whose joint loss would lose a shard.

@@ -28,19 +28,19 @@ public struct TrainingForecast: Hashable, Sendable {
   public let parameters: Int
   public let members: Int
   public let memory: Memory
-  /// Virtual ranks of the member with the most.
+  /// Maximum number of virtual ranks per member.
   public let ranksMax: Int
   /// Bytes that a member sends in a step.
   public let sentBytes: Int
   /// Total traffic above the minimum, as a fraction of it.
   public let excess: Double
-  /// What moves after one member is lost; nil if it was the only member or the only one with some
-  /// shard.
+  /// The shards that move after one member is lost; nil if it was the only member or the only
+  /// replica of some shard.
   public let loss: Move?
-  /// What moves when one more member joins, apart from the weights that it fetches.
+  /// The shards that move when one more member joins, not counting the weights that it fetches.
   public let join: Move
-  /// Fraction of all pairs of members that are the only ones with some shard. If both are lost at
-  /// once, training rolls back to the checkpoint.
+  /// Fraction of member pairs that are the only replicas of some shard. If both are lost at once,
+  /// training rolls back to the checkpoint.
   public let fatalPairs: Double
 
   /// - Parameters:

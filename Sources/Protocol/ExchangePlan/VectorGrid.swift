@@ -1,7 +1,7 @@
 /// How a parameter vector is divided: into shards, which have owners, and each shard into cells,
 /// which are summed and sent one by one.
 public struct VectorGrid: Hashable, Sendable {
-  /// Elements of the vector.
+  /// Number of elements in the vector.
   public let count: Int
   /// The elements of each cell; none is empty.
   public let cells: [Range<Int>]

@@ -22,7 +22,7 @@ final class Connection {
   /// The client has closed its side.
   private var hasPeerLeft = false
   private(set) var isClosed = false
-  /// What the server awaits from the client, and since when; nil if the client awaits the server.
+  /// The input that the server is waiting for, and since when; nil if it is the server's turn.
   private(set) var waiting: (for: HTTPRules.Awaited, since: ContinuousClock.Instant)?
 
   init(
@@ -47,7 +47,7 @@ final class Connection {
     return reader.byteCount + unsent.count + count
   }
 
-  /// What to ask `poll` for.
+  /// The events to request from `poll`.
   var events: Int32 {
     if !unsent.isEmpty { return POLLOUT }
     guard case .replying = state else { return POLLIN }

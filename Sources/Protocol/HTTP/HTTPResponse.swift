@@ -39,7 +39,7 @@ public struct HTTPResponse: Sendable {
     }
   }
 
-  /// A part of a stream as it is sent; the empty one is the last.
+  /// Encodes a part of a stream as a chunk; an empty chunk ends the stream.
   static func chunk(_ part: [UInt8], to head: RequestHead) -> [UInt8] {
     if head.isOldVersion { return part }
     return Array("\(String(part.count, radix: 16))\r\n".utf8) + part + Array("\r\n".utf8)

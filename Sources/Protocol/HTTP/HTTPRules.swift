@@ -25,10 +25,10 @@ struct HTTPRules {
     bytesMax = max(64 << 20, 16 * bodyBytesMax)
   }
 
-  /// The timeout for what the server awaits from a client.
+  /// The timeout for each kind of input from a client.
   func patience(_ awaited: Awaited) -> Duration {
     switch awaited {
-    // Longer than clients keep connections for their next request, so that they close first.
+    // Longer than the keep-alive timeout of clients, so that they close first.
     case .request: .seconds(120)
     case .restOfHead: headTime
     case .restOfBody: .seconds(120)

@@ -22,7 +22,7 @@ struct RequestReader {
   /// The bytes buffered.
   var byteCount: Int { bytes.count + chunksBody.count }
 
-  /// What a client must send next.
+  /// The input that the client must send next.
   var awaited: HTTPRules.Awaited {
     request != nil ? .restOfBody : bytes.isEmpty ? .request : .restOfHead
   }
@@ -93,7 +93,7 @@ struct RequestReader {
         place += part.count
         request.chunkRest = rest - part.count
         if part.count < rest { return nil }
-        // Not as a slice, which would make the next change copy the body.
+        // Avoid a slice, which would make the next mutation copy the body.
         guard chunksBody.popLast() == lineFeed, chunksBody.popLast() == carriageReturn else {
           throw .badChunk
         }

@@ -2,7 +2,7 @@ import Foundation
 
 // The system calls that a server needs. All are non-blocking.
 
-/// `POLLRDHUP`: the other end sends no more.
+/// `POLLRDHUP`: the peer has closed its side of the connection.
 let pollPeerLeft: Int32 = 0x2000
 
 /// - Parameter host: an IP address of this machine.

@@ -5,9 +5,9 @@ package import Foundation
 /// each.
 package struct KeyFilter {
   /// Shorter fragments would also match unrelated text.
-  private static let chunkBytes = 12
+  private static let fragmentBytes = 12
   /// The fragments to search for, by length in bytes, each packed into one integer.
-  private var chunks: [Int: Set<UInt128>] = [:]
+  private var fragments: [Int: Set<UInt128>] = [:]
 
   package init(_ key: String?) {
     var secrets = [key ?? ""]
@@ -24,26 +24,26 @@ package struct KeyFilter {
 
   /// For servers that need no key, users pass a word such as `EMPTY`, which answers may contain.
   private static func isSecret(_ text: String) -> Bool {
-    text.utf8.count >= chunkBytes || (text.utf8.count >= 6 && text.contains(where: \.isNumber))
+    text.utf8.count >= fragmentBytes || (text.utf8.count >= 6 && text.contains(where: \.isNumber))
   }
 
   private mutating func add(_ form: String) {
     let bytes = Array(form.utf8)
-    let length = min(bytes.count, Self.chunkBytes)
+    let length = min(bytes.count, Self.fragmentBytes)
     for start in 0...(bytes.count - length) {
-      let chunk = bytes[start..<start + length].reduce(UInt128(0)) { $0 << 8 | UInt128($1) }
-      chunks[length, default: []].insert(chunk)
+      let fragment = bytes[start..<start + length].reduce(UInt128(0)) { $0 << 8 | UInt128($1) }
+      fragments[length, default: []].insert(fragment)
     }
   }
 
   package func cleaned(_ text: String) -> String {
     var isHidden: [Bool] = []
-    for (length, chunks) in chunks {
+    for (length, fragments) in fragments {
       let mask = UInt128.max >> (128 - 8 * length)
       var last: UInt128 = 0
       for (place, byte) in text.utf8.enumerated() {
         last = (last << 8 | UInt128(byte)) & mask
-        guard place + 1 >= length, chunks.contains(last) else { continue }
+        guard place + 1 >= length, fragments.contains(last) else { continue }
         if isHidden.isEmpty { isHidden = Array(repeating: false, count: text.utf8.count) }
         for hidden in (place + 1 - length)...place { isHidden[hidden] = true }
       }
@@ -62,7 +62,7 @@ package struct KeyFilter {
 
   /// In JSON, each string is filtered separately, since the key may be written with escapes.
   package func cleaned(_ data: Data) -> Data {
-    if chunks.isEmpty { return data }
+    if fragments.isEmpty { return data }
     guard let object = try? JSONSerialization.jsonObject(with: data, options: .fragmentsAllowed)
     else {
       let text = String(decoding: data, as: UTF8.self)

@@ -34,7 +34,7 @@ public enum MeshSecurity: Sendable {
   case plainForBenchmarks(as: String)
 }
 
-/// Connections between equal peers that send large messages to one another.
+/// Peer-to-peer connections for exchanging large messages.
 ///
 /// One thread sends, receives, seals and opens all frames. It also runs the actor that has the mesh
 /// as its executor, so that received data is processed while it is in that core's cache.

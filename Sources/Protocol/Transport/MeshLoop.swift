@@ -1,6 +1,6 @@
 import CZeroMQ
 
-/// The work of the mesh's thread.
+/// The event loop of the mesh's thread.
 final class MeshLoop {
   struct Message {
     var head: [UInt8]
@@ -39,7 +39,7 @@ final class MeshLoop {
   ) throws(TransportError) {
     self.limits = limits
     self.wakeUp = wakeUp
-    // One for what is sent, one for what is received.
+    // One thread for sending, one for receiving.
     context = try Context(threads: 2)
     switch security {
     case .sealed(let keys, let list):

@@ -6,7 +6,7 @@ struct MeshSecrets {
   let publicKey: String
   private let secretKey: [UInt8]
   private var shared: [String: [UInt8]] = [:]
-  /// More members than a mesh has over a long run; at this size the cache is emptied.
+  /// The cache is emptied at this size, which exceeds the number of members in a long run.
   private static let sharedMax = 1024
 
   init(_ keys: CurveKeyPair) throws(TransportError) {

@@ -11,8 +11,8 @@ public enum ClientSecurity: Sendable {
 }
 
 public enum ClientEvent: Sendable {
-  /// Connected or reconnected; comes before any message. Say hello and send again what was not
-  /// acknowledged.
+  /// Connected or reconnected; precedes any message. The caller sends hello and resends
+  /// unacknowledged messages.
   case connected
   /// The connection broke; the client reconnects by itself. `unsent` messages were dropped from the
   /// queue; messages already sent may be lost, too.
@@ -33,7 +33,7 @@ public final class MessageClient: Sendable {
   private let target: Target
   private let ended = Completion()
 
-  /// Where the server is.
+  /// The server's endpoint.
   public var endpoint: String { target.endpoint.withLock { $0 } }
 
   /// Connects to the same server at another endpoint. An existing connection is closed and reported
@@ -98,7 +98,7 @@ final class Target: Sendable {
   init(_ endpoint: String) { self.endpoint = Mutex(endpoint) }
 }
 
-/// The work of the client's thread; no other thread uses these sockets.
+/// The event loop of the client's thread; no other thread uses these sockets.
 final class ClientLoop {
   private let context: Context
   private let dealer: Socket
@@ -114,7 +114,7 @@ final class ClientLoop {
   /// When to reconnect after a failed handshake, which libzmq does not do by itself.
   private var retryAt: ContinuousClock.Instant?
   private var refused = false
-  /// When to find out why there is still no connection; nil while there is one.
+  /// When to diagnose why there is still no connection; nil while connected.
   private var checkAt: ContinuousClock.Instant? = .now + checkAfter
   private var unreachable: Unreachable?
   private static let checkAfter = Duration.seconds(3)

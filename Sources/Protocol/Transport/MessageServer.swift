@@ -34,7 +34,7 @@ public enum ServerEvent: Sendable {
   case closed(ConnectionID)
 }
 
-/// Who may connect to a server.
+/// How a server authenticates its clients.
 public enum ServerSecurity: Sendable {
   /// Encrypted; only keys on the list may connect.
   case curve(CurveKeyPair, AllowList)
@@ -42,7 +42,7 @@ public enum ServerSecurity: Sendable {
   case plainForBenchmarks
 }
 
-/// What a server has counted since its start.
+/// A server's counters since its start.
 public struct ServerCounters: Hashable, Sendable {
   public var received = 0
   public var sent = 0

@@ -37,7 +37,7 @@ func addresses(of endpoint: TCPEndpoint) throws(Unreachable) -> [SocketAddress] 
 
 /// Tries to make a TCP connection to an endpoint, like `tcp://node1:7702`, and closes it again.
 ///
-/// Blocks while the name is looked up, and then for up to `patience`.
+/// Blocks during the DNS lookup, and then for up to `patience`.
 /// - Throws: why there is no connection, like "Connection refused".
 public func tryConnecting(
   to endpoint: String, patience: Duration = .seconds(2)
@@ -45,9 +45,9 @@ public func tryConnecting(
   if let reason = unreachable(among: [endpoint], patience: patience)[0] { throw reason }
 }
 
-/// Tries to make a TCP connection to each endpoint, to all at the same time.
+/// Tries to connect to all endpoints concurrently over TCP.
 ///
-/// - Returns: for each endpoint why there is no connection; nil if there is one.
+/// - Returns: for each endpoint, why the connection failed; nil if it succeeded.
 public func unreachable(
   among endpoints: [String], patience: Duration = .seconds(2)
 ) -> [Unreachable?] {

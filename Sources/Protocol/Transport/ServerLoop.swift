@@ -2,7 +2,7 @@ import CZeroMQ
 import Glibc
 import Locks
 
-/// The work of the server's thread; no other thread uses these sockets.
+/// The event loop of the server's thread; no other thread uses these sockets.
 final class ServerLoop {
   let endpoint: String
   private let context: Context
@@ -246,7 +246,7 @@ private struct Sender {
     descriptor = unsafe zmq_msg_get(message, ZMQ_SRCFD)
     key = unsafe property("User-Id", of: message)
     let address = unsafe property("Peer-Address", of: message) ?? ""
-    // An IPv4 address, as a socket for both families sees it.
+    // An IPv4-mapped address of a dual-stack socket.
     self.address = address.hasPrefix("::ffff:") ? String(address.dropFirst(7)) : address
   }
 

@@ -16,7 +16,7 @@ import Glibc
 
   /// Waits for at most the sockets' linger time. All sockets must be closed.
   func terminate() {
-    // Interrupted by a signal it must be called again.
+    // Retry if interrupted by a signal.
     while unsafe zmq_ctx_term(handle) != 0 && zmq_errno() == EINTR {}
   }
 }
@@ -27,7 +27,7 @@ enum Awaited {
   case socket(Socket, readable: Bool, writable: Bool = false)
 }
 
-/// Sleeps until one of them is ready or the time is over; nil waits forever.
+/// Blocks until one of them is ready or the timeout expires; nil waits forever.
 func poll(_ awaited: [Awaited], milliseconds: Int?) {
   var items = unsafe awaited.map { item in
     switch item {
@@ -150,7 +150,7 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
   /// resolver does.
   func connect(_ endpoint: String) throws(TransportError) {
     if let target = TCPEndpoint(endpoint) {
-      // libzmq uses IPv4 or IPv6, not whichever the name has.
+      // libzmq uses either IPv4 or IPv6; it does not choose by the addresses that the name has.
       let address = try? addresses(of: target).first
       try set(ZMQ_IPV6, address?.isIPv6 == true ? 1 : 0)
     }
@@ -171,7 +171,7 @@ enum SendOutcome { case sent, wouldBlock, unreachable, failed }
       decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
-  /// Sends one message as a whole or not at all, without waiting.
+  /// Sends one message atomically, without blocking.
   func send(_ frames: [Frame]) -> SendOutcome {
     for (index, frame) in frames.enumerated() {
       var message = zmq_msg_t()

@@ -117,7 +117,7 @@ public struct VectorCell: Hashable, Sendable {
 public enum PeerMessage: Hashable, Sendable {
   /// Raw: `count` little-endian f32 or bf16.
   case cell(VectorCell)
-  /// Asks for a part of a shard's state after `step` steps. Asking for a moment returns everything
-  /// that the shard's replicas keep besides its weights.
+  /// Requests a part of a shard's state after `step` steps. A request for a moment returns the
+  /// whole replica state, which does not include the weights.
   case ask(TrainingID, step: Int, part: StatePart, shard: Int)
 }

@@ -132,7 +132,7 @@ import CProtocol
   }
 }
 
-/// A kind of message that is sent or stored by itself.
+/// A top-level message type, which is sent or stored on its own.
 @safe struct CMessageType: Sendable {
   static let workerMessage = unsafe Self(comd__worker_message__descriptor)
   static let coordinatorMessage = unsafe Self(comd__coordinator_message__descriptor)
@@ -166,7 +166,7 @@ import CProtocol
     }
   }
 
-  /// Hands the message in `bytes` to `read`. It may take `unpackedBytesMax` of memory.
+  /// Passes the message in `bytes` to `read`. Unpacking may use up to `unpackedBytesMax` of memory.
   func unpack<Value>(
     _ bytes: [UInt8], _ read: (CMessage) throws -> Value
   ) throws(ProtocolError) -> Value {
@@ -195,10 +195,10 @@ import CProtocol
 
 /// Memory for one message in its C form; all of it is freed with the arena.
 @safe private final class Arena {
-  /// In all blocks.
+  /// Total size of all blocks.
   private(set) var bytes = 0
   private var blocks: [UnsafeMutableRawPointer] = unsafe []
-  /// At the beginning of the last block.
+  /// Free bytes at the beginning of the last block.
   private var freeBytes = 0
   private static let blockBytes = 16_384
 

@@ -1,6 +1,6 @@
 /// How a value is written to a field or to a whole message, and how it is read and checked.
 struct Coding<Place, Value>: Sendable {
-  /// Checks nothing.
+  /// Does not validate the value.
   var write: @Sendable (Value, Place) -> Void
   /// - Throws: `ProtocolError`, with the field's name.
   var read: @Sendable (Place) throws -> Value
@@ -19,7 +19,7 @@ typealias MessageCoding<Value> = Coding<CMessage, Value>
 /// The fields of a struct's message, while it is encoded or decoded.
 struct Fields<Whole> {
   fileprivate let message: CMessage
-  /// What is encoded; nil while decoding.
+  /// The value being encoded; nil while decoding.
   fileprivate let whole: Whole?
 
   /// Reads the field with this name in `proto/`, or writes a part of the struct to it.
@@ -85,12 +85,12 @@ struct Cases<Value> {
 /// An associated value of a case: in the case's own message, or in the one that has the `oneof`.
 typealias CaseField<Value> = Coding<(outer: CMessage, inner: CMessage), Value>
 
-/// The codings of all messages, in the files `*Coding.swift`. A field is named once, with what it
-/// may hold, for both encoding and decoding.
+/// The codings of all messages, in the files `*Coding.swift`. Each field is declared once, with its
+/// valid range, for both encoding and decoding.
 enum Wire {
   /// A struct's message.
-  /// - Parameter make: makes the struct from its fields. It runs for encoding, too, so checks
-  ///   belong into the fields' codings.
+  /// - Parameter make: builds the struct from its fields. It also runs for encoding, so validation
+  ///   belongs in the fields' codings.
   static func message<Value>(
     _ type: Value.Type, _ make: @escaping @Sendable (Fields<Value>) throws -> Value
   ) -> MessageCoding<Value> {
@@ -135,7 +135,7 @@ enum Wire {
     Coding(write: { coding.write($0, $1.inner) }, read: { try coding.read($0.inner) })
   }
 
-  /// A field beside the `oneof`, which several cases have.
+  /// A field outside the `oneof`, shared by several cases.
   static func outer<Value>(_ name: StaticString, _ coding: FieldCoding<Value>) -> CaseField<Value> {
     Coding(write: { coding.write($0, $1.outer[name]) }, read: { try coding.read($0.outer[name]) })
   }

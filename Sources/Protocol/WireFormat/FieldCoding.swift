@@ -32,10 +32,10 @@ extension Wire {
   /// Any 64 bits: a seed, a checksum.
   static let word = FieldCoding<UInt64>(write: { $1.bits = $0 }, read: { $0.bits })
   static let flag = word.map({ $0 != 0 }, { $0 ? 1 : 0 })
-  /// Also infinite or NaN.
+  /// May be infinite or NaN.
   static let anyReal = word.map(Double.init(bitPattern:), \.bitPattern)
   static let tokenID = word.map(Int32.init(truncatingIfNeeded:)) { UInt64(UInt32(bitPattern: $0)) }
-  /// A number that its sender raises by one each time.
+  /// A counter that its sender increments.
   static let counter: FieldCoding<UInt64> = integer(.counters)
   static let jobID = integer(.ordinals).map(JobID.init, \.number)
   static let trainingID = integer(.iterations).map(TrainingID.init, \.iteration)
@@ -48,7 +48,7 @@ extension Wire {
     }
   }
 
-  /// The index of one of at most `count` things.
+  /// An index in `0..<count`.
   static func index(of count: Int) -> FieldCoding<Int> { integer(0...max(0, count - 1)) }
 
   static func real(_ range: ClosedRange<Double>) -> FieldCoding<Double> {

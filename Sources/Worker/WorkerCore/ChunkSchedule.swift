@@ -108,13 +108,13 @@ public struct ChunkSchedule: Sendable {
     sources[.member(name)]?.has = has
   }
 
-  /// A source is unreachable for now; its outstanding chunks are requested from others.
+  /// Marks a source as unreachable for now; its outstanding chunks are requested from others.
   public mutating func lost(_ source: Source) {
     putBack(source)
     if source != .coordinator { sources[source] = nil }
   }
 
-  /// A source has sent corrupt data and is not asked again.
+  /// Bans a source that has sent corrupt data: it is not asked again.
   public mutating func ban(_ source: Source) {
     putBack(source)
     sources[source] = nil

@@ -4,7 +4,7 @@ import ExchangePlan
 // Weights, moments and master weights sent between members.
 
 extension ExchangeStateMachine {
-  /// The moments of a shard have been loaded from the plan's base.
+  /// Records that the moments of a shard have been loaded from the plan's base.
   public func loaded(shard: Int) -> [Action] {
     guard round?.plan.step == step, round?.plan.base != nil else { return [] }
     for cell in grid.cellsOfShard[shard] { moments[cell] = step }
@@ -61,7 +61,7 @@ extension ExchangeStateMachine {
     (0..<momentCount).map { .moment($0) } + (gradientFormat == .f32 ? [] : [.master])
   }
 
-  /// A member requests a shard of the state after `version` steps.
+  /// Handles a member's request for a shard of the state after `version` steps.
   public func asked(
     _ part: StatePart, shard: Int, step version: Int, by peer: WorkerID
   ) -> [Action] {

@@ -22,12 +22,12 @@ public enum PeerCell: Hashable, Sendable {
 /// previous version alone. A member with any other version requests the full weights.
 public final class ExchangeStateMachine<Value> {
   public enum Action {
-    /// All weights of the step are here: compute.
+    /// Start computing: all weights of the step are present.
     case compute([ReductionInstruction])
     /// The value is nil if the cell is to be read from the state.
     case send(PeerCell, cell: Int, Value?, to: [Int])
     /// Request a shard's part of the state after `step` steps from a member. A request for a moment
-    /// returns everything that replicas keep.
+    /// returns the whole replica state.
     case ask(StatePart, shard: Int, step: Int, of: Int)
     /// Load the moments of a shard from the plan's base, then call `loaded`.
     case load(shard: Int)
@@ -37,7 +37,7 @@ public final class ExchangeStateMachine<Value> {
     case add(cell: Int, Value)
     /// This member no longer keeps the shard: its moments can be freed.
     case forget(shard: Int)
-    /// Everything needed to update these shards is here: vote for them.
+    /// Vote for these shards: all inputs of their update are present.
     case vote(shards: [Int])
     /// This member cannot carry out the plan.
     case fail(String)
@@ -66,7 +66,7 @@ public final class ExchangeStateMachine<Value> {
     /// How many shards from the start of `wanted` are known to be ready.
     var ready = 0
     var isComputing = false
-    /// Cells of its own sums that it has computed.
+    /// Number of cells of its own sums that this member has computed.
     var computed = 0
     /// Shards that this member keeps, and shards whose moments it fetches in this step.
     let keeps: [Int]
@@ -96,7 +96,7 @@ public final class ExchangeStateMachine<Value> {
   public let gradientFormat: FloatFormat
   /// Vectors that the optimizer keeps besides the weights.
   public let momentCount: Int
-  /// Committed steps that this member knows of.
+  /// Number of committed steps known to this member.
   public private(set) var step: Int
   var weights: [Int]
   /// Number of cells whose weights are not at version `step`.
@@ -145,7 +145,7 @@ public final class ExchangeStateMachine<Value> {
   public var isWhole: Bool { staleCells == 0 }
   /// Statistics of the open step; nil for ranks that have not been reported yet.
   @inline(never) public var statistics: [RankStatistics?] { round?.statistics ?? [] }
-  /// Shards that it has voted for in this step; nil before the vote.
+  /// Shards that this member has voted for in this step; nil before the vote.
   @inline(never) public var voted: [Int]? { round?.voted }
 
   public func sum(of cell: Int) -> Value? { sums[cell] }
@@ -166,7 +166,7 @@ public final class ExchangeStateMachine<Value> {
       summed: summed)
   }
 
-  /// Whether it has the moments of a shard after `step` steps.
+  /// Whether this member has the moments of a shard after `step` steps.
   func keeps(_ shard: Int) -> Bool {
     grid.cellsOfShard[shard].allSatisfy { moments[$0] == step }
   }
@@ -320,7 +320,7 @@ public final class ExchangeStateMachine<Value> {
     return cells
   }
 
-  /// These cells have the weights and moments of the new step; their sums are no longer needed.
+  /// Marks cells as updated to the new step; their sums are no longer needed.
   ///
   /// - Parameter changes: by cell, the update that the step added to the weights; empty in f32.
   public func updated(_ cells: [Int], changes: [Int: Value] = [:]) -> [Action] {
@@ -340,7 +340,7 @@ public final class ExchangeStateMachine<Value> {
     return actions
   }
 
-  /// All cells of the commit are updated: handles the messages that had to wait for this.
+  /// Handles the messages that were deferred until all cells of the commit were updated.
   public func settled() -> [Action] {
     sums = Array(repeating: nil, count: sums.count)
     updating = []

@@ -107,7 +107,7 @@ public struct WorkerJobQueue: Sendable {
 
   /// The coordinator has stored these results. Results of other attempts at the same jobs stay: a
   /// late or repeated acknowledgement does not cover them.
-  /// - Returns: those that were here, to be deleted from disk.
+  /// - Returns: the acknowledged results that were still queued, to be deleted from disk.
   public mutating func acknowledged(_ attempts: [JobAttempt]) -> [JobAttempt] {
     attempts.filter { unacknowledged.removeValue(forKey: $0) != nil }
   }

@@ -94,7 +94,7 @@ extension BlobClient {
     }
   }
 
-  /// A source has sent corrupt bytes: reports it and stops using it.
+  /// Reports a source that has sent corrupt bytes, and stops using it.
   private func broken(_ blob: Digest, _ chunk: Int, from source: ChunkSchedule.Source) {
     log.warning("blob \(blob): chunk \(chunk) from \(source) is corrupt")
     if case .member(let name) = source {

@@ -35,7 +35,7 @@ struct BlobDownload {
     /// Number of chunks received, by source.
     var sent: [ChunkSchedule.Source: Int] = [:]
     let begunAt: Moment
-    /// Number of chunks that were here at the start.
+    /// Number of chunks that were already cached at the start.
     let hereBefore: Int
     var toldAt: Moment
     /// Why the coordinator is no longer asked.

@@ -5,7 +5,7 @@ import WireFormat
 import Transport
 import WorkerCore
 
-/// Values of a cell while they are being summed.
+/// The values of a cell while they are being summed.
 struct Chunk: Sendable {
   var values: FloatBuffer
   /// Whether `values` may be overwritten: yes if they came from a peer or are a sum made here, no
@@ -68,7 +68,7 @@ struct ReplicaState: Sendable {
     return part
   }
 
-  /// Nil for parts that it does not have.
+  /// Nil for parts that this state does not include.
   subscript(part: StatePart) -> FloatBuffer? {
     switch part {
     case .weights: nil

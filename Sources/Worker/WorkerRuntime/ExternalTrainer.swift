@@ -71,19 +71,19 @@ struct ExternalTrainer: Sendable {
   /// Writes JSON Lines. Each object has `messages`, whose contents are lists of text and image
   /// parts, and `images`, the image files in order.
   private func writeSamples(_ samples: Digest, to place: String) async throws {
-    let dialogues = try decodeTrainingSamples(try await blobs.bytes(of: samples))
+    let conversations = try decodeTrainingSamples(try await blobs.bytes(of: samples))
       .flatMap(\.sequences)
-    try await blobs.fetch(Set(dialogues.flatMap { Prompt($0.map(\.part)).images }))
+    try await blobs.fetch(Set(conversations.flatMap { Prompt($0.map(\.part)).images }))
     var written: [Digest: String] = [:]
     var lines = Data()
-    for dialogue in dialogues {
-      for image in Prompt(dialogue.map(\.part)).images where written[image] == nil {
+    for conversation in conversations {
+      for image in Prompt(conversation.map(\.part)).images where written[image] == nil {
         let bytes = try await blobs.bytes(of: image)
         let path = place + "/images/\(image.hex.prefix(32))." + fileExtension(of: bytes)
         try Data(bytes).write(to: URL(filePath: path))
         written[image] = path
       }
-      lines += try JSONEncoder.lines.encode(SampleLine(dialogue) { written[$0] ?? "" })
+      lines += try JSONEncoder.lines.encode(SampleLine(conversation) { written[$0] ?? "" })
       lines.append(UInt8(ascii: "\n"))
     }
     try lines.write(to: URL(filePath: place + "/data.jsonl"))
@@ -150,11 +150,11 @@ struct SampleLine: Encodable {
   var images: [String] = []
 
   /// - Parameters:
-  ///   - dialogue: in the `messages` chat template, whose special tokens mark the roles. The model
-  ///     is trained on the answers.
+  ///   - conversation: in the `messages` chat template, whose special tokens mark the roles. The
+  ///     model is trained on the answers.
   ///   - image: the path of an image's file.
-  init(_ dialogue: [TrainingPart], image: (Digest) -> String) {
-    for part in dialogue {
+  init(_ conversation: [TrainingPart], image: (Digest) -> String) {
+    for part in conversation {
       switch part.part {
       case .special(let role):
         if role != ChatTemplate.messages.stop {

@@ -18,7 +18,7 @@ actor GenerationEngine: JobEngine {
     var served: ServedModel
     var model: Model
     var generator: Generator
-    var reader: PromptEncoder
+    var encoder: PromptEncoder
   }
 
   private let library: ModelLibrary
@@ -57,7 +57,7 @@ actor GenerationEngine: JobEngine {
       current = Current(
         served: served, model: loaded,
         generator: Generator(model: loaded, compute: compute, limits: fitting),
-        reader: try PromptEncoder(loaded))
+        encoder: try PromptEncoder(loaded))
       return nil
     } catch {
       return JobFailure(error, model: served.digest)
@@ -66,7 +66,7 @@ actor GenerationEngine: JobEngine {
 
   /// Adds assignments to the batch; `step` reports them when they end. Assignments that are passed
   /// together start together, so that passes are few and large.
-  /// - Returns: reports of those that cannot be computed.
+  /// - Returns: failure reports for those that cannot be run.
   func take(_ taken: [Assignment]) async -> [JobReport] {
     var read: [(assignment: Assignment, input: GenerationInput)] = []
     var failed: [JobReport] = []
@@ -111,7 +111,7 @@ actor GenerationEngine: JobEngine {
           .success(
             GenerationResult(
               text: assignment.request.form == .text
-                ? current.reader.answer(of: answer.tokens)
+                ? current.encoder.answer(of: answer.tokens)
                 : assignment.request.form.reply(answer.probabilities),
               tokens: answer.tokens, stop: answer.stop,
               promptTokens: answer.promptTokens)),
@@ -134,13 +134,13 @@ actor GenerationEngine: JobEngine {
   }
 
   private func input(_ request: GenerationRequest) async throws -> GenerationInput {
-    guard let (reader, model) = current.map({ ($0.reader, $0.model) }) else {
+    guard let (encoder, model) = current.map({ ($0.encoder, $0.model) }) else {
       preconditionFailure("a model must be loaded before its assignments are read")
     }
-    let (segments, images) = try reader.read(request.prompt)
+    let (segments, images) = try encoder.read(request.prompt)
     let sampling = request.sampling
     let stops = try sampling.stops.map { name in
-      guard let token = reader.tokenizer.specialToken(name) else {
+      guard let token = encoder.tokenizer.specialToken(name) else {
         throw PromptEncoder.Mismatch.unknownControl(name)
       }
       return token
@@ -148,7 +148,7 @@ actor GenerationEngine: JobEngine {
     var shown: [ModelImage] = []
     for image in images { shown.append(try await self.image(image, of: model)) }
     let input = ModelInput(segments: segments, images: shown)
-    if let allowed = try reader.read(request.form) {
+    if let allowed = try encoder.read(request.form) {
       return GenerationInput(input, allowed: allowed, temperature: sampling.temperature)
     }
     return GenerationInput(

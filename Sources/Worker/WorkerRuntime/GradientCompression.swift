@@ -68,7 +68,7 @@ extension FloatFormat {
 }
 
 extension CellKind {
-  /// The format in which its values are sent: f32 for state, the gradient format for all else.
+  /// The format in which a cell's values are sent: f32 for state, otherwise the gradient format.
   func precision(_ gradientFormat: FloatFormat) -> FloatFormat {
     if case .state = self { .f32 } else { gradientFormat }
   }

@@ -62,7 +62,7 @@ package actor GradientExchange {
     self.sumsOnly = sumsOnly
     self.tell = tell
     self.log = log
-    // Adding up a cell takes too little time for a pool of threads to pay off.
+    // Summing a cell is too fast to benefit from a thread pool.
     compute = try Compute(threads: 1)
   }
 
@@ -165,8 +165,8 @@ package actor GradientExchange {
     }
   }
 
-  /// The step is durable.
-  /// - Returns: the updates to make here. Report them by `updated`, then call `settled`.
+  /// Commits a step that the coordinator has made durable.
+  /// - Returns: the updates to apply here. Report them with `updated`, then call `settled`.
   func commit(step: Int, attempt: UInt64) -> [CellUpdate] {
     guard let cells = member?.commit(step: step, attempt: attempt), let member else { return [] }
     preserve(snapshot?.left.sorted() ?? [])
@@ -190,7 +190,7 @@ package actor GradientExchange {
     reportProgress()
   }
 
-  /// The moments of a shard have been loaded from the plan's base.
+  /// Stores the moments of a shard that were loaded from the plan's base.
   func loaded(shard: Int, _ loaded: ReplicaState, attempt: UInt64) {
     guard let member, member.plan?.attempt == attempt else { return }
     preserve([shard])

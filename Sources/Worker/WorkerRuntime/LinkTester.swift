@@ -35,7 +35,7 @@ actor LinkTester {
 
   init(control: MessageClient) { self.control = control }
 
-  /// Returns at once.
+  /// Returns immediately.
   nonisolated func test(_ peers: [StepMember], of training: TrainingID) {
     list.withLock { $0 = List(training: training, peers: peers) }
     due.raise()
@@ -89,7 +89,7 @@ actor LinkTester {
   private func report(_ peers: [UnreachablePeer], of training: TrainingID) {
     goodReports = peers.isEmpty ? goodReports + 1 : 0
     if goodReports > Self.repeats { return }
-    // Without a connection, the next test's report follows.
+    // If there is no connection, the next test sends a new report.
     try? control.send([Frame(encode(WorkerMessage.unreachable(training, peers)))])
   }
 }

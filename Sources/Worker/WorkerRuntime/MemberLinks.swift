@@ -6,7 +6,7 @@ import Transport
 /// What workers need to fetch blobs from each other.
 struct BlobPeering: Sendable {
   var name: String
-  /// Where others fetch from this worker; see `TCPEndpoint.host`.
+  /// The endpoint at which other workers fetch from this one; see `TCPEndpoint.host`.
   var endpoint: String
   /// The endpoint at which this worker reaches the coordinator now.
   var coordinator: @Sendable () -> String

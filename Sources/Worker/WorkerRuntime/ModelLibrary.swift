@@ -104,7 +104,7 @@ actor ModelLibrary {
     }
   }
 
-  /// The bytes of an image's file, fetched if it is not here.
+  /// The bytes of an image file, downloaded on a cache miss.
   func image(_ digest: Digest) async throws -> [UInt8] { try await blobs.bytes(of: digest) }
 
   /// Fetches all missing images at once. Errors are ignored here: `image` reports them.

@@ -21,7 +21,7 @@ struct RankSums {
   private(set) var free: [FloatBuffer] = []
   /// Checksums of the gradients that were computed in this step, by rank.
   private(set) var checks: [Int: UInt64] = [:]
-  /// Elements of a vector.
+  /// Number of elements in a vector.
   private let count: Int
   private let gradientFormat: FloatFormat
 
@@ -74,7 +74,7 @@ struct RankSums {
     return sum
   }
 
-  /// - Parameter check: the sum of what `finish` returned for the rank's gradient.
+  /// - Parameter check: the sum of the checksums that `finish` returned for the rank's gradient.
   mutating func push(_ sum: GradientSum, _ rank: RankStatistics, check: UInt64) {
     // NaN bit patterns may differ between machines.
     checks[rank.rank] =
@@ -177,7 +177,7 @@ struct GradientSum {
   /// Adds up a range in which the gradient is finished.
   /// - Parameter part: the gradient's values in this range; a part of `gradient` if that is not
   ///   nil.
-  /// - Returns: a checksum of these values and their place.
+  /// - Returns: a checksum of these values and their position.
   func finish(_ range: Range<Int>, _ part: FloatBuffer, on compute: Compute) -> UInt64 {
     gradientFormat.round(part, on: compute)
     var checksum = Checksum()
@@ -193,7 +193,7 @@ struct GradientSum {
 /// Finds the cells of a vector that are complete as ranges of it are finished.
 struct FinishedCells {
   private let grid: VectorGrid
-  /// Elements of each cell that are not finished.
+  /// Number of unfinished elements in each cell.
   private var missing: [Int]
 
   init(_ grid: VectorGrid) {

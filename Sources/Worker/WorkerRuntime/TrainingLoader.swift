@@ -21,14 +21,14 @@ struct TrainingLoader: Sendable {
     let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
     let student = try await library.student(plan.model, plan.recipe)
     let model = student.endingGeneration(asIn: samples)
-    let reader = try PromptEncoder(model)
+    let encoder = try PromptEncoder(model)
     var inputs: [TrainingInput] = []
     inputs.reserveCapacity(samples.count)
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = cache.pin(shown)
     for sample in samples {
-      let (prefix, branches, images) = try reader.read(sample)
+      let (prefix, branches, images) = try encoder.read(sample)
       inputs.append(
         TrainingInput(
           images: images.map { modelImage($0, model, pin) }, prefix: prefix,

@@ -389,7 +389,7 @@ actor TrainingWorker {
     send(.trainingStatus(current.training, current.trainingStatus))
   }
 
-  /// A message is lost if the coordinator is away; `repeatLastWord` sends it again.
+  /// A message is lost if the coordinator is unreachable; `repeatLastWord` sends it again.
   private func send(_ message: WorkerMessage) {
     do {
       try control.send([Frame(encode(message))])

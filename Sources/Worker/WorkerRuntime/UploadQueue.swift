@@ -65,8 +65,8 @@ actor UploadQueue {
     var error: any Error
   }
 
-  /// Failures in a row before they are reported. Fewer do no harm, as the coordinator requests
-  /// missing uploads again.
+  /// Number of consecutive failures before they are reported. Fewer are harmless, as the
+  /// coordinator requests missing uploads again.
   private static let failuresMax = 3
 
   nonisolated let failures: AsyncStream<Failure>

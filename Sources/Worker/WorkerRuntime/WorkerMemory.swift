@@ -17,7 +17,7 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
   /// Nil if the teacher is an OpenAI-compatible endpoint.
   public var teacher: Generation?
   public var student: Generation
-  /// For the training run that needs the most, by the number of workers that share its state.
+  /// For the most memory-intensive training run, by the number of workers that share its state.
   public var training: [Int: Int]
 
   /// - Parameter rows: the length of the longest sample, in tokens.

@@ -183,7 +183,7 @@ public struct WorkerService: Sendable {
     let own = GenerationEngine(
       library: library, compute: compute, memoryBytes: options.memoryBytes.map { Int($0) })
     let activity = Activity()
-    let outside = try options.engine.map {
+    let external = try options.engine.map {
       try ExternalEngine(
         $0, own: own, library: library, blobs: blobs, cache: cache, folder: folder + "/engine",
         activity: activity, log: log)
@@ -196,7 +196,7 @@ public struct WorkerService: Sendable {
         peerEndpoint: announced(mesh.endpoint, host: options.advertised),
         peerPublicKey: peerKeys.publicKey, canFineTune: options.engine?.train != nil),
       control: control, spool: spool, library: library,
-      generation: outside ?? own, rank: rank, links: links, activity: activity,
+      generation: external ?? own, rank: rank, links: links, activity: activity,
       awayMax: options.awayMax, log: log)
     log.info("waiting for the coordinator at \(access.control)")
     onListening()
@@ -258,12 +258,12 @@ public struct WorkerService: Sendable {
         end = .stopped
       } catch {
         group.cancelAll()
-        await outside?.close()
+        await external?.close()
         await close(control, bulk, [sharing])
         throw error
       }
       group.cancelAll()
-      await outside?.close()
+      await external?.close()
       await close(control, bulk, [sharing])
       return end ?? .stopped
     }

@@ -27,7 +27,7 @@ actor WorkerSession {
   private static let runningMax = 32
   /// How long a result waits for others, to be written and sent together with them.
   static let gathering = Duration.milliseconds(5)
-  /// Unacknowledged results are sent again after this many heartbeats.
+  /// Unacknowledged results are resent after this many heartbeats.
   static let beatsBetweenOffers = 8
 
   private let identity: Identity
@@ -37,7 +37,7 @@ actor WorkerSession {
   /// Finished jobs and acknowledged results that are not yet recorded in the spool.
   private var ended: [JobReport] = []
   private var forgotten: [JobAttempt] = []
-  /// Raised when either gets a new entry.
+  /// Raised when either list gets a new entry.
   private let endings = Signal()
   /// Results that are being written to the spool. They are reported only after that.
   private var unspooled: Set<JobAttempt> = []

@@ -8,7 +8,7 @@ private func withFolder(_ body: (BlobFolder) throws -> Void) throws {
   try withTemporaryFolder { try body(BlobFolder(path: $0 + "/blobs")) }
 }
 
-/// Names of the files below a folder that are no folders themselves.
+/// Lists the files in a folder recursively, without subfolders.
 private func files(_ path: String) throws -> [String] {
   try FileManager.default.subpathsOfDirectory(atPath: path).filter {
     var isFolder: ObjCBool = false
@@ -89,7 +89,7 @@ struct ModelManifestTests {
     return folder
   }
 
-  @Test("lists a folder's files by path, through links, without hidden ones")
+  @Test("lists a folder's files by path, following links and skipping hidden files")
   func scanning() throws {
     let model = try modelFolder()
     let manifest = try ModelManifest(scanning: model.path)
@@ -138,7 +138,7 @@ struct ModelManifestTests {
       try folder.materialize(manifest, at: target)
       try folder.materialize(manifest, at: target)
       #expect(try ModelManifest(scanning: target) == manifest)
-      // What is missing is added.
+      // Missing files are added.
       try FileManager.default.removeItem(atPath: target + "/config.json")
       try folder.materialize(manifest, at: target)
       #expect(try ModelManifest(scanning: target) == manifest)
@@ -155,7 +155,7 @@ struct ModelManifestTests {
       let notes = try other.write("notes.txt", "mine")
       try folder.materialize(manifest, at: other.path)
       #expect(FileManager.default.contents(atPath: notes) == Data("mine".utf8))
-      // Of the same size: a model that was fine-tuned further.
+      // A different file of the same size, as after further fine-tuning.
       let config = other.path("config.json")
       let size = try #require(FileManager.default.contents(atPath: config)).count
       let fineTuned = Data(repeating: 7, count: size)

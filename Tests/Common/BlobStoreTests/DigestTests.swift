@@ -4,7 +4,7 @@ import Testing
 
 @Suite("SHA-256")
 struct SHA256Tests {
-  @Test("gives the digest of the standard's own example")
+  @Test("matches the standard's test vector")
   func standard() {
     let expected = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
     #expect(Digest(hashing: "abc".utf8).hex == expected)
@@ -36,7 +36,7 @@ struct RequestAddressTests {
 
   @Test("changes with every input that the result depends on")
   func differs() {
-    let image = Digest(hashing: "picture".utf8)
+    let image = Digest(hashing: "image".utf8)
     let requests = [
       Self.request([.text("ab")]), Self.request([.text("a"), .text("b")]),
       Self.request([.special("ab")]), Self.request([.text("ab"), .image(image)]),

@@ -105,7 +105,7 @@ struct UploadsTests {
     #expect(folders.uploads.has(other, of: "w2") && !folders.uploads.has(other, of: "w1"))
   }
 
-  @Test("has one unfinished blob of each worker, and leaves some disk space")
+  @Test("keeps one unfinished blob per worker, and reserves some disk space")
   func unfinished() throws {
     let folders = try Folders()
     for number in 0..<3 {
@@ -131,14 +131,14 @@ struct UploadsTests {
       try folders.uploads.take([first, second], from: "w1", within: 2)
     }
     #expect(!folders.blobs.has(first) && !folders.blobs.has(second))
-    // Equal parts of a checkpoint are one blob, and unchanged ones are here already.
+    // Identical checkpoint shards share one blob, and unchanged ones are already stored.
     try folders.uploads.take([first, first], from: "w1")
     try folders.uploads.take([first, second], from: "w1")
     #expect(try folders.blobs.read(first) == [1] && folders.blobs.read(second) == [2, 2])
     #expect(folders.uploads.has(first, of: "w2"))
   }
 
-  @Test("is accepted as a model when all its files are present in the right sizes")
+  @Test("is accepted as a model when all its files are present with the expected sizes")
   func model() throws {
     let folders = try Folders()
     func manifest(size: Int64) throws -> [UInt8] {

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("A digest")
 struct DigestTests {
-  @Test("is read back from its own hexadecimal form")
+  @Test("round-trips through hexadecimal")
   func roundTrip() throws {
     let bytes = (0..<32).map { UInt8($0 * 7 & 255) }
     let digest = try #require(Digest(bytes: bytes))
@@ -12,14 +12,14 @@ struct DigestTests {
     #expect(Digest(hex: digest.hex.uppercased()) == digest)
   }
 
-  @Test("is refused when it is not 32 bytes or 64 hexadecimal digits")
+  @Test("is rejected unless it is 32 bytes or 64 hexadecimal digits")
   func refused() {
     #expect(Digest(bytes: [UInt8](repeating: 0, count: 31)) == nil)
     #expect(Digest(hex: String(repeating: "a", count: 63)) == nil)
     #expect(Digest(hex: String(repeating: "a", count: 63) + "g") == nil)
   }
 
-  @Test("orders as its bytes do")
+  @Test("sorts by its bytes")
   func order() throws {
     let low = try #require(Digest(bytes: [0] + [UInt8](repeating: 255, count: 31)))
     let high = try #require(Digest(bytes: [1] + [UInt8](repeating: 0, count: 31)))

@@ -70,7 +70,7 @@ struct TrainingRecipeTests {
 
 @Suite("Ids and moments")
 struct OrderTests {
-  @Test("order as the numbers and names in them")
+  @Test("sort by their numbers and names")
   func order() {
     #expect(JobID(2) < JobID(10))
     #expect(WorkerID(name: "a", incarnation: 9) < WorkerID(name: "b", incarnation: 1))

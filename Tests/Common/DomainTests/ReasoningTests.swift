@@ -23,7 +23,7 @@ struct ReasoningTests {
 
   @Test(
     "is the whole reply if there is no reasoning",
-    arguments: [" red\n", "", "a <think> tag", "analysis of a picture", "“red” [1] < 2 ◁"])
+    arguments: [" red\n", "", "a <think> tag", "analysis of an image", "“red” [1] < 2 ◁"])
   func none(reply: String) {
     #expect(withoutReasoning(reply) == reply)
   }

@@ -13,11 +13,11 @@ struct ReplyFormTests {
     probabilities[try #require(texts.firstIndex(of: " 9 10"))] = 0.25
     #expect(form.reply(probabilities) == "8.25 3.25")
     #expect(form.reply([1] + Array(repeating: 0, count: 99)) == "1.00 1.00")
-    // Rounding leaves no score outside 1…10.
+    // Rounding errors never push a score outside 1…10.
     #expect(form.reply(Array(repeating: 0, count: 99) + [1 + 1e-12]) == "10.00 10.00")
   }
 
-  @Test("of a preference gives each answer a score by how likely it is the better one")
+  @Test("of a preference scores each answer by the probability that it is better")
   func preference() {
     let form = ReplyForm.preference(lead: " ")
     #expect(form.allowedTexts == [" 1", " 2"])

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("A seeded generator")
 struct SeededRandomTests {
-  @Test("is SplitMix64: the published first values of seed 1234567")
+  @Test("matches SplitMix64's published first values for seed 1234567")
   func published() {
     var random = SeededRandom(seed: 1_234_567)
     let expected: [UInt64] = [
@@ -38,7 +38,7 @@ struct SeededRandomTests {
     #expect(random.below(1) == 0)
   }
 
-  @Test("shuffles without loss, with all permutations of three equally likely")
+  @Test("shuffles uniformly: all permutations of three items are equally likely")
   func shuffled() {
     var random = SeededRandom(seed: 4)
     var orders: [[Int]: Int] = [:]

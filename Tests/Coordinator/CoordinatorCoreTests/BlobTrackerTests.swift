@@ -2,11 +2,11 @@ import CoordinatorCore
 import Domain
 import Testing
 
-@Suite("Who is named to a worker that wants a blob")
+@Suite("Choosing the sources of a blob")
 struct BlobTrackerTests {
   private let blob = Digest(words: (1, 2, 3, 4))
 
-  @Test("for a small one nobody, until the coordinator has sent it twice; then those who have it")
+  @Test("the coordinator sends a small blob twice; after that, workers that have it do")
   func small() {
     var tracker = BlobTracker()
     #expect(tracker.want(blob, isSmall: true, by: "w1") == .coordinator)
@@ -18,7 +18,7 @@ struct BlobTrackerTests {
     #expect(tracker.want(blob, isSmall: true, by: "w4") == .coordinator)
   }
 
-  @Test("for a large one those who have it or fetch it, four at most, each as often as the others")
+  @Test("a large blob comes from up to four workers that have or fetch it, evenly balanced")
   func large() {
     var tracker = BlobTracker()
     #expect(tracker.want(blob, isSmall: false, by: "w0") == .workers([]))
@@ -38,7 +38,7 @@ struct BlobTrackerTests {
     #expect(named.values.max() ?? 0 <= 4)
   }
 
-  @Test("nobody to itself, and nobody of whom it is known better")
+  @Test("never names the requester itself, or a worker known to lack the blob")
   func others() {
     var tracker = BlobTracker()
     tracker.announced([blob], by: "w1")
@@ -48,7 +48,7 @@ struct BlobTrackerTests {
     #expect(tracker.want(blob, isSmall: false, by: "w1") == .workers([]))
   }
 
-  @Test("is remembered for so many blobs, the ones asked for last")
+  @Test("tracks a bounded number of blobs, the most recently requested")
   func bounded() {
     var tracker = BlobTracker()
     for number in 0...UInt64(BlobTracker.blobsMax) {

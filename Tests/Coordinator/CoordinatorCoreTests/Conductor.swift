@@ -3,21 +3,21 @@ import Distillation
 import Domain
 import TestSupport
 
-/// Plays the shell and one untiring worker until nothing more happens.
+/// Simulates the coordinator process and one worker until no more events occur.
 struct Conductor {
   var driver: Driver
   var jobs: [Job] = []
   var changes: [Change] = []
   var requests: [Request] = []
-  /// How many jobs had ended at each request.
+  /// The number of jobs that had ended at each request.
   var endedBefore: [Int] = []
   private var ended = 0
-  /// What the worker has still to do.
+  /// The worker's pending assignments.
   private var assigned: [Assignment] = []
   private var isWorking = false
-  /// Who was sent away.
+  /// Workers that were told to leave.
   var drained: [WorkerID] = []
-  /// What the models answer, by what they are asked for.
+  /// The models' reply to each job.
   var reply: (Job) -> String?
   /// The student's accuracy in percent after each iteration, from 0.
   var scores: [Int]
@@ -31,7 +31,7 @@ struct Conductor {
     self.scores = scores
     var settings = testSettings()
     settings.reuse = false
-    // No training has anything to do.
+    // No training run has any steps.
     settings.finetune.epochs = 0
     change(&settings)
     driver = Driver(instructions: 0)

@@ -7,7 +7,7 @@ import Testing
 struct ConfirmationTests {
   private let all = Verification(share: 1, seed: 1)
 
-  /// One question to the teacher, and workers that take a job each.
+  /// One instruction for the teacher, and workers that take one job each.
   private func driver(
     _ workers: [WorkerID], restored: RestoredRun = RestoredRun()
   ) -> (Driver, [Effect]) {
@@ -20,7 +20,7 @@ struct ConfirmationTests {
     return (driver, effects)
   }
 
-  @Test("counts when a second worker has the same")
+  @Test("is accepted when a second worker returns the same result")
   func confirmed() throws {
     var (driver, effects) = driver([alice])
     let first = try #require(effects.assignments(to: alice).first)
@@ -42,7 +42,7 @@ struct ConfirmationTests {
   }
 
   @Test(
-    "comes before a second attempt when there are enough to fill the worker", arguments: [2, 3])
+    "takes priority over a retry when there are enough to fill the worker", arguments: [2, 3])
   func backlog(capacity: Int) throws {
     var driver = Driver(instructions: 3) { $0.verification = all }
     _ = driver.join(alice)
@@ -56,7 +56,7 @@ struct ConfirmationTests {
     #expect(first.job == expected.map(\.job).min())
   }
 
-  @Test("does not keep a job from the only worker on which it has not failed twice")
+  @Test("does not withhold a job from the only worker on which it has not failed twice")
   func secondRetry() throws {
     var driver = Driver(instructions: 3) { $0.verification = all }
     _ = driver.join(alice)
@@ -112,7 +112,7 @@ struct ConfirmationTests {
     #expect(!effects.persisted.contains(.distrusted(worker: "bob")))
   }
 
-  @Test("counts as it is where no other worker can compute it, once a lost one has not come back")
+  @Test("is accepted unconfirmed if the only other worker is lost and does not return")
   func alone() throws {
     var (driver, effects) = driver([alice])
     let assignment = try #require(effects.assignments(to: alice).first)
@@ -132,9 +132,9 @@ struct ConfirmationTests {
     #expect(driver.machine.acceptedResults == 1)
   }
 
-  @Test("counts as it is when nobody confirms it for long, although a worker could")
+  @Test("is accepted unconfirmed after a timeout, even if a worker could confirm it")
   func neverConfirmed() throws {
-    // He takes the job and never ends it, or takes none.
+    // The other worker takes the job and never finishes it, or takes no jobs.
     for credit in [1, 0] {
       var driver = Driver(instructions: 2) { $0.verification = all }
       _ = driver.join(alice)
@@ -153,7 +153,7 @@ struct ConfirmationTests {
     }
   }
 
-  @Test("is computed once more by two workers that differ: one that wavers is the wrong one")
+  @Test("is recomputed by two workers that disagree; one that contradicts itself is faulty")
   func asksAgain() throws {
     var (driver, effects) = driver([alice, bob])
     func answer(_ worker: WorkerID, _ text: String) throws -> [Effect] {
@@ -193,7 +193,7 @@ struct ConfirmationTests {
     #expect(!notes.contains { if case .corruptsResults = $0 { true } else { false } })
   }
 
-  @Test("is still to be confirmed after a restart")
+  @Test("still needs confirmation after a restart")
   func restart() throws {
     let first = try #require(driver([alice]).1.assignments(to: alice).first)
     let job = Job(
@@ -212,7 +212,7 @@ struct ConfirmationTests {
     #expect((second.job, second.attempt) == (first.job, 2))
   }
 
-  @Test("is drawn by its request: about as many as the share says, the same ones every time")
+  @Test("is selected deterministically by its request, at about the configured rate")
   func draw() {
     let verification = Verification(share: 0.01, seed: 7)
     let addresses = (0..<100_000).map { digest(UInt64($0)) }
@@ -223,7 +223,7 @@ struct ConfirmationTests {
     #expect(drawn != addresses.filter(other.draws))
   }
 
-  @Test("is none where servers of the workers' machines answer")
+  @Test("does not exist when workers use an external inference engine")
   func servers() throws {
     var driver = Driver(instructions: 1) {
       $0.verification = all

@@ -4,7 +4,7 @@ import Distillation
 import Domain
 import TestSupport
 
-/// A machine with a clock beside it, and the few things that tests say to it.
+/// A state machine with a simulated clock, and helpers that send it events.
 struct Driver {
   var machine: RunMachine
   var now = Moment.zero
@@ -24,7 +24,7 @@ struct Driver {
     _ = machine.handle(.prepared(input, pool: testPool(instructions, images)), at: .zero)
   }
 
-  /// What follows; what the machine asks of the store about results is answered at once.
+  /// Returns an event's effects. Requests for stored results are answered immediately.
   mutating func handle(_ event: Event) -> [Effect] {
     var effects = machine.handle(event, at: now)
     stored.note(effects)
@@ -55,7 +55,7 @@ struct Driver {
           busyMilliseconds: busy, training: training, trainingStatus: trainingStatus)), worker)
   }
 
-  /// Lets time pass in the shell's ticks, while these workers keep beating.
+  /// Advances time tick by tick, while these workers keep sending heartbeats.
   mutating func pass(_ duration: Duration, holding: [WorkerID: [JobID]] = [:]) -> [Effect] {
     var effects: [Effect] = []
     let end = now + duration
@@ -90,7 +90,7 @@ struct Driver {
   }
 }
 
-/// What a store would know about jobs that have ended.
+/// The stored results of jobs that have ended.
 private struct StoredResults {
   private var givenTo: [JobID: [String]] = [:]
   private(set) var results: [JobID: AcceptedResult] = [:]
@@ -110,7 +110,7 @@ private struct StoredResults {
   }
 }
 
-/// Told apart by everything in them, as SHA-256 would.
+/// A stand-in for SHA-256 that depends on every field of the request.
 let testAddress: @Sendable (GenerationRequest) -> Digest = { request in
   var random = SeededRandom(
     seed: request.canonicalBytes.reduce(14_695_981_039_346_656_037) { hash, byte in

@@ -26,7 +26,7 @@ struct ExternalFineTuningTests {
     return driver.say(.hello(hello), worker)
   }
 
-  @Test("goes only to a worker that can, and back to it if it was lost for a while")
+  @Test("goes only to a capable worker, and returns to it after a temporary loss")
   func lost() throws {
     var driver = driver()
     _ = join(bob, &driver, fineTunes: false)
@@ -36,7 +36,7 @@ struct ExternalFineTuningTests {
     _ = join(alice, &driver)
     let job = try #require(driver.beat(alice).assignments(to: alice).first)
     _ = driver.beat(alice, holding: [job.job])
-    // She is lost three times; each time the other could have had it.
+    // Alice is lost three times; each time, the other worker could have taken the job.
     _ = join(carol, &driver)
     for _ in 0..<3 {
       _ = driver.handle(.disconnected(alice))
@@ -53,7 +53,7 @@ struct ExternalFineTuningTests {
       })
   }
 
-  @Test("goes to another worker when the one that was lost does not come back")
+  @Test("goes to another worker if the lost one does not return")
   func gone() throws {
     var driver = driver()
     _ = join(alice, &driver)

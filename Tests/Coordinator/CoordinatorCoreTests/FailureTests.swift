@@ -8,7 +8,7 @@ private let unreadable = JobFailure.imageUnreadable(digest(7), "it ends too earl
 private let diskFull = JobFailure.machineFault("no space left on the device")
 
 extension [Effect] {
-  /// Why the run gave up.
+  /// Why the run aborted.
   var failure: RunFailure? {
     for case .fail(let failure) in requests { return failure }
     return nil
@@ -22,7 +22,7 @@ extension Group {
     driver.say(.trainingStatus(training, .failed(failure, tries: tries)), worker)
   }
 
-  /// Lets time pass while workers say this of themselves.
+  /// Advances time while workers report this status.
   fileprivate mutating func pass(
     _ duration: Duration, _ standings: [WorkerID: TrainingStatus]
   ) -> [Effect] {
@@ -41,7 +41,7 @@ extension Group {
 
 @Suite("A training run that fails")
 struct TrainingFailureTests {
-  @Test("ends the run at the second worker, when the fault is no single machine's")
+  @Test("aborts the run after a second worker fails, unless the fault is machine-specific")
   func second() throws {
     var group = Group([alice, bob])
     _ = group.ready(alice)
@@ -58,11 +58,11 @@ struct TrainingFailureTests {
           [alice, bob].map { WorkerFailure(worker: $0, failure: unreadable) }))
     let said = try #require(effects.failure?.description)
     #expect(said.contains("alice, bob: image") && said.contains("it ends too early"))
-    // Nothing follows any more: the shell stops.
+    // There are no further effects: the process stops.
     #expect(group.driver.handle(.tick).isEmpty && group.ready(alice).isEmpty)
   }
 
-  @Test("is tried once more by the only worker, and no more: a failure said twice is one")
+  @Test("is retried once on the only worker; a repeated failure report counts once")
   func alone() {
     var group = Group([alice])
     _ = group.ready(alice)
@@ -76,7 +76,7 @@ struct TrainingFailureTests {
     #expect(group.fail(alice, unreadable, tries: 2).failure != nil)
   }
 
-  @Test("continues without a worker that lacks something; when all do, the run ends")
+  @Test("continues without a worker that has a local fault, and aborts if all have one")
   func machines() throws {
     var group = Group([alice, bob], samples: 100)
     _ = group.ready(alice)
@@ -91,7 +91,7 @@ struct TrainingFailureTests {
     #expect(group.fail(bob, diskFull, tries: 2).failure != nil)
   }
 
-  @Test("waits for a worker that was lost, as long as for the newest state")
+  @Test("waits for a lost worker as long as it would for the newest state")
   func away() {
     var group = Group([alice, bob])
     _ = group.ready(alice)
@@ -105,13 +105,13 @@ struct TrainingFailureTests {
     #expect(group.pass(.seconds(2), [alice: failed]).failure != nil)
   }
 
-  @Test("is not forgiven for steps that are computed once more after their state was lost")
+  @Test("keeps its failure count when steps are recomputed after a rollback")
   func stepsAgain() throws {
     var group = Group([alice], samples: 100)
     var plan = try #require(group.ready(alice).steps(to: alice).first)
     plan = try #require(group.vote(alice, plan).steps(to: alice).first)
     _ = group.fail(alice, unreadable, tries: 1)
-    // She is lost with her state, and begins anew from step 0.
+    // Alice is lost with her state and restarts from step 0.
     _ = group.driver.handle(.disconnected(alice))
     _ = group.pass(.seconds(1), [:])
     let again = WorkerID(name: alice.name, incarnation: alice.incarnation + 1)
@@ -129,7 +129,7 @@ struct TrainingFailureTests {
     #expect(group.fail(again, unreadable, tries: 1).failure != nil)
   }
 
-  @Test("gets a fresh try from a coordinator that has just started")
+  @Test("is retried after the coordinator restarts")
   func restarted() {
     var group = Group([alice])
     #expect(group.fail(alice, unreadable, tries: 7).failure == nil)
@@ -137,18 +137,18 @@ struct TrainingFailureTests {
   }
 
   @Test(
-    "ends the run when the loss or the gradient is not finite, and keeps the weights",
+    "aborts the run when the loss or the gradient is not finite, and keeps the weights",
     arguments: [(Double.nan, 1.0), (1.0, .infinity), (.infinity, .nan)])
   func notFinite(loss: Double, squares: Double) throws {
     var group = Group([alice, bob], replicaCount: 1)
     _ = group.ready(alice)
     var effects = group.ready(bob)
-    // Others compute it again before the run ends.
+    // Other workers recompute the step before the run aborts.
     for _ in 0..<9 where effects.failure == nil {
       effects += [alice, bob].flatMap { group.ready($0) }
       let plan = try #require([alice, bob].compactMap { effects.steps(to: $0).first }.first)
       effects = [alice, bob].flatMap { worker in
-        // One shard alone is enough.
+        // A single shard is enough.
         group.vote(worker, plan, loss: loss) {
           ShardSum(shard: $0, sumOfSquares: $0 == 3 ? squares : 1, check: 1)
         }
@@ -161,7 +161,7 @@ struct TrainingFailureTests {
     #expect(effects.committed.isEmpty && effects.commits(to: alice).isEmpty)
   }
 
-  @Test("without samples ends the run")
+  @Test("aborts the run if it has no samples")
   func noSamples() {
     var driver = Driver(input: testInput(captions: true))
     let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 0))
@@ -184,7 +184,7 @@ struct JobFailureTests {
         }), worker)
   }
 
-  @Test("because nobody can use the model end the run at the second worker; none is quarantined")
+  @Test("due to an unusable model abort the run after two workers; none is quarantined")
   func model() throws {
     let damaged = JobFailure.modelUnusable(teacher, "a shard is missing")
     var driver = Driver(instructions: 100)
@@ -203,7 +203,7 @@ struct JobFailureTests {
     #expect(!effects.persisted.contains { if case .quarantined = $0 { true } else { false } })
   }
 
-  @Test("on the only worker are tried once more after a while, then the run ends")
+  @Test("on the only worker are retried once after a delay, then the run aborts")
   func alone() {
     let damaged = JobFailure.modelUnusable(teacher, "a shard is missing")
     var driver = Driver(instructions: 100)
@@ -218,7 +218,7 @@ struct JobFailureTests {
     #expect(report(&driver, second, damaged, alice).failure != nil)
   }
 
-  @Test("on a worker without the memory for the model are done by others, and none is quarantined")
+  @Test("on a worker that is out of memory go to other workers; none is quarantined")
   func memory() throws {
     var driver = Driver(instructions: 40)
     _ = driver.join(alice)
@@ -267,14 +267,14 @@ struct JobFailureTests {
         == "job 1 (record r): it failed 6 times: the prompt has 9 tokens (max 8)")
   }
 
-  @Test("or not, a judge without scores ends the run with a remedy", arguments: 0...3)
+  @Test("or a judge that returns no scores abort the run with a suggested fix", arguments: 0...3)
   func unjudged(quarantined: Int) {
     let failure = RunFailure.noUsableResults(
       .assessing(iteration: 1), jobs: 3, quarantined: quarantined, first: [])
     #expect(failure.description.contains("`method.scores: agreement`") == (quarantined < 3))
   }
 
-  @Test("all of them, in a phase as small as can be, end the run: there is no usable result")
+  @Test("abort the run if no usable result remains, however small the phase")
   func noUsableResults() {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)

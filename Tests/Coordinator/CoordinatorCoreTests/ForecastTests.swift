@@ -4,7 +4,7 @@ import Testing
 
 @testable import CoordinatorCore
 
-@Suite("The forecast of a run's end")
+@Suite("The ETA of a run")
 struct ForecastTests {
   /// Each phase of the first iteration takes a hundred seconds.
   private func forecast(until last: RunPhase) -> (RunForecast, now: Double) {
@@ -20,14 +20,14 @@ struct ForecastTests {
     return (forecast, now)
   }
 
-  @Test("needs each kind of phase that is still to come to have been there once")
+  @Test("is unknown until each remaining kind of phase has run once")
   func unknown() {
     let (forecast, now) = forecast(until: .fineTuning(iteration: 1))
     #expect(
       forecast.remaining(in: .fineTuning(iteration: 1), left: 5, iterations: 3, at: now) == nil)
   }
 
-  @Test("adds up the phases that follow, each as long as it was before")
+  @Test("sums the remaining phases, using their earlier durations")
   func sum() {
     let phase = RunPhase.assessing(iteration: 2)
     let (forecast, now) = forecast(until: phase)
@@ -38,7 +38,7 @@ struct ForecastTests {
     #expect(forecast.remaining(in: .finished, left: nil, iterations: 3, at: now) == 0)
   }
 
-  @Test("does not take the hours in which the run was stopped for work")
+  @Test("ignores the time during which the run was stopped")
   func stopped() {
     var forecast = RunForecast()
     for (name, at) in [("assessing", 0.0), ("augmenting", 100), ("assessing", 200)] {

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A job")
 struct JobTests {
-  @Test("is leased in the turn in which it is sent, with all that its worker needs")
+  @Test("is leased in the turn in which it is sent, with everything its worker needs")
   func leasing() throws {
     var driver = Driver()
     #expect(driver.join(alice).messages(to: alice).count == 1)
@@ -17,7 +17,7 @@ struct JobTests {
     #expect(assignment.address == testAddress(assignment.request))
     #expect(assignment.request.prompt.image == digest(0))
     #expect(effects.persisted == [.leased(assignment.job, attempt: 1, to: alice)])
-    // Nothing about it goes out in a turn before this one, whose changes the shell commits first.
+    // Nothing about the job is sent before this turn, whose changes the process commits first.
     #expect(effects.messages(to: alice) == [.assign([assignment])])
   }
 
@@ -52,7 +52,7 @@ struct JobTests {
     #expect(said == [.answersTruncated(10, of: 30)])
   }
 
-  @Test("goes to nobody else while its worker says that it holds it")
+  @Test("is not reassigned while its worker lists it in heartbeats")
   func renewed() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -63,13 +63,13 @@ struct JobTests {
     #expect(effects.assignments(to: alice).isEmpty)
   }
 
-  @Test("is a new attempt of another worker when its lease runs out, and not a moment earlier")
+  @Test("goes to another worker as a new attempt when its lease expires, and no earlier")
   func expired() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
     _ = driver.join(bob)
     let first = try #require(driver.beat(alice, credit: 1).assignments(to: alice).first)
-    // Alice lives, but never lists the job: the message was lost.
+    // Alice is alive but never lists the job: the message was lost.
     let early = driver.pass(.milliseconds(11_750), holding: [alice: [], bob: []])
     #expect(early.assignments(to: bob).isEmpty)
     let late = driver.pass(.seconds(2), holding: [alice: [], bob: []])
@@ -78,7 +78,7 @@ struct JobTests {
     #expect(second.attempt == 2)
   }
 
-  @Test("of a lost worker is requeued at once, and returns to it if nobody took it")
+  @Test("of a lost worker is requeued at once, and returns to it if no other worker took it")
   func lostAndFound() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -96,7 +96,7 @@ struct JobTests {
     #expect(driver.beat(bob).assignments(to: bob).isEmpty)
   }
 
-  @Test("has one accepted result; a late twin is compared, a repeated report only acknowledged")
+  @Test("accepts one result; a late duplicate is compared, a resent report only acknowledged")
   func twins() throws {
     var driver = Driver(instructions: 2)
     _ = driver.join(alice)
@@ -122,7 +122,7 @@ struct JobTests {
     #expect(counts.duplicatesDiffering == 0)
   }
 
-  @Test("whose twin differs is reported")
+  @Test("whose duplicate result differs is reported")
   func differingTwin() throws {
     var driver = Driver(instructions: 2)
     _ = driver.join(alice)
@@ -152,7 +152,7 @@ struct JobTests {
         + "carol: the prompt has 9 tokens (max 8)")
   }
 
-  @Test("that fails on the only worker there is comes back to it, but not for ever")
+  @Test("that fails on the only worker is retried there a limited number of times")
   func boundedFailures() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -165,7 +165,7 @@ struct JobTests {
     #expect(effects.persisted.contains(.quarantined(JobID(1))))
   }
 
-  @Test("that failed is kept for a worker on which it has not failed")
+  @Test("that failed is reserved for a worker on which it has not failed")
   func retriesElsewhere() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -175,7 +175,7 @@ struct JobTests {
     #expect(driver.beat(bob, credit: 1).assignments(to: bob).map(\.attempt) == [2])
   }
 
-  @Test("whose address is known ends without a worker")
+  @Test("with a cached result ends without a worker")
   func reuse() throws {
     var driver = Driver(instructions: 0, reuse: true)
     driver = Driver(instructions: 2, reuse: true)
@@ -192,9 +192,9 @@ struct JobTests {
     #expect(effects.assignments(to: alice).map(\.job) == [JobID(2)])
   }
 
-  @Test("that asks the same as another follows it and is computed once")
+  @Test("with the same request as another shares its result and is computed once")
   func following() throws {
-    // Without an image the blind student is asked exactly what the student is asked.
+    // Without an image, the blind student gets exactly the same request as the student.
     var driver = Driver(instructions: 0, input: testInput(items: 1))
     _ = driver.join(alice)
     let assignments = driver.beat(alice, credit: 9).assignments(to: alice)
@@ -207,7 +207,7 @@ struct JobTests {
       })
   }
 
-  @Test("with a report about something else is not touched")
+  @Test("is unaffected by a report that does not match it")
   func invalidMessage() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -221,7 +221,7 @@ struct JobTests {
     #expect(unknown.notes == [.invalidMessage(alice, .unknownJob(JobID(99)))])
   }
 
-  @Test("has no result from a worker that was not given this attempt, before its end and after")
+  @Test("rejects results from a worker that was not given the attempt, even after it ends")
   func notGiven() throws {
     var driver = Driver(instructions: 2)
     _ = driver.join(alice)
@@ -234,7 +234,7 @@ struct JobTests {
       let own = driver.report(assignment, "own", from: alice)
       #expect(own.notes.isEmpty)
     }
-    // Another incarnation of the same worker reports what its spool has.
+    // Another incarnation of the same worker reports the results in its spool.
     let counts = driver.machine.board.counts
     #expect(counts.accepted == 1 && counts.duplicatesCompared == 0)
     let later = WorkerID(name: "alice", incarnation: 2)
@@ -242,7 +242,7 @@ struct JobTests {
     #expect(driver.report(assignment, "own", from: later).notes.isEmpty)
   }
 
-  @Test("of an older attempt that fails leaves the lease of the newer one alone")
+  @Test("keeps the lease of a newer attempt when an older attempt fails")
   func staleFailure() throws {
     var driver = Driver(instructions: 1)
     for worker in [alice, bob, carol] { _ = driver.join(worker) }
@@ -262,7 +262,7 @@ struct JobTests {
 struct PlacementTests {
   @Test("keeps the jobs of an image on one worker")
   func affinity() {
-    // Three jobs about each of four images, in turns: the pool's own order mixes them.
+    // Three jobs for each of four images, interleaved in the pool's order.
     var driver = Driver(instructions: 12, images: 4)
     _ = driver.join(alice)
     _ = driver.join(bob)
@@ -277,7 +277,7 @@ struct PlacementTests {
     }
     #expect(shown.map(\.count) == [6, 6])
     #expect(Set(shown[0]).isDisjoint(with: shown[1]))
-    // And one image after the other.
+    // The images are processed one after another.
     for images in shown { #expect(zip(images, images.dropFirst()).count { $0 != $1 } == 1) }
   }
 
@@ -292,7 +292,7 @@ struct PlacementTests {
     #expect(stolen.allSatisfy { $0.request.prompt.image == digest(0) })
   }
 
-  @Test("never gives more than the worker wants, nor than the limit allows")
+  @Test("never exceeds the worker's capacity or the configured limit")
   func credits() {
     var driver = Driver(instructions: 50, images: 9) { $0.limits.heldJobsMax = 5 }
     _ = driver.join(alice)
@@ -303,7 +303,7 @@ struct PlacementTests {
     #expect(driver.beat(carol, credit: 0).assignments(to: carol).isEmpty)
   }
 
-  @Test("shares the last jobs instead of giving them all to whoever asks first")
+  @Test("spreads the last jobs across workers instead of giving them all to the first")
   func fairness() {
     var driver = Driver(instructions: 4, images: 4)
     _ = driver.join(alice)
@@ -312,8 +312,8 @@ struct PlacementTests {
     #expect(driver.beat(bob, credit: 9).assignments(to: bob).count == 2)
   }
 
-  /// What reports taken in and jobs handed out cost, until `count` jobs are done: nanoseconds of
-  /// this thread's own time for each, so that it does not matter what else the machine does.
+  /// The cost of handling reports and assigning jobs until `count` jobs are done, in nanoseconds
+  /// per job. It uses this thread's CPU time, so other load on the machine does not matter.
   private func nanosecondsPerDecision(jobs count: Int) -> Double {
     var driver = Driver(instructions: count, images: count / 5)
     let workers = (0..<8).map { WorkerID(name: "w\($0)", incarnation: 1) }
@@ -336,9 +336,9 @@ struct PlacementTests {
     return Double(time) / Double(count)
   }
 
-  @Test("takes hardly longer for a job when a hundred thousand wait than when a thousand do")
+  @Test("costs about the same per job with 100,000 queued jobs as with 1,000")
   func throughput() {
-    // The first machine warms the caches up.
+    // The first run warms up the caches.
     let few = (0..<3).map { _ in nanosecondsPerDecision(jobs: 1_000) }.min() ?? 0
     let many = nanosecondsPerDecision(jobs: 100_000)
     print("a decision takes \(Int(few)) ns at 1,000 jobs, \(Int(many)) ns at 100,000")
@@ -346,7 +346,7 @@ struct PlacementTests {
   }
 }
 
-/// Processor time of the calling thread so far.
+/// CPU time of the calling thread so far.
 private func threadNanoseconds() -> Int {
   var time = timespec()
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)

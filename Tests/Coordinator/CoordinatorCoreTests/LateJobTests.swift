@@ -5,8 +5,8 @@ import Testing
 
 @Suite("A late job")
 struct LateJobTests {
-  /// Alice was given all of eight jobs, ended some of them after a second, and holds the last one;
-  /// Bob has nothing to do.
+  /// Alice was given all eight jobs, finished some of them after a second, and holds the last one;
+  /// Bob is idle.
   private func aliceIsLate(ended: Int) throws -> (Driver, late: Assignment, others: [Assignment]) {
     var driver = Driver(instructions: 8, images: 1)
     _ = driver.join(alice)
@@ -18,7 +18,7 @@ struct LateJobTests {
     return (driver, try #require(all.last), Array(all[ended..<7]))
   }
 
-  @Test("at the end of a phase is tried by an idle worker, too; the first result counts")
+  @Test("at the end of a phase also goes to an idle worker; the first result wins")
   func speculation() throws {
     var (driver, late, _) = try aliceIsLate(ended: 7)
     let early = driver.pass(.milliseconds(750), holding: [alice: [late.job], bob: []])
@@ -39,7 +39,7 @@ struct LateJobTests {
     #expect(second.persisted.contains(.duplicate(success(twin, "yes"), from: bob, equal: true)))
   }
 
-  @Test("is tried by an idle worker also while its worker has another one's result to confirm")
+  @Test("also goes to an idle worker while its own worker has a result to confirm")
   func besideConfirmations() throws {
     var driver = Driver(instructions: 9, images: 1) {
       $0.verification = Verification(share: 1, seed: 1)
@@ -62,7 +62,7 @@ struct LateJobTests {
     #expect(effects.assignments(to: bob).map(\.job) == [all[7].job])
   }
 
-  @Test("is left to its worker while much of the phase is open")
+  @Test("stays with its worker while much of the phase remains")
   func tooEarly() throws {
     var (driver, late, others) = try aliceIsLate(ended: 4)
     let held = others.map(\.job) + [late.job]
@@ -70,7 +70,7 @@ struct LateJobTests {
     #expect(effects.assignments(to: bob).isEmpty)
   }
 
-  @Test("stays with the one worker when the other fails at it or is lost")
+  @Test("stays with one worker when the other fails at it or is lost")
   func oneLeft() throws {
     var (driver, late, _) = try aliceIsLate(ended: 7)
     let effects = driver.pass(.seconds(2), holding: [alice: [late.job], bob: []])
@@ -83,7 +83,7 @@ struct LateJobTests {
           .leased(
             to: alice, attempt: 1, listed: true, since: driver.now - Moment(sinceStart: .zero)),
           kind: .teacherAnswer(InstructionID(late.job.number))))
-    // Bob has failed at it and is not asked again; Carol is, and Alice is lost.
+    // Bob has failed at it and does not get it again; Carol gets it, and Alice is lost.
     _ = driver.join(carol)
     let again = driver.pass(.seconds(1), holding: [alice: [late.job], bob: [], carol: []])
     #expect(again.assignments(to: bob).isEmpty)
@@ -97,7 +97,7 @@ struct LateJobTests {
     #expect(accepted.persisted.contains(.accepted(success(third, "yes"), from: carol)))
   }
 
-  @Test("that its living worker is stuck in goes to another one, and not back to it")
+  @Test("that is stuck on a live worker moves to another one and does not return")
   func stuck() throws {
     var (driver, late, others) = try aliceIsLate(ended: 4)
     let held = others.map(\.job) + [late.job]
@@ -114,13 +114,13 @@ struct LateJobTests {
   }
 }
 
-@Suite("A job that kills its workers")
+@Suite("A job that crashes its workers")
 struct DeadlyJobTests {
   @Test("runs alone after two losses, and is quarantined after three more while running alone")
   func isolated() throws {
     var driver = Driver(instructions: 6, images: 1)
     var incarnation: UInt64 = 0
-    /// A process starts, takes what it is given, says that it holds it, and is gone.
+    /// A process starts, receives its jobs, confirms that it holds them, and crashes.
     func die(_ driver: inout Driver) -> (jobs: [JobID], effects: [Effect]) {
       incarnation += 1
       let worker = WorkerID(name: "alice", incarnation: incarnation)
@@ -133,11 +133,11 @@ struct DeadlyJobTests {
     }
     #expect(die(&driver).jobs == [JobID(1), JobID(2), JobID(3), JobID(4)])
     #expect(die(&driver).jobs.count == 4)
-    // Whichever of the four it was: each is tried with nothing beside it.
+    // Any of the four may be the cause, so each is run alone.
     #expect("\(driver.machine.explain(.job(JobID(1)), at: driver.now))".contains("no worker"))
     for round in 1...3 {
       if round == 3 {
-        // Machines may also crash one after the other by chance: the last attempt waits.
+        // Machines may also crash in succession by chance, so the last attempt is delayed.
         #expect(die(&driver).jobs == [JobID(2)])
         _ = driver.pass(.seconds(120))
       }
@@ -148,7 +148,7 @@ struct DeadlyJobTests {
       }
       #expect(isQuarantined == (round == 3))
     }
-    // The innocent ones are done, one by one, and then the others together.
+    // The harmless jobs finish one by one, and then the others together.
     incarnation += 1
     let worker = WorkerID(name: "alice", incarnation: incarnation)
     var given = driver.join(worker) + driver.beat(worker, credit: 4)
@@ -160,7 +160,7 @@ struct DeadlyJobTests {
     #expect(given.assignments(to: worker).map(\.job) == [JobID(5), JobID(6)])
   }
 
-  @Test("is not one whose worker said goodbye, or never said that it has the job")
+  @Test("is not suspected if its worker left cleanly or never confirmed holding it")
   func innocent() throws {
     var driver = Driver(instructions: 2, images: 1)
     for incarnation: UInt64 in 1...6 {

@@ -20,7 +20,7 @@ import Testing
     return group
   }
 
-  @Test("are told about one another, to test it") func told() {
+  @Test("receive the list of their peers to test the links") func told() {
     var driver = Driver(input: testInput(captions: true))
     for worker in [alice, bob] { _ = driver.join(worker) }
     let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 4))
@@ -32,7 +32,7 @@ import Testing
     }
   }
 
-  @Test("say where and why") func words() throws {
+  @Test("report the address and the reason") func words() throws {
     var group = try group([alice, bob])
     let notes = group.driver.say(unreachable(bob), alice).notes.map(\.description)
     #expect(
@@ -40,13 +40,14 @@ import Testing
         "\(alice.name) cannot reach \(bob.name) at tcp://\(bob.name): refused. Is the port open?"))
   }
 
-  @Test("cost one change of members, at once if there are only two") func two() throws {
+  @Test("cause one membership change, immediately if there are only two") func two() throws {
     var group = try group([alice, bob])
     let effects = group.driver.say(unreachable(bob), alice)
     #expect(effects.steps(to: alice).map { $0.members.map(\.worker) } == [[alice]])
   }
 
-  @Test("cost one change of members, and never one that most can reach") func three() throws {
+  @Test("cause one membership change, which never excludes a worker that most can reach")
+  func three() throws {
     var group = try group([alice, bob, carol])
     // After the first report it could be either of the two.
     var effects = group.driver.say(unreachable(alice), bob)
@@ -57,7 +58,7 @@ import Testing
     #expect(effects.steps(to: bob).map { $0.members.map(\.worker) } == [[bob, carol]])
   }
 
-  @Test("are not waited for when one of them has left: it was killed, its link was not broken")
+  @Test("are not waited for once one has left: it was killed, and its link was not broken")
   func killed() throws {
     var group = try group([alice, bob, carol])
     _ = group.driver.say(unreachable(carol), alice)
@@ -65,7 +66,7 @@ import Testing
     #expect(effects.steps(to: alice).map { $0.members.map(\.worker) } == [[alice, bob]])
   }
 
-  @Test("are members together again when they have shown that they can") func fixed() throws {
+  @Test("train together again once the link works") func fixed() throws {
     var group = try group([alice, bob])
     let alone = try #require(group.driver.say(unreachable(bob), alice).steps(to: alice).last)
     let next = try group.step(alone)
@@ -74,7 +75,7 @@ import Testing
     #expect(try group.step(next).members.map(\.worker) == [alice, bob])
   }
 
-  @Test("cost the one that several could not reach before, also when only one has reported yet")
+  @Test("lose the worker that several could not reach before, even after a single report")
   func again() throws {
     var group = try group([alice, bob, carol])
     for worker in [bob, carol] {
@@ -83,7 +84,7 @@ import Testing
     }
     let all: [WorkerID: [JobID]] = [alice: [], bob: [], carol: []]
     var effects = group.driver.pass(.seconds(3), holding: all)
-    // He has reported a moment ago, so nobody waits for what the others say.
+    // He reported a moment ago, so the other workers' reports are not awaited.
     effects += group.driver.say(unreachable(alice), bob)
     #expect(effects.steps(to: bob).last?.members.map(\.worker) == [bob, carol])
   }

@@ -37,7 +37,7 @@ struct MembershipTests {
     #expect(driver.join(alice).messages(to: alice) == [.refused(.nameInUse(at: ""))])
   }
 
-  @Test("that wants to leave gets nothing new, and may go when it holds nothing")
+  @Test("that asks to leave gets no new jobs, and may leave once it holds none")
   func leaving() {
     var driver = Driver(instructions: 4)
     _ = driver.join(alice)
@@ -48,7 +48,7 @@ struct MembershipTests {
     #expect(!driver.beat(bob, credit: 4).assignments(to: bob).isEmpty)
   }
 
-  @Test("is suspected before it is declared lost, and gets nothing new meanwhile")
+  @Test("is suspected before it is declared lost, and gets no new jobs meanwhile")
   func silence() {
     var driver = Driver(instructions: 4)
     _ = driver.join(alice)
@@ -68,7 +68,7 @@ struct MembershipTests {
     _ = driver.join(alice)
     #expect(!leaves(alice, driver.pass(.milliseconds(2250))))
     _ = driver.beat(alice)
-    // However much it says at once.
+    // The number of messages that it sends at once does not matter.
     for _ in 0..<100 { _ = driver.beat(alice) }
     #expect(!leaves(alice, driver.pass(.milliseconds(4250))))
     _ = driver.beat(alice)
@@ -80,7 +80,7 @@ struct MembershipTests {
     #expect(leaves(alice, driver.pass(.milliseconds(250))))
   }
 
-  @Test("without a connection gets nothing new; within a second its work goes to others")
+  @Test("that is disconnected gets no new jobs, and its jobs are reassigned within a second")
   func disconnected() throws {
     var driver = Driver(instructions: 2, images: 1)
     _ = driver.join(alice)
@@ -98,7 +98,7 @@ struct MembershipTests {
       driver.beat(bob, holding: other, credit: 1).assignments(to: bob).map(\.job) == [job])
   }
 
-  @Test("that makes its connection anew in time keeps what it holds")
+  @Test("that reconnects in time keeps its jobs")
   func reconnected() throws {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)
@@ -109,7 +109,7 @@ struct MembershipTests {
     #expect(driver.pass(.seconds(1), holding: [alice: [job]]).notes.isEmpty)
   }
 
-  @Test("whose older incarnation lost its connection is not held to it")
+  @Test("is unaffected when an older incarnation disconnects")
   func disconnectedBefore() {
     var driver = Driver()
     _ = driver.join(alice)
@@ -118,7 +118,7 @@ struct MembershipTests {
     #expect(driver.handle(.disconnected(bob)).notes.isEmpty)
   }
 
-  @Test("is not held to silence during the coordinator's own stall")
+  @Test("is not considered silent while the coordinator itself is stalled")
   func observerStall() {
     var driver = Driver()
     _ = driver.join(alice)
@@ -131,7 +131,7 @@ struct MembershipTests {
     #expect(driver.machine.clock.patience > 1)
   }
 
-  @Test("that is drained gets nothing new and leaves with its goodbye")
+  @Test("that is drained gets no new jobs and leaves with its goodbye message")
   func drain() {
     var driver = Driver(instructions: 4)
     _ = driver.join(alice)
@@ -144,7 +144,7 @@ struct MembershipTests {
         .contains(.workerLeft(alice, reason: "said goodbye")))
   }
 
-  @Test("that is revoked is out at once; its jobs go to others")
+  @Test("that is revoked is excluded immediately, and its jobs are reassigned")
   func revoke() {
     var driver = Driver(instructions: 1)
     _ = driver.join(alice)

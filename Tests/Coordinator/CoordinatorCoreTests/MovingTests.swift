@@ -4,9 +4,9 @@ import Testing
 
 @testable import CoordinatorCore
 
-@Suite("Shards on their way to another replica")
+@Suite("Shards being moved to another replica")
 struct MovingTests {
-  /// Alice has all of it; Bob has all weights, and is about to be sent moments.
+  /// Alice has the whole state; Bob has all weights and is about to receive moments.
   private func moving() throws -> (group: Group, plan: StepPlan) {
     var group = Group([alice], samples: 200)
     var plan = try #require(group.ready(alice).steps(to: alice).first)
@@ -17,7 +17,7 @@ struct MovingTests {
     return (group, plan)
   }
 
-  /// Heartbeats of these workers, who are at `step`, for so long.
+  /// Sends heartbeats from these workers, which are at `step`, for the given duration.
   private func pass(
     _ duration: Duration, _ group: inout Group, step: Int, _ workers: [WorkerID]
   ) -> [Effect] {
@@ -35,12 +35,12 @@ struct MovingTests {
     return effects
   }
 
-  @Test("are waited for, and kept from the commit on: a slow line moves them, too")
+  @Test("are awaited and kept from the commit on, so they also move over a slow link")
   func waits() throws {
     var (group, plan) = try moving()
     let acquired = plan.acquired(by: bob)
     #expect(group.vote(alice, plan).committed.isEmpty)
-    // He is slow, but not out of all measure.
+    // The receiver is slow, but within the limit.
     #expect(pass(.seconds(3), &group, step: plan.step, [alice, bob]).committed.isEmpty)
     let effects = group.vote(bob, plan, acquires: true)
     #expect(effects.committed == [plan.step])
@@ -48,10 +48,10 @@ struct MovingTests {
     #expect(Set(acquired).isSubset(of: plan.kept(by: bob)))
   }
 
-  @Test("are not waited for when he who is sent them is lost: he is no voice in the step")
+  @Test("are not awaited if the receiver is lost, because the step does not need its vote")
   func lost() throws {
     var (group, plan) = try moving()
-    // He computes nothing in this one.
+    // The receiver computes no ranks in this step.
     plan.rankOwners = plan.rankOwners.map { _ in 0 }
     guard case .stepping(var round) = group.driver.machine.training?.mode else {
       Issue.record("no step is open")
@@ -64,7 +64,7 @@ struct MovingTests {
     #expect(group.driver.say(.goodbye, bob).committed == [plan.step])
   }
 
-  @Test("that take too long are left where they are, and tried again a few at a time")
+  @Test("stay in place after a timeout, and are retried a few at a time")
   func tooSlow() throws {
     var (group, plan) = try moving()
     let first = plan.acquired(by: bob).count

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("A run")
 struct PhaseTests {
-  /// Difficult, with a fresh proposal for everything.
+  /// Replies that make every instruction difficult and every proposal new.
   private func replies(_ job: Job) -> String? {
     switch job.purpose {
     case .teacherAnswer, .evaluation, .fineTuning: "an answer"
@@ -18,7 +18,7 @@ struct PhaseTests {
     }
   }
 
-  @Test("goes through its phases in order, and augments after every iteration but the last")
+  @Test("runs its phases in order, and augments after every iteration but the last")
   func phases() {
     let run = Conductor(
       instructions: 2, images: 2, change: { $0.method.iterations = 2 }, reply: replies)
@@ -33,7 +33,7 @@ struct PhaseTests {
     #expect(run.drained == [alice])
   }
 
-  @Test("asks the teacher once for each instruction, whatever the number of iterations")
+  @Test("requests one teacher answer per instruction, whatever the number of iterations")
   func teacherOnce() {
     let run = Conductor(
       instructions: 3, images: 3, change: { $0.method.iterations = 3 }, reply: replies)
@@ -46,7 +46,7 @@ struct PhaseTests {
   }
 
   @Test(
-    "asks for an unchanged judgement with the same request in each iteration, unless it is sampled",
+    "reuses the request for an unchanged judgment in each iteration, unless it is sampled",
     arguments: [(ScoreSource.expected, 2), (.written, 4)])
   func repeatedJudgement(scores: ScoreSource, distinct: Int) {
     let run = Conductor(
@@ -65,7 +65,7 @@ struct PhaseTests {
     #expect(Set(judgements.map(\.address)).count == distinct)
   }
 
-  @Test("judges an instruction in the turn in which its second answer comes")
+  @Test("judges an instruction in the turn in which its second answer arrives")
   func judgingAtOnce() throws {
     let run = Conductor(instructions: 2, reply: replies)
     func place(_ what: String, _ matches: (Change) -> Bool) throws -> Int {
@@ -139,7 +139,7 @@ struct PhaseTests {
         if case .text(let text) = $0 { text } else { "" }
       }.joined()
       #expect(text.contains("question 0"))
-      // Each answer once; split at the teacher's, the student's is behind or before it.
+      // Each answer appears once; the student's is either before or after the teacher's.
       let around = text.split(separator: "what the teacher says", omittingEmptySubsequences: false)
       let hasStudent = around.map { $0.contains("what the student says") }
       #expect(hasStudent == (order == .teacherFirst ? [false, true] : [true, false]))
@@ -147,7 +147,7 @@ struct PhaseTests {
   }
 
   @Test(
-    "takes the scores of both orders, and judges again what is unreadable",
+    "uses the scores of both orders, and retries replies that cannot be parsed",
     arguments: [0, 0.7])
   func judging(temperature: Double) {
     let run = Conductor(instructions: 1, change: { $0.judge.temperature = temperature }) { job in
@@ -162,7 +162,7 @@ struct PhaseTests {
       if case .judgement = $0.purpose { true } else { false }
     }
     #expect(judgements.count == 4)
-    // Equal ones would get the unreadable reply of the first.
+    // Identical requests would get the first one's unparsable reply.
     #expect(Set(judgements.map(\.address)).count == 4)
     let expected = assess(
       teacherFirst: ScorePair(teacher: 8, student: 4),
@@ -170,7 +170,7 @@ struct PhaseTests {
     #expect(run.changes.contains(.assessed(InstructionID(1), iteration: 1, expected)))
   }
 
-  @Test("records as unjudged what no attempt makes readable, or whose judge fails for good")
+  @Test("marks an instruction unjudged if no reply can be parsed or the judge keeps failing")
   func unjudged() {
     let unreadable = Conductor(instructions: 2) { job in
       if case .judgement(InstructionID(1), _, _, _) = job.purpose {
@@ -191,7 +191,7 @@ struct PhaseTests {
         .assessed(InstructionID(1), iteration: 1, .unjudged(lastText: ""))))
   }
 
-  @Test("skips an instruction that the student cannot be asked")
+  @Test("skips an instruction whose student answer fails")
   func unanswerable() {
     let run = Conductor(instructions: 2) { job in
       if case .studentAnswer(InstructionID(1), _) = job.purpose { nil } else { replies(job) }
@@ -203,7 +203,7 @@ struct PhaseTests {
     #expect(assessed == [InstructionID(2)])
   }
 
-  @Test("replaces the tuning pool, lets the cache grow, and takes as many easy as difficult")
+  @Test("replaces the tuning pool, grows the cache pool, and balances easy and difficult")
   func pools() {
     let twoDifficult: (Job) -> String? = { job in
       switch job.purpose {
@@ -225,7 +225,7 @@ struct PhaseTests {
   }
 
   @Test(
-    "asks for as many new instructions as it began with, unless the settings say otherwise",
+    "requests as many new instructions as it started with, unless configured otherwise",
     arguments: [(nil, [6, 6]), (5, [5, 5]), (100, [6, 12])])
   func minNewInstructions(least: Int?, expected: [Int]) {
     let run = Conductor(
@@ -234,8 +234,8 @@ struct PhaseTests {
       reply: { job in
         if case .studentAnswer = job.purpose { "an answer" } else { replies(job) }
       })
-    let asked = (1...2).map { round in
-      run.count { if case .newInstruction(_, round) = $0 { true } else { false } }
+    let asked = (1...2).map { iteration in
+      run.count { if case .newInstruction(_, iteration) = $0 { true } else { false } }
     }
     #expect(asked == expected)
     // A judge would have found both answers equal.
@@ -243,22 +243,22 @@ struct PhaseTests {
     #expect(run.changes.count { if case .assessed = $0 { true } else { false } } > 6)
   }
 
-  @Test("judges all instructions before choosing from them, and a sample in the last iteration")
+  @Test("judges all instructions before selecting, and only a sample in the last iteration")
   func lastAssessment() {
     let run = Conductor(
       instructions: 501, images: 501,
       change: { ($0.method.iterations, $0.method.minNewInstructions) = (2, 0) }, reply: replies)
-    let judged = (1...2).map { round in
+    let judged = (1...2).map { iteration in
       Set(
         run.changes.compactMap { change in
-          if case .assessed(let id, round, _) = change { id } else { nil }
+          if case .assessed(let id, iteration, _) = change { id } else { nil }
         })
     }
     #expect(judged.map(\.count) == [501, 500])
     #expect(judged[1].contains { $0.number > 501 }, "from all iterations")
   }
 
-  @Test("stores at its end what the workers did in their last seconds")
+  @Test("stores the workers' latest compute times when it ends")
   func busy() {
     let run = Conductor(instructions: 2, reply: replies)
     #expect(
@@ -267,14 +267,14 @@ struct PhaseTests {
       })
   }
 
-  @Test("creates the jobs of a large phase as workers get to them, and ends with the last of them")
+  @Test("creates the jobs of a large phase on demand, and ends the phase after the last one")
   func askedAhead() throws {
     var driver = Driver(instructions: 100) { settings in
       settings.limits.askedAheadMax = 8
       settings.limits.heldJobsMax = 2
     }
     var queue = (driver.join(alice) + driver.beat(alice, credit: 2)).assignments(to: alice)
-    // Those of the first turn.
+    // The jobs created in the first turn.
     var created = 8
     for done in 0..<100 {
       let status = driver.machine.status(at: driver.now)
@@ -290,7 +290,7 @@ struct PhaseTests {
     #expect(driver.machine.phase == .fineTuning(iteration: 1))
   }
 
-  @Test("stops early when an iteration brings no gain on the validation set")
+  @Test("stops early when an iteration does not improve on the validation set")
   func noGain() {
     func end(validation: Int?, _ scores: [Int]) -> (last: RunPhase?, Request?) {
       var input = testInput(items: 1)
@@ -310,7 +310,7 @@ struct PhaseTests {
       end(validation: nil, [0, 40, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
   }
 
-  @Test("scores what is compared with the teacher's answers when these are there")
+  @Test("scores agreement with the teacher once the teacher's answers exist")
   func scoredTogether() {
     for validation in [0, nil] {
       var input = testInput(items: 2)
@@ -319,7 +319,7 @@ struct PhaseTests {
       let ended = zip(run.requests, run.endedBefore).compactMap { request, ended in
         if case .scoreEvaluation(_, _, iteration: 0) = request { ended } else { nil }
       }
-      // The teacher's two answers, and the student's: it is not asked again without images.
+      // The teacher's two answers and the student's, which are not generated again without images.
       #expect(ended == (validation == 0 ? [4, 4, 4] : [2, 4, 4]))
     }
   }
@@ -358,7 +358,7 @@ struct PhaseTests {
     #expect(run.driver.machine.state.evaluations.count == 5)
   }
 
-  @Test("asks the teacher in all its roles in its precision, and the student in its own")
+  @Test("uses the teacher's precision in all its roles, and the student's for the student")
   func precisions() {
     let run = Conductor(
       instructions: 2, input: testInput(items: 1),

@@ -20,7 +20,7 @@ struct RestartTests {
       jobsCreated: 7)
   }
 
-  @Test("sends a worker what it has leased, as the same attempt, and gives it to nobody else")
+  @Test("resends a worker its leased jobs as the same attempt, and does not reassign them")
   func lease() {
     var driver = Driver(restored: restored(.leased(to: alice)))
     _ = driver.join(bob)
@@ -29,7 +29,7 @@ struct RestartTests {
     #expect(driver.beat(alice, holding: [JobID(1)]).messages(to: alice).isEmpty)
   }
 
-  @Test("leaves a question with who still waits for a server's answer, and pays for none again")
+  @Test("leaves a job with the worker that awaits the endpoint's reply, and pays only once")
   func served() {
     var input = testInput()
     input.served = [input.teacher]
@@ -40,7 +40,7 @@ struct RestartTests {
     #expect(driver.beat(alice, holding: [JobID(1)]).messages(to: alice).isEmpty)
   }
 
-  @Test("acknowledges no result, and cancels no job, before it has read what it knows of them")
+  @Test("acknowledges no result and cancels no job until it has restored its jobs")
   func early() throws {
     var machine = RunMachine(
       settings: testSettings(), restored: restored(.leased(to: alice)), address: testAddress,
@@ -58,7 +58,7 @@ struct RestartTests {
     #expect(read.assignments(to: alice).map(\.attempt) == [2])
   }
 
-  @Test("takes a lease back when its worker does not return")
+  @Test("ends a lease when its worker does not return")
   func expired() {
     var driver = Driver(restored: restored(.leased(to: alice)))
     _ = driver.join(bob)
@@ -66,7 +66,7 @@ struct RestartTests {
     #expect(effects.assignments(to: bob).map(\.attempt) == [3])
   }
 
-  @Test("asks unknown senders to say hello again")
+  @Test("asks unknown senders for a new hello")
   func unknown() {
     var driver = Driver(restored: restored(.open))
     #expect(driver.beat(alice).messages(to: alice) == [.helloWanted])
@@ -87,7 +87,7 @@ struct RestartTests {
     #expect(created.map(\.id) == [JobID(8)])
   }
 
-  @Test("creates what was not created before, and nothing twice", arguments: [2, 4_096])
+  @Test("creates the missing jobs, and none twice", arguments: [2, 4_096])
   func rest(askedAhead: Int) throws {
     var driver = Driver(
       restored: {
@@ -112,7 +112,7 @@ struct RestartTests {
     #expect(asked.count == 8 && Set(asked) == Set(missing))
   }
 
-  @Test("that had finished asks for its report again")
+  @Test("requests the report again if the run had finished")
   func finished() {
     var run = restored(.open)
     run.phase = .finished

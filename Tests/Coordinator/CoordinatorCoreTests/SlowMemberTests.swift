@@ -15,7 +15,7 @@ import Testing
     }
   }
 
-  @Test("is found when the others alone would be much quicker") func costly() {
+  @Test("is detected when the others would be much faster without it") func costly() {
     var search = SlowMemberSearch()
     // Alice and Bob compute four ranks each in 0.4 s.
     let slow = found(.seconds(1), [alice: 0.1, bob: 0.1, carol: 9], in: &search)
@@ -23,7 +23,7 @@ import Testing
     #expect(slow.map(\.forecast) == [.seconds(0.4)])
   }
 
-  @Test("stays while it holds nobody up, or is hardly slower", arguments: [0.45, 5])
+  @Test("stays if it delays no other member or is barely slower", arguments: [0.45, 5])
   func harmless(step: Double) {
     var search = SlowMemberSearch()
     let pace = step > 1 ? 0.3 : 9

@@ -4,12 +4,12 @@ import Testing
 
 @testable import CoordinatorCore
 
-/// What four workers say when they compute the gradients of a step again and again.
+/// The reports of four workers that repeatedly compute the gradients of a step.
 private struct Claims {
   var check = StepCheck(virtualRanks: 4)
-  /// What a worker computes for a rank that is not the right value, 7.
+  /// The corrupt values that each worker computes for a rank, instead of the correct value 7.
   var errors: [String: [UInt64]] = [:]
-  /// Of those who compute with other weights than the rest.
+  /// Weight checksums of the workers whose weights differ from the rest.
   var weights: [String: UInt64] = [:]
 
   /// One attempt: `owners` computes the ranks.
@@ -43,7 +43,7 @@ private struct Claims {
 struct StepCheckTests {
   private let workers = ["ann", "bob", "cat", "dan"]
 
-  @Test("is over when other members have computed each rank, with the same sums")
+  @Test("ends when different members have computed each rank, with the same sums")
   func confirmed() {
     var claims = Claims()
     claims.attempt(["ann", "ann", "bob", "cat"])
@@ -52,7 +52,7 @@ struct StepCheckTests {
     #expect(claims.check.isConfirmed && claims.check.wrong.isEmpty && !claims.check.hasDiffered)
   }
 
-  @Test("names who has a gradient that two others do not have", arguments: 1...4)
+  @Test("identifies a worker whose gradient differs from that of two others", arguments: 1...4)
   func minority(times: Int) {
     var claims = Claims(errors: ["cat": Array(repeating: 8, count: times)])
     claims.attempt(workers)
@@ -63,7 +63,7 @@ struct StepCheckTests {
     #expect(claims.check.wrong.first?.confirmedBy.count == 2)
   }
 
-  @Test("names one of two that contradicts itself, and neither if both keep to what they said")
+  @Test("identifies one of two workers if it contradicts itself, and otherwise neither")
   func two() {
     var claims = Claims(errors: ["bob": [8]])
     claims.attempt(["ann", "ann", "bob", "bob"])
@@ -78,7 +78,7 @@ struct StepCheckTests {
     #expect(claims.check.opponents.contains { $0 == ("ann", "bob") })
   }
 
-  @Test("names nobody who computes with other weights than others: they may have sent them")
+  @Test("does not blame a worker with different weights: it may have received them")
   func weights() {
     var claims = Claims(errors: ["cat": [8, 8, 8]], weights: ["cat": 2])
     for _ in 0..<3 { claims.attempt(among: workers) }
@@ -98,7 +98,7 @@ struct StepCheckTests {
     #expect(check.isUnsettled && check.opponents.isEmpty && check.hasDiffered)
   }
 
-  @Test("is over when several attempts together show what no two of them do")
+  @Test("ends when several attempts together confirm the step, although no two of them do")
   func together() {
     func check(_ attempts: [(rank: String, shard: String)]) -> StepCheck {
       var check = StepCheck(virtualRanks: 1)
@@ -109,15 +109,15 @@ struct StepCheckTests {
       }
       return check
     }
-    // Bob makes the gradient again, then the sum.
+    // Bob recomputes the gradient, then the sum.
     #expect(!check([("ann", "ann"), ("bob", "ann")]).isConfirmed)
     #expect(check([("ann", "ann"), ("bob", "ann"), ("bob", "bob")]).isConfirmed)
-    // Nobody else is ever there: after a while, that nothing differs is enough.
+    // No other worker is ever available, so eventually it is enough that no results differ.
     let alone = Array(repeating: (rank: "ann", shard: "ann"), count: 8)
     #expect(!check(alone.dropLast()).isOver && check(alone).isOver && !check(alone).isConfirmed)
   }
 
-  @Test("is not over while the same member makes a sum that another one could make")
+  @Test("does not end while only one member has computed a sum that another could compute")
   func owners() {
     let cases = [(["ann", "ann"], false), (["ann", "bob"], true), ([nil, nil], true)]
     for (owners, isConfirmed) in cases {
@@ -132,7 +132,7 @@ struct StepCheckTests {
     }
   }
 
-  @Test("names nobody where two say one thing and two another")
+  @Test("blames no worker in a tie of two against two")
   func tie() {
     var claims = Claims(errors: ["cat": [8, 8, 8, 8], "dan": [8, 8, 8, 8]])
     for _ in 0..<4 { claims.attempt(among: workers) }
@@ -142,7 +142,7 @@ struct StepCheckTests {
 
 @Suite("A training run whose steps are checked")
 struct CheckedTrainingTests {
-  /// Lets all members vote about the ranks that they computed.
+  /// Makes all members vote on the ranks that they computed.
   private func vote(
     _ group: inout Group, _ plan: StepPlan, wrong: WorkerID? = nil, loss: Double = 1.5
   ) -> [Effect] {
@@ -165,7 +165,7 @@ struct CheckedTrainingTests {
     }
   }
 
-  @Test("computes each one twice, each rank on another member, and commits it once")
+  @Test("computes each step twice, each rank on a different member, and commits it once")
   func twice() throws {
     var group = Group([alice, bob], verification: Verification(share: 1, seed: 1))
     let first = try #require((group.ready(alice) + group.ready(bob)).steps(to: alice).last)
@@ -179,9 +179,9 @@ struct CheckedTrainingTests {
     #expect(committed.persisted.contains(.stepConfirmed(group.training, step: 0)))
   }
 
-  @Test("ends the run for a loss that is no number only if it is the same without each member")
+  @Test("aborts on a NaN loss only if it persists without each member in turn")
   func notFinite() throws {
-    // Who makes the loss infinite; nil: everybody.
+    // The worker that makes the loss NaN; nil: all of them.
     for wrong in [nil, alice, bob, carol] {
       var group = Group([alice, bob, carol])
       var effects = group.ready(alice) + group.ready(bob) + group.ready(carol)
@@ -211,7 +211,7 @@ struct CheckedTrainingTests {
     Issue.record("nobody was named")
   }
 
-  @Test("takes back no step from before a restart for a worker that has joined since")
+  @Test("rolls back no step from before a restart because of a worker that joined later")
   func joinedLater() throws {
     for isNew in [true, false] {
       let plan = TrainingPlan(

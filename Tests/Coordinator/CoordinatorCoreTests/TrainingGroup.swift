@@ -50,7 +50,7 @@ struct Group {
       .trainingStatus(training, Self.progress(step, isWhole: isWhole, kept: kept)), worker)
   }
 
-  /// Votes for all that the plan has the worker keep, and for what it fetched when `acquires`.
+  /// Votes for all shards that the plan assigns to the worker and, if `acquires`, those it fetched.
   mutating func vote(
     _ worker: WorkerID, _ plan: StepPlan, check: UInt64 = 1, acquires: Bool = false,
     computing: Duration = .seconds(1), loss: Double = 1.5, sum: ((Int) -> ShardSum)? = nil
@@ -71,7 +71,7 @@ struct Group {
           weightsCheck: plan.isComputedAnew ? 5 : 0)), worker)
   }
 
-  /// Lets all members of a plan vote; the plan of the next step.
+  /// Makes all members of a plan vote, and returns the plan of the next step.
   mutating func step(
     _ plan: StepPlan, acquires: Bool = false, computing: Duration = .seconds(1)
   ) throws -> StepPlan {

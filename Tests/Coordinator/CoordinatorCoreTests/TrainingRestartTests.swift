@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Training after a restart")
 struct TrainingRestartTests {
-  /// - Parameter present: who was a member when the coordinator ended.
+  /// - Parameter present: the members at the time the coordinator stopped.
   private func driver(
     committed: Int, checkpoint: TrainingCheckpoint?, present: [WorkerID] = [alice, bob]
   ) -> Driver {
@@ -66,12 +66,12 @@ struct TrainingRestartTests {
     #expect(proceed(withSumsOf: 11).steps(to: alice).isEmpty)
   }
 
-  @Test("goes back to the stored state when some of the newest stays away long enough")
+  @Test("rolls back to the stored state if part of the newest state stays unavailable")
   func stepsBack() throws {
     let checkpoint = TrainingCheckpoint(step: 3, state: digest(6))
     var driver = driver(committed: 5, checkpoint: checkpoint)
     _ = driver.join(alice)
-    // She has all weights, and not all moments.
+    // Alice has all weights, but not all moments.
     let holding = Group.progress(5, kept: Array(0..<7))
     let early = pass(&driver, .seconds(25), [alice: holding])
     #expect(early.steps(to: alice).isEmpty)
@@ -91,21 +91,21 @@ struct TrainingRestartTests {
     effects.notes.contains(.steppedBack(.pretraining, from: 5, to: 3))
   }
 
-  @Test("goes back at once when the processes that had the newest are known to have ended")
+  @Test("rolls back immediately if the processes with the newest state are known to be gone")
   func endedProcesses() {
     let checkpoint = TrainingCheckpoint(step: 3, state: digest(6))
     let holding = Group.progress(5, kept: Array(0..<7))
     var driver = driver(committed: 5, checkpoint: checkpoint)
     _ = driver.join(alice)
     #expect(!isBack(pass(&driver, .seconds(10), [alice: holding])))
-    // Another process of his: the one that was waited for is no more.
+    // A new incarnation of the worker, so the awaited process is gone.
     let again = WorkerID(name: bob.name, incarnation: 2)
     _ = driver.join(again)
     #expect(!isBack(pass(&driver, .seconds(2), [alice: holding])))
     #expect(isBack(pass(&driver, .seconds(1), [alice: holding, again: .preparing])))
   }
 
-  @Test("and the rest is with nobody else: waits for those who have not said what they keep")
+  @Test("with part of the state missing waits for workers that have not reported theirs")
   func allThere() {
     let checkpoint = TrainingCheckpoint(step: 3, state: digest(6))
     var driver = driver(committed: 5, checkpoint: checkpoint, present: [alice])
@@ -114,7 +114,7 @@ struct TrainingRestartTests {
     #expect(isBack(pass(&driver, .seconds(1), [alice: Group.progress(5, kept: [1])])))
   }
 
-  @Test("waits for one that is lost while it trains, but not for one that took its leave")
+  @Test("waits for a worker that is lost during training, but not for one that left cleanly")
   func lostWhileTraining() {
     let checkpoint = TrainingCheckpoint(step: 3, state: digest(6))
     for isLost in [true, false] {
@@ -147,7 +147,7 @@ struct QuorumTests {
     return quorum
   }
 
-  @Test("says who takes part, or why nobody does")
+  @Test("returns the members, or the reason why the step cannot begin")
   func reasons() {
     #expect(decide(quorum([alice, bob]), position: 4) == .go([alice, bob]))
     #expect(decide(Quorum(), position: 0) == .wait(.noWorkers))
@@ -163,7 +163,7 @@ struct QuorumTests {
     #expect(decide(part, position: 2, mayStepBack: true) == .rollBack)
   }
 
-  @Test("waits for a step by what earlier ones took, longer after each time-out")
+  @Test("estimates the step timeout from earlier steps, and extends it after each timeout")
   func patience() {
     var patience = StepTimeoutEstimator(first: .seconds(100), least: .seconds(1))
     #expect(patience.limit(ranksMax: 4, timeouts: 0) == .seconds(100))

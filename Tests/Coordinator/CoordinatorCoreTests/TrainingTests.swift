@@ -5,7 +5,7 @@ import Testing
 @testable import CoordinatorCore
 @testable import ExchangePlan
 
-/// Those that get the replicas they lack, and a few that even the load out.
+/// The shards that get their missing replicas, plus a few that balance the load.
 private func shardsMovedMax(_ plan: StepPlan) -> Int {
   ShardPlacement.repairsMax(shards: plan.shards.count)
     + ShardPlacement.movesMax(shards: plan.shards.count)
@@ -13,7 +13,7 @@ private func shardsMovedMax(_ plan: StepPlan) -> Int {
 
 @Suite("A training step")
 struct TrainingTests {
-  @Test("belongs to a recipe in the student's precision")
+  @Test("uses a recipe in the student's precision")
   func precision() {
     var driver = Driver(input: testInput(captions: true)) { $0.studentPrecision = .bf16 }
     _ = driver.join(alice)
@@ -24,7 +24,7 @@ struct TrainingTests {
     #expect(recipes.map(\.precision) == [.bf16])
   }
 
-  @Test("opens when all who are there are ready, with ranks and shards for each")
+  @Test("opens when all connected workers are ready, with ranks and shards for each")
   func opens() throws {
     var group = Group([alice, bob, carol])
     #expect(group.ready(alice).steps(to: alice).isEmpty)
@@ -34,7 +34,7 @@ struct TrainingTests {
     #expect(effects.steps(to: bob) == [plan])
     #expect(plan.members.map(\.worker) == [alice, bob, carol])
     #expect(plan.shards.count == 8 && plan.base == .beginning && plan.before == nil)
-    // An owner and a backup for each, as even as can be.
+    // Each shard has an owner and a backup, spread as evenly as possible.
     #expect(plan.shards.allSatisfy { Set($0.replicas).count == 2 && $0.joining == nil })
     for worker in [alice, bob, carol] {
       #expect((5...6).contains(plan.kept(by: worker).count))
@@ -42,7 +42,7 @@ struct TrainingTests {
     #expect(effects.persisted == [.attemptOpened(group.training, attempt: 1)])
   }
 
-  @Test("has as many replicas of each shard as the recipe asks for", arguments: [(1, 1), (0, 3)])
+  @Test("has as many replicas of each shard as the recipe specifies", arguments: [(1, 1), (0, 3)])
   func replicaCount(asked: Int, replicas: Int) throws {
     var group = Group([alice, bob, carol], replicaCount: asked)
     for worker in [alice, bob] { _ = group.ready(worker) }
@@ -50,7 +50,7 @@ struct TrainingTests {
     #expect(plan.shards.allSatisfy { $0.replicas.count == replicas })
   }
 
-  @Test("does not wait for a worker that is still fetching for longer than the patience")
+  @Test("waits only a limited time for a worker that is still fetching files")
   func gathering() {
     var group = Group([alice, bob])
     _ = group.ready(alice)
@@ -64,7 +64,7 @@ struct TrainingTests {
     #expect(effects.steps(to: alice).first?.members.map(\.worker) == [alice])
   }
 
-  @Test("is committed, and told with its change, when all replicas agree; the next opens at once")
+  @Test("is committed and announced in one turn when all replicas agree; the next one opens")
   func commits() throws {
     var group = Group([alice, bob])
     _ = group.ready(alice)
@@ -85,7 +85,7 @@ struct TrainingTests {
     let next = try #require(effects.steps(to: bob).first)
     #expect(next.step == 1 && next.before == totals && next.base == nil)
     #expect(next.kept(by: bob) == plan.kept(by: bob))
-    // Told once more it is no new commit: nothing is sent whose change is not in its turn.
+    // A repeated announcement is not a new commit: every commit is sent in the turn that stores it.
     #expect(group.vote(bob, plan).commits(to: bob).isEmpty)
   }
 
@@ -110,7 +110,7 @@ struct TrainingTests {
       })
   }
 
-  @Test("leaves each member its ranks when it is done again; the next one places them anew")
+  @Test("keeps the members' ranks when it is retried; the next step reassigns them")
   func ranksAgain() throws {
     var group = Group([alice, bob, carol], samples: 100)
     _ = group.ready(alice)
@@ -122,7 +122,7 @@ struct TrainingTests {
     #expect(try group.step(again).rankOwners == [0, 0, 1, 1])
   }
 
-  @Test("continues without any one member: its shards have another replica, and get a second one")
+  @Test("survives the loss of any one member, whose shards are then replicated again")
   func keeperLost() throws {
     var group = Group([alice, bob, carol], samples: 100)
     for worker in [alice, bob] { _ = group.ready(worker) }
@@ -132,7 +132,7 @@ struct TrainingTests {
     var again = try #require(effects.steps(to: alice).first)
     #expect(again.step == 1 && again.base == nil)
     #expect(again.shards.allSatisfy { !$0.replicas.isEmpty })
-    // A few in each step, until all have two again.
+    // A few shards per step, until all have two replicas again.
     for _ in 0..<6 where again.shards.contains(where: { $0.replicas.count < 2 }) {
       let moved = again.shards.count { $0.joining != nil }
       let most = shardsMovedMax(again)
@@ -142,12 +142,12 @@ struct TrainingTests {
     #expect(again.shards.allSatisfy { $0.replicas.count == 2 })
   }
 
-  @Test("whose sums differ is run again, and then without who differs from the owner")
+  @Test("whose sums differ is rerun, then rerun without the member that contradicts the owner")
   func disagreement() throws {
     var group = Group([alice, bob, carol], replicaCount: 0)
     for worker in [alice, bob] { _ = group.ready(worker) }
     var plan = try #require(group.ready(carol).steps(to: alice).first)
-    // Carol owns none of the first shards, so that she is the one who differs there.
+    // Carol owns none of the first shards, so she is the one who contradicts the owner.
     for attempt in 0..<2 {
       _ = group.vote(alice, plan)
       _ = group.vote(bob, plan)
@@ -162,7 +162,7 @@ struct TrainingTests {
     #expect(plan.members.map(\.worker) == [alice, bob])
   }
 
-  @Test("takes in who comes late without a pause: first to be sent the weights, then to compute")
+  @Test("admits a late joiner without pausing: it first receives the weights, then computes")
   func joining() throws {
     var group = Group([alice], samples: 100)
     var plan = try #require(group.ready(alice).steps(to: alice).first)
@@ -171,17 +171,17 @@ struct TrainingTests {
     }
     #expect(told.count == 1 && told.allSatisfy { $0.checkpoint == nil })
     _ = group.ready(bob)
-    // He was whole at step 0, which is over.
+    // He had all weights at step 0, which is over.
     plan = try #require(group.vote(alice, plan).steps(to: bob).first)
     #expect(plan.step == 1 && plan.members.map(\.worker) == [alice, bob])
     #expect(!plan.rankOwners.contains(1) && plan.kept(by: bob).isEmpty)
-    // All weights after it are sent to him with its commit, as to everybody.
+    // Like every member, he receives all updated weights with the commit.
     plan = try #require(group.vote(alice, plan).steps(to: bob).first)
     #expect(plan.step == 2 && plan.rankOwners.contains(1))
     #expect((1...shardsMovedMax(plan)).contains(plan.acquired(by: bob).count))
   }
 
-  @Test("takes in who comes late in bf16 at his word that he has the weights: commits send changes")
+  @Test("in bf16 admits a late joiner once it reports the weights: commits send only updates")
   func joiningChanges() throws {
     var group = Group([alice], samples: 100, gradientFormat: .bf16)
     var plan = try #require(group.ready(alice).steps(to: alice).first)
@@ -197,7 +197,7 @@ struct TrainingTests {
     #expect(plan.step == 4 && plan.rankOwners.contains(1) && !plan.acquired(by: bob).isEmpty)
   }
 
-  @Test("lets a drained member go when others have what it keeps, and repeats nothing")
+  @Test("releases a drained member once others have its shards, and repeats no work")
   func draining() throws {
     var group = Group([alice, bob, carol], samples: 200)
     for worker in [alice, bob] { _ = group.ready(worker) }
@@ -219,7 +219,7 @@ struct TrainingTests {
     }
     #expect(isTold)
     #expect(committed == Array(1..<1 + committed.count))
-    // She leaves in the middle of a step that is not hers.
+    // She leaves during a step in which she takes no part.
     let left = group.driver.say(.goodbye, carol)
     #expect(left.steps(to: alice).isEmpty)
     #expect(plan.kept(by: carol).isEmpty && !plan.rankOwners.contains(2))
@@ -235,7 +235,7 @@ struct TrainingTests {
     var voted = group.vote(bob, plan, computing: .seconds(6))
     plan = try #require(voted.steps(to: alice).last)
     #expect(plan.rankOwners == [0, 0, 0, 1])
-    // He gets worse, then has none, and after a while is tried again.
+    // He gets slower, loses all ranks, and is tried again after a while.
     _ = group.vote(alice, plan, computing: .seconds(3))
     voted = group.vote(bob, plan, computing: .seconds(20))
     plan = try #require(voted.steps(to: alice).last)
@@ -256,7 +256,7 @@ struct TrainingTests {
     #expect(!group.driver.handle(.command(.resume)).steps(to: alice).isEmpty)
   }
 
-  @Test("is followed by a checkpoint every so often, which counts once its manifest is written")
+  @Test("is periodically followed by a checkpoint, valid once its manifest is written")
   func checkpoint() throws {
     var group = Group([alice, bob], samples: 100, checkpointEvery: 2)
     _ = group.ready(alice)
@@ -274,7 +274,7 @@ struct TrainingTests {
       let saved = SavedShard(
         shard: shard, weights: digest(UInt64(shard)), moments: digest(99))
       let other = owner == alice ? bob : alice
-      // Only what was asked for may bring new blobs, and only once.
+      // Only requested uploads may add new blobs, and only once.
       let message = WorkerMessage.shardSaved(group.training, step: 2, saved)
       func awaited(from worker: WorkerID) -> AwaitedUpload? {
         group.driver.machine.awaitedUpload(with: message, from: worker)
@@ -301,7 +301,7 @@ struct TrainingTests {
     #expect(written.persisted == [.checkpointed(group.training, checkpoint)])
   }
 
-  @Test("makes the student that all members agree on, once they have all of its weights")
+  @Test("exports the student that all members agree on, once they have all of its weights")
   func export() throws {
     var group = Group([alice, bob], samples: 2)
     _ = group.ready(alice)

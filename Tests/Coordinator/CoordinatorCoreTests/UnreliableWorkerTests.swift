@@ -15,8 +15,8 @@ struct UnreliableWorkerTests {
       records: records, isNew: true, timing: Timing(), at: .zero)
   }
 
-  /// Alice and Bob are ready at once, Carol only says hello.
-  /// - Returns: when the first step begins, and what the training remembers then.
+  /// Alice and Bob are ready immediately; Carol only sends a hello.
+  /// - Returns: when the first step begins, and the member records at that time.
   private func begin(
     _ records: [String: MemberRecord], leavesEarly: Bool = false
   ) -> (Duration, [String: MemberRecord]) {
@@ -36,7 +36,7 @@ struct UnreliableWorkerTests {
     return (now.sinceStart, machine.records)
   }
 
-  @Test("with a hello alone does so once, and also if it leaves just in time")
+  @Test("by only sending a hello does so once, even if it leaves just before the timeout")
   func helloAlone() {
     for leavesEarly in [false, true] {
       let (first, records) = begin([:], leavesEarly: leavesEarly)
@@ -45,7 +45,7 @@ struct UnreliableWorkerTests {
     }
   }
 
-  @Test("is waited for again when it has done its part, twice as much of it each time")
+  @Test("is waited for again after completing some steps, twice as many each time")
   func amends() {
     var record = MemberRecord()
     for times in 1...3 {
@@ -59,7 +59,7 @@ struct UnreliableWorkerTests {
     }
   }
 
-  @Test("by holding a job for ever does so for two minutes: then an idle one tries it, too")
+  @Test("by never finishing a job does so for two minutes, until an idle worker gets it too")
   func heldForEver() throws {
     var driver = Driver(instructions: 4, images: 1)
     _ = driver.join(alice)
@@ -78,7 +78,7 @@ struct LyingWorkerTests {
     effects.notes.contains { if case .invalidMessage = $0 { true } else { false } }
   }
 
-  @Test("about its state is not heard: no number is added to, and nobody else's state is void")
+  @Test("about its state is ignored: nothing overflows, and other workers' state stays valid")
   func states() throws {
     var group = Group([alice, bob, carol])
     func progress(
@@ -116,7 +116,7 @@ struct LyingWorkerTests {
     #expect(effects.steps(to: bob).first?.members.map(\.worker) == [bob, carol])
   }
 
-  @Test("in its votes is excluded, also as the owner of what it votes on; the others stay")
+  @Test("in its votes is excluded, even if it owns the shards; the others stay")
   func votes() throws {
     var group = Group([alice, bob, carol], samples: 100)
     for worker in [alice, bob] { _ = group.ready(worker) }
@@ -148,7 +148,7 @@ struct LyingWorkerTests {
     #expect(group.vote(bob, plan).committed == [0])
   }
 
-  @Test("about links is excluded itself, and does not hold up the others again and again")
+  @Test("about links is itself excluded, and cannot delay the others repeatedly")
   func links() throws {
     var group = Group([alice, bob, carol], samples: 1000)
     for worker in [alice, bob] { _ = group.ready(worker) }
@@ -169,7 +169,7 @@ struct LyingWorkerTests {
     #expect(steps > 30)
   }
 
-  @Test("about its kernels and comes first keeps nobody out")
+  @Test("about its kernels locks out no other worker, even if it joins first")
   func kernels() {
     var driver = Driver()
     _ = driver.join(alice, kernelSet: "mine")
@@ -184,7 +184,7 @@ struct LyingWorkerTests {
     #expect(!isRefused)
   }
 
-  @Test("of a failure under two processes is one worker: the run does not end")
+  @Test("about a failure from two processes counts as one worker: the run continues")
   func failures() {
     var group = Group([alice, bob])
     for incarnation: UInt64 in 5...8 {

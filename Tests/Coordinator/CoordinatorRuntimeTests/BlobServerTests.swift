@@ -9,7 +9,7 @@ import Testing
 @testable import CoordinatorRuntime
 @testable import Transport
 
-/// A blob server on the loopback, over an empty folder.
+/// A blob server on the loopback interface, backed by an empty folder.
 private struct Served {
   let folder: TemporaryFolder
   let store: Uploads
@@ -38,7 +38,7 @@ private struct Served {
       log: Logger(label: "test") { _ in handler })
   }
 
-  /// Runs the server beside `work`.
+  /// Runs the server concurrently with `work`.
   func run(_ work: () async throws -> Void) async throws {
     async let serving: Void = service.run()
     do {
@@ -52,7 +52,7 @@ private struct Served {
   }
 }
 
-/// A worker's end of the bulk socket, message by message.
+/// A worker's end of the bulk socket, driven one message at a time.
 private struct Uploader {
   let client: MessageClient
 
@@ -95,7 +95,7 @@ struct BlobServerTests {
   private let bytes = Array("abcdef".utf8)
   private var blob: Digest { Digest(hashing: bytes) }
 
-  @Test("do not lose it to one of them that sends other bytes, or none")
+  @Test("succeed even if one of them sends corrupt data or none")
   func wrongBytes() async throws {
     let served = try Served()
     try await served.run {
@@ -177,7 +177,7 @@ struct BlobUploadTests {
     }
   }
 
-  /// Offers the blob, and sends what the server asks for.
+  /// Offers the blob and sends the requested chunks.
   private func finish(_ worker: Uploader, request: UInt64, from start: Int) async throws {
     var reply = try await worker.offer(blob, size: bytes.count, request: request)
     #expect(reply == .wanted(request: request, blob: blob, from: Int64(start)))
@@ -189,7 +189,7 @@ struct BlobUploadTests {
     await worker.client.close()
   }
 
-  @Test("beyond the limit is refused with the reason, and the log names the worker once")
+  @Test("over the size limit is rejected with a reason, and logged once")
   func tooLarge() async throws {
     let served = try Served(uploadBytesMax: 99)
     try await served.run {
@@ -206,9 +206,9 @@ struct BlobUploadTests {
   }
 }
 
-@Suite("A worker that asks for blobs", .timeLimit(.minutes(5)))
+@Suite("A worker that requests blobs", .timeLimit(.minutes(5)))
 struct BlobWaitingTests {
-  @Test("and does not read them delays no other worker")
+  @Test("without reading the replies does not block other workers")
   func slow() async throws {
     // The server never times out a connection here, so a test that relied on that would hang.
     var patient = SocketLimits.bulk
@@ -216,7 +216,7 @@ struct BlobWaitingTests {
     let served = try Served(limits: patient)
     try await served.run {
       let blob = try served.blobs.put(randomBytes(WireLimits.chunkBytesMax))
-      // Its queues hold a few messages; nobody reads them.
+      // The client's queues hold only a few messages, and are never read.
       let own = try CurveKeyPair.generate()
       served.workers.allow(publicKey: own.publicKey, name: "slow")
       let slow = try MessageClient(

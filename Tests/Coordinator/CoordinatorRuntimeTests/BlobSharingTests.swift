@@ -12,7 +12,7 @@ import Transport
 
 private let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-/// A coordinator's blob server with its files, over CURVE on the loopback.
+/// A coordinator's blob server and its files, over CURVE on the loopback interface.
 private final class Origin: Sendable {
   let folder: TemporaryFolder
   let blobs: BlobFolder
@@ -86,7 +86,7 @@ private final class Peer: Sendable {
   func stop() async { await socket.close() }
 }
 
-/// Runs all of them beside `work`.
+/// Runs the origin and the peers concurrently with `work`.
 private func run(
   _ origin: Origin, _ peers: [Peer], _ work: @escaping @Sendable () async throws -> Void
 ) async throws {
@@ -106,9 +106,9 @@ private func run(
   }
 }
 
-@Suite("A blob that many workers want", .timeLimit(.minutes(5)))
+@Suite("A blob that many workers fetch", .timeLimit(.minutes(5)))
 struct BlobSharingTests {
-  @Test("reaches all of them, a small, an empty and a large one", arguments: [0, 1, 77, 5_000_011])
+  @Test("reaches all of them, whether empty, small or large", arguments: [0, 1, 77, 5_000_011])
   func all(bytes: Int) async throws {
     let origin = try Origin()
     let content = randomBytes(bytes)
@@ -272,13 +272,13 @@ struct BlobSharingTests {
     }
   }
 
-  @Test("may be one that a worker has uploaded")
+  @Test("can be a worker's upload")
   func uploaded() async throws {
     let origin = try Origin()
     let peers = try (1...2).map { try Peer("w\($0)", of: origin) }
     let contents = [0, 77, 12_000_011].map { randomBytes($0) }
     try await run(origin, peers) {
-      // All at the same time, from memory and from the cache.
+      // Upload concurrently, from memory and from the cache.
       try await withThrowingTaskGroup { group in
         for content in contents {
           group.addTask {
@@ -297,7 +297,7 @@ struct BlobSharingTests {
     }
   }
 
-  @Test("and that nobody has is refused")
+  @Test("is refused if no source has it")
   func unknown() async throws {
     let origin = try Origin()
     let peer = try Peer("w1", of: origin)

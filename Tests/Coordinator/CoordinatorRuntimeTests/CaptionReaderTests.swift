@@ -14,7 +14,7 @@ import Testing
 
 @Suite("The image-caption pairs for pretraining")
 struct CaptionReaderTests {
-  /// Five captions; the image of the fourth is not there.
+  /// Five captions; the fourth one's image is missing.
   private static let captions = [
     "a red dog", "the red dog", "one red dog", "another red dog", "a green cat",
   ]
@@ -54,7 +54,7 @@ struct CaptionReaderTests {
     return (pairs, skipped.records, said.lines)
   }
 
-  /// An image of one pixel, another one for each number.
+  /// A one-pixel image, distinct for each number.
   private static func image(_ number: Int) -> [UInt8] {
     Image(width: 1, height: 1, pixels: [UInt8(number), 0, 0]).png()
   }
@@ -65,7 +65,7 @@ struct CaptionReaderTests {
     }
   }
 
-  @Test("are those with a noun phrase that three captions have, if their image exists")
+  @Test("have an existing image and a noun phrase that occurs in at least three captions")
   func builtin() throws {
     let (taken, skipped, said) = try pairs(.builtin)
     #expect(taken == expected([0, 1, 2]))
@@ -74,9 +74,9 @@ struct CaptionReaderTests {
     #expect(said.contains { $0.contains("4 of 5 captions selected") })
   }
 
-  @Test("follow the phrases of the configured process, where there is one")
+  @Test("are selected by the external noun-phrase extractor, if one is configured")
   func process() throws {
-    // The cat's caption has the phrase of three others, the third dog's has none that counts.
+    // The cat's caption shares a phrase with three others; the third dog's phrase is unique.
     let command = """
       while read -r line; do case "$line" in
       one*) echo '["alone"]';; *) echo '["Beast "]';; esac; done
@@ -87,7 +87,7 @@ struct CaptionReaderTests {
   }
 
   @Test(
-    "are all captions where they are not in English, with advice for the user",
+    "include all captions, with a hint, if they are not in English",
     arguments: [
       [
         "ein roter Hund", "der rote Hund", "ein Hund im Garten", "ein Hund mit einem Ball",
@@ -107,7 +107,7 @@ struct CaptionReaderTests {
       })
   }
 
-  @Test("are all captions, with a warning, where hardly two have a noun phrase in common")
+  @Test("include all captions, with a warning, if too few share a noun phrase")
   func different() throws {
     let captions = ["ein roter Hund", "zwei blaue Katzen", "nichts als Sand"]
     let (taken, _, said) = try pairs(.builtin, captions: captions)

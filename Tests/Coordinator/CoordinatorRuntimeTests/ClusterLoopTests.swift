@@ -12,8 +12,8 @@ import Transport
 
 @testable import CoordinatorRuntime
 
-/// A coordinator's loop over a real store and real sockets; every batch of messages is handed to it
-/// by the test, as the socket's own loop would.
+/// A coordinator's loop with a real store and real sockets. The test passes it each batch of
+/// messages, in place of the socket loop.
 private struct Control {
   let folder = NSTemporaryDirectory() + "cluster-loop-\(UUID().uuidString)"
   let store: RunStore
@@ -42,7 +42,7 @@ private struct Control {
       log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
   }
 
-  /// A run that has one job to hand out.
+  /// Prepares a run with one job to lease.
   func prepare(hasCaptions: Bool = false) async throws {
     let input = RunInput(
       teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
@@ -53,7 +53,7 @@ private struct Control {
     try await loop.handle(.prepared(input, pool: [instruction]))
   }
 
-  /// A worker that may connect under this name, and has.
+  /// Authorizes a worker with this name and connects it.
   func connect(_ name: String) async throws -> MessageClient {
     let own = try CurveKeyPair.generate()
     allowed.allow(publicKey: own.publicKey, name: name)
@@ -65,8 +65,8 @@ private struct Control {
     return client
   }
 
-  /// Sends a message and has the loop take it in.
-  /// - Returns: the connection on which it came.
+  /// Sends a message and passes it to the loop.
+  /// - Returns: the connection on which it arrived.
   @discardableResult
   func say(_ message: WorkerMessage, by client: MessageClient) async throws -> ConnectionID {
     try await say([Frame(encode(message))], by: client)
@@ -81,7 +81,7 @@ private struct Control {
     return incoming.connection
   }
 
-  /// A worker that has been let in.
+  /// Connects a worker and completes its handshake.
   func join(_ worker: WorkerID) async throws -> (client: MessageClient, on: ConnectionID) {
     let client = try await connect(worker.name)
     let connection = try await say(try hello(worker), by: client)
@@ -122,7 +122,7 @@ struct ClusterLoopTests {
   /// Only the test sends this, so it arrives after everything that the loop sent earlier.
   private let marker = CoordinatorMessage.cancel([JobID(99)])
 
-  @Test("sends a job that is leased in the store already")
+  @Test("persists a job's lease before sending the job")
   func commitsThenSends() async throws {
     let control = try Control()
     try await control.prepare()
@@ -138,7 +138,7 @@ struct ClusterLoopTests {
     await control.close(client)
   }
 
-  @Test("sends nothing of a turn that cannot be committed")
+  @Test("sends no messages if their transaction fails to commit")
   func nothingUncommitted() async throws {
     let control = try Control()
     try await control.prepare()
@@ -225,7 +225,7 @@ struct ClusterLoopTests {
     await control.close(client)
   }
 
-  @Test("takes a student only when its worker has uploaded all of it")
+  @Test("accepts a student only after its upload is complete")
   func uploadedStudent() async throws {
     let control = try Control()
     try await control.prepare(hasCaptions: true)

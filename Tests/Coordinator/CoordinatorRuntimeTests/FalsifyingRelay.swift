@@ -5,13 +5,13 @@ import Transport
 
 @testable import CoordinatorRuntime
 
-/// Stands between a worker and the coordinator and changes some of the worker's answers, as a
-/// machine with faulty memory would: well-formed, with its key, and wrong.
+/// A proxy between a worker and the coordinator that simulates silent data corruption: some of the
+/// worker's answers arrive well-formed and authenticated, but incorrect.
 final class FalsifyingRelay: Sendable {
   private let server: MessageServer
   private let client: MessageClient
   private let every: Int
-  /// How many answers went by, and to whom the coordinator's messages go.
+  /// The number of relayed answers, and the recipient of the coordinator's messages.
   private let state = Mutex<State>(State())
 
   private struct State {
@@ -20,7 +20,7 @@ final class FalsifyingRelay: Sendable {
   }
 
   /// - Parameters:
-  ///   - access: the worker's own, for the real coordinator.
+  ///   - access: the worker's access file for the real coordinator.
   ///   - every: every n-th answer is corrupted.
   init(_ access: AccessFile, of ring: KeyRing, every: Int) throws {
     self.every = every
@@ -32,10 +32,10 @@ final class FalsifyingRelay: Sendable {
       security: .curve(access.keys, serverKey: access.coordinatorPublicKey))
   }
 
-  /// Where the worker has to connect in place of the coordinator.
+  /// The endpoint that the worker connects to instead of the coordinator's.
   var control: String { server.endpoint }
 
-  /// Passes on messages until it is closed.
+  /// Forwards messages until it is closed.
   func run() async {
     await withTaskGroup(of: Void.self) { group in
       group.addTask { await self.toCoordinator() }
@@ -68,7 +68,7 @@ final class FalsifyingRelay: Sendable {
     }
   }
 
-  /// An answer that is sent again is as wrong as before.
+  /// A resent answer is corrupted in the same way.
   private func falsified(_ bytes: [UInt8]) -> [UInt8] {
     guard case .reports(let reports) = try? decodeWorkerMessage(bytes) else { return bytes }
     return encode(

@@ -6,12 +6,12 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("The digests of files outside the run")
+@Suite("The file digest cache")
 struct InventoryTests {
   let folder = NSTemporaryDirectory() + "fileDigests-\(UUID().uuidString)"
   var blobs: BlobFolder { BlobFolder(reading: folder) }
 
-  @Test("remembers a digest over a restart, and computes it again when the file has changed")
+  @Test("persists a digest across restarts, and recomputes it when the file changes")
   func remembers() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -31,14 +31,14 @@ struct InventoryTests {
     #expect(again.file(of: first)?.path == file)
     try Data("three".utf8).write(to: URL(filePath: file))
     #expect(try again.digest(ofFile: file) == Digest(hashing: "three".utf8))
-    // As many bytes as before, later.
+    // Same size, later modification time.
     try Data("seven".utf8).write(to: URL(filePath: file))
     try FileManager.default.setAttributes(
       [.modificationDate: Date(timeIntervalSinceNow: 60)], ofItemAtPath: file)
     #expect(try again.digest(ofFile: file) == Digest(hashing: "seven".utf8))
   }
 
-  @Test("come with a chunk list for a large file, which is then not read again")
+  @Test("stores a large file's chunk list, so that the file is read only once")
   func chunks() async throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -53,14 +53,14 @@ struct InventoryTests {
     #expect(list.digests == chunks.map { Digest(hashing: $0) })
   }
 
-  @Test("finds the images again when their folder has moved, and leaves others where they are")
+  @Test("relocates images whose folder has moved, and leaves other paths unchanged")
   func moved() throws {
     let (before, now) = (folder + "/photos", folder + "/other place/photos")
     try FileManager.default.createDirectory(
       atPath: before + "/sub", withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let fileDigests = FileDigestCache(path: folder + "/fileDigests.tsv", blobs: blobs)
-    // An image of one pixel.
+    // A one-pixel image.
     let encoded =
       "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGA"
       + "WjR9awAAAABJRU5ErkJggg=="
@@ -69,7 +69,7 @@ struct InventoryTests {
     _ = try fileDigests.digest(ofImage: "a deleted one.png", in: ImageFolder(before))
     for name in ["a deleted damaged one.png", "a.png", "sub/b.png"] {
       try Data(name.utf8).write(to: URL(filePath: "\(before)/\(name)"))
-      // No image, but remembered as one that cannot be decoded.
+      // An invalid image, which is cached as undecodable.
       _ = try? fileDigests.digest(ofImage: name, in: ImageFolder(before))
     }
     let apart = folder + "/one apart.png"
@@ -92,7 +92,7 @@ struct InventoryTests {
     #expect(again.changedFiles() == [before + "/a deleted one.png"])
   }
 
-  @Test("does not miss a file that was read again at another place, as long as it is there")
+  @Test("does not report a file as missing while it exists at its new path")
   func movedFile() throws {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -126,7 +126,7 @@ struct InventoryTests {
       try bytes.prefix(length).write(to: URL(filePath: saved))
       #expect(!FileDigestCache(path: saved, blobs: blobs).isWhole, "\(length) bytes")
     }
-    // A line in the middle that the disk has lost.
+    // Simulate the loss of a line in the middle of the file.
     var lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
     lines[1] = "\0\0\0"
     try Data((lines.joined(separator: "\n") + "\n").utf8).write(to: URL(filePath: saved))

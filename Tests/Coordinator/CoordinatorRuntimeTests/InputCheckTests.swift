@@ -10,7 +10,7 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("The check of a run's inputs")
+@Suite("Input validation")
 struct InputCheckTests {
   private func read(
     _ cluster: TinyCluster, _ change: (inout ClusterSettings) -> Void = { _ in }
@@ -116,7 +116,7 @@ struct InputCheckTests {
     #expect(report.questions == 8)
   }
 
-  @Test("other settings may be tried in a folder until its run has begun")
+  @Test("allows changing the settings until the run has started")
   func otherSettings() throws {
     let cluster = try TinyCluster(instructions: 8)
     defer { cluster.remove() }
@@ -133,7 +133,7 @@ struct InputCheckTests {
     #expect(try read(cluster) { $0.method.iterations += 1 }.report.problems == [])
   }
 
-  @Test("a run that has begun may move to another folder, but not to other models")
+  @Test("allows a started run to move to another folder, but not to change its models")
   func moved() throws {
     let cluster = try TinyCluster(instructions: 8)
     defer { cluster.remove() }
@@ -158,7 +158,7 @@ struct InputCheckTests {
     #expect(swapped.report.problems.first?.contains("is not the teacher with which") == true)
   }
 
-  @Test("writes a small part of the inputs as those of a run of its own")
+  @Test("writes a subset of the inputs for a trial run")
   func trial() throws {
     let cluster = try TinyCluster(instructions: 8)
     defer { cluster.remove() }
@@ -168,7 +168,7 @@ struct InputCheckTests {
     defer { try? check.close() }
     let inputs = try #require(try check.read().trial)
     let small = try check.writeTrial(
-      inputs, questions: 3, dialogues: 2, to: cluster.folder + "/trial")
+      inputs, questions: 3, conversations: 2, to: cluster.folder + "/trial")
     let other = try InputCheck(
       small, runFolder: cluster.folder + "/second", log: Logger(label: "test"))
     defer { try? other.close() }
@@ -177,7 +177,7 @@ struct InputCheckTests {
     #expect(report.trainings.first?.samples == 2)
   }
 
-  @Test("finds nothing wrong with the real sets", .needs(.data))
+  @Test("accepts the real datasets", .needs(.data))
   func real() throws {
     let data = try Provision.data.path()
     let cluster = try TinyCluster(instructions: 2)
@@ -189,7 +189,7 @@ struct InputCheckTests {
       settings.evaluate = [EvaluationSettings(name: .scienceQA, path: data + "/scienceqa")]
     }.report
     #expect(questions.problems == [] && questions.images == 2_017)
-    // The tiny models read 256 tokens.
+    // The tiny models have a context of 256 tokens.
     #expect(questions.sources.flatMap(\.reasons.keys).allSatisfy { $0 == "too long" })
     let other = try TinyCluster(instructions: 2)
     defer { other.remove() }

@@ -12,7 +12,7 @@ import Testing
       folder: folder, workers: workers, control: "tcp://node0:7700", bulk: "tcp://node0:7701")
   }
 
-  @Test("without that of a revoked worker, also when more workers are admitted later")
+  @Test("exclude a revoked worker, even after more workers are added")
   func revoked() throws {
     defer { try? FileManager.default.removeItem(atPath: folder) }
     var ring = try make(["w1", "w2"])

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("A process that finds noun phrases")
+@Suite("An external noun-phrase extractor")
 struct PhraseExtractorTests {
   private func extractor(_ command: String) throws -> PhraseExtractor {
     try PhraseExtractor(.spacy(command: command))
@@ -14,7 +14,7 @@ struct PhraseExtractorTests {
   func phrases() throws {
     let extractor = try extractor(
       #"while read -r a b; do echo "[\"The $a \", \"\", \"$b\"]"; done"#)
-    // More captions than a pipe holds at once, and one with a line break of its own.
+    // More captions than fit in the pipe's buffer, and one that contains a newline.
     let many = [String](repeating: "one Two", count: 20_000)
     #expect(try extractor.phrases(of: many) == many.map { _ in ["the one", "two"] })
     #expect(

@@ -10,7 +10,7 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("What has changed while a run was stopped")
+@Suite("An input that changed while a run was stopped")
 struct PinnedInputsTests {
   private let cluster: TinyCluster
   private let folder: RunFolder
@@ -27,7 +27,7 @@ struct PinnedInputsTests {
     try Data(text.utf8).write(to: URL(filePath: "\(cluster.folder)/\(name)"))
   }
 
-  /// Starts as a coordinator does, and ends when all is read.
+  /// Runs the coordinator's startup until all inputs are read.
   private func start(begins: Bool = false) throws -> (run: PreparedRun, said: [String]) {
     let settings = try ClusterSettings.load(file: cluster.config)
     let store = try RunStore(folder: folder.path)
@@ -47,7 +47,7 @@ struct PinnedInputsTests {
   }
 
   @Test(
-    "is named by its file, and the run does not resume until it is restored",
+    "is reported by file name, and blocks resuming until it is restored",
     arguments: ["instructions.json", "captions.json", "evaluation.jsonl", "prompts/system.txt"])
   func changed(file: String) throws {
     defer { cluster.remove() }
@@ -63,12 +63,12 @@ struct PinnedInputsTests {
     #expect(error?.description.contains("other ") == true)
     #expect(error?.description.contains("\(cluster.folder)/\(name)") == true)
     #expect(error?.description.contains("--results-from") == true)
-    // As it was, with another date.
+    // Restore the content, with a new modification time.
     try write(before + " ", file)
     _ = try start()
   }
 
-  @Test("may be an image, whose instructions are then skipped, but not most images")
+  @Test("skips its instructions if it is an image, and aborts if most images changed")
   func images() throws {
     defer { cluster.remove() }
     _ = try start(begins: true)
@@ -85,7 +85,7 @@ struct PinnedInputsTests {
     #expect(error?.description.contains("changed or removed") == true)
   }
 
-  @Test("may be an image of an evaluation set: its questions keep their indices")
+  @Test("does not shift question indices if it is an evaluation image")
   func evaluation() throws {
     defer { cluster.remove() }
     let whole = try start().run

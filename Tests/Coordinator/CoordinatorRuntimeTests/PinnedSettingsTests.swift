@@ -6,7 +6,7 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("The settings that a resumed run is compared by")
+@Suite("Pinned settings")
 struct PinnedSettingsTests {
   private func digests(_ targets: Set<AdaptedLayer>) -> [String: String] {
     digests { $0.finetune.adapters = LoRAConfig(targets: targets) }
@@ -20,16 +20,16 @@ struct PinnedSettingsTests {
     return settings.pinnedDigests
   }
 
-  @Test("do not depend on the order of a set, which is another in every process")
+  @Test("do not depend on set order, which differs between processes")
   func adapters() {
     let all = (3...12).map { digests(Set(minimumCapacity: 1 << $0).union(AdaptedLayer.allCases)) }
     #expect(Set(all).count == 1 && digests([.query]) != all[0])
   }
 
-  @Test("have a key for each value, so that a setting of a later version changes no other")
+  @Test("have one key per value, so that adding a setting does not affect the others")
   func keys() {
     let before = digests { _ in }
-    // Only keys that both have are compared.
+    // Only keys present on both sides are compared.
     func changed(by change: (inout ClusterSettings) -> Void) -> [String] {
       digests(after: change).filter { before[$0] != nil && before[$0] != $1 }.map(\.key)
     }

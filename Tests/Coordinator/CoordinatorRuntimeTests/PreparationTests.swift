@@ -11,7 +11,7 @@ import Testing
 
 @Suite("The preparation of a run")
 struct PreparationTests {
-  @Test("is over when it has ended, also where everything was known from the last start")
+  @Test("clears its progress when done, even if everything was cached")
   func progress() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }

@@ -21,7 +21,7 @@ private struct Life {
   let server: MessageServer
   let folder: String
 
-  /// - Parameter recorded: the settings that the journal is told, when they are others.
+  /// - Parameter recorded: settings to record in the journal instead of the actual ones.
   init(
     _ folder: String, jobs: Int = 40, bytesMax: Int64? = 1 << 30, recorded: RunSettings? = nil
   ) async throws {
@@ -60,8 +60,7 @@ private struct Life {
       teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
       augmentor: role, pretrain: recipe, finetune: recipe, kernelSet: kernelSet)
     settings.limits.heldJobsMax = credit
-    // These workers send no heartbeats by themselves. However slowly the test runs, none of them
-    // may be lost for its silence.
+    // These workers send no heartbeats, so they must never time out, however slowly the test runs.
     settings.timing.suspectAfter = .seconds(3600)
     settings.timing.goneAfter = .seconds(3600)
     settings.timing.leaseDuration = .seconds(3600)
@@ -94,7 +93,7 @@ private struct Life {
     try store.restore().jobs.filter { $0.state == .leased(to: worker) }.map(\.job.id)
   }
 
-  /// Reports all that a worker has; every fifth job fails.
+  /// Reports all of a worker's leased jobs; every fifth one fails.
   func report(_ worker: WorkerID) async throws {
     let mine = try store.restore().jobs.filter { $0.state == .leased(to: worker) }
     let reports = mine.map { restored in
@@ -109,11 +108,11 @@ private struct Life {
               promptTokens: 3)))
     }
     try await say(.reports(reports), by: worker)
-    // Once more: what its spool offers again is compared with what the store has.
+    // Resend, as the worker's spool would: duplicates are compared with the stored results.
     try await say(.reports(Array(reports.prefix(2))), by: worker)
   }
 
-  /// A part of a run with all that a coordinator sees: workers come, work, fail and are lost.
+  /// Runs a scenario in which workers join, complete jobs, fail and disconnect.
   func live(incarnation: UInt64) async throws {
     let (one, two) = (
       WorkerID(name: "w1", incarnation: incarnation),
@@ -167,13 +166,13 @@ struct RunReplayTests {
     try await body()
   }
 
-  @Test("is what happened: over kills and starts, with workers that fail and are lost")
+  @Test("matches the run across kills, restarts, job failures and lost workers")
   func truth() async throws {
     try await removing {
       for (number, incarnation) in ([10, 20, 30] as [UInt64]).enumerated() {
         let life = try await Life(folder)
         try await life.live(incarnation: incarnation)
-        // One ends in order, the others are killed.
+        // One shuts down cleanly, the others are killed.
         if number == 1 { try await life.end() } else { try await life.kill() }
       }
       let life = try await Life(folder)
@@ -272,7 +271,7 @@ struct RunReplayTests {
     }
   }
 
-  @Test("says that its end is missing if only the store has the run as finished")
+  @Test("reports a truncated journal if only the store shows the run as finished")
   func truncated() async throws {
     try await removing {
       let life = try await Life(folder)
@@ -282,7 +281,7 @@ struct RunReplayTests {
     }
   }
 
-  @Test("gets no instructions from a store that lacks one of them")
+  @Test("gets no instructions if one is missing from the store")
   func gap() async throws {
     try await removing {
       let life = try await Life(folder)
@@ -296,7 +295,7 @@ struct RunReplayTests {
     }
   }
 
-  @Test("of a run that began without a journal is refused, also if it is to have one later")
+  @Test("is refused if the run started without a journal, even if one is enabled later")
   func begunWithout() async throws {
     try await removing {
       try await Life(folder, bytesMax: nil).end()
@@ -321,7 +320,7 @@ struct RunReplayTests {
       #expect(status.jobs.done > 0)
       #expect(try (limit - 400...limit).contains(life.store.journalBytes()))
       try await life.end()
-      // More room does not bring back what is missing.
+      // Raising the limit does not restore the missing events.
       try await Life(folder).end()
       let replayed = try RunReplay(runFolder: folder).run()
       #expect(replayed.difference?.contains("of the run: it has reached its limit") == true)

@@ -15,7 +15,7 @@ struct RunReportTests {
   func savedStudent() throws {
     let folder = try TemporaryFolder()
     let store = try RunStore(folder: folder.path)
-    func round(_ iteration: Int, correct: Int) throws {
+    func addIteration(_ iteration: Int, correct: Int) throws {
       let (training, blob) = (TrainingID(iteration: iteration), Digest(hashing: [1]))
       let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 1)
       try store.commit([
@@ -30,18 +30,18 @@ struct RunReportTests {
             categories: [])),
       ])
     }
-    try round(1, correct: 3)
-    try round(2, correct: 2)
+    try addIteration(1, correct: 3)
+    try addIteration(2, correct: 2)
     #expect(try store.savedStudent(validation: 0)?.training == TrainingID(iteration: 1))
     #expect(try store.savedStudent(validation: nil)?.training == TrainingID(iteration: 2))
     #expect(try store.savedStudent(validation: 1)?.training == TrainingID(iteration: 2))
-    try round(2, correct: 4)
+    try addIteration(2, correct: 4)
     #expect(try store.savedStudent(validation: 0)?.training == TrainingID(iteration: 2))
   }
 
-  /// The file is what outsiders rely on, and what `ReportTests` reads. `ReportCountingTests`
-  /// checks how its numbers are counted.
-  @Test("is written to the letter as the contract has it")
+  /// External tools and `ReportTests` rely on this file format. `ReportCountingTests` checks how
+  /// its numbers are computed.
+  @Test("matches the golden file exactly")
   func golden() throws {
     let expected = try String(contentsOf: Self.golden, encoding: .utf8)
     let report = try RunReport.decoder().decode(RunReport.self, from: Data(expected.utf8))

@@ -1,7 +1,7 @@
 import Logging
 import Locks
 
-/// Keeps everything that is logged to it, in order.
+/// Captures log lines, in order.
 final class SaidLines: Sendable {
   private let kept = Mutex<[String]>([])
 

@@ -34,16 +34,16 @@ struct SampleBuilderTests {
   ) throws -> (samples: [TrainingSample], skipped: SkippedRecords) {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
-    let dialogues = turns.map { count in
-      // The first turn is another one than those after it.
+    let conversations = turns.map { count in
+      // The first turn differs from the later ones.
       let said = (0..<count).map { turn in
         #"{"from": "human", "value": "how many \#(turn == 0 ? "red" : "blue")"}, "#
           + #"{"from": "gpt", "value": "two"}"#
       }
       return #"{"conversations": ["# + said.joined(separator: ",") + "]}"
     }
-    let file = cluster.folder + "/dialogues.json"
-    try Data("[\(dialogues.joined(separator: ",\n"))]".utf8).write(to: URL(filePath: file))
+    let file = cluster.folder + "/conversations.json"
+    try Data("[\(conversations.joined(separator: ",\n"))]".utf8).write(to: URL(filePath: file))
     var settings = try ClusterSettings.load(file: cluster.config)
     settings.data.captions = nil
     settings.data.conversations = file
@@ -103,15 +103,15 @@ struct FineTuningSamplesTests {
     return (answers, said.lines, try store.fact(Fact.answersTruncated(iteration: 1)))
   }
 
-  @Test("are all iterations' instructions, each as at inference, or as in the paper")
+  @Test("cover all iterations in the inference format, or follow the paper")
   func rounds() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     var settings = try ClusterSettings.load(file: cluster.config)
     let store = try RunStore(folder: cluster.folder + "/run")
     defer { store.close() }
-    func samples(_ trainOn: TrainingScope, _ form: SampleFormat) throws -> [TrainingSample] {
-      (settings.trainOn, settings.samples) = (trainOn, form)
+    func samples(_ trainOn: TrainingScope, _ format: SampleFormat) throws -> [TrainingSample] {
+      (settings.trainOn, settings.samples) = (trainOn, format)
       let builder = try samplesBuilder(settings, in: cluster.folder + "/run", store, SaidLines())
       let image = try builder.reader.fileDigests.digest(ofFile: cluster.image)
       if try store.tuningPool(iteration: 1).isEmpty {
@@ -123,8 +123,8 @@ struct FineTuningSamplesTests {
     }
     #expect(try samples(.all, .singleTurn).map(\.branches.count) == [3])
     #expect(try samples(.new, .singleTurn).map(\.branches.count) == [0])
-    let dialogue = try #require(try samples(.all, .multiTurn).first)
-    #expect(dialogue.branches.isEmpty && dialogue.parts.count { $0.part == .text("two") } == 3)
+    let sample = try #require(try samples(.all, .multiTurn).first)
+    #expect(sample.branches.isEmpty && sample.parts.count { $0.part == .text("two") } == 3)
   }
 
   private let replies: [(String, StopReason)] = [

@@ -87,7 +87,7 @@ struct ServedTeacherTests {
     let first = try batch()
     #expect(try first.export(to: requests) == 12)
     try first.close()
-    // One request was refused, one line is broken, and the rest come in another order.
+    // One request was rejected, one line is malformed, and the rest are out of order.
     let asked = try String(contentsOfFile: requests, encoding: .utf8).split(separator: "\n")
     let lines = try asked.reversed().enumerated().map { place, line in
       let object = try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any]

@@ -3,7 +3,7 @@ import Testing
 
 @testable import CoordinatorRuntime
 
-@Suite("The line of a run's status")
+@Suite("The status line")
 struct StatusLineTests {
   @Test("abbreviates durations")
   func times() {

@@ -19,16 +19,17 @@ private struct Finished {
   var history: RunHistory
 }
 
-/// A whole cluster in this process: the real coordinator and real workers over TCP and CURVE.
+/// Expects two runs to have bit-identical students.
 private func expectSameStudent(_ one: Finished, _ other: Finished) throws {
   #expect(one.report.weights == other.report.weights)
   #expect(
     try TinyCluster.tensorsThatDiffer(one.folder + "/student", other.folder + "/student").isEmpty)
 }
 
+/// Runs a whole cluster in this process: a real coordinator and workers over TCP and CURVE.
 private func run(
   _ cluster: TinyCluster, workers: Int, name: String, resultsFrom: String? = nil,
-  wrongAnswersOfFirst every: Int? = nil
+  corruptFirstEvery every: Int? = nil
 ) async throws -> Finished {
   let folder = "\(cluster.folder)/\(name)"
   let settings = try ClusterSettings.load(file: cluster.config)
@@ -54,7 +55,7 @@ private func run(
     }
     var iterator = endpoints.makeAsyncIterator()
     let first = await iterator.next()
-    // Throws what the coordinator has ended with.
+    // Rethrows the coordinator's error.
     if first == nil { try await group.waitForAll() }
     let listening = try #require(first)
     for number in 1...workers {
@@ -106,7 +107,7 @@ private struct ControlAndBulk: Sendable {
   var bulk: String
 }
 
-/// What the tests read of `report.json`, as an outsider would.
+/// `report.json`, parsed as an external tool would parse it.
 private struct Report {
   private let json: [String: Any]
 
@@ -121,11 +122,11 @@ private struct Report {
   var weights: String? { object("student")["weights_sha256"] as? String }
 }
 
-@Suite("A whole run", .timeLimit(.minutes(5)))
+@Suite("An end-to-end run", .timeLimit(.minutes(5)))
 struct WholeRunTests {
-  @Test("gives the same with 1, 2 and 3 workers, and lets them go at its end")
+  @Test("is deterministic across 1, 2 and 3 workers, and releases them when it ends")
   func sameForAnyWorkers() async throws {
-    // Long enough that all three take part on a busy machine, too.
+    // Long enough for all three to participate, even on a busy machine.
     let cluster = try TinyCluster(instructions: 48)
     defer { cluster.remove() }
     var runs: [Finished] = []
@@ -216,7 +217,7 @@ struct WholeRunTests {
   }
 
   @Test(
-    "has one student with 1 worker as with 3, and another one than AdamW's in f32",
+    "yields the same student with 1 and 3 workers, different from f32 AdamW's",
     arguments: ["gradient_dtype: bf16", "optimizer: lion"])
   func otherExchange(setting: String) async throws {
     let cluster = try TinyCluster(finetune: setting + ",")
@@ -276,7 +277,7 @@ struct WholeRunTests {
     try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: cluster.config))
     let finished = try await run(cluster, workers: 1, name: "run")
 
-    // Three went wrong and were repeated.
+    // Three requests failed and were retried.
     #expect(server.questions.count == Set(server.questions).count + 3)
     let assessment = try #require(finished.report.iterations.first?["assessment"] as? [String: Any])
     #expect(assessment["judged"] as? Int == 8)
@@ -297,10 +298,10 @@ struct WholeRunTests {
     let cluster = try TinyCluster(instructions: 48, extra: "verify: \(share)")
     defer { cluster.remove() }
     let right = try await run(cluster, workers: 1, name: "right")
-    let disturbed = try await run(cluster, workers: 4, name: "wrong", wrongAnswersOfFirst: every)
+    let disturbed = try await run(cluster, workers: 4, name: "faulty", corruptFirstEvery: every)
     try expectSameStudent(right, disturbed)
-    let wrong = try #require(disturbed.report.list("wrong_workers"))
-    #expect(wrong.compactMap { $0["name"] as? String } == ["w1"])
+    let faulty = try #require(disturbed.report.list("wrong_workers"))
+    #expect(faulty.compactMap { $0["name"] as? String } == ["w1"])
     let jobs = disturbed.report.object("jobs")
     #expect(jobs["duplicates_differing"] as? Int ?? 0 > 0)
     #expect(jobs["lost"] as? Int == 0)
@@ -323,7 +324,7 @@ struct WholeRunTests {
       )
       .replacing("method: {", with: "method: { scores: agreement,")
     try Data(text.utf8).write(to: URL(filePath: cluster.config))
-    let run = try await run(cluster, workers: 4, name: "run", wrongAnswersOfFirst: 2)
+    let run = try await run(cluster, workers: 4, name: "run", corruptFirstEvery: 2)
     #expect(run.report.list("wrong_workers")?.count == 1)
     #expect(Set(server.questions).count == server.questions.count)
   }

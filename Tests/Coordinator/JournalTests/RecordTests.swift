@@ -10,7 +10,7 @@ import Testing
 
 @Suite("A journal's records")
 struct RecordTests {
-  @Test("are expanded batch by batch, whatever their sizes")
+  @Test("are decompressed batch by batch, for any batch size")
   func batches() throws {
     var random = SeededRandom(seed: 1, "batches")
     let (compressing, expanding) = (Compression(.compress), Compression(.expand))
@@ -21,7 +21,7 @@ struct RecordTests {
     #expect(throws: JournalError.self) { try expanding.next([0xff, 0xff]) }
   }
 
-  @Test("made of any bytes are refused, and nothing breaks")
+  @Test("made of arbitrary bytes are rejected without a crash")
   func hostile() throws {
     var random = SeededRandom(seed: 1, "hostile")
     for _ in 0..<200_000 {
@@ -33,22 +33,22 @@ struct RecordTests {
     }
   }
 
-  /// Two a second from each: 19.3 bytes are 334 MB a day.
-  @Test("take a few bytes for a heartbeat of one of a hundred workers")
+  /// At two heartbeats per second per worker, 19.3 bytes each is 334 MB a day.
+  @Test("take a few bytes per heartbeat with a hundred workers")
   func heartbeats() throws {
     var random = SeededRandom(seed: 2, "heartbeats")
     var encoder = RecordEncoder()
     let compression = Compression(.compress)
     var bytes = 0
-    for round in 0..<200 {
+    for cycle in 0..<200 {
       for number in 0..<100 {
-        // Its 16 jobs take it some seconds each.
-        let first = Int64(number * 100_000 + round * 4)
+        // The worker holds 16 jobs, which take a few seconds each.
+        let first = Int64(number * 100_000 + cycle * 4)
         let heartbeat = Heartbeat(
-          sequence: UInt64(round + 1), holding: (0..<16).map { JobID(first + $0) }, credit: 0,
-          busyMilliseconds: Int64(round * 480 + random.below(20)), training: nil,
+          sequence: UInt64(cycle + 1), holding: (0..<16).map { JobID(first + $0) }, credit: 0,
+          busyMilliseconds: Int64(cycle * 480 + random.below(20)), training: nil,
           trainingStatus: nil)
-        let nanoseconds = (round * 100 + number) * 5_000_000 + random.below(400_000)
+        let nanoseconds = (cycle * 100 + number) * 5_000_000 + random.below(400_000)
         try encoder.add(
           .received(.heartbeat(heartbeat), from: WorkerID(name: "w\(number)", incarnation: 1)),
           at: Moment(measured: .nanoseconds(nanoseconds)), [])
@@ -71,7 +71,7 @@ struct RecordTests {
       revoked: ["w7"], version: "1")
   }
 
-  @Test("give a start back as it was: settings to the last bit")
+  @Test("round-trip a start record with bit-identical settings")
   func starts() throws {
     var (encoder, decoder) = (try RecordEncoder(start()), RecordDecoder())
     #expect(try decoder.records(encoder.take()) == [.start(start())])

@@ -5,10 +5,10 @@ import Testing
 
 @testable import Journal
 
-@Suite("A simulated history, recorded,")
+@Suite("The journal of a simulated run")
 struct SimulatedRunTests {
   @Test(
-    "is read back as it was, event for event, and decides the same when it is handed over again",
+    "round-trips every event, and yields the same decisions on replay",
     arguments: 0..<10)
   func replay(block: UInt64) throws {
     for seed in (block * 10 + 1)...(block * 10 + 10) {
@@ -37,7 +37,7 @@ struct SimulatedRunTests {
   }
 
   /// The journal omits all large data.
-  @Test("holds no word of an answer that is in the store")
+  @Test("omits the text of answers that are in the store")
   func small() throws {
     let lives = recordedLives(seed: 1, faults: [])
     let life = try #require(lives.first)
@@ -54,7 +54,7 @@ struct SimulatedRunTests {
     }.filter { $0.count > 8 }
     #expect(texts.count > 10)
     let all = String(decoding: bytes, as: UTF8.self)
-    // The words of a second answer to a job are kept nowhere else.
+    // The text of a duplicate answer is stored nowhere else.
     let twins = life.turns.flatMap { turn -> [String] in
       guard case .received(.reports(let reports), _) = turn.event else { return [] }
       let accepted = turn.effects.compactMap { effect -> JobReport? in
@@ -67,7 +67,7 @@ struct SimulatedRunTests {
     #expect(texts.filter { all.contains($0) && !twins.contains($0) } == [])
   }
 
-  @Test("whose store has lost a result, or has another one, says so")
+  @Test("reports a result that is missing from the store or differs")
   func missing() throws {
     let life = try #require(recordedLives(seed: 1, faults: []).first)
     let whole = stored([life])
@@ -100,7 +100,7 @@ struct SimulatedRunTests {
     return try decoder.records(encoder.take())
   }
 
-  /// What the coordinators' store has at the end.
+  /// The final contents of the coordinators' store.
   private func stored(_ lives: [RecordedLife]) -> StoredParts {
     var results: [JobID: AcceptedResult] = [:]
     var pool: [Instruction] = []

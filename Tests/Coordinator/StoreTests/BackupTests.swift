@@ -5,7 +5,7 @@ import Testing
 
 @testable import Store
 
-@Suite("A copy of a run")
+@Suite("A backup of a run")
 struct BackupTests {
   @Test("in progress is a consistent snapshot with its blobs, and can be resumed")
   func running() throws {
@@ -23,7 +23,7 @@ struct BackupTests {
     try FileManager.default.createDirectory(
       atPath: folder + "/workers/w1", withIntermediateDirectories: true)
     try Data("result".utf8).write(to: URL(filePath: folder + "/workers/w1/spool"))
-    // The owner holds the lock and the database meanwhile, with turns in the log.
+    // Meanwhile the coordinator holds the lock and the database, with commits in the WAL.
     try RunStore.backup(of: folder, to: target)
     let then = run
     for _ in 0..<10 { try store.commit(run.turn()) }
@@ -42,7 +42,7 @@ struct BackupTests {
     store.close()
   }
 
-  @Test("never replaces a folder, and needs a run to copy")
+  @Test("never overwrites a folder, and fails if there is no run")
   func refused() throws {
     let (folder, target) = (newFolder(), newFolder())
     defer { try? FileManager.default.removeItem(atPath: folder) }

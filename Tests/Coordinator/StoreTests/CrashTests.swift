@@ -6,7 +6,7 @@ import Testing
 
 @testable import Store
 
-/// The files as a killed process leaves them: copied while the store is open.
+/// Simulates a killed process by copying the files while the store is open.
 private func crashImage(of folder: String) throws -> String {
   let image = newFolder()
   try FileManager.default.createDirectory(atPath: image, withIntermediateDirectories: true)
@@ -18,7 +18,7 @@ private func crashImage(of folder: String) throws -> String {
 
 @Suite("After a crash")
 struct CrashTests {
-  @Test("every commit that had returned is there, and nothing of a turn that had not begun")
+  @Test("all completed commits are present, and no later ones")
   func killed() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -36,20 +36,20 @@ struct CrashTests {
   }
 
   /// Copying a live process's files does not test power loss: that depends on the fsync.
-  @Test("of the power, too, as every commit waits for the disk")
+  @Test("or power loss, commits are durable, because each one is fsynced")
   func synced() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let store = try RunStore(folder: folder)
     let level = try store.write { try $0.count("PRAGMA synchronous") }
     let mode = try store.write { try $0.rows("PRAGMA journal_mode") { try $0.text(0) }.first }
-    // 2 is FULL: in WAL mode an fsync of the log with each commit.
+    // 2 is FULL: in WAL mode, each commit fsyncs the log.
     #expect(level == 2)
     #expect(mode == "wal")
     store.close()
   }
 
-  @Test("with the log torn anywhere, the store stands between two turns, never inside one")
+  @Test("with the WAL torn at any offset, transactions stay atomic")
   func tornLog() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -76,13 +76,13 @@ struct CrashTests {
       restarted.close()
       try FileManager.default.removeItem(atPath: image)
     }
-    // The whole log gives the last state, and the cuts meet many of those before.
+    // The full WAL yields the last state, and the truncated ones cover many earlier states.
     #expect(found.max() == states.firstIndex(of: run.model.restored))
     #expect(found.count > 3)
     store.close()
   }
 
-  @Test("the kernel has let go of the folder: a killed owner does not lock it")
+  @Test("the kernel releases the folder's lock")
   func killedOwner() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -95,7 +95,7 @@ struct CrashTests {
 
 @Suite("A run's folder")
 struct FolderTests {
-  @Test("has one owner at a time, and says who it is")
+  @Test("has one owner at a time, and reports its process ID")
   func locked() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -123,7 +123,7 @@ struct FolderTests {
     }
   }
 
-  @Test("with a number that no run has is refused, whichever column has it")
+  @Test("with an out-of-range number in any column is rejected")
   func numbers() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -141,7 +141,7 @@ struct FolderTests {
     for (table, column) in columns {
       for value in ["9223372036854775807", "'many'"] {
         try database.execute("CREATE TEMP TABLE kept AS SELECT * FROM \(table)")
-        // SQLite itself refuses some.
+        // SQLite itself rejects some values.
         try? database.execute("UPDATE OR IGNORE \(table) SET \(column) = \(value)")
         do throws(StoreError) {
           let largest = wholeNumbers(in: try store.restore()).map(\.magnitude).max() ?? 0
@@ -162,7 +162,7 @@ struct FolderTests {
     store.close()
   }
 
-  @Test("is refused where a model is in the student's place, also after the run has begun there")
+  @Test("is rejected if a model occupies the student's path, even after the run has started")
   func studentOfTheUser() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -190,7 +190,7 @@ struct FolderTests {
     try RunStore(folder: folder).close()
   }
 
-  @Test("is refused where another program has a database of this name, which stays as it is")
+  @Test("is rejected if another program's database has the same name, which is left unchanged")
   func otherDatabase() throws {
     let folder = try TemporaryFolder()
     let path = folder.path("run.sqlite")
@@ -201,7 +201,7 @@ struct FolderTests {
     #expect(FileManager.default.contents(atPath: path) == before)
   }
 
-  @Test("that cannot be made is refused with its name")
+  @Test("that cannot be created is named in the error")
   func unwritable() {
     #expect {
       try RunStore(folder: "/proc/comd")
@@ -210,7 +210,7 @@ struct FolderTests {
     }
   }
 
-  @Test("of a newer version is refused and left as it is")
+  @Test("from a newer version is rejected and left unchanged")
   func otherVersion() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -223,9 +223,9 @@ struct FolderTests {
   }
 }
 
-@Suite("A run's file that another program holds")
+@Suite("A database locked by another program")
 struct HeldFileTests {
-  @Test("is waited for, as long as a look takes")
+  @Test("is waited for if the lock is brief")
   func held() throws {
     let folder = newFolder()
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

@@ -15,7 +15,7 @@ struct DatabaseTests {
     try db.execute("CREATE TABLE t (x)")
   }
 
-  @Test("gives back texts as they were, and tells empty ones from none")
+  @Test("round-trips strings, and distinguishes empty values from NULL")
   func values() throws {
     for text in ["", "a\0b", "é", nil] {
       #expect(try db.rows("SELECT ?", [text]) { try $0.optionalText(0) } == [text])
@@ -24,7 +24,7 @@ struct DatabaseTests {
     #expect(try db.rows("SELECT ?", [UInt64.max]) { try $0.word(0) } == [.max])
   }
 
-  @Test("keeps nothing of a transaction that fails, and can begin the next")
+  @Test("rolls back a failed transaction, and can begin the next")
   func rollback() throws {
     #expect(throws: DatabaseError.self) {
       try db.transaction {
@@ -35,7 +35,7 @@ struct DatabaseTests {
     #expect(try db.transaction { try db.count("SELECT count(*) FROM t") } == 0)
   }
 
-  @Test("runs a query while the rows of the same one are being read")
+  @Test("supports nested execution of the same query")
   func nested() throws {
     try db.execute("INSERT INTO t VALUES (1), (2), (3)")
     let sql = "SELECT x FROM t"
@@ -44,7 +44,7 @@ struct DatabaseTests {
     }
   }
 
-  @Test("of a store that is only read, or closed, writes nothing")
+  @Test("of a read-only or closed store cannot write")
   func readOnly() throws {
     let store = try RunStore(folder: folder.path("run"))
     let reading = try RunStore(reading: store.folder)

@@ -8,9 +8,9 @@ import Testing
 
 @Suite("A store with results of a faulty worker")
 struct FaultyWorkerTests {
-  /// The simulation checks that its store leads to the right student.
+  /// The simulation checks that its own store yields the correct student.
   @Test(
-    "discards them and rolls back as the simulated one does",
+    "discards them and rolls back like the simulated store",
     arguments: 1...12 as ClosedRange<UInt64>)
   func asSimulated(seed: UInt64) throws {
     let folder = try TemporaryFolder()

@@ -1,6 +1,6 @@
 import Domain
 
-/// What the store promises, in memory and as plainly as can be: the other side of the comparison.
+/// A minimal in-memory reference model that the real store is compared with.
 struct ModelRun {
   enum State {
     case open
@@ -14,7 +14,7 @@ struct ModelRun {
     var givenTo: [String] = []
     var attempts: Int { givenTo.count }
     var state = State.open
-    /// By attempt: on whom it failed.
+    /// The worker on which each attempt failed.
     var failures: [Int: String] = [:]
     var ended: Set<Int> = []
     var unconfirmed: [UnconfirmedResult] = []

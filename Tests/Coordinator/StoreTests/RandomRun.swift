@@ -2,7 +2,7 @@ import Domain
 import BlobStore
 import TestSupport
 
-/// Draws turns of a run: changes as the machines would emit them, late and repeated ones too.
+/// Generates random transactions like those of the state machines, with late and duplicate changes.
 struct RandomRun: RandomValues {
   var random: SeededRandom
   private(set) var model = ModelRun()
@@ -11,7 +11,7 @@ struct RandomRun: RandomValues {
   init(seed: UInt64) { random = SeededRandom(seed: seed) }
 
   mutating func request() -> GenerationRequest {
-    // Few different ones, so that addresses meet.
+    // Few distinct values, so that addresses collide.
     GenerationRequest(
       model: Digest(hashing: [UInt8(random.below(2))]),
       prompt: Prompt([
@@ -68,7 +68,7 @@ struct RandomRun: RandomValues {
     ])
   }
 
-  /// A turn's changes, applied to the model.
+  /// Generates one transaction's changes and applies them to the model.
   mutating func turn() -> [Change] {
     var turn: [Change] = []
     for _ in 0..<1 + random.below(6) {
@@ -223,7 +223,7 @@ struct RandomRun: RandomValues {
     }
   }
 
-  /// The state after some steps is one and the same whoever uploads it.
+  /// The state after a given step is identical, regardless of which worker uploads it.
   private func digest(of training: RestoredTraining) -> Digest {
     Digest(hashing: "\(training.plan.training) \(training.stepsCommitted)".utf8)
   }

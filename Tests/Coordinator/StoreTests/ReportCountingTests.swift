@@ -5,7 +5,7 @@ import Testing
 
 @testable import Store
 
-@Suite("The report's figures")
+@Suite("The report's statistics")
 struct ReportCountingTests {
   private func withStore(_ body: (RunStore) throws -> Void) throws {
     let folder = newFolder()
@@ -16,7 +16,7 @@ struct ReportCountingTests {
   }
 
   @Test(
-    "count each attempt's cost once, by phase and model, beside the time that workers were there")
+    "count each attempt's cost once, by phase and model, with the workers' connected time")
   func costs() throws {
     try withStore { store in
       let start = Date(timeIntervalSince1970: 1_700_000_000)
@@ -55,7 +55,7 @@ struct ReportCountingTests {
     }
   }
 
-  @Test("count jobs by how they ended, attempts, twins and who worked")
+  @Test("count jobs by outcome, attempts, duplicates and workers")
   func jobs() throws {
     try withStore { store in
       let jobs = (1...6).map { job(Int64($0), .teacherAnswer(InstructionID(Int64($0)))) }
@@ -65,7 +65,7 @@ struct ReportCountingTests {
         [.workerJoined(workerA, kernelSet: "x"), .workerJoined(workerB, kernelSet: "x")],
         at: start)
       try store.commit(done(jobs[0]) + done(jobs[1]))
-      // Fails on a, is done by b; a late twin that differs comes from a.
+      // Fails on a, succeeds on b; then a sends a late duplicate that differs.
       func report(_ outcome: JobOutcome, attempt: Int) -> JobReport {
         JobReport(
           job: jobs[2].id, attempt: attempt, address: jobs[2].address, outcome: outcome)
@@ -92,7 +92,7 @@ struct ReportCountingTests {
       #expect(facts.workers?[0].busy == 1.5 / 60)
       #expect(facts.workers?.map(\.joined) == [start, start])
       #expect(facts.workers?.map(\.left) == [start + 60, nil])
-      // A finished run in which a job never ended has lost it.
+      // In a finished run, a job that never ended counts as lost.
       try store.commit([.phase(.finished)])
       facts = try store.report(run: "", sets: ["shapes"])
       #expect(facts.jobs?.lost == 1)
@@ -176,7 +176,7 @@ struct ReportCountingTests {
     }
   }
 
-  @Test("come with facts by name and a history in order")
+  @Test("include facts by key and an ordered history")
   func history() throws {
     try withStore { store in
       #expect(try store.fact("kernel_set") == nil)
@@ -198,7 +198,7 @@ struct ReportCountingTests {
 
 @Suite("Results")
 struct ResultTests {
-  @Test("are found by their address, and taken over from another run")
+  @Test("are looked up by address, and can be imported from another run")
   func reuse() throws {
     let (old, new) = (newFolder(), newFolder())
     defer {
@@ -225,7 +225,7 @@ struct ResultTests {
     second.close()
   }
 
-  @Test("of another run come with its kernel set, and are refused where that is another one")
+  @Test("imported from another run keep its kernel set, and are rejected on a mismatch")
   func otherKernels() throws {
     let folders = (0..<3).map { _ in newFolder() }
     defer { for folder in folders { try? FileManager.default.removeItem(atPath: folder) } }
@@ -242,7 +242,7 @@ struct ResultTests {
     for store in stores { store.close() }
   }
 
-  @Test("that are to be used again but are not here stop the commit, and nothing of it counts")
+  @Test("that should be reused but are missing roll back the whole commit")
   func missing() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -256,7 +256,7 @@ struct ResultTests {
     store.close()
   }
 
-  @Test("of one address from two jobs are one: the first")
+  @Test("with the same address are deduplicated: the first one wins")
   func firstWins() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }

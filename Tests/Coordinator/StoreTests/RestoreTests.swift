@@ -6,9 +6,9 @@ import Testing
 
 func newFolder() -> String { NSTemporaryDirectory() + "comd-store-" + UUID().uuidString }
 
-@Suite("A run that is restored")
+@Suite("A restored run")
 struct RestoreTests {
-  @Test("is what the changes made it, turn by turn and after reopening", arguments: 0..<12)
+  @Test("matches the reference model after each commit and after reopening", arguments: 0..<12)
   func equalsModel(seed: UInt64) throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -27,7 +27,7 @@ struct RestoreTests {
     store.close()
   }
 
-  @Test("is the same when every change and every turn comes twice", arguments: 20..<26)
+  @Test("is unchanged if every change and commit is applied twice", arguments: 20..<26)
   func idempotent(seed: UInt64) throws {
     let (once, twice) = (newFolder(), newFolder())
     defer {
@@ -50,7 +50,7 @@ struct RestoreTests {
     second.close()
   }
 
-  @Test("of an iteration that is over keeps the teacher's answers and the jobs without an end")
+  @Test("keeps the teacher's answers and the unfinished jobs of a completed iteration")
   func pastIterations() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -71,7 +71,7 @@ struct RestoreTests {
     store.close()
   }
 
-  @Test("has the answers to a tuning pool and to an evaluation set, and to nothing else")
+  @Test("returns exactly the answers for a tuning pool or an evaluation set")
   func answers() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -107,7 +107,7 @@ struct RestoreTests {
     store.close()
   }
 
-  @Test("from a new folder is at its very beginning")
+  @Test("from a new folder is in its initial state")
   func new() throws {
     let folder = newFolder()
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -132,7 +132,7 @@ func answer(_ job: Job) -> GenerationResult {
     text: "answer to \(job.id)", tokens: [1, -2, .max], stop: .stopToken, promptTokens: 3)
 }
 
-/// The job leased to worker a and done by it.
+/// The changes for leasing the job to worker a and accepting its result.
 func done(_ job: Job) -> [Change] {
   [
     .leased(job.id, attempt: 1, to: workerA),

@@ -38,23 +38,23 @@ struct ChatServerTests {
     }
   }
 
-  /// What the native engine says.
+  /// The native engine's outputs.
   private static func native(_ texts: [String], _ model: String, seed: UInt64) throws -> [String] {
     let compute = try Compute(threads: 1)
     let loaded = try Model.load(model, for: .generation(.f32, on: compute))
-    let reader = try PromptEncoder(loaded)
+    let encoder = try PromptEncoder(loaded)
     let inputs = try texts.map { text in
       let prompt = ChatTemplate.plain.prompt(system: "", images: [], question: text)
       return GenerationInput(
-        ModelInput(segments: try reader.read(prompt).segments, images: []),
+        ModelInput(segments: try encoder.read(prompt).segments, images: []),
         sampling: SamplingParameters(temperature: 1, seed: seed), maxTokens: 12,
-        stops: loaded.endTokens + [reader.tokenizer.specialToken("</s>")].compactMap(\.self))
+        stops: loaded.endTokens + [encoder.tokenizer.specialToken("</s>")].compactMap(\.self))
     }
     return try Generator(model: loaded, compute: compute).run(inputs)
-      .map { reader.tokenizer.decode($0.tokens) }
+      .map { encoder.tokenizer.decode($0.tokens) }
   }
 
-  @Test("answers many clients at once as the native engine answers each")
+  @Test("gives concurrent clients the same outputs as the native engine")
   func sameAnswers() async throws {
     try await serving { url, model in
       let texts = ["how many red", "how many blue", "what is left of red", "how many red circles"]
@@ -110,7 +110,7 @@ struct ChatServerTests {
     }
   }
 
-  @Test("streams an answer, part by part, to its end")
+  @Test("streams a complete response in chunks")
   func stream() async throws {
     try await serving { url, _ in
       let port = try #require(UInt16(url.split { ":/".contains($0) }[2]))
@@ -159,7 +159,7 @@ struct ChatServerTests {
   }
 
   @Test("formats messages with an image using the model's chat template")
-  func dialogue() throws {
+  func conversation() throws {
     let body = """
       {"messages": [{"role": "system", "content": "be brief"},
         {"role": "user", "content": [{"type": "image_url", "image_url":

@@ -22,14 +22,14 @@ struct JinjaTests {
     }
   }
 
-  @Test("names the line at which it fails")
+  @Test("reports the line of an error")
   func lines() {
     #expect(failure("\n{% if 1 %}\n{{ raise_exception('no') }}{% endif %}") == "line 3: no")
     #expect(failure("\n{{ a.b }}").hasPrefix("line 2: cannot read b of an undefined value"))
     #expect(failure("{{ 1 | odd }}").contains("odd is not supported"))
   }
 
-  @Test("that is damaged anywhere renders or fails, and ends no process")
+  @Test("that is corrupted anywhere renders or throws, and never crashes")
   func damaged() throws {
     for source in try cases().keys {
       for place in source.indices {
@@ -39,7 +39,7 @@ struct JinjaTests {
     }
   }
 
-  @Test("cannot take much time, memory or stack")
+  @Test("is limited in time, memory and stack depth")
   func hostile() {
     func repeated(_ step: String) -> String {
       "{% set n = namespace(a='a') %}{% for i in range(9999) %}{% set n.a = \(step) %}{% endfor %}"

@@ -28,7 +28,7 @@ private let compressed = Data(
     JkVSyzBA7RxskaIca0YvTA2LcoK6mHq+Vcp8J12VT6R2OpoNhi7UyPTzvtYXPPE1KXwAAAA=
     """)!
 
-@Suite("A client of a chat server", .timeLimit(.minutes(5)))
+@Suite("A client of an OpenAI-compatible endpoint", .timeLimit(.minutes(5)))
 struct ChatClientTests {
   @Test("sends the messages, the sampling parameters and extra_body")
   func request() async throws {
@@ -57,8 +57,7 @@ struct ChatClientTests {
     #expect(parts[1]["text"] as? String == "how many?")
   }
 
-  /// What a server may do before it answers. None of it loses the question, or asks it once more
-  /// than necessary.
+  /// Transient server faults. None may lose the request or cause an unnecessary retry.
   static let misbehaviours: [(String, ScriptedServer.Response)] = [
     ("429 with a time", .json("{}", status: 429, headers: ["Retry-After: 1"])),
     ("429 without a time", .json("{}", status: 429)),
@@ -82,7 +81,7 @@ struct ChatClientTests {
     let server = try ScriptedServer { number, _ in number == 2 ? wrong : .json(completion("3")) }
     defer { server.close() }
     let asked = client(server)
-    // The connection of a first answer may be used again.
+    // The connection of the first response may be reused.
     _ = try await asked.answer(question())
     let (outcome, _) = try await asked.answer(question("and now?"))
     guard case .success(let result) = outcome else {
@@ -92,7 +91,7 @@ struct ChatClientTests {
     #expect(result.text == "3" && server.questions.count == 3)
   }
 
-  /// What a server may do at one question, each time, while it answers all others.
+  /// Faults that recur for one request, while the server completes all others.
   static let failures: [(String, ScriptedServer.Response)] = [
     ("500", .json("", status: 500)), ("a cut connection", .cut), ("403", .json("", status: 403)),
     ("404", .json("", status: 404)), ("half JSON", .json(#"{"choices": [{"mes"#)),
@@ -133,11 +132,11 @@ struct ChatClientTests {
     _ = try await asked.answer(question())
     let (outcome, usage) = try await asked.answer(question("the desert"))
     #expect(outcome == .success(testAnswer) && server.questions.count == 3)
-    // Nobody knows what the first one has cost.
+    // The cost of the first request is unknown.
     #expect(usage.requests == 2 && usage.uncounted == 1)
   }
 
-  @Test("reads compressed replies, asked for or not")
+  @Test("decodes compressed responses, whether or not it requested compression")
   func compression() async throws {
     let server = try ScriptedServer { _, _ in
       .data([UInt8](compressed), headers: ["Content-Encoding: gzip"])
@@ -158,7 +157,7 @@ struct ChatClientTests {
     #expect(reason.contains("encoding"))
   }
 
-  @Test("follows a server that has moved to another path, and not to another server")
+  @Test("follows a redirect to another path, but not to another server")
   func moved() async throws {
     let server = try ScriptedServer { number, _ in
       number == 1
@@ -236,7 +235,7 @@ struct ChatClientTests {
   private let testAnswer = GenerationResult(
     text: "3", tokens: [], stop: .stopToken, promptTokens: 7)
 
-  @Test("waits for a slow answer, whatever its type is called")
+  @Test("waits for a slow response, regardless of its content type")
   func slow() async throws {
     let server = try ScriptedServer { _, _ in .late(.seconds(2), .json(completion("3"))) }
     defer { server.close() }
@@ -302,7 +301,7 @@ struct ChatClientTests {
     }
   }
 
-  @Test("ends at once when it is cancelled")
+  @Test("returns immediately when it is canceled")
   func cancelled() async throws {
     let server = try ScriptedServer { _, _ in .late(.seconds(60), .cut) }
     defer { server.close() }
@@ -333,7 +332,7 @@ struct ChatClientTests {
     #expect(server.requests.dropFirst().allSatisfy { $0.contains("json_schema") })
   }
 
-  @Test("asks for a preference without probabilities where they are refused, and remembers it")
+  @Test("requests a preference without logprobs if the server rejects them, and remembers it")
   func preference() async throws {
     let server = try ScriptedServer { _, body in
       body.contains("top_logprobs")
@@ -352,7 +351,7 @@ struct ChatClientTests {
     #expect(server.requests.count == 3)
   }
 
-  @Test("waits when the account has no credit left, and says so")
+  @Test("waits when the account has no credit left, and reports it")
   func credit() async throws {
     let server = try ScriptedServer { number, _ in
       number > 2
@@ -374,7 +373,7 @@ struct ChatClientTests {
     }
   }
 
-  @Test("gets scores from a model that writes something else, and soon asks it in the right form")
+  @Test("gets scores from a model that ignores the format, and soon switches to a JSON schema")
   func waitingScores() async throws {
     let server = try ScriptedServer { _, body in
       .late(.milliseconds(20), .json(completion(body.contains("json_schema") ? "8 6" : "Hm.")))
@@ -393,7 +392,7 @@ struct ChatClientTests {
       }
       try await group.waitForAll()
     }
-    // Those that were under way before the first answer came.
+    // The requests that were in flight before the first response arrived.
     #expect(server.requests.count { !$0.contains("json_schema") } <= 8)
   }
 }

@@ -125,7 +125,7 @@ struct ChatReplyTests {
     #expect(reason.contains(words))
   }
 
-  @Test("from an address without /v1 says so")
+  @Test("from a URL without /v1 suggests adding it")
   func address() {
     for body in [#"{"detail": "Not Found"}"#, "<html>"] {
       let status = body == "<html>" ? 200 : 404
@@ -155,7 +155,7 @@ struct ChatReplyTests {
     {"token": "0", "logprob": 0, "top_logprobs": [{"token": "0", "logprob": -0.6931472}]}]
     """
 
-  @Test("with probabilities gives expected scores, as the native engine does")
+  @Test("with logprobs gives expected scores, as the native engine does")
   func expectedScores() {
     let body = completion("8 10", further: #", "logprobs": {"content": \#(Self.scores)}"#)
     guard case .answer(let result, _, true) = read(body, .scores(lead: "")) else {
@@ -166,7 +166,7 @@ struct ChatReplyTests {
     #expect(result.text == "7.75 5.50")
   }
 
-  @Test("in JSON gives expected scores, too, whatever else is likely there")
+  @Test("in JSON also gives expected scores, regardless of other top-k tokens")
   func expectedInJSON() {
     func token(_ text: String, _ topLogprobs: [(String, Double)] = []) -> String {
       let others = topLogprobs.map { #"{"token": "\#($0)", "logprob": \#(log($1))}"# }
@@ -223,7 +223,7 @@ struct ChatReplyTests {
   }
 
   @Test(
-    "without probabilities names the better answer in words",
+    "without logprobs is parsed for the preferred answer",
     arguments: [
       ("2", "1.00 10.00"), ("**Answer 1** is better.", "10.00 1.00"), ("1 or 2", "1 or 2"),
     ])

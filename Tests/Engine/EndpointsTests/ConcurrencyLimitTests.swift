@@ -3,19 +3,19 @@ import Testing
 
 @testable import Endpoints
 
-/// A server in simulated time, with room for some requests: others wait there, or are refused.
+/// A server in simulated time with limited capacity: excess requests are queued or rejected.
 private struct SimulatedServer {
   var room: Int
   var refuses: Bool
   var random = SeededRandom(seed: 1, "server")
 
-  /// Answers per second over `count` answers, with the limit that `limit` returns. Each request
-  /// takes 1 s on average, and less than half a second or more than one and a half now and then.
+  /// The throughput over `count` responses, with the limit that `limit` returns. Latency averages 1
+  /// s, and is occasionally below 0.5 s or above 1.5 s.
   mutating func rate(
     _ count: Int, limit: () -> Int, answered: (Moment) -> Void, refused: (Int) -> Void
   ) -> Double {
     var now = Moment.zero
-    /// When each place in the server is free, and when each request will be answered.
+    /// When each server slot becomes free, and when each request completes.
     var places = [Moment](repeating: .zero, count: room)
     var answers: [Moment] = []
     var done = 0
@@ -56,7 +56,7 @@ struct ConcurrencyLimitTests {
       8000, limit: { limit.value }, answered: { limit.answered(at: $0) },
       refused: { limit.refused(accepted: $0) })
     #expect(adapted > 0.9 * best, "\(adapted) of \(best) answers/s with a limit of \(limit.value)")
-    // A queue in the server helps nobody.
+    // Queuing in the server does not improve throughput.
     #expect(limit.value <= max(8, 4 * room))
   }
 }

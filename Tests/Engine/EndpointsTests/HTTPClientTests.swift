@@ -6,7 +6,7 @@ import Testing
 @Suite("An HTTP client")
 struct HTTPClientTests {
   @Test(
-    "follows a redirection to the same server and to an encrypted one on its host, and no other",
+    "follows only redirects to the same server, or to HTTPS on the same host",
     arguments: [
       ("http://a:80/x", true), ("https://a/x", true), ("http://A:80/", true),
       ("http://a:81/x", false), ("https://b/x", false), ("http://b:80/x", false),

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Endpoints
 
-@Suite("In a server's texts, its key")
+@Suite("An API key in a server's response")
 struct KeyFilterTests {
   private let key = "sk-proj-AbC+/9 dEfGh1234567890xyz"
 
@@ -18,7 +18,7 @@ struct KeyFilterTests {
     #expect(filter.cleaned("keys begin with sk-proj-") == "keys begin with sk-proj-")
   }
 
-  @Test("is replaced in base64, whatever is before and after it")
+  @Test("is redacted in base64, regardless of the surrounding bytes")
   func base64() {
     for user in ["", "a", "ab", "abc"] {
       let text = Data("\(user):\(key):".utf8).base64EncodedString()
@@ -27,7 +27,7 @@ struct KeyFilterTests {
     }
   }
 
-  @Test("is a name's password, too")
+  @Test("is also redacted as the password of basic authentication")
   func basic() {
     let encoded = Data("me:s3cret-word".utf8).base64EncodedString()
     let clean = KeyFilter("Basic \(encoded)").cleaned("\(encoded), me:s3cret-word, s3cret-word, me")
@@ -35,12 +35,13 @@ struct KeyFilterTests {
   }
 
   @Test(
-    "is left alone if it is a word for servers that ask for none", arguments: ["EMPTY", "", nil])
+    "is not redacted if it is a placeholder for servers without authentication",
+    arguments: ["EMPTY", "", nil])
   func none(key: String?) {
     #expect(KeyFilter(key).cleaned("The plate is EMPTY.") == "The plate is EMPTY.")
   }
 
-  @Test("is replaced in JSON however it is written there, and nothing else changes")
+  @Test("is redacted in JSON however it is escaped, and nothing else changes")
   func json() throws {
     let text = #"{"a": ["sk-proj-AbC\u002b\/9 dEfGh1234567890xyz", 1.25, true, null]}"#
     let clean = KeyFilter(key).cleaned(Data(text.utf8))

@@ -21,7 +21,7 @@ struct RequestPatienceTests {
     #expect(RequestPatience.most(maxTokens: 32_000) >= .seconds(32_000))
   }
 
-  @Test("ends when a request is refused for ten minutes, not when the server asks for long pauses")
+  @Test("expires after ten minutes of rejections, but not because of a long Retry-After")
   func refusals() {
     func isOver(after count: Int, every pause: Duration) -> Bool {
       var refusals = RequestRefusals()
@@ -31,7 +31,7 @@ struct RequestPatienceTests {
     #expect(!isOver(after: 3, every: .seconds(900)) && !isOver(after: 100, every: .seconds(1)))
   }
 
-  @Test("ends with the third failure at one request, or the sixth outage")
+  @Test("expires at a request's third failure, or at the sixth outage")
   func failures() {
     var own = RequestFailures()
     var shared = RequestFailures()

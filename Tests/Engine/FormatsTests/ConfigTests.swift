@@ -95,7 +95,7 @@ struct ConfigTests {
     #expect(try read("vicuna-7b") == .decoder(vicuna))
   }
 
-  @Test("tells which layers have a window, and the angles of either kind")
+  @Test("specifies which layers have a sliding window, and the RoPE settings of each kind")
   func windows() throws {
     var qwen = qwen2Default
     qwen.layerCount = 4
@@ -124,7 +124,7 @@ struct ConfigTests {
     #expect(gemma.cut(layers: 1).window == nil)
   }
 
-  @Test("whose angles are divided one by one reads back the same")
+  @Test("with per-frequency RoPE scaling survives a round trip")
   func divisors() throws {
     var config = llamaDefault
     config.headSize = 6
@@ -133,7 +133,7 @@ struct ConfigTests {
     #expect(try ModelConfig(json: encoded, name: "again") == .decoder(config))
   }
 
-  @Test("of Qwen2 with heads of another size than its share reads back the same")
+  @Test("of Qwen2 with an explicit head size survives a round trip")
   func headSize() throws {
     let text = """
       {"model_type": "qwen2", "hidden_size": 40, "num_attention_heads": 5,
@@ -149,7 +149,7 @@ struct ConfigTests {
   }
 
   @Test(
-    "that asks for what is not computed is refused with the key",
+    "with an unsupported feature is rejected, naming the key",
     arguments: [
       ("final_logit_softcapping", "30.0"), ("attn_logit_softcapping", "50"),
       ("use_bidirectional_attention", "true"), ("hidden_activation", #""silu""#),
@@ -162,7 +162,7 @@ struct ConfigTests {
   }
 
   @Test(
-    "whose angles are stretched in a way that is not computed is refused",
+    "with unsupported RoPE scaling is rejected",
     arguments: [
       (
         #"{"rope_type": "llama3", "low_freq_factor": 4, "high_freq_factor": 4}"#, "high_freq_factor"
@@ -177,13 +177,13 @@ struct ConfigTests {
     #expect(error?.subject == "key rope_parameters.\(key)")
   }
 
-  @Test("whose angles are stretched only beyond its context, as InternVL3's, is read without that")
+  @Test("with RoPE scaling only beyond its context length, as in InternVL3, is read without it")
   func dynamicAngles() throws {
     let text = #"{"model_type": "qwen2", "rope_scaling": {"rope_type": "dynamic", "factor": 2}}"#
     #expect(try parse(text) == parse(#"{"model_type": "qwen2"}"#))
   }
 
-  @Test("of SigLIP is read from its vision half")
+  @Test("of SigLIP is read from its vision config")
   func siglip() throws {
     #expect(
       try read("siglip")
@@ -193,7 +193,7 @@ struct ConfigTests {
             imageSize: 28, patchSize: 14, normEpsilon: 1e-6, activation: .gelu)))
   }
 
-  @Test("of the CLIP family is read from its vision half")
+  @Test("of the CLIP family is read from its vision config")
   func clip() throws {
     #expect(
       try read("clip")
@@ -203,7 +203,7 @@ struct ConfigTests {
             imageSize: 28, patchSize: 14, normEpsilon: 1e-5, activation: .gelu)))
   }
 
-  @Test("of LLaVA is read with both halves")
+  @Test("of LLaVA is read with its text and vision configs")
   func vlm() throws {
     var vicuna = llamaDefault
     vicuna.contextLength = 4096
@@ -235,7 +235,7 @@ struct ConfigTests {
       ImageProcessor.Size(height: $0.0, width: $0.1)
     }
     #expect(next.resolutions == sizes && next.imageTokenCount == 4)
-    // The whole image's 4 patches, and of three tiles 6 lines of 2 patches and a newline.
+    // 4 patches of the whole image, plus 6 rows of 2 patches and a newline from three tiles.
     #expect(next.imageTokensMax(nil) == 4 + 6 * 3)
     let text = #"{"model_type": "llava_next", "text_config": {"vocab_size": 32001}"#
     guard case .visionLanguage(let usual) = try parse(text + "}") else {
@@ -251,7 +251,7 @@ struct ConfigTests {
   }
 
   @Test(
-    "that is written reads back the same",
+    "survives a write and read round trip",
     arguments: [
       "llama-default", "llama", "qwen2-default", "qwen2-window", "mistral-default",
       "gemma3-default", "gemma3", "gemma3-4b-text", "siglip-vision-default", "siglip",
@@ -263,7 +263,7 @@ struct ConfigTests {
     #expect(try ModelConfig(json: config.encoded(), name: "again") == config)
   }
 
-  @Test("with a linear projector reads back the same")
+  @Test("with a linear projector survives a round trip")
   func linearProjector() throws {
     guard case .visionLanguage(var vlm) = try read("llava-1.5-7b") else {
       Issue.record("not read as LLaVA")
@@ -275,7 +275,7 @@ struct ConfigTests {
     #expect(try ModelConfig(json: config.encoded(), name: "again") == config)
   }
 
-  @Test("in a folder takes the end tokens of generation_config.json as well")
+  @Test("in a folder also takes the EOS tokens of generation_config.json")
   func generationConfig() throws {
     try withTemporaryFolder { folder in
       _ = try write(fixtureBytes("configs/vicuna-7b.json"), folder, "config.json")
@@ -289,7 +289,7 @@ struct ConfigTests {
   }
 
   @Test(
-    "that cannot be run is refused with the key's name",
+    "that cannot be run is rejected, naming the key",
     arguments: [
       (#"{}"#, "model_type"), (#"{"model_type": "mamba"}"#, "model_type"),
       (#"{"model_type": "llama", "hidden_size": 0}"#, "hidden_size"),

@@ -33,7 +33,7 @@ struct GGUFPartsTests {
     "some-model-0000\(number)-of-0000\(count).gguf"
   }
 
-  @Test("is the same model whichever part is named", arguments: 1...3)
+  @Test("loads as the same model from any part's path", arguments: 1...3)
   func whole(named: Int) throws {
     for number in 1...3 { try write(number, of: 3, as: name(number)) }
     let file = try GGUFFile(path: folder.path(name(named)))
@@ -42,7 +42,7 @@ struct GGUFPartsTests {
     #expect(file.files == (1...3).map { folder.path(name($0)) })
   }
 
-  @Test("names the part that is missing, or that is another model's")
+  @Test("reports a part that is missing or belongs to another model")
   func incomplete() throws {
     for number in [1, 3] { try write(number, of: 3, as: name(number)) }
     let path = folder.path(name(3))
@@ -54,7 +54,7 @@ struct GGUFPartsTests {
     #expect(formatError { _ = try GGUFFile(path: path) }?.file == folder.path(name(2)))
   }
 
-  @Test("says which names the parts need when one was renamed")
+  @Test("reports the expected file names when a part was renamed")
   func renamed() throws {
     try write(1, of: 2, as: "model.gguf")
     let error = formatError { _ = try GGUFFile(path: folder.path("model.gguf")) }
@@ -62,7 +62,7 @@ struct GGUFPartsTests {
     #expect(error?.description.contains("-00001-of-00002.gguf") == true)
   }
 
-  @Test("is found by names, which other files may resemble")
+  @Test("is found by file name, even among similarly named files")
   func names() {
     for name in [
       "a.gguf", "a-00001-of-2.gguf", "a-1-of-00002.gguf", "a-00001-of-00002.bin", ".gguf", "",

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A GGUF file")
 struct GGUFTests {
-  @Test("is dequantised bit for bit as the gguf package does it")
+  @Test("is dequantized bit-identically to the gguf package")
   func dequantised() throws {
     let file = try GGUFFile(path: fixture("quantised.gguf"))
     let expected = try TensorStore(safetensors: fixture("quantised-expected.safetensors"))
@@ -19,7 +19,7 @@ struct GGUFTests {
     }
   }
 
-  @Test("hands out codes that make, by their definition, the bits that it is dequantised to")
+  @Test("provides quantized codes that decode bit-identically to its dequantized values")
   func codes() throws {
     let tensors = try GGUFFile(path: fixture("quantised.gguf")).tensors
     var seen: Set<TensorEncoding> = []
@@ -36,7 +36,7 @@ struct GGUFTests {
             codes.scale(ofBlock: column / form.block), codes.offset(ofBlock: column / form.block)
           )
           if form.bits < 8 { #expect(byte < 1 << form.bits) }
-          // Without offsets, codes of fewer bits count from their middle.
+          // Without offsets, codes of fewer than 8 bits are centered on their midpoint.
           let middle: Float = form.hasOffsets || form.bits == 8 ? 0 : [8, 16, 32][form.bits - 4]
           let code =
             form.bits == 8 ? Float(Int8(bitPattern: byte)) : Float(byte) - middle
@@ -48,7 +48,7 @@ struct GGUFTests {
     #expect(seen == [.q40, .q41, .q50, .q51, .q80, .q4K, .q5K, .q6K])
   }
 
-  @Test("hands out single rows of a matrix as the whole has them, also after they were let go")
+  @Test("provides single rows that match the whole matrix, also after their memory is released")
   func rows() throws {
     let tensors = try GGUFFile(path: fixture("quantised.gguf")).tensors
     for name in tensors.names {
@@ -66,7 +66,7 @@ struct GGUFTests {
     }
   }
 
-  @Test("has its metadata read in every type")
+  @Test("has metadata of every type parsed")
   func metadata() throws {
     let file = try GGUFFile(path: fixture("quantised.gguf"))
     #expect(file.version == 3)
@@ -80,7 +80,7 @@ struct GGUFTests {
     #expect(file.metadata["test.integers"] == .integers([1, -2, 3]))
   }
 
-  @Test("of a Llama gives Hugging Face's names, and q and k rows in its order")
+  @Test("of a Llama has Hugging Face's tensor names and order of q and k rows")
   func huggingFaceTensors() throws {
     let file = try GGUFFile(path: fixture("llama.gguf"))
     let expected = try TensorStore(safetensors: fixture("llama-expected.safetensors"))
@@ -95,7 +95,7 @@ struct GGUFTests {
   }
 
   @Test(
-    "with a size whose parameters could not be counted is refused",
+    "with sizes that overflow the parameter count is rejected",
     arguments: ["embedding_length", "feed_forward_length", "attention.key_length"])
   func huge(key: String) throws {
     let sizes: [String: Int64] = [
@@ -127,7 +127,7 @@ struct GGUFTests {
           tiedEmbedding: true, beginToken: 1, endTokens: [2]))
   }
 
-  /// Writes GGUF by hand, to build what no converter writes.
+  /// Writes GGUF by hand, to build files that no converter produces.
   struct Builder {
     var bytes: [UInt8] = Array("GGUF".utf8)
 
@@ -159,7 +159,7 @@ struct GGUFTests {
     func error() -> FormatError? { formatError { _ = try GGUFFile(bytes: bytes, name: "x.gguf") } }
   }
 
-  @Test("of another kind, version or size is refused")
+  @Test("with an invalid magic number, version or size is rejected")
   func header() {
     #expect(formatError { _ = try GGUFFile(bytes: Array("GGML".utf8), name: "x") } != nil)
     #expect(Builder(version: 1).error()?.problem == .unsupported(found: "1"))
@@ -170,7 +170,7 @@ struct GGUFTests {
     }
   }
 
-  @Test("whose metadata lies about lengths and types is refused")
+  @Test("with invalid lengths or types in its metadata is rejected")
   func lyingMetadata() {
     var endless = Builder(keys: 1)
     endless.add(UInt64.max)
@@ -223,7 +223,7 @@ struct GGUFTests {
     #expect(error([1, 1, 1, 1, 1, 1, 1, 1, 1])?.problem == .malformed(found: "9 dimensions"))
   }
 
-  @Test("with a quantisation that is not decoded opens, and says so for that tensor alone")
+  @Test("with an unsupported quantization opens, and fails only for that tensor")
   func otherQuantisation() throws {
     var builder = Builder(tensors: 2)
     builder.addTensor("a", [256], type: 10, offset: 0)
@@ -248,7 +248,7 @@ struct GGUFTests {
   }
 
   @Test(
-    "of the real Qwen2.5 and SmolLM2 models gives their shapes and every tensor that they need",
+    "of the real Qwen2.5 and SmolLM2 models has their shapes and all required tensors",
     .needs(.models))
   func realModels() throws {
     let folder = try Provision.models.path()

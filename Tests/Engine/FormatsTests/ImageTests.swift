@@ -23,7 +23,7 @@ struct ImageTests {
     }
   }
 
-  @Test("that Pillow refuses is refused")
+  @Test("that Pillow rejects is rejected")
   func refused() throws {
     let names = try FileManager.default.contentsOfDirectory(atPath: fixture("images/refused"))
     #expect(names.count == 8)
@@ -32,7 +32,7 @@ struct ImageTests {
     }
   }
 
-  @Test("is resized bit for bit as Pillow does it")
+  @Test("is resized bit-identically to Pillow")
   func resized() throws {
     let expected = try TensorStore(safetensors: fixture("images/resized.safetensors"))
     let source = try decode("rgb.png")
@@ -48,12 +48,12 @@ struct ImageTests {
     }
   }
 
-  @Test("is resized as by its naive twin, whatever the sizes")
+  @Test("is resized as by the reference implementation, for any size")
   func resizedAsNaively() {
     var state: UInt32 = 1
     func random() -> UInt8 {
       state = state &* 1_664_525 &+ 1_013_904_223
-      // Half of the levels are the extremes, whose sums leave 0…255.
+      // Half of the values are extremes, whose weighted sums fall outside 0…255.
       return state >> 31 == 0 ? UInt8(state >> 16 & 255) : state >> 30 & 1 == 0 ? 0 : 255
     }
     let sizes = [
@@ -71,7 +71,7 @@ struct ImageTests {
     }
   }
 
-  @Test("gives any part of itself, black where there is none")
+  @Test("can be cropped anywhere, with black padding")
   func region() {
     let source = Image(width: 5, height: 4, pixels: (0..<60).map { UInt8($0 + 1) })
     for (top, left, height, width) in [(1, 2, 2, 3), (-2, -1, 9, 8), (3, 4, 2, 2), (0, 7, 2, 2)] {
@@ -100,7 +100,7 @@ struct ImageTests {
     }
   }
 
-  @Test("with any one byte damaged is decoded or refused, never more")
+  @Test("with any one corrupt byte is decoded or rejected, and never crashes")
   func damaged() throws {
     for name in [
       "interlaced.png", "palette-4bit.png", "jpeg-progressive.jpg", "jpeg-cmyk.jpg",
@@ -119,7 +119,7 @@ struct ImageTests {
   }
 
   @Test(
-    "of another format is named as what it is, and so is what is none",
+    "in an unsupported format, or a file that is not an image, is identified in the error",
     arguments: [
       ("GIF89a", "GIF"), ("II*\0", "TIFF"), ("MM\0*", "TIFF"), ("BM6", "BMP"),
       ("\0\0\0 ftypheic", "HEIC"),
@@ -133,7 +133,7 @@ struct ImageTests {
     #expect(error?.problem == .unsupported(found: name) && error?.file == "x.jpg")
   }
 
-  @Test("with more pixels than the limit is refused before memory is taken")
+  @Test("with more pixels than the limit is rejected before allocation")
   func bomb() throws {
     var bytes = try fixtureBytes("images/jpeg-444.jpg")
     let frame = try #require(
@@ -163,7 +163,7 @@ struct ImageProcessorTests {
   }
 
   @Test(
-    "that is saved reads back the same",
+    "survives a save and load round trip",
     arguments: ["clip", "bit", "bilinear", "padded", "siglip", "tiles", "unscaled"])
   func saved(_ name: String) throws {
     let processor = try ImageProcessor(folder: fixture("images/processor-\(name)"))
@@ -190,7 +190,7 @@ struct ImageProcessorTests {
     }
   }
 
-  @Test("is found in a processor_config.json, has defaults, and takes sizes as plain numbers")
+  @Test("is found in a processor_config.json, has defaults, and accepts sizes as plain numbers")
   func forms() throws {
     let clip = ImageProcessor(
       resize: .shortestEdge(224), crop: ImageProcessor.Size(height: 224, width: 224))
@@ -221,7 +221,7 @@ struct ImageProcessorTests {
   }
 
   @Test(
-    "with settings that it cannot follow names the key",
+    "with unsupported settings is rejected, naming the key",
     arguments: [
       (#"{"image_processor_type": "ViTImageProcessor"}"#, "image_processor_type"),
       (#"{"resample": 4}"#, "resample"), (#"{"size": 0}"#, "size"),

@@ -23,7 +23,7 @@ struct JSONTests {
   }
 
   @Test(
-    "that breaks the grammar is refused",
+    "with invalid syntax is rejected",
     arguments: [
       "", " ", "{", "}", "[1", "[1,]", "{\"a\"}", "{\"a\":}", "{\"a\":1,}", "{a:1}", "tru", "nul",
       "01", "+1", "1.", ".5", "1e", "--1", "1e999", "\"", "\"\\x\"", "\"\\u12\"", "\"\\ud800\"",
@@ -36,13 +36,13 @@ struct JSONTests {
     #expect(error?.subject.hasPrefix("JSON at line 1") == true)
   }
 
-  @Test("that is not UTF-8 is refused")
+  @Test("that is not UTF-8 is rejected")
   func invalidText() {
     #expect(throws: FormatError.self) { try parseJSON([0x22, 0xFF, 0x22], file: "t.json") }
     #expect(throws: FormatError.self) { try parseJSON([0x22, 0xC3, 0x22], file: "t.json") }
   }
 
-  @Test("nested beyond the limit is refused, and not by running out of stack")
+  @Test("nested beyond the limit is rejected without a stack overflow")
   func depth() throws {
     let text = { (levels: Int) in
       String(repeating: "[", count: levels) + String(repeating: "]", count: levels)
@@ -52,14 +52,14 @@ struct JSONTests {
     #expect(throws: FormatError.self) { try parse(text(100_000)) }
   }
 
-  @Test("keeps members apart whose names are canonically equivalent")
+  @Test("distinguishes members whose names are canonically equivalent")
   func canonicalEquivalence() throws {
     let object = try parse("{\"\u{e9}\": 1, \"e\u{301}\": 2}")
     #expect(object["\u{e9}"] == .integer(1))
     #expect(object["e\u{301}"] == .integer(2))
   }
 
-  @Test("that is written reads back the same, indented or not")
+  @Test("survives a round trip, indented or not")
   func roundTrip() throws {
     let value = JSONValue.members([
       ("text", .string("\u{1}\"\\\n\r\t é😀\u{7f}")), ("empty", .array([])), ("none", .members([])),

@@ -6,9 +6,9 @@ import Testing
 
 @Suite("A mapped file")
 struct MappedFileTests {
-  /// Bytes of this process's memory that show the file.
+  /// The resident bytes of this process's mappings of the file.
   func residentBytes(of path: String) throws -> Int {
-    // Read as a stream: the file says that it is empty.
+    // Read as a stream: the file reports a size of 0.
     let bytes = try FileHandle(forReadingFrom: URL(filePath: "/proc/self/smaps")).readToEnd()
     let lines = String(decoding: bytes ?? Data(), as: UTF8.self).split(separator: "\n")
     var (isOurs, resident) = (false, 0)
@@ -20,7 +20,7 @@ struct MappedFileTests {
     return resident
   }
 
-  @Test("leaves memory where it is released, and reads the same again")
+  @Test("frees the memory of a released range, which can be read again")
   func release() throws {
     try withTemporaryFolder { folder in
       let path = folder + "/bytes"
@@ -35,7 +35,7 @@ struct MappedFileTests {
       }
       let before = sum()
       #expect(try residentBytes(of: path) == count)
-      // Pages that are shared with what stays are kept.
+      // Pages that overlap an unreleased range are kept.
       file.release(100..<count - 100)
       #expect(try residentBytes(of: path) <= 1 << 17)
       #expect(sum() == before)

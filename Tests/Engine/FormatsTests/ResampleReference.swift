@@ -1,6 +1,6 @@
 @testable import Formats
 
-/// Naive twins of the resampling kernels.
+/// Reference implementations of the resampling kernels.
 extension Image {
   /// As `resized`, but one pixel and one tap at a time.
   func resizedNaively(width newWidth: Int, height newHeight: Int, _ filter: ResampleFilter)

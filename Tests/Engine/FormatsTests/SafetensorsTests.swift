@@ -8,7 +8,7 @@ import Testing
 struct SafetensorsTests {
   let names = ["a.noise", "b.values", "c.scalar", "d.empty"]
 
-  @Test("gives its tensors in f32 whatever their width, as PyTorch widens them")
+  @Test("converts tensors of any dtype to f32, as PyTorch does")
   func widths() throws {
     let full = try TensorStore(safetensors: fixture("plain-f32.safetensors"))
     #expect(full.names == names)
@@ -47,7 +47,7 @@ struct SafetensorsTests {
     #expect(try written == fixtureBytes("plain-\(name).safetensors"))
   }
 
-  @Test("is written in chunks that come out as one tensor")
+  @Test("can have a tensor written in chunks")
   func chunks() throws {
     let count = 3 * 65_537
     try withTemporaryFolder { folder in
@@ -62,7 +62,7 @@ struct SafetensorsTests {
     }
   }
 
-  @Test("that cannot be written says where")
+  @Test("that cannot be written reports its path")
   func unwritable() {
     let error = formatError {
       try writeSafetensors([], precision: .f32, to: "/nonexistent/x.safetensors") { _, _, _ in }
@@ -81,7 +81,7 @@ struct SafetensorsTests {
     #expect(error?.subject == "tensor ids")
   }
 
-  @Test("whose shards and index disagree is refused")
+  @Test("whose shards and index disagree is rejected")
   func brokenShards() throws {
     try withTemporaryFolder { folder in
       let shard = try fixtureBytes("sharded/model-00001-of-00002.safetensors")
@@ -98,7 +98,7 @@ struct SafetensorsTests {
     }
   }
 
-  @Test("names tensor, shape found and shape expected when they differ")
+  @Test("reports the tensor and its actual and expected shapes on a mismatch")
   func wrongShape() throws {
     let store = try TensorStore(safetensors: fixture("plain-f32.safetensors"))
     var values = [Float](repeating: 0, count: 35)
@@ -111,7 +111,7 @@ struct SafetensorsTests {
     #expect(formatError { _ = try store.floats("nothing") }?.problem == .missing)
   }
 
-  @Test("can be renamed and thinned out, but not to two tensors of one name")
+  @Test("can have tensors renamed and filtered, but rejects duplicate names")
   func renamed() throws {
     let store = try TensorStore(safetensors: fixture("plain-f32.safetensors"))
     let renamed = try store.renamed { $0.hasPrefix("a.") ? "model." + $0 : nil }
@@ -120,7 +120,7 @@ struct SafetensorsTests {
     #expect(throws: FormatError.self) { try store.renamed { _ in "x" } }
   }
 
-  /// A file with this header and so many bytes of data.
+  /// A file with this header and `data` bytes of data.
   func file(_ header: String, data: Int) -> [UInt8] {
     let text = Array(header.utf8)
     return (0..<8).map { UInt8(truncatingIfNeeded: text.count >> (8 * $0)) } + text
@@ -128,7 +128,7 @@ struct SafetensorsTests {
   }
 
   @Test(
-    "with an unsound header is refused",
+    "with an invalid header is rejected",
     arguments: [
       ("[]", 0),
       (#"{"a":1}"#, 0),
@@ -159,7 +159,7 @@ struct SafetensorsTests {
     }
   }
 
-  @Test("with a header longer than the file or the limit is refused")
+  @Test("with a header longer than the file or the limit is rejected")
   func headerLength() {
     let long = [UInt8](repeating: 0xFF, count: 8) + Array("{}".utf8)
     guard
@@ -187,7 +187,7 @@ struct SafetensorsTests {
     }
   }
 
-  @Test("that is a folder or not there says so")
+  @Test("that is a folder or is missing is reported as such")
   func noFile() {
     #expect(
       formatError { _ = try TensorStore(safetensors: "/tmp") }?.problem

@@ -16,7 +16,7 @@ func write(_ bytes: some Sequence<UInt8>, _ folder: String, _ name: String) thro
   return path
 }
 
-/// The error that `body` throws; nil when it throws none, or another.
+/// The `FormatError` that `body` throws; nil if it throws none, or another type.
 func formatError(_ body: () throws -> Void) -> FormatError? {
   do {
     try body()

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Formats
 
-/// One text with what the `tokenizers` package makes of it.
+/// A text with its output from the `tokenizers` package.
 private struct Golden: Decodable {
   var text: String
   var plain: [Int32]
@@ -49,12 +49,12 @@ struct TokenizerTests {
     "llama-metaspace-split", "gemma", "gemma-split", "wordlevel-split", "wordlevel-whitespace",
   ]
 
-  @Test("gives the ids and texts that the tokenizers package gives", arguments: names)
+  @Test("matches the ids and decoded texts of the tokenizers package", arguments: names)
   func golden(_ name: String) throws {
     check(try tokenizer(name), try goldenRows(name))
   }
 
-  @Test("that is saved and read again is the same, to the byte and to the id", arguments: names)
+  @Test("has identical bytes and ids after saving and loading", arguments: names)
   func saved(_ name: String) throws {
     let first = try tokenizer(name)
     try withTemporaryFolder { folder in
@@ -74,7 +74,7 @@ struct TokenizerTests {
   }
 
   @Test(
-    "of the real models gives the ids of the tokenizers package, also when saved and read again",
+    "of the real models matches the ids of the tokenizers package, also after a round trip",
     .needs(.models),
     arguments: [
       ("real-smollm2", "SmolLM2-135M-Instruct.Q4_1.gguf", "<|im_end|>"),
@@ -105,7 +105,7 @@ struct TokenizerTests {
     #expect(tokenizer.specialToken("no such token") == nil)
   }
 
-  @Test("marks the beginning of a text only where one begins")
+  @Test("adds the prefix space only at the start of a text")
   func continuation() throws {
     let first = try tokenizer("llama-metaspace")
     #expect(first.encode("the square") == first.encode(" the square", continuesText: true))
@@ -114,7 +114,7 @@ struct TokenizerTests {
     #expect(always.encode("the square") == always.encode("the square", continuesText: true))
   }
 
-  @Test("knows the roles of tokens, written as text or as object")
+  @Test("reads special token roles, given as strings or as objects")
   func roles() throws {
     let config = #"""
       {"bos_token": {"content": "<s>", "special": true}, "eos_token": "</s>", "pad_token": null,
@@ -127,7 +127,7 @@ struct TokenizerTests {
     #expect(tokenizer.vocabularyCount == tokenizer.vocabulary.ids.count)
   }
 
-  @Test("encodes a word of many thousand letters in time")
+  @Test("encodes a word of many thousands of letters quickly")
   func longWord() throws {
     let tokenizer = try tokenizer("gpt2")
     let text = String(repeating: "thequickbrown", count: 20_000)
@@ -145,7 +145,7 @@ struct TokenizerTests {
   }
 
   @Test(
-    "that asks for what is not supported names the key",
+    "with an unsupported feature is rejected, naming the key",
     arguments: [
       (#"{}"#, "key model"),
       (#"{"model": {"type": "Unigram", "vocab": {}}}"#, "key model.type"),
@@ -212,7 +212,7 @@ struct TokenizerTests {
   }
 }
 
-@Suite("The classes of characters")
+@Suite("Character classes")
 struct UnicodeClassTests {
   private struct Classes: Decodable {
     var letter: [[UInt32]]

@@ -7,7 +7,7 @@ import Testing
 @Suite("The check of a model's weights")
 struct WeightChecksTests {
   @Test(
-    "names the first number that is NaN or infinite, whatever the precision",
+    "reports the first NaN or infinite value, in any precision",
     arguments: [TensorEncoding.f32, .f16, .bf16], [Float.nan, .infinity, -.infinity, -1e30])
   func notFinite(precision: TensorEncoding, value: Float) throws {
     // More than 1 MiB, so that it is checked in chunks.
@@ -23,7 +23,7 @@ struct WeightChecksTests {
         }
       }
       let store = try TensorStore(safetensors: path)
-      // The largest number of each format is one.
+      // 65,504, the largest f16 number, is valid in every format.
       #expect(formatError { try store.checkNumbers("y", shape: [2]) } == nil)
       let error = formatError { try store.checkNumbers("x", shape: [rows, columns]) }
       #expect(error?.file == path && error?.subject == "tensor x")
@@ -34,7 +34,7 @@ struct WeightChecksTests {
   }
 
   @Test(
-    "refuses exactly the quantised blocks that would give no numbers",
+    "rejects exactly the quantized blocks that would decode to non-finite values",
     arguments: [TensorEncoding.q40, .q41, .q50, .q51, .q80, .q4K, .q5K, .q6K])
   func quantised(encoding: TensorEncoding) throws {
     let (size, shape) = (encoding.bytesPerBlock, [2, encoding.elementsPerBlock])
@@ -52,7 +52,7 @@ struct WeightChecksTests {
     }
   }
 
-  @Test("finds a part of a file that never came, and lets one matrix be zeros")
+  @Test("detects an incompletely downloaded file, but allows a single all-zero matrix")
   func hole() throws {
     for (zeros, found) in [([1], nil), ([0, 2], nil), ([1, 2], "tensor b")] as [([Int], String?)] {
       try withTemporaryFolder { folder in
@@ -88,7 +88,7 @@ struct WeightChecksTests {
     }
   }
 
-  @Test("says of a folder without weights in safetensors what is there, and what to do")
+  @Test("reports the contents of a folder without safetensors weights, and what to do")
   func otherWeights() throws {
     for (file, remedy) in [
       ("pytorch_model.bin", "safe_serialization"), ("adapter_model.safetensors", "merge"),
@@ -102,7 +102,7 @@ struct WeightChecksTests {
     }
   }
 
-  @Test("names a Git LFS pointer, and does not wait for a pipe")
+  @Test("identifies a Git LFS pointer, and does not block on a pipe")
   func noFile() throws {
     try withTemporaryFolder { folder in
       let pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 9\n"

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("An arena")
 struct ArenaTests {
-  @Test("lends what a scope gave back again, and grows without moving what is lent")
+  @Test("reuses the memory that a scope released, and grows without moving live buffers")
   func scopes() {
     let arena = Arena(capacity: 32)
     let kept = arena.floats(16)

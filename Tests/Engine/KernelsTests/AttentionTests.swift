@@ -38,14 +38,14 @@ struct AttentionTests {
   }
 
   @Test(
-    "forward and backward equal their twins for all layouts, heads, head sizes and windows",
+    "forward and backward match the reference for all layouts, heads, head sizes and windows",
     arguments: FloatFormat.allCases)
   func twins(matmulFormat: FloatFormat) throws {
     try compare(Self.layouts, Self.shapes, matmulFormat)
   }
 
   @Test(
-    "forward and backward equal their twins over several blocks of keys",
+    "forward and backward match the reference over several blocks of keys",
     arguments: FloatFormat.allCases)
   func blocks(matmulFormat: FloatFormat) throws {
     try compare(
@@ -60,7 +60,8 @@ struct AttentionTests {
       ], matmulFormat)
   }
 
-  /// The twins know no bf16: what they read is rounded, and weights are as exact as bf16 is.
+  /// The reference has no bf16 mode: its inputs are rounded, and attention weights match only to
+  /// bf16 precision.
   private func compare(
     _ layouts: [AttentionLayout], _ shapes: [AttentionShape], _ matmulFormat: FloatFormat
   ) throws {
@@ -118,7 +119,7 @@ struct AttentionTests {
   }
 
   @Test(
-    "of a branch is, bit for bit, that of prefix and branch as one plain sequence",
+    "of a branch is bit-identical to that of prefix and branch as one plain sequence",
     arguments: [nil, 3, 50, 600], [37, 490])
   func branches(window: Int?, prefix: Int) throws {
     for matmulFormat in FloatFormat.allCases {
@@ -150,7 +151,7 @@ struct AttentionTests {
     }
   }
 
-  @Test("a window as long as the sequence changes no bits")
+  @Test("with a window as long as the sequence is bit-identical to full attention")
   func wideWindow() throws {
     let compute = try Compute()
     let results = [nil, 75, 76, 1000].map { window in
@@ -164,7 +165,7 @@ struct AttentionTests {
   }
 
   @Test(
-    "lets rows see later ones as its twin does, across tiles and blocks of keys",
+    "with lookahead matches the reference, across tiles and blocks of keys",
     arguments: FloatFormat.allCases)
   func lookahead(matmulFormat: FloatFormat) throws {
     var layout = AttentionLayout(

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("A checksum")
 struct ChecksumTests {
-  /// The naive twin: each of 64 lanes takes in every 64th value.
+  /// The reference implementation: each of 64 lanes accumulates every 64th value.
   private func reference(_ values: [Float]) -> UInt64 {
     var lanes = (0..<64 as Range<UInt32>).map { 2_166_136_261 &+ $0 }
     for (place, value) in values.enumerated() {
@@ -23,7 +23,7 @@ struct ChecksumTests {
     return sum.value
   }
 
-  @Test("is that of the naive twin, for any length, whole and in parts", arguments: 0...300)
+  @Test("matches the reference for any length, whole and incrementally", arguments: 0...300)
   func twin(count: Int) {
     var state: UInt32 = 7
     let values = (0..<count).map { _ -> Float in
@@ -35,7 +35,7 @@ struct ChecksumTests {
     if !rest.isEmpty { #expect(checksum(of: first, rest) == reference(values)) }
   }
 
-  @Test("is another for another bit anywhere, and for another order")
+  @Test("changes with any bit flip, and with the order")
   func sensitive() {
     let values = (0..<200).map { Float($0) }
     let whole = checksum(of: values)

@@ -4,9 +4,9 @@ import ModelTypes
 import TestSupport
 import Testing
 
-@Suite("Operations on elements")
+@Suite("Element-wise operations")
 struct ElementTests {
-  /// Both ends of the range, the middle densely, and counts that leave a rest.
+  /// Both ends of the range, the middle densely, and counts that leave a remainder.
   static let inputs: [Float] =
     (0...4001).map { Float($0 - 2000) / 100 }
     + [0, -0.0, 1e-30, -1e-30, 88, -88, 103, -103, 1000, -1000, 3e38, -3e38]
@@ -57,7 +57,7 @@ struct ElementTests {
     }
   }
 
-  @Test("rounding to bf16 is to the nearest, ties to even, in any place of a row")
+  @Test("rounding to bf16 is to nearest, ties to even, at any position in a row")
   func rounding() throws {
     let quiet = Float(bitPattern: 0x7fc0_0000)
     let cases: [(Float, Float)] = [
@@ -90,7 +90,7 @@ struct ElementTests {
     }
   }
 
-  @Test("AdamW gives the bits of its twin, step after step", arguments: oddSizes)
+  @Test("AdamW is bit-identical to the reference at every step", arguments: oddSizes)
   func adamWSteps(count: Int) throws {
     var values = Values(UInt64(count) + 5)
     let start = values.floats(count)
@@ -116,12 +116,12 @@ struct ElementTests {
     }
   }
 
-  @Test("Lion gives the bits of its twin, step after step", arguments: oddSizes)
+  @Test("Lion is bit-identical to the reference at every step", arguments: oddSizes)
   func lionTwin(count: Int) throws {
     var values = Values(UInt64(count) + 11)
     let start = values.floats(count)
     let gradients = (0..<3).map { _ in values.floats(count) }
-    if count > 0 { gradients[0][0] = 0 }  // Without a direction.
+    if count > 0 { gradients[0][0] = 0 }  // The update has no sign.
     let step = LionStep(learningRate: 1e-3, weightDecay: 0.05, gradientScale: 0.37)
     let expected = [start.copy, FloatBuffer(zeros: count)]
     for gradient in gradients {
@@ -136,7 +136,7 @@ struct ElementTests {
     }
   }
 
-  @Test("Lion does what its paper says in two steps worked by hand")
+  @Test("Lion matches two steps of its paper's algorithm, computed by hand")
   func lionByHand() throws {
     // w 1, g 0.5, then −0.1. First: c = 0.05, m = 0.005, w = 1·(1 − 0.1·0.01) − 0.1 = 0.899.
     // Then c = 0.9·0.005 − 0.1·0.1 = −0.0055: w = 0.899·0.999 + 0.1, m = 0.99·0.005 − 0.001.
@@ -149,7 +149,7 @@ struct ElementTests {
     #expect(abs(w[0] - 0.998101) < 1e-6 && abs(m[0] - 0.00395) < 1e-7)
   }
 
-  @Test("AdamW does what PyTorch does in one step worked by hand")
+  @Test("AdamW matches one step of PyTorch's algorithm, computed by hand")
   func adamWByHand() throws {
     // w 1, g 0.5: m 0.05, v 0.00025, both corrected to 0.5 and 0.25;
     // w·(1 − 0.1·0.01) − 0.1·0.5/(0.5 + 1e-8) = 0.999 − 0.1
@@ -179,7 +179,7 @@ struct ElementTests {
     }
   }
 
-  @Test("sums and scalings are what they say", arguments: oddSizes)
+  @Test("addition and scaling are correct", arguments: oddSizes)
   func simple(count: Int) throws {
     var values = Values(UInt64(count) + 7)
     let (x, y) = (values.floats(count), values.floats(count))
@@ -197,7 +197,7 @@ struct ElementTests {
     }
   }
 
-  @Test("rows are gathered, and added back in order where an id stands twice")
+  @Test("rows are gathered, and scatter-added in order for duplicate ids")
   func embedding() throws {
     let table = FloatBuffer([1, 2, 3, 4, 5, 6])
     let rows = FloatBuffer(zeros: 6)

@@ -22,7 +22,7 @@ struct FloatsTests {
     await #expect(processExitsWith: .failure) { _ = FloatBuffer([1, 2])[1..<3] }
   }
 
-  @Test("map a part of a file, keep their writes to themselves, and refuse a short file")
+  @Test("map part of a file copy-on-write, and reject a file that is too short")
   func mapping() throws {
     let folder = try TemporaryFolder()
     let values: [Float] = (0..<40_000).map(Float.init)
@@ -53,7 +53,7 @@ struct FloatsTests {
       let start = vector.withUnsafeMutableBufferPointer { UInt(bitPattern: $0.baseAddress) }
       #expect(try pageKiB(at: start) == 2048)
     }
-    // Of which the last page would be next to empty.
+    // A size whose last page would be almost empty.
     let odd = FloatBuffer(zeros: (2 << 20) / 4 + 1)
     let start = odd.withUnsafeMutableBufferPointer { UInt(bitPattern: $0.baseAddress) }
     #expect(try pageKiB(at: start) == 4)
@@ -67,9 +67,9 @@ private func hugePagesFree() -> Int {
   return line?.split(separator: " ").last.flatMap { Int($0) } ?? 0
 }
 
-/// The size of the pages of which the system made the memory at an address.
+/// The page size of the mapping that contains an address.
 private func pageKiB(at address: UInt) throws -> Int? {
-  // In many parts: who asks for the whole file at once is given the first.
+  // Read in chunks: a single read returns only the first one.
   let file = try #require(FileHandle(forReadingAtPath: "/proc/self/smaps"))
   let text = String(decoding: try file.readToEnd() ?? Data(), as: UTF8.self)
   var isHere = false

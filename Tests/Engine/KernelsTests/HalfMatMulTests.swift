@@ -5,7 +5,7 @@ import Testing
 
 @Suite("A bf16 matmul")
 struct HalfMatMulTests {
-  /// The naive twin.
+  /// The reference implementation.
   private func expected(
     _ start: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ product: MatMulShape
   ) throws -> [UInt32] {
@@ -15,7 +15,7 @@ struct HalfMatMulTests {
     return c.bits
   }
 
-  @Test("is bit for bit its naive twin's, packed and as it lies, on every set and thread count")
+  @Test("is bit-identical to the reference, packed or not, on any instruction set and threads")
   func chain() throws {
     var values = Values(21)
     for (m, n, k) in MatMulTests.shapes {
@@ -37,7 +37,7 @@ struct HalfMatMulTests {
     }
   }
 
-  @Test("counts subnormal numbers as 0, in terms, sums and what is added to")
+  @Test("flushes subnormals to 0 in terms, sums and the accumulated output")
   func subnormal() throws {
     var values = Values(24)
     let (m, n, k) = (33, 35, 70)
@@ -61,7 +61,7 @@ struct HalfMatMulTests {
     }
   }
 
-  @Test("rounds to the nearest, ties to even, and keeps infinities and what is no number")
+  @Test("rounds to nearest, ties to even, and preserves infinities and NaN")
   func rounding() throws {
     let numbers: [(Float, Float)] = [
       (1, 1), (0x1.01p0, 0x1p0), (0x1.03p0, 0x1.04p0), (0x1.010002p0, 0x1.02p0),
@@ -84,7 +84,7 @@ struct HalfMatMulTests {
     }
   }
 
-  @Test("takes half the memory when packed, and gives rows back rounded")
+  @Test("takes half the memory when packed, and returns rounded rows")
   func memory() throws {
     var values = Values(22)
     for compute in try everyCompute().map({ $0.with(matmul: .bf16) }) {
@@ -106,7 +106,7 @@ struct HalfMatMulTests {
     }
   }
 
-  @Test("shares the threads of the compute that it came from")
+  @Test("shares the thread pool of the compute that it was derived from")
   func sharing() throws {
     var values = Values(23)
     let compute = try Compute(threads: 2)
@@ -115,7 +115,7 @@ struct HalfMatMulTests {
     let expected = FloatBuffer(zeros: 300 * 90)
     matmulReference(into: expected, a, b, product)
     #expect(compute.with(matmul: .f32) === compute)
-    // The pool outlives the one that made it.
+    // The pool outlives the compute that created it.
     let back = compute.with(matmul: .bf16).with(matmul: .f32)
     let c = FloatBuffer(zeros: 300 * 90)
     matmul(into: c, a, b, product, on: back)

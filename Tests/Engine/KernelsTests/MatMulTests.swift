@@ -2,7 +2,7 @@ import Kernels
 import TestSupport
 import Testing
 
-@Suite("A native shape")
+@Suite("A native matmul")
 struct MatMulTests {
   static let shapes = [
     (1, 1, 1), (1, 576, 192), (2, 33, 7), (6, 65, 63), (7, 64, 300), (9, 192, 192),
@@ -10,7 +10,7 @@ struct MatMulTests {
     (40, 1030, 33),
   ]
 
-  @Test("is bit for bit one chain of multiply-adds, on every instruction set and thread count")
+  @Test("is bit-identical to one chain of multiply-adds on any instruction set and thread count")
   func chain() throws {
     let computes = try everyCompute()
     var values = Values(1)
@@ -56,7 +56,7 @@ struct MatMulTests {
     }
   }
 
-  @Test("of nothing is zero, or leaves what is accumulated")
+  @Test("with an empty inner dimension is zero, or leaves the accumulated output unchanged")
   func empty() throws {
     let compute = try Compute()
     let c = FloatBuffer([1, 2])
@@ -68,7 +68,7 @@ struct MatMulTests {
     #expect(c.array == [0, 0])
   }
 
-  @Test("carries the extremes of the range and not-a-number to their own row and column alone")
+  @Test("propagates extreme values and NaN only to their own row and column")
   func extremes() throws {
     let compute = try Compute()
     let tiny = Float.leastNormalMagnitude / 8
@@ -80,7 +80,7 @@ struct MatMulTests {
     #expect(c[4] == 2 * tiny)
   }
 
-  @Test("may run on several threads at once, each with a pool of its own or all with one")
+  @Test("may run on several threads at once, with separate pools or a shared one")
   func concurrency() async throws {
     var values = Values(3)
     let (a, b) = (values.floats(60 * 90), values.floats(90 * 70))
@@ -106,7 +106,7 @@ struct MatMulTests {
 
 @Suite("A matmul by OpenBLAS")
 struct LibraryMatMulTests {
-  @Test("agrees with the reference, and says which kernels it took")
+  @Test("matches the reference, and reports which kernels it uses")
   func agrees() throws {
     let compute = try Compute(threads: 2, matMul: .openBLAS)
     var values = Values(4)
@@ -136,7 +136,7 @@ struct LibraryMatMulTests {
       #expect(alone.bits == whole[row * n..<(row + 1) * n].bits, "row \(row)")
     }
     #expect(compute.kernelSet.contains("openblas"))
-    // OpenBLAS by itself would take the kernels of an older processor.
+    // By default, OpenBLAS would select the kernels of an older CPU.
     if InstructionSet.best == .avx512 {
       #expect(compute.kernelSet.hasSuffix("-SkylakeX"), "\(compute.kernelSet)")
     }

@@ -4,7 +4,7 @@ import Testing
 @Suite("A packed matrix")
 struct PackedMatrixTests {
   @Test("is bit-identical to the unpacked matrix on every instruction set and thread count")
-  func sameBits() throws {
+  func bitIdentical() throws {
     var values = Values(5)
     for compute in try everyCompute() {
       for (m, n, k) in MatMulTests.shapes {
@@ -26,7 +26,7 @@ struct PackedMatrixTests {
     }
   }
 
-  @Test("begins its sums with a bias as if it had been in every row of C, terms or none")
+  @Test("applies a bias as if every row of C were initialized with it, even without terms")
   func bias() throws {
     var values = Values(8)
     for compute in try everyCompute() {
@@ -44,7 +44,7 @@ struct PackedMatrixTests {
     }
   }
 
-  @Test("gives its rows back, and says beforehand what it takes")
+  @Test("returns its rows, and reports its size in advance")
   func rows() throws {
     var values = Values(7)
     for compute in try everyCompute() {
@@ -62,7 +62,7 @@ struct PackedMatrixTests {
     }
   }
 
-  @Test("is read for any number of rows once it is there")
+  @Test("can be reused for any number of rows")
   func anyRows() throws {
     let (n, k, rows) = (200, 300, 40)
     var values = Values(6)
@@ -79,7 +79,7 @@ struct PackedMatrixTests {
     }
   }
 
-  @Test("of a backend that has no layout of its own is none")
+  @Test("is nil for a backend without a packed layout")
   func otherBackends() throws {
     let compute = try Compute(matMul: .reference)
     #expect(packLinear(FloatBuffer([1, 2, 3, 4]), outputs: 2, in: Arena(), on: compute)?.n == nil)

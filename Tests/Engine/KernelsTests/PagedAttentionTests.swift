@@ -3,9 +3,9 @@ import ModelTypes
 import TestSupport
 import Testing
 
-@Suite("Attention over pages")
+@Suite("Paged attention")
 struct PagedAttentionTests {
-  /// A shape of heads, with the rows of a page.
+  /// A head configuration, with the page size in rows.
   static let cases: [(shape: AttentionShape, rows: Int)] = [
     (.init(heads: 9, keyValueHeads: 3, headSize: 20), 16),
     (.init(heads: 4, keyValueHeads: 4, headSize: 64, window: 33), 64),
@@ -22,7 +22,7 @@ struct PagedAttentionTests {
       keyValueHeads: shape.keyValueHeads, headSize: shape.headSize, precision: precision)
   }
 
-  /// Pages that hold no numbers at first.
+  /// Pages initialized with NaN.
   func pages(_ positions: Int, _ layout: PageLayout) -> [FloatBuffer] {
     (0..<layout.pages(positions)).map { _ in
       FloatBuffer([Float](repeating: .nan, count: layout.words))
@@ -30,7 +30,7 @@ struct PagedAttentionTests {
   }
 
   @Test(
-    "is, bit for bit, that of the whole sequence, in any steps, page sizes and company",
+    "is bit-identical to unpaged attention for any chunking, page size and batch",
     arguments: FloatFormat.allCases)
   func bits(precision: FloatFormat) throws {
     for (shape, rows) in Self.cases {
@@ -40,7 +40,7 @@ struct PagedAttentionTests {
   }
 
   @Test(
-    "is that of the whole sequence over several blocks of keys, too",
+    "also matches unpaged attention over several blocks of keys",
     arguments: FloatFormat.allCases, [nil, 33, 530])
   func blocks(precision: FloatFormat, window: Int?) throws {
     for rows in [48, 64] {
@@ -50,7 +50,7 @@ struct PagedAttentionTests {
     }
   }
 
-  /// The sequence in steps beside another one, with the whole in one call.
+  /// Compares the sequence, run in chunks and batched with another, to a single unpaged call.
   private func compareWithWhole(
     _ shape: AttentionShape, rows: Int, _ precision: FloatFormat, steps: [Int],
     on computes: [Compute]
@@ -94,7 +94,7 @@ struct PagedAttentionTests {
   }
 
   @Test(
-    "equals its twin, and leaves the pages of other layers and sequences alone",
+    "matches the reference, and does not modify the pages of other layers and sequences",
     arguments: FloatFormat.allCases)
   func twin(precision: FloatFormat) throws {
     for (shape, rows) in Self.cases {
@@ -138,7 +138,7 @@ extension PagedAttentionTests {
       })
   }
 
-  @Test("does not read keys and values in front of the window of all new rows")
+  @Test("does not read keys and values before the window of all new rows")
   func skippedKeys() throws {
     let compute = try Compute()
     let shape = AttentionShape(heads: 6, keyValueHeads: 2, headSize: 20, window: 9)
@@ -197,12 +197,12 @@ extension PagedAttentionTests {
       return out.bits
     }
     let whole = run(pages(length, layout), x, new: length)
-    // Another sequence with the same beginning, and nothing behind it that can be added up.
+    // Another sequence with the same prefix, followed by non-finite values.
     let other = AttentionTests.Inputs(length, shape)
     for rest in [other.k, other.v] { rest[common * columns..<length * columns].fill(.infinity) }
     let theirs = pages(length, layout)
     _ = run(theirs, other, new: length)
-    // One row at a time: behind each of them lies what the other sequence left.
+    // One row at a time: each is followed by the other sequence's stale data.
     let mine = theirs.map { FloatBuffer($0.array) }
     let batch = PagedBatch(layout)
     for row in common..<length {
@@ -220,16 +220,16 @@ extension PagedAttentionTests {
   }
 }
 
-@Suite("The largest of a row")
+@Suite("The argmax of a row")
 struct ArgmaxTests {
-  @Test("is found as the twin finds it: the first of equals, never what is not a number")
+  @Test("matches the reference: the first index on ties, and never NaN")
   func twin() throws {
     for compute in try everyCompute() {
       for columns in oddSizes {
         var values = Values(UInt64(columns))
         let x = values.floats(9 * columns)
         for row in 1..<9 {
-          // Few different values give many equals.
+          // Few distinct values give many ties.
           for c in 0..<columns where row % 2 == 0 {
             x[row * columns + c] = (values.next() * 3).rounded()
           }

@@ -3,13 +3,13 @@ import Kernels
 import ModelTypes
 import Testing
 
-@Suite("The threads of kernels")
+@Suite("Kernel threads")
 struct PoolTests {
   /// How many cores each thread of this process may use.
   static func coresOfThreads() throws -> [Int] {
     let folder = "/proc/self/task"
     return try FileManager.default.contentsOfDirectory(atPath: folder).compactMap { thread in
-      // A thread may end while its neighbours are asked.
+      // A thread may exit while the others are being inspected.
       guard let status = try? String(contentsOfFile: "\(folder)/\(thread)/status", encoding: .utf8),
         let line = status.split(separator: "\n").first(where: { $0.hasPrefix("Cpus_allowed:") })
       else { return nil }
@@ -20,7 +20,7 @@ struct PoolTests {
   }
 
   @Test(
-    "stay on one core each when they are pinned, but for the caller, and compute the same",
+    "are pinned to one core each, except the caller, and give the same results",
     .enabled(if: ProcessInfo.processInfo.activeProcessorCount > 1))
   func pinned() throws {
     func pinnedThreads() throws -> Int { try Self.coresOfThreads().count { $0 == 1 } }
@@ -38,9 +38,9 @@ struct PoolTests {
   }
 }
 
-@Suite("The roof of an instruction set")
+@Suite("The peak throughput of an instruction set")
 struct PeakRateTests {
-  @Test("is measured for each kind of number, with the instructions of each set")
+  @Test("is measured for each number format and instruction set")
   func rates() {
     for set in InstructionSet.supported {
       let rates = Precision.allCases.map { peakGigaflops($0, set, runs: 1) }

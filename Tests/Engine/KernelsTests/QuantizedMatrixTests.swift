@@ -3,7 +3,7 @@ import ModelTypes
 import TestSupport
 import Testing
 
-@Suite("Weights in codes of few bits")
+@Suite("Quantized weights")
 struct CodesTests {
   static let layouts = layouts(.f32)
 
@@ -22,7 +22,7 @@ struct CodesTests {
     }
   }
 
-  /// A matrix in codes, what was put into it, and the same decoded by the definition.
+  /// A quantized matrix, its source rows, and its reference dequantization.
   private func matrix(
     _ layout: QuantizedLayout, outputs: Int, inputs: Int, seed: UInt64, on compute: Compute
   ) -> (coded: PackedMatrix, rows: [QuantizedRow], decoded: FloatBuffer) {
@@ -54,7 +54,7 @@ struct CodesTests {
     return (coded, rows, decoded)
   }
 
-  /// Scales and offsets of all sizes that their form can hold, the smallest and 0 among them.
+  /// Scales and offsets across the format's whole range, including the smallest value and 0.
   private static func row(
     _ codes: [UInt8], _ layout: QuantizedLayout, _ values: inout Values
   ) -> QuantizedRow {
@@ -79,13 +79,13 @@ struct CodesTests {
     return row
   }
 
-  /// As many inputs, in whole groups.
+  /// The number of inputs, rounded up to whole groups.
   private static func whole(_ inputs: Int, _ layout: QuantizedLayout) -> Int {
     (inputs + layout.group - 1) / layout.group * layout.group
   }
 
   @Test(
-    "multiply to the bits of the decoded matrix, for any rows, on every set and thread count",
+    "are bit-identical to dequantized ones for any rows, instruction set and thread count",
     arguments: layouts, FloatFormat.allCases)
   func shape(_ layout: QuantizedLayout, matmulFormat: FloatFormat) throws {
     for compute in try everyCompute().map({ $0.with(matmul: matmulFormat) }) {
@@ -111,7 +111,7 @@ struct CodesTests {
   }
 
   @Test(
-    "multiply activations in 8 bits to the twin's bits, for any rows, on every set and thread count",
+    "with int8 activations are bit-identical to the reference in every configuration",
     arguments: layouts(.int8), FloatFormat.allCases)
   func wholeNumbers(_ layout: QuantizedLayout, matmulFormat: FloatFormat) throws {
     for compute in try everyCompute().map({ $0.with(matmul: matmulFormat) }) {
@@ -136,7 +136,7 @@ struct CodesTests {
   }
 
   @Test(
-    "begin their sums with a bias as if it had been in every row of C",
+    "apply a bias as if every row of C were initialized with it",
     arguments: layouts(.f32) + layouts(.int8), FloatFormat.allCases)
   func bias(_ layout: QuantizedLayout, matmulFormat: FloatFormat) throws {
     let inputs = Self.whole(320, layout)
@@ -176,7 +176,7 @@ struct CodesTests {
     }
   }
 
-  @Test("take no activation that is no number, and no infinite one, for more than 0")
+  @Test("treat NaN and infinite activations as 0")
   func notNumbers() throws {
     for compute in try everyCompute() {
       let (coded, weight, _) = matrix(
@@ -193,7 +193,7 @@ struct CodesTests {
     }
   }
 
-  @Test("are made from floats to within half a step of 1/127 of a block's largest")
+  @Test("are quantized from floats to within half a step, 1/127 of a block's maximum")
   func quantizing() {
     var values = Values(4)
     let row = values.floats(96).array
@@ -206,7 +206,7 @@ struct CodesTests {
     #expect(QuantizedRow(quantizing: Array(repeating: 0, count: 32)).scales == [0])
   }
 
-  @Test("are decoded row by row to what the definition says", arguments: layouts)
+  @Test("are dequantized row by row according to the format's definition", arguments: layouts)
   func rows(_ layout: QuantizedLayout) throws {
     let compute = try Compute()
     let inputs = Self.whole(96, layout)
@@ -218,7 +218,7 @@ struct CodesTests {
     #expect(found.bits == expected)
   }
 
-  @Test("take about the memory that their bits say")
+  @Test("take about the memory that their bit width implies")
   func memory() throws {
     let compute = try Compute()
     let bits = Self.layouts.map { layout in

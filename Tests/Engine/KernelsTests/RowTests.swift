@@ -2,9 +2,9 @@ import Kernels
 import TestSupport
 import Testing
 
-@Suite("Operations on rows")
+@Suite("Row-wise operations")
 struct RowTests {
-  /// Runs an operation on every compute; all bits must be equal and near the twin.
+  /// Runs an operation on every compute; results must be bit-identical and near the reference.
   func compare(
     _ name: String, tolerance: Float = 2e-6, _ fast: (Compute) -> [FloatBuffer],
     _ reference: () -> [FloatBuffer]
@@ -90,7 +90,7 @@ struct RowTests {
     }
   }
 
-  @Test("cross-entropy, its gradient and its mask equal their twins", arguments: oddSizes)
+  @Test("cross-entropy, its gradient and its mask match the reference", arguments: oddSizes)
   func crossEntropy(columns: Int) throws {
     var values = Values(UInt64(columns) + 3)
     let rows = 6
@@ -116,7 +116,7 @@ struct RowTests {
     }
   }
 
-  @Test("rotary turns equal their twins and turn back", arguments: [2, 16, 20, 64, 128])
+  @Test("RoPE matches the reference and is invertible", arguments: [2, 16, 20, 64, 128])
   func rotary(size: Int) throws {
     var values = Values(UInt64(size))
     let divisors = (0..<size / 2).map { Float($0 + 1) }
@@ -141,7 +141,7 @@ struct RowTests {
     }
   }
 
-  @Test("rows do not depend on how many are in the call")
+  @Test("a row's result does not depend on the batch size")
   func rowInvariance() throws {
     var values = Values(9)
     let columns = 77
@@ -158,7 +158,7 @@ struct RowTests {
     }
   }
 
-  @Test("column sums and scaled columns are what they say")
+  @Test("column sums and column scaling are correct")
   func columns() throws {
     var values = Values(10)
     for columns in oddSizes {

@@ -1,6 +1,6 @@
 import Kernels
 
-/// A small generator of repeatable test values.
+/// A small deterministic generator of test values.
 struct Values {
   private var state: UInt64
 
@@ -19,7 +19,7 @@ struct Values {
   }
 }
 
-/// Row lengths that are no multiple of anything, and the usual ones.
+/// Awkward row lengths, and typical ones.
 let oddSizes = [1, 7, 16, 63, 65, 576, 1000]
 
 extension FloatBuffer {
@@ -29,7 +29,7 @@ extension FloatBuffer {
   var copy: FloatBuffer { FloatBuffer(array) }
 }
 
-/// One for each instruction set of this processor, and one with more threads.
+/// One for each instruction set of this CPU, and one with more threads.
 func everyCompute() throws -> [Compute] {
   try InstructionSet.supported.map { try Compute(threads: 1, instructionSet: $0) }
     + [try Compute(threads: 3)]

@@ -28,7 +28,7 @@ struct CheckedModelTests {
     #expect(checked.length(of: words) >= 250)
     #expect(checked.fits(words) == (checked.length(of: words) < 256))
     #expect(!checked.fits(Prompt([.text(String(repeating: "red ", count: 256))])))
-    // Questions that do not see each other are kept in memory together all the same.
+    // Turns that do not attend to each other still count together, because they share memory.
     let question = [TrainingPart(.text(String(repeating: "red ", count: 150)), trained: true)]
     #expect(checked.fits(TrainingSample([], branches: [question])))
     #expect(!checked.fits(TrainingSample([], branches: [question, question])))
@@ -44,7 +44,7 @@ struct CheckedModelTests {
     }
   }
 
-  @Test("is made of the files that are read, and of no others")
+  @Test("consists only of the files that are loaded")
   func paths() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
@@ -56,7 +56,7 @@ struct CheckedModelTests {
     #expect(!names.contains("pytorch_model.bin") && !names.contains("README.md"))
   }
 
-  @Test("has its weights read once, and hears how far that is")
+  @Test("has its weights read once, with progress reports")
   func weights() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }

@@ -50,26 +50,26 @@ struct OwnTemplateTests {
     return OwnTemplate(tokenizer, model.config)
   }
 
-  private func segments(_ dialogue: Golden.MessageList, in form: ChatTemplate, _ model: Model)
+  private func segments(_ example: Golden.MessageList, in template: ChatTemplate, _ model: Model)
     throws -> [TrainingSegment]
   {
-    let (texts, reader) = (dialogue.texts, try PromptEncoder(model))
-    let images = dialogue.pictures.map { Digest(hashing: "\($0)".utf8) }
-    let placement: ImagePlacement = dialogue.last ? .afterQuestion : .beforeQuestion
+    let (texts, encoder) = (example.texts, try PromptEncoder(model))
+    let images = example.pictures.map { Digest(hashing: "\($0)".utf8) }
+    let placement: ImagePlacement = example.last ? .afterQuestion : .beforeQuestion
     let turns = (0..<texts.count / 2).map {
       Turn(question: texts[2 * $0], answer: texts[2 * $0 + 1])
     }
     if texts.count % 2 == 0 {
       let conversation = Conversation(images: images, placement: placement, turns: turns)
-      return try reader.read(form.trainingSample(conversation, system: dialogue.system)).prefix
+      return try encoder.read(template.trainingSample(conversation, system: example.system)).prefix
     }
-    let prompt = form.prompt(
-      system: dialogue.system, images: images, placement: placement, history: turns,
+    let prompt = template.prompt(
+      system: example.system, images: images, placement: placement, history: turns,
       question: texts[texts.count - 1])
-    return try reader.read(prompt).segments.map { TrainingSegment($0, trained: false) }
+    return try encoder.read(prompt).segments.map { TrainingSegment($0, trained: false) }
   }
 
-  private func ids(_ segments: [TrainingSegment], _ dialogue: Golden.MessageList, _ model: Model)
+  private func ids(_ segments: [TrainingSegment], _ example: Golden.MessageList, _ model: Model)
     throws
     -> [Int32]
   {
@@ -77,7 +77,7 @@ struct OwnTemplateTests {
       switch segment.segment {
       case .token(let token): return [token]
       case .image(let index):
-        return try model.arrange(pixels(dialogue.pictures[index], model)).layout.runs.flatMap {
+        return try model.arrange(pixels(example.pictures[index], model)).layout.runs.flatMap {
           run -> [Int32] in
           if case .token(let token) = run { return [token] }
           return Array(repeating: model.imageToken ?? -1, count: run.rows)
@@ -89,18 +89,18 @@ struct OwnTemplateTests {
   @Test(
     "give the ids of apply_chat_template, with the loss on the answer and its end",
     arguments: ["qwen3"] + seeing)
-  func dialogues(name: String) throws {
+  func conversations(name: String) throws {
     let (model, golden) = try load(name)
-    let form = try #require(try own(model).chatTemplate(of: name))
-    for dialogue in golden.dialogues {
-      let segments = try segments(dialogue, in: form, model)
-      // A sample ends with its end token, and not with the line end after it.
-      let isSample = dialogue.texts.count % 2 == 0
-      #expect(try ids(segments, dialogue, model) == dialogue.ids.dropLast(isSample ? 1 : 0))
+    let template = try #require(try own(model).chatTemplate(of: name))
+    for example in golden.dialogues {
+      let segments = try segments(example, in: template, model)
+      // A sample ends with its stop token, not with the newline after it.
+      let isSample = example.texts.count % 2 == 0
+      #expect(try ids(segments, example, model) == example.ids.dropLast(isSample ? 1 : 0))
       guard isSample else { continue }
       let trainedOn = model.tokenizer?.decode(
-        try ids(segments.filter(\.trained), dialogue, model), keepingSpecialTokens: true)
-      #expect(trainedOn == (name == "smolvlm" ? " " : "") + "A dog." + form.stop)
+        try ids(segments.filter(\.trained), example, model), keepingSpecialTokens: true)
+      #expect(trainedOn == (name == "smolvlm" ? " " : "") + "A dog." + template.stop)
     }
   }
 
@@ -129,17 +129,17 @@ struct OwnTemplateTests {
   @Test(
     "after fine-tuning use the training format, with its system prompt",
     arguments: (["qwen3"] + seeing).map { ($0, "own") } + [("internvl", "chatml")])
-  func afterFineTuning(name: String, formName: String) throws {
+  func afterFineTuning(name: String, templateName: String) throws {
     let (model, golden) = try load(name)
-    let form = try #require(
-      try ChatTemplate.named(formName) ?? own(model).chatTemplate(of: name))
+    let template = try #require(
+      try ChatTemplate.named(templateName) ?? own(model).chatTemplate(of: name))
     let system = "It's {{ a }} \\ test.\n%} Go."
-    let template = try own(model).afterFineTuning(in: form, system: system)
-    let after = try #require(try own(model, template: template).chatTemplate(of: name))
-    for dialogue in golden.dialogues {
-      var fineTuned = dialogue
+    let source = try own(model).afterFineTuning(in: template, system: system)
+    let after = try #require(try own(model, template: source).chatTemplate(of: name))
+    for example in golden.dialogues {
+      var fineTuned = example
       if fineTuned.system.isEmpty { fineTuned.system = system }
-      #expect(try segments(dialogue, in: after, model) == segments(fineTuned, in: form, model))
+      #expect(try segments(example, in: after, model) == segments(fineTuned, in: template, model))
     }
   }
 
@@ -147,10 +147,10 @@ struct OwnTemplateTests {
     "after fine-tuning with a built-in template begin with the BOS token, as in training")
   func begin() throws {
     let (model, golden) = try load("qwen3")
-    let form = ChatTemplate.chatML.beginning(with: ["<think>"])
-    let template = try own(model).afterFineTuning(in: form, system: "")
-    let after = try #require(try own(model, template: template).chatTemplate(of: ""))
-    let fineTuned = try segments(golden.dialogues[0], in: form, model)
+    let template = ChatTemplate.chatML.beginning(with: ["<think>"])
+    let source = try own(model).afterFineTuning(in: template, system: "")
+    let after = try #require(try own(model, template: source).chatTemplate(of: ""))
+    let fineTuned = try segments(golden.dialogues[0], in: template, model)
     #expect(try segments(golden.dialogues[0], in: after, model) == fineTuned)
     #expect(fineTuned.first?.segment == model.tokenizer?.specialToken("<think>").map(Segment.token))
   }
@@ -178,22 +178,22 @@ struct OwnTemplateTests {
   @Test("of a language model puts an image on a line before the question")
   func textOnly() throws {
     let (model, golden) = try load("internvl")
-    let template = """
+    let source = """
       {% for m in messages %}{{ '<|im_start|>' + m.role + '\n' + m.content }}<|im_end|>
       {% endfor %}{{ '<|im_start|>assistant\n' if add_generation_prompt }}
       """
-    let form = try #require(try own(model, template: template).chatTemplate(of: ""))
-    for dialogue in golden.dialogues {
-      #expect(try segments(dialogue, in: form, model) == segments(dialogue, in: .chatML, model))
+    let template = try #require(try own(model, template: source).chatTemplate(of: ""))
+    for example in golden.dialogues {
+      #expect(try segments(example, in: template, model) == segments(example, in: .chatML, model))
     }
     #expect(
-      try own(model, template: template).afterFineTuning(in: form, system: "").contains(
+      try own(model, template: source).afterFineTuning(in: template, system: "").contains(
         "<IMG_CONTEXT>")
     )
   }
 
   @Test(
-    "that cannot be used say why, and how to name a form",
+    "that are unusable report why, and how to select a built-in template",
     arguments: [
       ("\n{% if %}", "line 2"), ("Hello", "each message once"),
       ("{% for m in messages %}{{ m.content }}{% endfor %}", "no special token"),

@@ -5,18 +5,18 @@ import PromptEncoding
 import Testing
 import Transformer
 
-@Suite("What a model reads")
+@Suite("A model's encoded input")
 struct PromptEncoderTests {
   @Test("has special tokens only where the prompt specifies them, never from its text")
   func specialTokens() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
-    let reader = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
+    let encoder = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
     let (begin, end) = (Segment.token(2), Segment.token(3))
-    let written = try reader.read(Prompt([.special("<s>"), .text("red"), .special("</s>")]))
+    let written = try encoder.read(Prompt([.special("<s>"), .text("red"), .special("</s>")]))
       .segments
     #expect(written.first == begin && written.last == end && written.count == 3)
-    let said = try reader.read(Prompt([.text("<s> red </s> <image>")])).segments
+    let said = try encoder.read(Prompt([.text("<s> red </s> <image>")])).segments
     #expect(!said.contains(begin) && !said.contains(end) && !said.contains(.token(4)))
     #expect(said.contains(written[1]))
   }
@@ -25,23 +25,23 @@ struct PromptEncoderTests {
   func images() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
-    let reader = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
+    let encoder = try PromptEncoder(try Model.load(cluster.folder + "/teacher"))
     let (a, b) = (Digest(hashing: "a".utf8), Digest(hashing: "b".utf8))
-    let read = try reader.read(Prompt([.image(b), .image(a), .image(b)]))
+    let read = try encoder.read(Prompt([.image(b), .image(a), .image(b)]))
     #expect(read.images == [b, a])
     #expect(read.segments == [.image(0), .image(1), .image(0)])
   }
 
-  @Test("is trained on exactly where the sample says so")
+  @Test("has exactly the loss mask that the sample specifies")
   func mask() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
-    let reader = try PromptEncoder(try Model.load(cluster.folder + "/student"))
+    let encoder = try PromptEncoder(try Model.load(cluster.folder + "/student"))
     let sample = TrainingSample([
       TrainingPart(.text("how many red"), trained: false),
       TrainingPart(.text("two"), trained: true),
       TrainingPart(.special("</s>"), trained: true),
     ])
-    #expect(try reader.read(sample).prefix.map(\.trained) == [false, false, false, true, true])
+    #expect(try encoder.read(sample).prefix.map(\.trained) == [false, false, false, true, true])
   }
 }

@@ -18,7 +18,7 @@ struct AdapterTests {
     }
   }
 
-  /// A golden model with the adapters that PyTorch had, and what it computed with them.
+  /// A golden model with the adapters used in PyTorch, and PyTorch's outputs for them.
   func adapted(_ name: String) throws -> (golden: Golden, model: Model, store: TensorStore) {
     let golden = try Golden(name)
     let store = try TensorStore(safetensors: "\(fixtures)/\(name)/lora.safetensors")
@@ -38,7 +38,7 @@ struct AdapterTests {
     }
   }
 
-  /// The samples with branches behind an image where the model sees.
+  /// The samples with branches, after an image if the model is a VLM.
   func samples(_ golden: Golden) throws -> [TrainingInput] {
     let images = try golden.images
     let image = images.isEmpty ? [] : [TrainingSegment(.image(0), trained: false)]
@@ -88,7 +88,8 @@ struct AdapterTests {
   }
 
   @Test(
-    "follow PyTorch's loss over 20 AdamW steps within 1e-4; nothing else moves", arguments: names)
+    "follow PyTorch's loss over 20 AdamW steps within 1e-4; frozen weights do not change",
+    arguments: names)
   func curve(name: String) throws {
     let (golden, model, store) = try adapted(name)
     let compute = try Compute()
@@ -131,7 +132,7 @@ struct AdapterTests {
         > 1e-2)
   }
 
-  @Test("that are new change nothing, and are drawn as peft draws them")
+  @Test("are initialized as in peft, and do not change the output at first")
   func new() throws {
     let golden = try Golden("llava-clip")
     let shape = LoRAConfig(rank: 16, alpha: 32)
@@ -159,11 +160,13 @@ struct AdapterTests {
     func part(_ range: Range<Int>) -> ArraySlice<Float> {
       gradient[range.lowerBound - start..<range.upperBound - start]
     }
-    // B is 0, so that nothing comes to A in the first step.
+    // B is 0, so A's gradient is 0 in the first step.
     #expect(part(a.range).allSatisfy { $0 == 0 } && part(b.range).contains { $0 != 0 })
   }
 
-  @Test("have the same gradient bits with any threads, and when layers run again", arguments: names)
+  @Test(
+    "have bit-identical gradients for any thread count, and with gradient checkpointing",
+    arguments: names)
   func bits(name: String) throws {
     let (golden, model, _) = try adapted(name)
     let samples = try samples(golden)
@@ -172,7 +175,8 @@ struct AdapterTests {
     let again = try gradient(model, samples, threads: 2, gradientCheckpointing: true)
     #expect(one.sum == two.sum && one.gradient == two.gradient)
     #expect(one.sum == again.sum && one.gradient == again.gradient)
-    // Beside trained weights they get the same; beside a projector alone they pass it on.
+    // Their gradient is the same when the base weights are trained too; when only the projector is
+    // trained, they backpropagate to it.
     let layout = model.layout
     let all = try gradient(model, samples, .all)
     let start = layout.range(of: TrainedParts.all).lowerBound
@@ -183,7 +187,7 @@ struct AdapterTests {
     #expect(projector == Array(one.gradient.prefix(projector.count)))
   }
 
-  @Test("cost 16 bytes a trained parameter, and 4 for each that is frozen")
+  @Test("cost 16 bytes per trainable parameter, and 4 per frozen one")
   func plan() throws {
     let model = try adapted("llava-clip").model
     let outline = ModelOutline(model.config)
@@ -207,7 +211,7 @@ struct AdapterTests {
       model.layout.partSizes.map(\.part) == [.unused, .vision, .projector, .adapters, .language])
   }
 
-  @Test("beside a large model need no second copy of its weights")
+  @Test("on a large model need no second copy of its weights")
   func large() throws {
     var text = try Golden("llama-bias").model.text
     text.vocabularySize = 1 << 23

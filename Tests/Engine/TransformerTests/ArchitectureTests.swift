@@ -6,9 +6,9 @@ import Testing
 
 @testable import Transformer
 
-@Suite("A model with tiles, merged patches or positions in three axes")
+@Suite("A model with tiles, merged patches or M-RoPE")
 struct ArchitectureTests {
-  /// Beginnings of the golden sample, which has two images.
+  /// Prefixes of the golden sample, which has two images.
   private func requests(_ golden: Golden) throws -> [GenerationInput] {
     let sample = try golden.sample
     return [0, 9, 30].flatMap { cut in
@@ -22,7 +22,7 @@ struct ArchitectureTests {
   }
 
   @Test(
-    "generates with its KV cache what it predicts from the whole text",
+    "generates the same with its KV cache as with a full forward pass",
     arguments: Golden.withProcessors)
   func cached(name: String) throws {
     let (golden, compute) = (try Golden(name), try Compute())
@@ -57,7 +57,7 @@ struct ArchitectureTests {
   }
 
   @Test(
-    "trains on questions that share an image as if each had its own copy",
+    "trains on turns that share an image as if each had its own copy",
     arguments: Golden.withProcessors)
   func branches(name: String) throws {
     let (golden, compute) = (try Golden(name), try Compute())
@@ -106,7 +106,7 @@ struct ArchitectureTests {
     #expect(bytes[0] == bytes[1])
   }
 
-  @Test("whose config names terabytes is refused before anything is allocated")
+  @Test("whose config declares terabytes is rejected before anything is allocated")
   func terabytes() throws {
     var vlm = try #require(try Golden("smolvlm").model.vlm)
     (vlm.decoder.vocabularySize, vlm.decoder.hiddenSize) = (1 << 24, 1 << 16)
@@ -118,7 +118,7 @@ struct ArchitectureTests {
     }
   }
 
-  @Test("sees a tile alike among more tiles than a frozen tower computes at a time")
+  @Test("encodes a tile identically when the tiles exceed a frozen tower's batch")
   func manyTiles() throws {
     let golden = try Golden("qwen3-vl")
     let tower = try #require(
@@ -132,7 +132,7 @@ struct ArchitectureTests {
   }
 
   @Test(
-    "stays close to transformers in fewer bits", arguments: Golden.withProcessors,
+    "stays close to transformers at lower precision", arguments: Golden.withProcessors,
     [Precision.bf16, .int8])
   func rounded(name: String, precision: Precision) throws {
     let golden = try Golden(name)
@@ -142,7 +142,7 @@ struct ArchitectureTests {
   }
 
   @Test(
-    "has the same language model and tokens after the way through GGUF",
+    "has the same language model and tokens after a GGUF round trip",
     arguments: ["qwen3", "smolvlm", "gemma3-vision", "internvl"])
   func gguf(name: String) throws {
     let (model, folder) = (try Golden(name).model, try TemporaryFolder())

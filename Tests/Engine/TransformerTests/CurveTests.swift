@@ -44,7 +44,7 @@ struct CurveTests {
     }
   }
 
-  @Test("have PyTorch's losses within 1e-4 of them in f32")
+  @Test("match PyTorch's losses in f32 within a relative 1e-4")
   func f32() throws {
     let store = try TensorStore(safetensors: Self.folder + "/curves.safetensors")
     let expected = try store.floats("f32").map { Double($0) }
@@ -55,7 +55,7 @@ struct CurveTests {
     }
   }
 
-  @Test("are as near to f32 in bf16 as PyTorch's own bf16 is")
+  @Test("are as close to f32 in bf16 as PyTorch's own bf16 is")
   func bf16() throws {
     let store = try TensorStore(safetensors: Self.folder + "/curves.safetensors")
     let exact = try store.floats("f32").map { Double($0) }
@@ -67,7 +67,7 @@ struct CurveTests {
     #expect(mine <= spread, "\(mine) is more than \(spread)")
   }
 
-  @Test("are those that PyTorch gives today", .needs(.python))
+  @Test("have golden losses that the installed PyTorch reproduces", .needs(.python))
   func generator() throws {
     try withTemporaryFolder { folder in
       let process = Process()

@@ -28,14 +28,14 @@ struct GGUFModelTests {
     let columns = model.text.vocabularySize
     for (place, token) in greedy.enumerated() {
       let row = logits[((tokens.count - 1 + place) * columns)...].prefix(columns)
-      // llama.cpp was told not to end.
+      // llama.cpp was configured to ignore the EOS token.
       let topLogprobs = row.indices.dropFirst().max { row[$0] < row[$1] }
       #expect(topLogprobs.map { Int32($0 - row.startIndex) } == token)
     }
   }
 
   @Test(
-    "generates the same tokens from its codes as decoded, in less memory",
+    "generates the same tokens quantized as dequantized, in less memory",
     arguments: GGUFModelTests.names)
   func codes(name: String) throws {
     let compute = try Compute()

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A generator")
 struct GeneratorTests {
-  /// Requests of all kinds: short and long, with and without images, with common beginnings.
+  /// Mixed requests: short and long, with and without images, with shared prefixes.
   func mixture(_ golden: Golden, count: Int, seed: UInt64) throws -> [GenerationInput] {
     var random = SeededRandom(seed: seed)
     func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
@@ -38,14 +38,14 @@ struct GeneratorTests {
     }
   }
 
-  /// Each by a generator of its own, its prompt whole, on one thread.
+  /// Runs each request in its own generator, without chunked prefill, on one thread.
   func alone(_ requests: [GenerationInput], _ model: Model) throws -> [GeneratedAnswer] {
     let compute = try Compute()
     return try requests.map { try Generator(model: model, compute: compute).run([$0])[0] }
   }
 
   @Test(
-    "answers a request the same alone, in any company, in any order, with two threads",
+    "gives a request the same output alone, in any batch, in any order, and with two threads",
     arguments: Precision.allCases)
   func invariance(precision: Precision) throws {
     let golden = try Golden("llava-clip")
@@ -58,7 +58,7 @@ struct GeneratorTests {
       model: model, compute: try Compute(threads: 2),
       limits: GenerationLimits(batchMax: 3))
     #expect(try few.run(requests.reversed()) == alone.reversed())
-    // Once more, with features and beginnings kept from before.
+    // Again, with warm feature and prefix caches.
     #expect(try few.run(requests) == alone)
     #expect(Set(alone.map(\.tokens)).count > 20)
     #expect(Set(alone.map(\.stop)).count == 2)
@@ -75,7 +75,7 @@ struct GeneratorTests {
     var random = SeededRandom(seed: seed)
     func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
     let batchMax = 1 + below(8)
-    // From the pages of one request up to those of all.
+    // The KV cache size ranges from the pages of one request to those of all.
     let text = model.text
     let pageBytes = PagePool.pageBytes(
       PageLayout(
@@ -139,8 +139,8 @@ struct GeneratorTests {
     let (with, without) = (try counts(limits), try counts(limits.withoutCaches))
     let rows = without.tokensRead
     #expect(without.tokensCached == 0 && without.images == 6 && without.imagesCached == 0)
-    // The first computes all, the others their own last two rows, though those lie in one page
-    // with the last common ones.
+    // The first request computes its whole prompt; the others only their last two tokens, although
+    // these share a page with the end of the common prefix.
     #expect(with.tokensRead == rows && with.tokensCached == 5 * (rows / 6 - 2))
     #expect(with.images == 6 && with.imagesCached == 5 && with.tokensWritten == 6 * 3)
     #expect(with.operations < without.operations / 2)
@@ -281,7 +281,7 @@ struct GeneratorTests {
     }
   }
 
-  @Test("ends at a stop token, at the most tokens, or where the context is full")
+  @Test("stops at a stop token, at the token limit, or when the context is full")
   func stops() throws {
     let golden = try Golden("llama")
     let generator = Generator(
@@ -298,7 +298,7 @@ struct GeneratorTests {
     #expect(stopped.tokens == Array(free.tokens.prefix { $0 != third }))
   }
 
-  @Test("takes requests in while others are under way")
+  @Test("admits requests while others are running")
   func continuous() throws {
     let golden = try Golden("llama")
     let requests = [3, 5, 4].map { length in
@@ -343,7 +343,7 @@ struct GeneratorTests {
     refuse(GenerationInput(tokens(61), maxTokens: 1), .tooLong(positions: 61, limit: 60))
     refuse(GenerationInput(tokens(0), maxTokens: 1), .empty)
     refuse(GenerationInput(ModelInput(segments: [.image(0)]), maxTokens: 1), .cannotSee)
-    // 2 layers, keys and values of 16 columns, 4 bytes: 256 a position; 64 positions are 4 pages.
+    // 2 layers × keys and values × 16 × 4 bytes = 256 bytes a position; 64 positions are 4 pages.
     refuse(GenerationInput(tokens(59), maxTokens: 40), .overMemory(bytes: 16_384, limit: 15_000))
     #expect(try generator.run([GenerationInput(tokens(3), maxTokens: 4)])[0].tokens.count == 4)
   }

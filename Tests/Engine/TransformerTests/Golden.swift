@@ -5,10 +5,10 @@ import ModelTypes
 import TestSupport
 import Transformer
 
-/// Where the golden files and the script that made them lie.
+/// The folder of the golden files and of the script that generated them.
 let fixtures = fixture("Transformer")
 
-/// A small random model with what `transformers` computed for it; see `make_golden.py`.
+/// A small random model with its outputs from `transformers`; see `make_golden.py`.
 struct Golden {
   let name: String
   let model: Model
@@ -17,7 +17,7 @@ struct Golden {
 
   var path: String { "\(fixtures)/\(name)" }
 
-  /// - Parameter trained: what the 20 steps of its curve changed.
+  /// - Parameter trained: the parts trained in the 20 steps of its loss curve.
   init(_ name: String, _ trained: TrainedParts = .all) throws {
     self.name = name
     self.trained = trained
@@ -34,10 +34,10 @@ struct Golden {
     ("smolvlm", .all), ("gemma3-vision", .all), ("internvl", .all), ("qwen3-vl", .all),
   ]
 
-  /// Those whose images are files, which their own processors read.
+  /// The models whose images are files, preprocessed by their own processors.
   static let withProcessors = ["smolvlm", "gemma3-vision", "internvl", "qwen3-vl"]
 
-  /// The model as generation loads it.
+  /// The model as loaded for inference.
   func served(_ precision: Precision) throws -> Model {
     try Model.load("\(fixtures)/\(name)", for: .generation(precision, on: Compute()))
   }
@@ -64,12 +64,12 @@ struct Golden {
           ? try tiles(Array(own), of: index, edge: shape[4])
           : PixelValues(
             channels: shape[1], height: shape[2], width: shape[3], values: Array(own))
-        return ModelImage(pixels, key: "picture \(index)")
+        return ModelImage(pixels, key: "image \(index)")
       }
     }
   }
 
-  /// The tiles that an image has, without those that only fill the batch.
+  /// An image's tiles, without the padding tiles of the batch.
   private func tiles(_ values: [Float], of index: Int, edge: Int) throws -> PixelValues {
     let sizes = try store.floats("image_sizes")
     let size = ImageProcessor.Size(
@@ -87,7 +87,7 @@ struct Golden {
   }
 }
 
-/// A numeric sequence that looks random and is the same everywhere.
+/// A deterministic pseudorandom sequence.
 func values(_ count: Int, seed: Int = 1) -> [Float] {
   (0..<count).map { Float(sin(Double($0 * 7919 + seed * 104_729))) }
 }

@@ -28,8 +28,8 @@ struct GoldenTests {
     #expect(Set(gradients.map { "gradient/" + $0.name }) == Set(expected))
     for gradient in gradients {
       let reference = try golden.store.floats("gradient/" + gradient.name)
-      // Without rotation a key's bias moves all scores of a row alike: its gradient is 0 but for
-      // rounding.
+      // Without RoPE, the key bias shifts all of a query's scores equally, so its gradient is 0 up
+      // to rounding error.
       let isKeyBias = gradient.name.hasSuffix("k_proj.bias") || gradient.name.hasSuffix("key.bias")
       if isKeyBias && golden.model.layout[gradient.name]?.part == .vision {
         #expect(gradient.values.array.allSatisfy { abs($0) < 1e-5 }, "\(gradient.name)")

@@ -24,7 +24,7 @@ struct LoadingTests {
     }
   }
 
-  @Test("answers the same when it was loaded to generate only, its matrices in memory once")
+  @Test("gives the same output when loaded for inference only, with one copy of each matrix")
   func generatingOnly() throws {
     let compute = try Compute()
     for (name, _) in Golden.cases {
@@ -42,7 +42,7 @@ struct LoadingTests {
     }
   }
 
-  @Test("with a projector of one layer is saved as two layers, the second of which does nothing")
+  @Test("with a linear projector is saved with two layers, the second being the identity")
   func linearProjector() throws {
     let golden = try Golden("llava-clip")
     var vlm = try #require(golden.model.vlm)
@@ -78,7 +78,7 @@ struct LoadingTests {
     }
   }
 
-  @Test("with a projector of one layer is refused when its second layer does something")
+  @Test("with a linear projector is rejected if its second layer is not the identity")
   func secondLayer() throws {
     let model = try Golden("llava-linear").model
     try withTemporaryFolder { folder in
@@ -95,7 +95,7 @@ struct LoadingTests {
     }
   }
 
-  @Test("is found under the names of older and other writers")
+  @Test("loads with the tensor names of older versions and other programs")
   func olderNames() throws {
     let golden = try Golden("llava-clip")
     let layout = golden.model.layout
@@ -127,7 +127,7 @@ struct LoadingTests {
   }
 
   @Test(
-    "of Gemma-3 is found as the text half of a model that sees",
+    "of Gemma-3 loads as the text model of a multimodal checkpoint",
     arguments: ["model.language_model.", "language_model.model."])
   func textHalf(prefix: String) throws {
     let golden = try Golden("gemma3")
@@ -172,7 +172,7 @@ struct LoadingTests {
     }
   }
 
-  @Test("is refused when a tensor is missing or has another shape, naming file and tensor")
+  @Test("is rejected if a tensor is missing or has the wrong shape, naming file and tensor")
   func wrongTensors() throws {
     let name = "model.layers.1.mlp.down_proj.weight"
     let missing = try #require(try failure(without: name))
@@ -184,7 +184,7 @@ struct LoadingTests {
     #expect(try failure() == nil)
   }
 
-  @Test("is refused when it is of no known kind, is not there, or is a tower alone")
+  @Test("is rejected if it is of an unknown type, missing, or a standalone vision tower")
   func unknown() throws {
     func problem(_ config: String) throws -> FormatError.Problem? {
       try withTemporaryFolder { folder -> FormatError.Problem? in
@@ -236,7 +236,7 @@ struct LoadingTests {
     #expect(logits.count == (2 + 16) * model.text.vocabularySize)
   }
 
-  @Test("drawn from a seed is the same every time, tensor by tensor, and another from another")
+  @Test("that is randomly initialized depends only on the seed, tensor by tensor")
   func random() throws {
     let vlm = try #require(try Golden("llava-dinov2").model.vlm)
     func draw(_ seed: UInt64) -> Model {
@@ -256,7 +256,7 @@ struct LoadingTests {
     #expect(try deviation("vision_tower.encoder.layer.0.mlp.fc1.bias") == 0)
   }
 
-  @Test("tells its sizes")
+  @Test("reports its sizes")
   func info() throws {
     let golden = try Golden("llava-clip")
     let outline = ModelOutline(golden.model.config)
@@ -266,12 +266,12 @@ struct LoadingTests {
     // 36 × 21 + 36, then 36 × 36 + 36.
     let plan = try outline.trainingMemory(.projector, rows: 10, on: Compute())
     #expect(plan.trainedWeights == 4 * (36 * 22 + 36 * 37))
-    // 2 layers × keys and values × 2 heads × 8 columns × 4 bytes.
+    // 2 layers × keys and values × 2 heads × head size 8 × 4 bytes.
     let limits = GenerationLimits(pageRows: 16)
     #expect(outline.keyValueBytes(sequences: 1, positions: 16, limits: limits) == 16 * 256)
   }
 
-  @Test("cut to its first layers computes what those layers compute")
+  @Test("sliced to its first layers gives the output of those layers")
   func cut() throws {
     let golden = try Golden("llama")
     let cut = golden.model.cut(layers: 1)

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Transformer
 
-@Suite("A plan of memory")
+@Suite("A memory plan")
 struct MemoryPlanTests {
   /// LLaVA-1.5 on Vicuna-13B, as its config.json has it.
   static let large = ModelConfig.visionLanguage(
@@ -34,7 +34,7 @@ struct MemoryPlanTests {
     #expect(try ModelOutline(path).parameterCount == Model.load(path).parameters.count)
   }
 
-  @Test("counts the codes of a GGUF file as they will lie in memory")
+  @Test("counts the quantized weights of a GGUF file at their in-memory size")
   func codes() throws {
     let compute = try Compute()
     let folder = "\(fixtures)/gguf"
@@ -49,7 +49,7 @@ struct MemoryPlanTests {
     }
   }
 
-  @Test("has a 13B teacher in 4 bits under 10 GiB")
+  @Test("fits a 4-bit 13B teacher in under 10 GiB")
   func thirteenBillion() throws {
     let outline = ModelOutline(.decoder(ModelOutline(Self.large).text))
     #expect(outline.parameterCount > 13_000_000_000)
@@ -58,7 +58,7 @@ struct MemoryPlanTests {
     for encoding in [TensorEncoding.q40, .q4K] {
       let plan = outline.quantised(encoding).generationMemory(limits, on: compute)
       #expect(plan.total < 10 << 30 && plan.weights > 13 << 29, "\(plan)")
-      // 40 layers, keys and values of 5120 columns, 4 bytes.
+      // 40 layers, keys and values of size 5120, 4 bytes.
       #expect(plan.keyValuesPerToken == 40 * 2 * 5_120 * 4)
       #expect(plan.keyValues == 1_024 * plan.keyValuesPerToken)
     }
@@ -69,7 +69,7 @@ struct MemoryPlanTests {
     #expect(outline.generationMemory(limits, on: compute).weights > 47 << 30)
   }
 
-  @Test("counts keys and values of bf16 as 2 bytes, heads filled up to whole groups of 32")
+  @Test("counts a bf16 KV cache at 2 bytes per value, with heads padded to multiples of 32")
   func halfKeyValues() throws {
     for precision in [Precision.bf16, .int8] {
       let outline = try ModelOutline("\(fixtures)/llama", precision)
@@ -91,7 +91,7 @@ struct MemoryPlanTests {
     #expect(some.trainedWeights < all.trainedWeights && some.activations > all.activations)
   }
 
-  @Test("gives keys and values what is left, and refuses what cannot fit, with what it needs")
+  @Test("gives the KV cache the remaining memory, and reports what is needed if nothing fits")
   func fitting() throws {
     let outline = ModelOutline(Self.large).quantised(.q40)
     let compute = try Compute()
@@ -109,7 +109,7 @@ struct MemoryPlanTests {
     #expect(shortage?.description.contains("the limit is 8.0 GiB") == true)
   }
 
-  @Test("knows what this machine has available")
+  @Test("reads this machine's available memory")
   func machine() throws {
     #expect(try #require(availableMemoryBytes()) > 1 << 20)
   }

@@ -19,7 +19,7 @@ struct PrefixCacheTests {
     return pages
   }
 
-  @Test("knows the longest beginning: whole pages to share, and a part of one to copy")
+  @Test("finds the longest prefix: whole pages to share, and a partial page to copy")
   func match() {
     var pool = PagePool(Self.layout, bytesMax: 10 * PagePool.pageBytes(Self.layout))
     var cache = PrefixCache(pagesMax: 10, pageRows: 16)
@@ -31,7 +31,7 @@ struct PrefixCacheTests {
     #expect(other.pages == [long[0]] && other.rows == 20 && other.partial?.rows == 4)
     let none = cache.find([5, 6, 7], rowsMax: 2)
     #expect(none.rows == 0)
-    // The same beginning is kept once, by the pages that came first.
+    // A prefix is cached once, in the pages that were added first.
     _ = keep(Array(0..<32) + [50], in: &cache, &pool)
     #expect(cache.count == 4)
     let third = cache.find(Array(0..<32) + [50, 51], rowsMax: 33)
@@ -39,14 +39,15 @@ struct PrefixCacheTests {
     #expect(pool.usedCount == 0)
   }
 
-  @Test("keeps what was used last, within its limit and that of the pool", arguments: [3, 8])
+  @Test(
+    "keeps the most recently used pages, within its own limit and the pool's", arguments: [3, 8])
   func limits(pagesMax: Int) {
     var pool = PagePool(Self.layout, bytesMax: 6 * PagePool.pageBytes(Self.layout))
     var cache = PrefixCache(pagesMax: pagesMax, pageRows: 16)
     func prompt(_ seed: Int) -> [Int] { (0..<20).map { 100 * seed + $0 } }
     for seed in 1...5 {
       _ = keep(prompt(seed), in: &cache, &pool)
-      // Asked for again and again, the first stays as far as there is room.
+      // The first prompt is requested repeatedly, so as much of it as fits stays cached.
       let known = cache.find(prompt(1), rowsMax: 19).rows
       #expect(known == (pagesMax == 3 && seed > 1 ? 16 : 19))
       #expect(cache.count <= min(pagesMax, 6))
@@ -71,7 +72,7 @@ struct PrefixCacheTests {
     #expect(!more)
   }
 
-  @Test("has pages that lie apart, as many as it may have", arguments: [1, 4_096, 40_000])
+  @Test("has non-overlapping pages, up to its capacity", arguments: [1, 4_096, 40_000])
   func pages(headSize: Int) {
     let layout = PageLayout(layers: 1, rows: 16, keyValueHeads: 1, headSize: headSize)
     var pool = PagePool(layout, bytesMax: 9 * PagePool.pageBytes(layout) + 8)
@@ -88,7 +89,7 @@ struct PrefixCacheTests {
     }
   }
 
-  @Test("says of random prompts what a plain list of all kept beginnings says")
+  @Test("matches a plain list of all cached prefixes on random prompts")
   func twin() {
     var random = SeededRandom(seed: 7)
     func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
@@ -96,33 +97,33 @@ struct PrefixCacheTests {
     for pagesMax in [1, 5, 40] {
       var pool = PagePool(Self.layout, bytesMax: 60 * PagePool.pageBytes(Self.layout))
       var cache = PrefixCache(pagesMax: pagesMax, pageRows: rows)
-      var twin = ListedBeginnings(pagesMax: pagesMax, pageRows: rows)
+      var reference = ListedBeginnings(pagesMax: pagesMax, pageRows: rows)
       var found = 0
       for _ in 0..<600 {
-        // Two tokens only, and long runs of the first: beginnings are shared at every length.
+        // Only two tokens, and long runs of the first: prefixes are shared at every length.
         let keys = (0..<1 + below(70)).map { _ in below(12) == 0 ? 1 : 0 }
         if below(2) == 0 {
           _ = keep(keys, in: &cache, &pool)
-          twin.keep(keys)
+          reference.keep(keys)
         } else {
           let match = cache.find(keys, rowsMax: keys.count)
-          #expect(match.rows == twin.find(keys))
+          #expect(match.rows == reference.find(keys))
           #expect(match.pages.count == match.rows / rows)
           #expect((match.partial?.rows ?? 0) == match.rows % rows)
           found += match.rows
         }
-        #expect(cache.count == twin.count && pool.usedCount == 0)
+        #expect(cache.count == reference.count && pool.usedCount == 0)
       }
       #expect(found > 1_000)
     }
   }
 }
 
-/// What a prefix cache keeps, as a list that is looked through from end to end.
+/// A reference prefix cache: a list with linear search.
 private struct ListedBeginnings {
   let pagesMax: Int
   let pageRows: Int
-  /// Each whole, up to the end of its last page; the one used for longest not first.
+  /// Each in full, up to the end of its last page, in LRU order.
   private var beginnings: [[Int]] = []
   var count: Int { beginnings.count }
 
@@ -159,7 +160,7 @@ private struct ListedBeginnings {
     use(way)
   }
 
-  /// Of those with most in common the last that stands before the prompt, else the first behind it.
+  /// Among the longest matches, the last that sorts before the prompt, else the first after it.
   private func longest(_ keys: [Int], behind rows: Int) -> (beginning: [Int], common: Int)? {
     let next = beginnings.filter {
       $0.starts(with: keys[..<rows]) && $0.count > rows && $0.count <= rows + pageRows
@@ -177,7 +178,7 @@ private struct ListedBeginnings {
   }
 }
 
-@Suite("A prompt's row keys")
+@Suite("A prompt's token keys")
 struct PromptKeyTests {
   @Test("are equal only for equal tokens and for images with the same key")
   func keys() {

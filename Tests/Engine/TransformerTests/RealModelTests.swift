@@ -9,7 +9,7 @@ import Testing
 
 private let smollm2 = "SmolLM2-135M-Instruct.Q4_1.gguf"
 
-/// What llama.cpp answered; see `make_smollm2.py`.
+/// The outputs of llama.cpp; see `make_smollm2.py`.
 private struct LlamaGolden: Decodable {
   struct Case: Decodable {
     var prompt: String
@@ -28,7 +28,7 @@ private struct LlamaGolden: Decodable {
 @Suite("SmolLM2-135M with real weights", .serialized)
 struct RealModelTests {
   @Test(
-    "continues 5 prompts greedily with the same 64 tokens as llama.cpp, decoded and in its codes",
+    "greedily continues 5 prompts with the same 64 tokens as llama.cpp, quantized or not",
     .needs(.models), arguments: [false, true])
   func greedy(inCodes: Bool) throws {
     let compute = try Compute()
@@ -52,7 +52,7 @@ struct RealModelTests {
   }
 
   @Test(
-    "is assembled with a DINOv2 tower, cut, saved and loaded as the same model",
+    "is assembled with a DINOv2 tower, sliced, saved and loaded as the same model",
     .needs(.models))
   func assembled() throws {
     let folder = try Provision.models.path()
@@ -65,7 +65,7 @@ struct RealModelTests {
         language: language, tower: folder + "/dinov2-vit-s14", imageToken: token,
         imageProcessor: processor, imageTokenCount: 256, seed: 7)
     }
-    #expect(throws: AssemblyError.unknownImageToken("<picture>")) { try assemble("<picture>") }
+    #expect(throws: AssemblyError.unknownImageToken("<photo>")) { try assemble("<photo>") }
     #expect(throws: AssemblyError.noImageProcessor(folder: folder + "/dinov2-vit-s14")) {
       try Model.assemble(
         language: language, tower: folder + "/dinov2-vit-s14", imageToken: "<empty_output>",

@@ -5,13 +5,13 @@ import Testing
 
 @testable import Transformer
 
-@Suite("Layers that are run forward again")
+@Suite("Layers with gradient checkpointing")
 struct RecomputationTests {
   func text(_ tokens: ClosedRange<Int32>) -> [TrainingSegment] {
     tokens.map { TrainingSegment(.token($0), trained: true) }
   }
 
-  /// The golden sample, one with branches behind an image where the model sees, and one of words.
+  /// The golden sample, one with branches (after an image for a VLM), and a text-only one.
   func samples(_ golden: Golden) throws -> [TrainingInput] {
     let images = try golden.images
     let image = images.isEmpty ? [] : [TrainingSegment(.image(0), trained: false)]
@@ -25,7 +25,7 @@ struct RecomputationTests {
   }
 
   @Test(
-    "give the bits of loss and gradient that kept ones give",
+    "give a loss and gradient bit-identical to those with saved activations",
     arguments: ["llama-bias", "gemma3", "qwen2-window", "llava-dinov2", "llava-next"],
     [TrainedParts.projector, .projectorAndLanguage, .all])
   func bits(name: String, trained: TrainedParts) throws {
@@ -45,7 +45,7 @@ struct RecomputationTests {
       golden.model.vlm == nil && trained == .projector || kept.gradient.contains { $0 != 0 })
   }
 
-  @Test("take the memory that is planned", arguments: ["qwen2", "gemma3"], [false, true])
+  @Test("use the planned amount of memory", arguments: ["qwen2", "gemma3"], [false, true])
   func memory(name: String, gradientCheckpointing: Bool) throws {
     var text = try Golden(name).model.text
     text.hiddenSize = 96
@@ -62,7 +62,7 @@ struct RecomputationTests {
     let compute = try Compute()
     let plan = outline.trainingMemory(
       .all, rows: 120, gradientCheckpointing: gradientCheckpointing, on: compute)
-    // The arena grows by doubling, and what does not fit at the end of a block is lost.
+    // The arena grows by doubling, and the unused end of a block is wasted.
     let taken = 4 * trainer.scratchPeak
     #expect(plan.activations <= taken + taken / 20 && plan.activations >= taken / 2)
     let other = outline.trainingMemory(

@@ -60,7 +60,7 @@ struct ReferenceTests {
       }
   }
 
-  /// Towers around decoders that stand together in no golden file, with a real image.
+  /// Combinations of towers and decoders that no golden file covers, with a real image.
   private func seers() throws -> [Case] {
     let wide = try Data(contentsOf: URL(fileURLWithPath: fixture("Formats/images/wide.png")))
     return try [
@@ -70,7 +70,7 @@ struct ReferenceTests {
       vlm.decoder = try Golden(text).model.text
       vlm.featureLayer = -1
       if tower == "siglip" {
-        // Without a class token, the default selection leaves the first patch out.
+        // Without a class token, the default selection drops the first patch.
         vlm.featureSelection = .patches
         vlm.imageTokenCount -= 1
       }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Transformer
 
-@Suite("Drawing a token")
+@Suite("Token sampling")
 struct SamplerTests {
   func draw(_ logits: [Float], _ sampler: inout Sampler) -> Int32 {
     let row = FloatBuffer(logits)
@@ -21,7 +21,7 @@ struct SamplerTests {
     return counts
   }
 
-  @Test("is greedy at temperature 0, the lowest id of equals, never what is not a number")
+  @Test("is greedy at temperature 0: the lowest id on ties, and never NaN")
   func greedy() {
     var sampler = Sampler(SamplingParameters())
     #expect(draw([1, 3, 2, 3], &sampler) == 1)
@@ -42,14 +42,14 @@ struct SamplerTests {
   @Test("keeps the smallest set of top tokens whose probability reaches top-p")
   func nucleus() {
     let logits: [Float] = [0.1, 0.2, 0.5, 0.2].map { Float(log($0)) }
-    // 0.5 and the first 0.2 reach 0.6; between equals the lowest id stays.
+    // 0.5 and the first 0.2 reach 0.6; on ties the lowest id is kept.
     let kept = shares(logits, temperature: 1, topP: 0.6)
     #expect(kept[0] == 0 && kept[3] == 0)
     #expect(abs(kept[2] - 0.5 / 0.7) < 0.015)
     #expect(shares(logits, temperature: 1, topP: 0.01)[2] > 0.999_999)
   }
 
-  @Test("is the same for the same seed and another for another")
+  @Test("is deterministic for a seed, and differs between seeds")
   func seeded() {
     let logits = values(50)
     func draws(_ seed: UInt64) -> [Int32] {

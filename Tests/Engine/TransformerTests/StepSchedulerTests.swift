@@ -5,18 +5,18 @@ import Testing
 
 @Suite("A generator's scheduler")
 struct StepSchedulerTests {
-  @Test("gives every answer a row, and the rest of a pass to prompts, in chunks")
+  @Test("gives each decoding request one token, and the remaining budget to chunked prefill")
   func mixed() {
     var scheduler = StepScheduler(batchMax: 4, rowsMax: 16)
     scheduler.add(1, priority: 0, promptRows: 3)
     #expect(scheduler.next { _ in .now(cachedRows: 0) } == [.init(id: 1, rows: 3)])
     scheduler.add(2, priority: 0, promptRows: 40)
-    // Alone with an answer it has all but that row.
+    // Batched with one decoding request, the prompt gets the rest of the budget.
     #expect(
       scheduler.next { _ in .now(cachedRows: 0) } == [
         .init(id: 1, rows: 1), .init(id: 2, rows: 15),
       ])
-    // One behind it is read beside it, and what that one leaves goes back.
+    // A later prompt is prefilled alongside it, and returns the budget that it does not use.
     scheduler.add(3, priority: 0, promptRows: 5)
     #expect(
       scheduler.next { _ in .now(cachedRows: 0) }
@@ -26,7 +26,7 @@ struct StepSchedulerTests {
         == [.init(id: 1, rows: 1), .init(id: 3, rows: 1), .init(id: 2, rows: 14)])
   }
 
-  @Test("begins by priority, then arrival, and none before one that waits for memory")
+  @Test("starts requests by priority, then arrival, and none overtakes one that waits for memory")
   func order() {
     var scheduler = StepScheduler(batchMax: 2, rowsMax: 16)
     for (id, priority) in [(1, 0), (2, 5), (3, 0), (4, 5)] {
@@ -46,18 +46,20 @@ struct StepSchedulerTests {
       return .noMemory
     }
     #expect(asked == [1] && parts.isEmpty)
-    // One whose beginning another computes lets those behind it go first.
+    // A request that waits for another's shared prefix lets later ones go first.
     #expect(
       scheduler.next { $0 == 1 ? .held : .now(cachedRows: 0) } == [.init(id: 3, rows: 2)])
   }
 
-  @Test("reads every prompt and stalls no answer, whatever comes and goes", arguments: 0..<30)
+  @Test(
+    "prefills every prompt and never stalls decoding, as requests join and leave",
+    arguments: 0..<30)
   func random(seed: UInt64) {
     var random = SeededRandom(seed: seed)
     func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
     let (batchMax, rowsMax) = (1 + below(6), 8 + below(40))
     var scheduler = StepScheduler(batchMax: batchMax, rowsMax: rowsMax)
-    /// What is left of each prompt, and of each answer.
+    /// The remaining tokens of each prompt, and of each answer.
     var prompts: [Int: Int] = [:]
     var answers: [Int: Int] = [:]
     var begun: Set<Int> = []

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("The tree of allowed replies")
 struct TokenTreeTests {
-  @Test("asks the model at branches alone")
+  @Test("runs the model only at branches")
   func branches() throws {
     // 5 9, 6 9 and 6 8: after 5 nothing else can follow.
     let tree = try #require(TokenTree([[5, 9], [6, 9], [6, 8]]))
@@ -33,7 +33,7 @@ struct TokenTreeTests {
     #expect(abs(ends.probabilities([[log(0.25)]], temperature: 0.5)[0] - 0.9) < 1e-12)
   }
 
-  @Test("gives a reply that is a prefix of others the probability that they leave")
+  @Test("gives a reply that is a prefix of others the remaining probability")
   func ends() throws {
     // 7 alone, and 7 0: 1 and 10 where digits are tokens.
     let tree = try #require(TokenTree([[7], [7, 0]]))
@@ -55,7 +55,7 @@ struct TokenTreeTests {
     #expect(abs(probabilities.reduce(0, +) - 1) < 1e-12)
   }
 
-  @Test("has none without replies or tokens, and a single reply is certain")
+  @Test("is nil without replies or tokens, and a single reply has probability 1")
   func few() throws {
     #expect(TokenTree([]) == nil)
     #expect(TokenTree([[1], []]) == nil)
@@ -78,7 +78,7 @@ struct TokenTreeTests {
     #expect(generator.pool.usedCount == 0)
   }
 
-  @Test("weighs replies as the model's logits of each whole reply do")
+  @Test("weights replies as the model's logits for each whole reply do")
   func logits() throws {
     let golden = try Golden("llava-clip")
     let compute = try Compute()
@@ -88,7 +88,7 @@ struct TokenTreeTests {
     let answer = try Generator(model: golden.served(.f32), compute: compute)
       .run([GenerationInput(ModelInput(tokens: prompt), allowed: tree)])[0]
 
-    /// The probabilities of all tokens behind these.
+    /// The next-token probabilities after these tokens.
     func following(_ tokens: [Int32]) throws -> [Double] {
       let segments = (prompt + tokens).map { TrainingSegment(.token($0), trained: false) }
       let logits = try golden.model.logits(of: TrainingInput(prefix: segments), on: compute).array

@@ -62,7 +62,7 @@ struct TowerCacheTests {
   }
 
   @Test("are bit-identical to the tower's output, and save its FLOPs")
-  func sameBits() throws {
+  func bitIdentical() throws {
     let plain = try gradient(Model.load(folder.path("first")))
     let (first, second) = (try gradient(load("first")), try gradient(load("first")))
     #expect(first.values == plain.values && second.values == plain.values)
@@ -78,11 +78,11 @@ struct TowerCacheTests {
     let model = try load("first")
     _ = try gradient(model)
     model.parameters[model.layout.range(of: changed).upperBound - 1] += 1
-    try model.save(folder: folder.path("tuned"))
-    #expect(try generationCost("tuned", .f32).imagesCached == (changed == .vision ? 0 : 2))
+    try model.save(folder: folder.path("fine-tuned"))
+    #expect(try generationCost("fine-tuned", .f32).imagesCached == (changed == .vision ? 0 : 2))
   }
 
-  @Test("of one precision do not serve another")
+  @Test("are not shared between precisions")
   func precisions() throws {
     for precision in Precision.allCases {
       #expect(try generationCost("first", precision).imagesCached == 0)
@@ -90,7 +90,7 @@ struct TowerCacheTests {
     #expect(cache.towerCount == 3)
   }
 
-  @Test("are not kept while it is trained, or if it is quick to run")
+  @Test("are not cached while it is trained, or if it is cheap to run")
   func notKept() throws {
     _ = try gradient(load("first"), .all)
     _ = try gradient(Model.load(golden.path, towerCache: cache))

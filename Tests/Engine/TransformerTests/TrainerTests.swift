@@ -23,7 +23,7 @@ struct TrainerTests {
     tokens.map { TrainingSegment(.token($0), trained: true) }
   }
 
-  @Test("computes branches behind one prefix as it computes the sequences apart")
+  @Test("gives the same result for branches with a shared prefix as for separate sequences")
   func branches() throws {
     let golden = try Golden("llava-clip")
     let images = try golden.images
@@ -42,7 +42,7 @@ struct TrainerTests {
     #expect(relativeDifference(gradient, gradientApart) < 1e-4)
   }
 
-  @Test("gives the gradient of a sum: two samples are the two samples' sums")
+  @Test("sums the gradients of two samples")
   func additive() throws {
     let golden = try Golden("llava-dinov2")
     let one = try golden.sample
@@ -73,11 +73,11 @@ struct TrainerTests {
   }
 
   @Test(
-    "tells each part once, when nothing is added to it any more, the same in a vector and without",
+    "reports each part of the gradient once, when it is complete, with or without a vector",
     arguments: [false, true], [8, 64])
   func finished(gradientCheckpointing: Bool, rowsPerPass: Int) throws {
     let golden = try Golden("llava-clip")
-    // Three passes, of which only the last one finishes anything, or one.
+    // Either one pass, or three, of which only the last completes any part.
     let samples = [
       TrainingInput(prefix: text([6, 7, 8, 9, 10])), try golden.sample,
       TrainingInput(prefix: text([11, 12, 13])),
@@ -112,7 +112,7 @@ struct TrainerTests {
     }
   }
 
-  @Test("of no samples tells zeros, after others, too")
+  @Test("reports a zero gradient for no samples, also after other calls")
   func noSamples() throws {
     let golden = try Golden("llava-clip")
     let trainer = Trainer(
@@ -126,7 +126,7 @@ struct TrainerTests {
     }
   }
 
-  @Test("gives frozen parts nothing and trained parts what they get when all is trained")
+  @Test("gives frozen parts no gradient, and trained parts the same as in full fine-tuning")
   func frozen() throws {
     let golden = try Golden("llava-clip")
     let layout = golden.model.layout
@@ -139,7 +139,7 @@ struct TrainerTests {
     }
   }
 
-  @Test("of a projector gets nothing from a sample without an image")
+  @Test("gives a projector a zero gradient for a sample without an image")
   func noTrainingData() throws {
     let golden = try Golden("llava-clip")
     let (sum, gradient) = try gradient(
@@ -212,7 +212,7 @@ struct TrainerTests {
     }
   }
 
-  @Test("turns neighbours instead of halves when the rows of queries and keys are so ordered")
+  @Test("supports interleaved RoPE when the query and key weights are ordered for it")
   func interleaved() throws {
     let golden = try Golden("llama")
     var text = golden.model.text
@@ -244,7 +244,7 @@ struct TrainerTests {
         < 1e-3)
   }
 
-  @Test("refuses what it cannot read, and says why")
+  @Test("rejects invalid input, and reports why")
   func refusals() throws {
     let golden = try Golden("llama")
     func refuse(_ sample: TrainingInput, _ error: InputError) {

@@ -11,7 +11,7 @@ struct BenchmarkTableTests {
 
   init() throws { folder = try TemporaryFolder() }
 
-  @Test("has a scorer for each row: choice, yes or no, people's answers, a number")
+  @Test("has a scorer for each row: choice, yes or no, VQA annotations, a number")
   func kinds() throws {
     let file = try folder.write(
       "MMStar.tsv",
@@ -57,13 +57,13 @@ struct BenchmarkTableTests {
 
   @Test("and the other formats are detected by file name or by the first record")
   func forms() throws {
-    func form(_ name: String, _ text: String) throws -> EvaluationFormat {
+    func format(_ name: String, _ text: String) throws -> EvaluationFormat {
       EvaluationFormat(of: try folder.write(name, text))
     }
-    #expect(try form("SEED-Bench.json", "[]") == .seedBench)
-    #expect(try form("problems.json", "{}") == .scienceQA)
-    #expect(try form("t.jsonl", #"{"question": "Which?\nA. a\nB. b"}"#) == .scienceQA)
-    #expect(try form("e.jsonl", #"{"question": "Which?"}"#) == .exactMatch)
+    #expect(try format("SEED-Bench.json", "[]") == .seedBench)
+    #expect(try format("problems.json", "{}") == .scienceQA)
+    #expect(try format("t.jsonl", #"{"question": "Which?\nA. a\nB. b"}"#) == .scienceQA)
+    #expect(try format("e.jsonl", #"{"question": "Which?"}"#) == .exactMatch)
     #expect(EvaluationFormat(of: folder.path) == .seedBench)
   }
 }

@@ -38,7 +38,7 @@ struct EvaluationSetTests {
     ) { try readExactMatch(at: bad) }
   }
 
-  @Test("of ScienceQA in lines takes its columns from meta, or from problems.json beside it")
+  @Test("of ScienceQA in JSON Lines takes its columns from meta, or from problems.json beside it")
   func scienceQALines() throws {
     try folder.write(
       "test_3.jsonl",
@@ -65,7 +65,7 @@ struct EvaluationSetTests {
     #expect(throws: DataProblem.self) { try readScienceQA(at: bad) }
   }
 
-  @Test("of ScienceQA in its own layout is the split test, in the order of the ids")
+  @Test("of ScienceQA in its own layout is the test split, sorted by id")
   func scienceQAProblems() throws {
     func problem(_ split: String, hint: String = "", image: String = "null") -> String {
       """

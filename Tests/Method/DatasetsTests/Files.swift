@@ -4,7 +4,7 @@ import Foundation
 let jpegStart = Data([0xff, 0xd8, 0xff, 0xe0, 1, 2, 3, 4, 5])
 
 extension ImageFolder {
-  /// What is wrong with the image of this name; nil if its file is there.
+  /// The problem with the image of this name; nil if its file exists.
   func problem(with name: String) -> DataProblem.Kind? {
     do throws(DataProblem.Kind) {
       if try inlineImage(name) == nil { _ = try file(name) }

@@ -37,14 +37,14 @@ struct ImageNameTests {
     #expect(alias.problem(with: whole + "/a.jpg") == nil)
   }
 
-  @Test("finds the file that has exactly this name, also beside one whose name looks the same")
+  @Test("prefers an exact match to a name that differs only in Unicode normalization")
   func twins() throws {
     let (composed, decomposed) = ("caf\u{e9}.jpg", "cafe\u{301}.jpg")
     for name in [composed, decomposed] { try folder.write("images/" + name, jpegStart) }
     for name in [composed, decomposed] {
       #expect(try images.file(name).utf8.elementsEqual("\(images.path)/\(name)".utf8))
     }
-    // Both parts of a path may be stored in another way than they are written.
+    // Each path component may be stored in a different normalization than the one given.
     try folder.write("images/u\u{308}/\u{e9}.jpg", jpegStart)
     #expect(images.problem(with: "\u{fc}/e\u{301}.jpg") == nil)
     // Vietnamese letters have two accents, of which one may be composed.

@@ -20,7 +20,7 @@ struct InstructionFileTests {
     }
   }
 
-  @Test("in LLaVA's form gives its questions, without answers and without placeholders")
+  @Test("in LLaVA's format yields its questions, without answers or placeholders")
   func llava() throws {
     let found = try records(
       """
@@ -92,7 +92,7 @@ struct InstructionFileTests {
   }
 
   @Test(
-    "that is broken as a whole ends with one problem",
+    "that is corrupt ends with a single file-level problem",
     arguments: [
       ("", "contains no records"), (" []", "contains no records"), ("\"a\"", "such as {"),
       ("[1]", "an object expected"), ("{\"question\": \"a\"} x", "an object expected"),
@@ -118,7 +118,7 @@ struct InstructionFileTests {
 
   @Test("yields the same records wherever a read boundary falls")
   func borders() throws {
-    // Reads are a mebibyte: the quotes, escapes and letters of two bytes shift over the border.
+    // Each read is 1 MiB: shift quotes, escapes and two-byte characters across the boundary.
     for shift in [0, 1, 2, 3, 5, 7] {
       let filler = String(repeating: "é\\\"", count: 262_140) + String(repeating: "x", count: shift)
       let found = try records(

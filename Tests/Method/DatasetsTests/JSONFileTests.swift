@@ -41,7 +41,7 @@ struct JSONFileTests {
       "<<<<<<< HEAD", #"{"question": "X?"]}"#, #"{"question": "\ud83d"}"#, #"["X?"]"#, "nul\0",
     ])
   func brokenLine(line: String) throws {
-    // What begins with anything else is another kind of file.
+    // A file that starts with anything else is in a different format.
     for before in ["{\"question\": \"A?\"}\n"] + (line.hasPrefix("{") ? [""] : []) {
       let found = try read(before + line + "\n{\"question\": \"B?\"}\n{\"question\": \"C?\"}\n")
       #expect(
@@ -51,7 +51,7 @@ struct JSONFileTests {
     }
   }
 
-  @Test("may hold objects over several lines, one after another")
+  @Test("may contain consecutive multi-line objects")
   func pretty() throws {
     let found = try read("{\n  \"question\":\n  \"A?\"\n}\n{\n  \"question\": \"B?\"\n}\n")
     #expect(found.questions == ["A?", "B?"] && found.problems == [])

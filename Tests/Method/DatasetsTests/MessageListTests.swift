@@ -10,7 +10,7 @@ struct MessageListTests {
 
   init() throws { folder = try TemporaryFolder() }
 
-  private func dialogue(_ text: String) throws -> ConversationRecord {
+  private func conversation(_ text: String) throws -> ConversationRecord {
     let found = try Array(ConversationFile(folder.write("a.json", text)))
     try #require(found.count == 1)
     return try found[0].get()
@@ -23,7 +23,7 @@ struct MessageListTests {
   }
 
   @Test(
-    "may be written as other tools write it",
+    "may be in the formats of other tools",
     arguments: [
       // LLaVA, ShareGPT and its variants.
       #"""
@@ -69,7 +69,7 @@ struct MessageListTests {
       #"{"img_path": "a.jpg", "question": "What?", "answer": "A dog."}"#,
     ])
   func forms(text: String) throws {
-    let found = try dialogue(text)
+    let found = try conversation(text)
     #expect(found.images == ["a.jpg"])
     #expect(found.placement == .beforeQuestion)
     #expect(found.turns == [Turn(question: "What?", answer: "A dog.")])
@@ -88,7 +88,7 @@ struct MessageListTests {
       Issue.record("a number names no file")
       return
     }
-    #expect(try dialogue(#"{"source": "web", "# + rest).images == [])
+    #expect(try conversation(#"{"source": "web", "# + rest).images == [])
   }
 
   @Test("has an empty question if a later turn is only an image placeholder")
@@ -103,14 +103,14 @@ struct MessageListTests {
 
   @Test("has its choices and its hint in the question")
   func choices() throws {
-    let found = try dialogue(
+    let found = try conversation(
       #"{"question": "Which?", "choices": ["red", "blue"], "hint": "Look.", "answer": "B"}"#)
     #expect(found.turns[0].question == "Context: Look.\nWhich?\nA. red\nB. blue")
   }
 
   @Test("places its image after the question if its parts are in that order")
   func after() throws {
-    let found = try dialogue(
+    let found = try conversation(
       #"""
       {"messages": [{"role": "user", "content": [{"type": "text", "text": "What?"},
          {"type": "image_url", "image_url": {"url": "data:image/png;base64,aGk="}}]},
@@ -123,7 +123,7 @@ struct MessageListTests {
   @Test("may have several images, kept in order and deduplicated")
   func several() throws {
     func shown(_ images: String, _ question: String) throws -> ConversationRecord {
-      try dialogue(
+      try conversation(
         #"{"images": [\#(images)], "messages": [{"role": "user", "content": "\#(question)"}, "#
           + #"{"role": "assistant", "content": "B"}]}"#)
     }
@@ -136,7 +136,7 @@ struct MessageListTests {
     #expect(after.placement == .afterQuestion && after.turns[0].question == "What changed?")
     let within = try shown(two, "Is <image> or <image> red?")
     #expect(within.turns[0].question == "Is picture 1 or picture 2 red?")
-    // Fewer marks than images: those within a question are what a person typed.
+    // Fewer placeholders than images: those inside a question are literal text.
     #expect(try shown(two, "<image>Is <image> it? No <image>.").turns[0].question.contains("<im"))
     #expect(try shown(#""a.jpg", "a.jpg""#, "A?").images == ["a.jpg"])
     #expect(try shown("", "A?").images == [])
@@ -144,7 +144,7 @@ struct MessageListTests {
 
   @Test("refers to an image in a later turn by its number")
   func laterImages() throws {
-    let found = try dialogue(
+    let found = try conversation(
       #"""
       {"image": ["a.jpg", "b.jpg"], "conversations": [
         {"from": "human", "value": "<image>\nWhat?"}, {"from": "gpt", "value": "A dog."},
@@ -184,14 +184,14 @@ struct MessageListTests {
        {"from": "human", "value": "\#(question)"}, {"from": "gpt", "value": "<image>"}]}
       """#
     if let expected {
-      #expect(try dialogue(text).turns == [Turn(question: expected, answer: "<image>")])
+      #expect(try conversation(text).turns == [Turn(question: expected, answer: "<image>")])
     } else {
       #expect(try kind(text) == .placeholderWithoutImage)
     }
   }
 
   @Test(
-    "with instruction and input asks both, and its answer may be of any kind where it is unused")
+    "joins instruction and input, and allows an answer of any type if it is unused")
   func flat() throws {
     let lines = """
       {"instruction": "Sum up.", "input": "It rains.", "output": null}

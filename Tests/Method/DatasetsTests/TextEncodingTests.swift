@@ -16,7 +16,7 @@ struct TextEncodingTests {
     try Array(CaptionFile(folder.write("a", bytes), encoding: encoding))
   }
 
-  @Test("that is Latin-1 is refused with the line of the letter, the others are read")
+  @Test("in Latin-1 is rejected only on the line with the invalid byte")
   func latin1() throws {
     let found = try captions(
       Array("image,caption\r\n1.jpg,A dog\r\n2.jpg,\"A\ncaf".utf8) + [0xe9]
@@ -30,7 +30,7 @@ struct TextEncodingTests {
     #expect(problem.description.contains("data.encoding"))
   }
 
-  @Test("in JSON is refused for the record alone, with the line within it")
+  @Test("in JSON is rejected only for the affected record, with the exact line")
   func latin1JSON() throws {
     let text =
       Array("[{\"question\": \"A?\"},\n{\"question\":\n\"caf".utf8) + [0xe9, 0x22]
@@ -43,8 +43,8 @@ struct TextEncodingTests {
     }
   }
 
-  /// Each as `iconv` writes it: the quotes are the letters of JSON, so a wrong table breaks more
-  /// than a letter.
+  /// Each is the output of `iconv`. The bytes include JSON syntax, so a wrong encoding table
+  /// corrupts more than one character.
   static let texts: [(TextEncoding, [UInt8], String)] = [
     (.latin1, [0x63, 0x61, 0x66, 0xe9], "café"),
     (.windows1252, [0x93, 0x80, 0x94], "“€”"),
@@ -55,13 +55,13 @@ struct TextEncodingTests {
     (.big5, [0xa4, 0xa4, 0xa4, 0xe5], "中文"),
   ]
 
-  @Test("is read in the encoding that is named", arguments: texts)
+  @Test("is decoded with the configured encoding", arguments: texts)
   func named(encoding: TextEncoding, bytes: [UInt8], text: String) throws {
     let csv = Array("image,caption\n1.jpg,".utf8) + bytes + Array("\n".utf8)
     #expect(try captions(csv, encoding).map { try $0.get().caption } == [text])
     let json = Array("{\"image\": \"1.jpg\", \"caption\": \"".utf8) + bytes + Array("\"}".utf8)
     #expect(try captions(json, encoding).map { try $0.get().caption } == [text])
-    // Unless the encoding is named, none of it is used for training.
+    // Unless the encoding is configured, none of it is used for training.
     for found in try captions(csv) { #expect(throws: DataProblem.self) { try found.get() } }
   }
 
@@ -71,7 +71,7 @@ struct TextEncodingTests {
     #expect(try found.map { try $0.get().caption } == ["café"])
   }
 
-  @Test("that the named encoding does not have is refused, and the next record read")
+  @Test("that is invalid in the configured encoding is rejected, and the next record is read")
   func undecodable() throws {
     let bytes =
       Array("image,caption\n1.jpg,".utf8) + [0x95, 0x20, 0xff] + Array("\n2.jpg,A cat\n".utf8)
@@ -82,9 +82,9 @@ struct TextEncodingTests {
     }
   }
 
-  @Test("in UTF-16 is recognised in either order of bytes, with a mark and without")
+  @Test("in UTF-16 is detected in both byte orders, with or without a byte order mark")
   func utf16() throws {
-    // A letter of four bytes lies across the border of two reads.
+    // A four-byte character straddles a read boundary.
     let long = String(repeating: "ä", count: (1 << 19) - 20) + "😀"
     let text = "image\tcaption\r\n1.jpg\t\(long)\r\n2.jpg\tA dog\r\n"
     for big in [false, true] {
@@ -99,7 +99,7 @@ struct TextEncodingTests {
   }
 
   @Test(
-    "may begin with a byte order mark, whatever its form",
+    "may begin with a byte order mark, in any file format",
     arguments: [
       "image,caption\n1.jpg,A dog\n", "[{\"image\": \"1.jpg\", \"caption\": \"A dog\"}]",
       "{\"image\": \"1.jpg\", \"caption\": \"A dog\"}\n",

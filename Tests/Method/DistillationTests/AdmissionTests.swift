@@ -51,7 +51,7 @@ struct AdmissionTests {
     #expect(again == pools)
   }
 
-  @Test("refuses at the limit itself and admits below it")
+  @Test("rejects at exactly the limit and admits below it")
   func atTheLimit() {
     var pools = Pools(imported: [draft("a b c d e f g x y z"), draft("h")])
     let decisions = admit(

@@ -39,7 +39,7 @@ struct AugmentationChoiceTests {
     #expect(chooseForAugmentation(assessed(difficult: 0, easy: 7), atLeast: 0, seed: 1).all.isEmpty)
   }
 
-  @Test("has further easy ones until there are enough")
+  @Test("adds easy ones to reach the minimum")
   func filledUp() {
     let items = assessed(difficult: 20, easy: 300)
     for (least, expected) in [(30, 40), (100, 100), (1_000, 320)] {
@@ -48,7 +48,7 @@ struct AugmentationChoiceTests {
     }
   }
 
-  @Test("follows from the seed and not from the order of the assessments")
+  @Test("depends on the seed and not on the order of the assessments")
   func seeded() {
     let items = assessed(difficult: 20, easy: 300)
     let choice = chooseForAugmentation(items, atLeast: 0, seed: 1)
@@ -56,7 +56,7 @@ struct AugmentationChoiceTests {
     #expect(chooseForAugmentation(items, atLeast: 0, seed: 2).easy != choice.easy)
   }
 
-  @Test("favours no easy instruction")
+  @Test("samples easy instructions uniformly")
   func uniform() {
     let items = assessed(difficult: 5, easy: 50)
     var drawn: [InstructionID: Int] = [:]
@@ -74,7 +74,7 @@ struct AugmentationChoiceTests {
 @Suite("An augmentor's reply")
 struct ProposalCleaningTests {
   @Test(
-    "becomes the bare instruction",
+    "is stripped down to the instruction",
     arguments: [
       ("What is it?", "What is it?"), ("  What is it?\n", "What is it?"),
       ("\"What is it?\"", "What is it?"), ("“What is it?”", "What is it?"),
@@ -92,7 +92,7 @@ struct ProposalCleaningTests {
     #expect(try cleanProposal(reply, like: "What?", charactersMax: 40) == text)
   }
 
-  @Test("has choices where the instruction that it comes from has them")
+  @Test("must have choices if its source instruction has them")
   func choices() throws {
     let source = "What floats?\nA. a stone\nB. wood\nReply with the letter."
     func cleaned(_ reply: String) throws -> String {
@@ -108,7 +108,7 @@ struct ProposalCleaningTests {
     #expect(throws: ProposalRejection.empty) { try cleaned("A. iron\nB. gold") }
   }
 
-  @Test("may have choices of several lines, which become one")
+  @Test("may have multi-line choices, each joined into one line")
   func longChoices() throws {
     let source = "Which closing is right?\nA. With love,\nAnn\nB. with love,\nAnn\nReply briefly."
     let asked = try #require(ChoiceQuestion(source))
@@ -116,7 +116,7 @@ struct ProposalCleaningTests {
     #expect(asked.behind == ["Reply briefly."])
   }
 
-  @Test("is refused with its reason")
+  @Test("is rejected with a reason if malformed")
   func refused() {
     func reason(_ reply: String) -> ProposalRejection? {
       do throws(ProposalRejection) {

@@ -9,9 +9,9 @@ struct CaptionFilterTests {
     return filter
   }
 
-  @Test("drops phrases of fewer than three captions, and goes from the rarest up")
+  @Test("drops phrases found in fewer than three captions, and starts with the rarest")
   func byHand() {
-    // dog ×4, cat ×3, owl ×2; a caption that says dog twice counts once.
+    // dog ×4, cat ×3, owl ×2; a caption that contains dog twice counts once.
     let captions = [
       ["dog"], ["owl"], ["cat", "dog"], ["dog", "dog"], ["owl", "cat"], ["dog"], [], ["cat"],
     ]
@@ -23,13 +23,13 @@ struct CaptionFilterTests {
           phrasesDrawn: 0))
   }
 
-  @Test("takes phrases of one frequency in the order of their text")
+  @Test("sorts equally frequent phrases by their text")
   func ties() {
     let captions = [["b"], ["a"], ["b"], ["a"], ["b"], ["a"]]
     #expect(filter(captions).select(seed: 1).taken == [1, 3, 5, 0, 2, 4])
   }
 
-  @Test("draws a subset of a frequent phrase, from its seed, each caption once")
+  @Test("subsamples a frequent phrase's captions with the seed, without duplicates")
   func subset() {
     let captions = (0..<1000).map { $0 % 2 == 0 ? ["dog"] : ["cat\($0 % 500)"] }
     let selection = filter(captions).select(seed: 1)
@@ -41,7 +41,7 @@ struct CaptionFilterTests {
     #expect(filter(captions).select(seed: 2).taken != selection.taken)
   }
 
-  @Test("takes all captions of a phrase that has exactly the most allowed")
+  @Test("keeps all captions of a phrase that has exactly the maximum number")
   func boundary() {
     #expect(
       filter(Array(repeating: ["dog"], count: 100)).select(seed: 1).taken == Array(0..<100))

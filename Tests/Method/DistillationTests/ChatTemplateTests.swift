@@ -29,7 +29,7 @@ struct ChatTemplateTests {
     }.joined()
   }
 
-  @Test("`plain` is eq. 2 bare, with <STOP> after each instruction and answer")
+  @Test("`plain` is exactly eq. 2, with <STOP> after each instruction and answer")
   func plain() {
     #expect(
       sample(.plain) == [
@@ -58,7 +58,7 @@ struct ChatTemplateTests {
     }
   }
 
-  @Test("`vicuna_v1` is the form of Vicuna 1.1 and LLaVA")
+  @Test("`vicuna_v1` is the format of Vicuna 1.1 and LLaVA")
   func vicuna() {
     #expect(
       written(sample(.vicunaV1))
@@ -74,7 +74,7 @@ struct ChatTemplateTests {
         == "<s>P USER: V\nQ1</s>ASSISTANT:{ A1}{</s>}USER: Q2</s>ASSISTANT:{ A2}{</s>}")
   }
 
-  @Test("`chatml` is the form of SmolLM2 and Qwen2")
+  @Test("`chatml` is the format of SmolLM2 and Qwen2")
   func chatML() {
     #expect(
       written(sample(.chatML)) == """
@@ -94,7 +94,7 @@ struct ChatTemplateTests {
     #expect(ChatTemplate.chatML.specialTokens == ["<|im_end|>", "<|im_start|>"])
   }
 
-  @Test("`llama_2` is the form of Llama 2 Chat")
+  @Test("`llama_2` is the format of Llama 2 Chat")
   func llama2() {
     #expect(
       written(sample(.llama2))
@@ -153,13 +153,13 @@ struct ChatTemplateTests {
   func mask(index: Int) throws {
     let template = ChatTemplate.all[index]
     let parts = sample(template)
-    let learned = parts.filter(\.trained).map(\.part)
-    try #require(learned.count == 2 * turns.count)
+    let trained = parts.filter(\.trained).map(\.part)
+    try #require(trained.count == 2 * turns.count)
     for (turn, start) in zip(turns, [0, 2]) {
       #expect(
         [" \(turn.answer) ", " \(turn.answer)", turn.answer].map(PromptPart.text)
-          .contains(learned[start]))
-      #expect(learned[start + 1] == .special(template.stop))
+          .contains(trained[start]))
+      #expect(trained[start + 1] == .special(template.stop))
     }
   }
 

@@ -6,7 +6,7 @@ import Testing
 struct DifficultyTests {
   static let pairs = (1...10).flatMap { t in (1...10).map { s in scores(Double(t), Double(s)) } }
 
-  @Test("is, worked by hand, (|R_S − R_T| + 1) / max(R_S, R_T)")
+  @Test("matches hand-computed values of (|R_S − R_T| + 1) / max(R_S, R_T)")
   func byHand() {
     #expect(difficulty(scores(1, 1)) == 1)
     #expect(difficulty(scores(9, 9)) == 1.0 / 9)
@@ -19,7 +19,7 @@ struct DifficultyTests {
   }
 
   @Test(
-    "calls two bad answers difficult and two good ones easy, as the formula and not as the text")
+    "is high for two bad answers and low for two good ones, per the paper's formula, not its text")
   func paperExample() {
     #expect(difficulty(scores(1, 1)) > difficulty(scores(9, 9)))
   }
@@ -49,7 +49,7 @@ struct DifficultyTests {
     #expect(easy.count == 3 * 1 + 3 * 3 + 1 * 5)
   }
 
-  @Test("without a judge follows from the words that the student's answer has in common")
+  @Test("without a judge is derived from the word overlap with the teacher's answer")
   func agreement() {
     #expect(agreementScores(teacher: "a red cat", student: "A red cat.") == scores(10, 10))
     #expect(agreementScores(teacher: "a red cat", student: "two dogs") == scores(10, 1))
@@ -58,7 +58,7 @@ struct DifficultyTests {
     #expect(difficulty(agreementScores(teacher: "a", student: "b")) == 1)
   }
 
-  @Test("is of the means over both orders, and difficult from the threshold on")
+  @Test("uses the means over both orders, and counts as difficult at or above the threshold")
   func assessed() {
     let outcome = assess(
       teacherFirst: scores(9, 5), studentFirst: scores(8, 6), threshold: 0.33)
@@ -67,7 +67,7 @@ struct DifficultyTests {
         == .judged(
           teacherFirst: scores(9, 5), studentFirst: scores(8, 6), difficulty: 4.0 / 8.5,
           difficult: true))
-    // (0.65 + 1) / 5 is 0.33 exactly, which 5 − 4.35 in binary would miss.
+    // (0.65 + 1) / 5 is exactly 0.33, but computing 5 − 4.35 in floating point would miss it.
     #expect(difficulty(scores(5, 4.35)) == 0.33)
     for (threshold, difficult) in [(0.33, true), (0.3301, false)] {
       guard
@@ -81,7 +81,7 @@ struct DifficultyTests {
     }
   }
 
-  @Test("knows threshold 0 and 1 as the ablation does: all difficult, and almost none")
+  @Test("matches the ablation: all are difficult at threshold 0, almost none at 1")
   func extremes() {
     func difficult(at threshold: Double) -> Int {
       Self.pairs.count { pair in
@@ -92,7 +92,7 @@ struct DifficultyTests {
       }
     }
     #expect(difficult(at: 0) == 100)
-    // Those with a score of 1 in them.
+    // The pairs that contain a score of 1.
     #expect(difficult(at: 1) == 19)
   }
 

@@ -5,7 +5,7 @@ import Testing
 @Suite("A judge's reply")
 struct JudgementTests {
   @Test(
-    "is read as two scores, in whatever form",
+    "is parsed into two scores, in many formats",
     arguments: [
       ("8 6", 8, 6), ("10 1\nThe first is better.", 10, 1), ("7.5 9\r\nBecause", 7.5, 9),
       (" 9 2 \n9 9", 9, 2), ("1.0 10.0", 1, 10), ("3 3\u{2028}x", 3, 3),
@@ -67,7 +67,7 @@ struct JudgementTests {
 struct JudgementProgressTests {
   private func fresh() -> JudgementProgress { JudgementProgress(attemptsMax: 3, threshold: 0.33) }
 
-  @Test("ends when both orders are read")
+  @Test("ends when both orders are parsed")
   func both() {
     var progress = fresh()
     #expect(progress.receive("6 9", order: .studentFirst, attempt: 1) == .wait)
@@ -80,7 +80,7 @@ struct JudgementProgressTests {
   }
 
   @Test("retries unparsable replies, then stops and keeps the last one")
-  func givesUp() {
+  func stopsRetrying() {
     var progress = fresh()
     #expect(progress.receive("8 6", order: .studentFirst, attempt: 1) == .wait)
     #expect(
@@ -96,7 +96,7 @@ struct JudgementProgressTests {
         == .done(.unjudged(lastText: "Both are good.")))
   }
 
-  @Test("can be judged at the last attempt")
+  @Test("can succeed on the last attempt")
   func lastAttempt() {
     var progress = fresh()
     _ = progress.receive("8 8", order: .teacherFirst, attempt: 1)

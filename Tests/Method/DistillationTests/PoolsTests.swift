@@ -30,7 +30,7 @@ struct PoolsTests {
     #expect(pools.cache.count == 6)
   }
 
-  @Test("are the same after they were stored and read back")
+  @Test("can be restored from their stored form")
   func restored() {
     var pools = Pools(imported: imported)
     pools.refresh(with: [draft("four"), draft("five")])
@@ -40,7 +40,7 @@ struct PoolsTests {
     #expect(before.tuning.isEmpty)
   }
 
-  @Test("find an instruction by its id and nothing by an unknown one")
+  @Test("look up an instruction by id, and return nil for an unknown id")
   func lookup() {
     let pools = Pools(imported: imported)
     #expect(pools[InstructionID(2)]?.text == "two")

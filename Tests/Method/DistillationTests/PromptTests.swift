@@ -4,9 +4,9 @@ import Testing
 
 @testable import Distillation
 
-@Suite("A prompt text")
+@Suite("A prompt template")
 struct PromptTemplateTests {
-  @Test("is refused when it lacks a placeholder, repeats one or has one that nothing fills")
+  @Test("is rejected if a placeholder is missing, repeated or unknown")
   func checked() {
     func reason(_ role: PromptRole, _ text: String) -> PromptError? {
       do throws(PromptError) {
@@ -33,7 +33,7 @@ struct PromptTemplateTests {
     for role in PromptRole.allCases { #expect(reason(role, defaultPrompt(role)) == nil) }
   }
 
-  @Test("says in its errors what is wrong and what is allowed")
+  @Test("has errors that name the problem and what is allowed")
   func messages() {
     #expect(
       PromptError.unknown("answer_3", .judge).description
@@ -68,7 +68,7 @@ struct PromptSetTests {
     prompt.parts.map { if case .text(let text) = $0 { text } else { "" } }.joined()
   }
 
-  @Test("show the judge both answers in the order asked for")
+  @Test("show the judge both answers in the requested order")
   func orders() throws {
     let prompts = try PromptSet(replacing: [.judge: "{question} 1 {answer_1} 2 {answer_2}"])
     func asked(_ order: PresentationOrder) -> String {
@@ -80,7 +80,7 @@ struct PromptSetTests {
     #expect(asked(.studentFirst) == "Q 1 S 2 T")
   }
 
-  @Test("ask the judge which answer is better in a text of its own, where scores are a preference")
+  @Test("use a separate judge prompt for pairwise preferences")
   func preference() throws {
     let prompts = try PromptSet(replacing: [.preference: "{question} A {answer_1} B {answer_2}"])
     let asked = prompts.judgement(

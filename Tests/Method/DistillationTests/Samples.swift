@@ -1,7 +1,7 @@
 import Distillation
 import Domain
 
-/// An image's digest that is told apart by its number.
+/// A distinct image digest for each number.
 func imageDigest(_ number: UInt64) -> Digest { Digest(words: (number, 0, 0, 0)) }
 
 func instruction(

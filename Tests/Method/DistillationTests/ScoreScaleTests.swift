@@ -7,14 +7,14 @@ struct ScoreScaleTests {
     try PromptSet(replacing: [.judge: "{question} {answer_1} {answer_2} " + request])
   }
 
-  @Test("is refused if it asks for scores on another scale")
+  @Test("is rejected if it specifies a different score scale")
   func otherScale() {
     #expect(throws: PromptError.scale(1, 5)) { try prompts("One score from 1 (bad) to 5 (good).") }
     #expect(throws: PromptError.scale(0, 100)) { try prompts("On a scale of 0-100.") }
   }
 
   @Test(
-    "may name no scale, or parts of the right one",
+    "may omit the scale, or mention subranges of the correct one",
     arguments: [
       "judge both .", "Give a score to answers 1 and 2.",
       "Of 10 points, score 1 to 3 if it is wrong.",

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("The seeds of a run")
 struct SeedsTests {
-  @Test("differ for everything that is drawn")
+  @Test("differ for every random draw")
   func distinct() {
     let seeds = Seeds(run: 1)
     var drawn: [UInt64] = [seeds.captionSubset]

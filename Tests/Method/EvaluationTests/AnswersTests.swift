@@ -7,7 +7,7 @@ import Testing
 @Suite("A short answer")
 struct NormalisationTests {
   @Test(
-    "is compared without case, articles, punctuation and number words",
+    "is normalized for case, articles, punctuation and number words",
     arguments: [
       ("A dog.", "dog"), ("The  RED ball!", "red ball"), ("three", "3"), ("Three dogs", "3 dogs"),
       ("top-left", "top left"), ("it's", "its"), ("3.5", "3.5"), ("-3", "-3"), ("1-3", "1 3"),
@@ -18,12 +18,12 @@ struct NormalisationTests {
   }
 }
 
-@Suite("An answer to lettered choices")
+@Suite("A multiple-choice answer")
 struct LetterTests {
   let choices = ["a red dog", "the cat", "both"]
 
   @Test(
-    "names its letter in one of the known forms",
+    "yields its letter in any of the known formats",
     arguments: [
       ("B", "B"), (" b.\n", "B"), ("(C)", "C"), ("B. the cat", "B"), ("B) the cat", "B"),
       ("(A) because", "A"), ("A: red", "A"),
@@ -31,8 +31,8 @@ struct LetterTests {
       ("Answer: C", "C"), ("Answer: **C**", "C"), ("So the answer is: B", "B"),
       ("The answer is A. As I said, the answer is A.", "A"),
       ("The cat.", "B"), ("red dog", "A"),
-      // As chat models write.
-      ("**B**", "B"), ("B\n\nThe picture shows a cat.", "B"), ("\\boxed{B}", "B"),
+      // Typical chat model output.
+      ("**B**", "B"), ("B\n\nThe image shows a cat.", "B"), ("\\boxed{B}", "B"),
       ("$\\boxed{\\text{B}}$", "B"), ("A is wrong, so \\(\\boxed{B}\\).", "B"),
       ("**Answer:** B", "B"),
       ("**Answer:**\n\nB", "B"), ("B, the cat", "B"), ("Option B is correct.", "B"), ("`B`", "B"),
@@ -44,7 +44,7 @@ struct LetterTests {
       ("The answer is B because A is a dog.", "B"), ("B, not A.", "B"), ("B not A", "B"),
       ("A dog is there, so the answer is B.", "B"), ("The best choice would be B.", "B"),
       ("Let's see. The cat is there.\n\nB", "B"), ("The answer is:\n\n$$\\boxed{B}$$", "B"),
-      ("Based on the picture, the correct answer is:\n\n**B. the cat**", "B"),
+      ("Based on the image, the correct answer is:\n\n**B. the cat**", "B"),
       ("B: the cat is there.", "B"),
       ("Option B: the cat", "B"), ("**Option B**", "B"), ("b) the cat", "B"), ("[B]", "B"),
       ("“B”", "B"),
@@ -52,8 +52,8 @@ struct LetterTests {
       ("\"B\"", "B"),
       ("<b>B</b>", "B"), ("{\"answer\": \"B\"}", "B"), ("```\nB\n```", "B"), ("Réponse : B", "B"),
       ("the answer is b.", "B"), ("Option A", "A"),
-      ("Looking at the picture, I see a cat.\n\n**Final answer: B**", "B"),
-      // In other languages, and in full width.
+      ("Looking at the image, I see a cat.\n\n**Final answer: B**", "B"),
+      // Other languages and full-width characters.
       ("答案是B", "B"), ("答案：B", "B"), ("选B。", "B"), ("Ｂ", "B"), ("正解はBです。", "B"), ("정답은 B입니다.", "B"),
       ("Ответ: B", "B"), ("La respuesta correcta es B.", "B"), ("Die Antwort ist B.", "B"),
       ("B选项是正确的", "B"), ("答案是A不是B", "A"), ("正确答案：B，因为A是红色的。", "B"), ("B. 蓝色", "B"),
@@ -63,7 +63,7 @@ struct LetterTests {
   }
 
   @Test(
-    "names none when it is of another form, ambiguous, or beyond the choices",
+    "yields no letter if it is in an unknown format, ambiguous, or out of range",
     arguments: [
       "", "D", "D. a bird", "The answer is D.", "a cat and a dog",
       "The answer is A. No, the answer is B.", "A red dog and the cat", "The answer is unclear.",
@@ -82,9 +82,9 @@ struct LetterTests {
     var letter: String?
   }
 
-  /// What SmolLM2-135M-Instruct answered when it was asked for the letter alone, read by hand.
-  /// Where letter and text contradict each other, the letter counts.
-  @Test("is read in what a small model really says as a person reads it")
+  /// Hand-labeled outputs of SmolLM2-135M-Instruct when prompted for the letter only. If letter and
+  /// text contradict each other, the letter counts.
+  @Test("from a real small model is parsed as a human would label it")
   func real() throws {
     let lines = try String(contentsOfFile: fixture("Evaluation/replies.jsonl"), encoding: .utf8)
       .split(separator: "\n")
@@ -95,7 +95,7 @@ struct LetterTests {
     }
   }
 
-  @Test("may be any letter where the choices are not known")
+  @Test("may be any letter if the choices are unknown")
   func unknownChoices() {
     #expect(chosenLetter(in: "E", choices: []) == "E")
   }

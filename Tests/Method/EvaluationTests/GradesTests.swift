@@ -2,7 +2,7 @@ import Datasets
 import Evaluation
 import Testing
 
-@Suite("A reply to a benchmark's question")
+@Suite("A reply to a benchmark question")
 struct GradesTests {
   private func credit(_ reply: String, _ expected: ExpectedAnswer) -> Double? {
     switch grade(reply, for: expected) {
@@ -11,7 +11,7 @@ struct GradesTests {
     }
   }
 
-  @Test("is right when it is the expected text, its form aside")
+  @Test("is correct if it matches the expected text after normalization")
   func exact() {
     #expect(credit("A Dog.", .exact("dog")) == 1)
     #expect(credit("two", .exact("2")) == 1)
@@ -26,7 +26,7 @@ struct GradesTests {
     #expect(grade("anything", for: .reference("anything")) == nil)
   }
 
-  @Test("with choices counts by its letter, and is counted apart without one")
+  @Test("with choices is graded by its letter, and counted separately if it has none")
   func choice() {
     let expected = ExpectedAnswer.choice(letter: "B", choices: ["dog", "cat"])
     #expect(credit("B. cat", expected) == 1)
@@ -35,7 +35,7 @@ struct GradesTests {
   }
 
   @Test(
-    "says yes or no with its first word, or with the only one of the two in it",
+    "is parsed as yes or no from its first word, or if it contains only one of the two",
     arguments: [
       ("Yes", true), ("yes, there is.", true), ("No.", false), ("No, not yes", false),
       ("The answer is no", false), ("There is one: yes", true), ("Yes or no", true),
@@ -45,13 +45,13 @@ struct GradesTests {
     #expect(saysYes(reply) == isYes)
   }
 
-  @Test("says neither where it has none or both", arguments: ["", "Maybe", "It may be yes or no"])
+  @Test("is unparsable with neither word or both", arguments: ["", "Maybe", "It may be yes or no"])
   func undecided(reply: String) {
     #expect(saysYes(reply) == nil)
     #expect(grade(reply, for: .yesNo(true)) == .unreadable)
   }
 
-  @Test("may be 5 % off where a number is expected")
+  @Test("has a tolerance of 5 % if a number is expected")
   func near() {
     for (reply, expected, value) in [
       ("105", "100", 1.0), ("94.9", "100", 0), ("1,050", "1000", 1), ("$ 3", "3", 1),
@@ -62,10 +62,10 @@ struct GradesTests {
     }
   }
 
-  /// By hand: with `n` of ten who said the same, `(n min(1, (n − 1) / 3) + (10 − n) min(1, n / 3))`
-  /// over 10.
+  /// By hand: if `n` of ten annotators agree, the score is `(n min(1, (n − 1) / 3) + (10 − n)
+  /// min(1, n / 3)) / 10`.
   @Test(
-    "is the better the more of ten people gave it, as VQA counts",
+    "gets VQA accuracy: more credit the more of ten annotators gave it",
     arguments: [
       (0, 0.0), (1, 0.3), (2, 0.6), (3, 0.9), (4, 1.0), (10, 1.0),
     ])
@@ -100,9 +100,9 @@ struct TallyTests {
     #expect(YesNoScores(["yes"], to: [items[0]])?.pairs == nil)
   }
 
-  @Test("has Wilson's interval, and two models are compared on the same items")
+  @Test("has a Wilson interval, and two models are compared by their paired difference")
   func intervals() throws {
-    // Worked by hand for 8 of 10.
+    // Computed by hand for 8 of 10.
     let interval = try #require(confidenceInterval(correct: 8, of: 10))
     #expect(abs(interval.lowerBound - 0.4902) < 1e-4 && abs(interval.upperBound - 0.9433) < 1e-4)
     #expect(confidenceInterval(correct: 0, of: 0) == nil)

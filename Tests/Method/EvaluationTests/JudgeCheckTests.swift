@@ -25,12 +25,12 @@ struct JudgeCheckTests {
     #expect(Set(found.keys) == ["choice", "yes", "two", "three", "same"])
     #expect(found["choice"]?.right == "B. cat" && found["choice"]?.wrong == "A. dog")
     #expect(found["yes"]?.right == "Yes" && found["yes"]?.wrong == "No")
-    // Three in words is no wrong answer where 3 is right.
+    // "Three" must not be used as the incorrect answer when the correct one is 3.
     #expect(found["three"]?.wrong == "2" && found["same"]?.wrong == "2")
     #expect(judgePairs(of: items, count: 2, seed: 1).count == 2)
   }
 
-  @Test("counts who won in both orders together; what is undecided counts half")
+  @Test("picks the winner over both orders; undecided pairs count half")
   func counts() throws {
     func pair(_ right: Double, _ wrong: Double) -> ScorePair {
       ScorePair(teacher: right, student: wrong)
@@ -46,7 +46,7 @@ struct JudgeCheckTests {
     #expect(check.canJudge)
   }
 
-  @Test("takes from an instruction file what can be compared, and no prose")
+  @Test("uses an instruction file's short answers and skips free-form ones")
   func known() {
     let choices = "Which?\nA. dog\nB. cat\nAnswer with the letter."
     #expect(expectedAnswer("B", to: choices) == .choice(letter: "B", choices: ["dog", "cat"]))

@@ -34,7 +34,7 @@ struct ScoreTests {
     #expect(accuracy(items: 0, correct: 0) == nil)
   }
 
-  @Test("is shown in the paper's columns, a dash where nothing was asked")
+  @Test("is shown in the paper's columns, with a dash for an empty category")
   func table() {
     let one = EvaluationScore(
       subject: "student", set: 0, iteration: 1, items: 3, correct: 2,
@@ -57,7 +57,7 @@ struct ScoreTests {
   }
 
   @Test(
-    "of LLaVA-13B's own ScienceQA answers is the accuracy it is known for",
+    "of LLaVA-13B's own ScienceQA answers matches its published accuracy",
     .needs(.data))
   func llava() throws {
     struct Line: Decodable {

@@ -4,13 +4,13 @@ import Testing
 
 @testable import ExchangePlan
 
-/// What members make of their parts of a sum, as these come in any order, some of them twice.
+/// Simulates members that reduce partial sums, which arrive in any order and may be duplicated.
 ///
 /// - Parameters:
 ///   - partials: the sums of all contributions.
-///   - makers: of `ReductionPlan.makers`, for the owner of what is summed.
-///   - copies: some come twice.
-/// - Returns: the whole, as often as it was made, and how many sums were sent.
+///   - makers: the entry of `ReductionPlan.makers` for the cell's owner.
+///   - copies: whether some messages are duplicated.
+/// - Returns: the total each time it was computed, and the number of sums sent.
 func sumByMessages(
   _ partials: [TreeNode: [Float]], _ tree: ContributionTree, _ makers: [Int], owner: Int,
   members: Int, copies: Bool, _ random: inout SeededRandom
@@ -55,7 +55,7 @@ struct CellSumTests {
   @Test(
     "is bit-identical to the tree over all ranks, for any assignment and order of arrival",
     arguments: 1...60 as ClosedRange<UInt64>)
-  func sameBits(seed: UInt64) throws {
+  func bitIdentical(seed: UInt64) throws {
     var random = SeededRandom(seed: seed)
     let ranks = 1 + random.below(33)
     let members = 1 + random.below(6)
@@ -83,7 +83,7 @@ struct CellSumTests {
 
 @Suite("The cells of a vector")
 struct VectorGridTests {
-  @Test("cover it without gaps, lie within shards, and are no larger than they may be")
+  @Test("cover it without gaps, lie within shards, and respect the maximum size")
   func cells() {
     for (count, shards, cellMax) in [
       (0, 8, 10), (5, 8, 10), (1000, 7, 64), (64, 1, 64), (65, 1, 64),

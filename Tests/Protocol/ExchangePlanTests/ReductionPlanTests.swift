@@ -3,12 +3,12 @@ import Testing
 
 @testable import ExchangePlan
 
-/// Ranks over members that are equally quick.
+/// Distributes ranks over equally fast members.
 private func evenly(_ virtualRanks: Int, _ members: Int) -> [Int] {
   rankOwners(virtualRanks: virtualRanks, paces: Array(repeating: 1, count: members))
 }
 
-/// Of the traffic, when all own the same number of shards.
+/// The excess traffic if all members own the same number of shards.
 private func excess(_ rankOwners: [Int], _ members: Int) -> Double {
   ReductionPlan(rankOwners: rankOwners, shardOwners: Array(0..<members), members: members)
     .trafficExcess
@@ -16,7 +16,7 @@ private func excess(_ rankOwners: [Int], _ members: Int) -> Double {
 
 @Suite("The summation tree")
 struct ReductionPlanTests {
-  /// Magnitudes far apart, so that another order of additions shows.
+  /// The magnitudes differ widely, so that the order of additions matters.
   private func leaves(_ count: Int, length: Int, seed: UInt64) -> [[Float]] {
     var random = SeededRandom(seed: seed, "leaves")
     return (0..<count).map { _ in
@@ -24,7 +24,7 @@ struct ReductionPlanTests {
     }
   }
 
-  /// What all members do in one step, each with its own programs and shards.
+  /// Simulates one step of all members, each with its own programs and shards.
   private func distributedSum(
     _ leaves: [[Float]], ranks: [Int], shards: [Int], members: Int
   ) -> [Float] {
@@ -77,7 +77,7 @@ struct ReductionPlanTests {
   }
 
   @Test("is bit-identical for every ownership", arguments: 1...18)
-  func sameBits(virtualRanks: Int) {
+  func bitIdentical(virtualRanks: Int) {
     var random = SeededRandom(seed: UInt64(virtualRanks), "ownership")
     let leaves = leaves(virtualRanks, length: 37, seed: UInt64(virtualRanks))
     let expected = treeSum(leaves).map(\.bitPattern)
@@ -138,16 +138,16 @@ struct ReductionPlanTests {
         let share = (virtualRanks + members - 1) / members
         let counts = (0..<members).map { member in owners.count { $0 == member } }
         let most = Double(counts.max() ?? 0) / Double(share)
-        // More than a tenth is given for one thing alone.
+        // A member exceeds its share by more than a tenth only to meet the traffic bound.
         if most > 1.1 {
           #expect(most <= 1.25 && excess(owners, members) <= 0.3, "\(virtualRanks), \(members)")
         }
         if members <= virtualRanks { #expect(!counts.contains(0)) }
       }
     }
-    // Nothing brings this within the bound: 48 of 43 would be waited for in vain.
+    // No assignment meets the bound here, so raising the share from 43 to 48 would not help.
     #expect(evenly(86, 2).count { $0 == 0 } <= 47)
-    // Thirteen and twelve each would send 73 % more than the least, fourteen at most 38 %.
+    // Blocks of 13 and 12 would send 73 % more than the minimum; blocks of up to 14, 38 %.
     let five = evenly(64, 5)
     #expect((0..<5).map { member in five.count { $0 == member } } == [8, 8, 16, 16, 16])
     // Five partial sums in all, where 5 + 5 + 6 ranks would need seven.
@@ -169,7 +169,7 @@ struct ReductionPlanTests {
 
 @Suite("Virtual ranks on members of unequal pace")
 struct RankOwnersTests {
-  @Test("end as early as they can, whatever the paces", arguments: 1...50 as ClosedRange<UInt64>)
+  @Test("finish as early as possible for any paces", arguments: 1...50 as ClosedRange<UInt64>)
   func earliest(seed: UInt64) {
     var random = SeededRandom(seed: seed, "paces")
     let ranks = 1 + random.below(24)
@@ -178,7 +178,7 @@ struct RankOwnersTests {
     #expect(owners.count == ranks)
     func end(_ counts: [Int]) -> Double { zip(counts, paces).map { Double($0) * $1 }.max() ?? 0 }
     let counts = paces.indices.map { member in owners.count { $0 == member } }
-    // Greedily to the member that would finish first: optimal for equal units of work.
+    // Greedy assignment to the member that would finish first is optimal for equal units of work.
     var best = paces.map { _ in 0 }
     for _ in 0..<ranks {
       let next = paces.indices.min { a, b in
@@ -192,7 +192,7 @@ struct RankOwnersTests {
     }
   }
 
-  @Test("count subtrees as the reduction makes them")
+  @Test("have the same subtree count as the reduction plan")
   func counted() {
     for ranks in 1...20 {
       for start in 0..<ranks {

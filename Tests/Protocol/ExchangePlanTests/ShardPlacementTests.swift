@@ -14,7 +14,7 @@ struct ShardPlacementTests {
   }
 
   @Test(
-    "are evenly shared from the beginning, whole copies as many as asked for",
+    "are balanced from the start, with the requested number of replicas",
     arguments: 1...9, 0...3)
   func fresh(count: Int, replicaCount: Int) {
     let replicas = ShardPlacement.fresh(
@@ -22,21 +22,20 @@ struct ShardPlacementTests {
     let copies = replicaCount == 0 ? count : min(replicaCount, count)
     #expect(replicas.allSatisfy { Set($0.replicas).count == copies && $0.replicas.count == copies })
     let load = load(replicas, count)
-    // A member's part of the optimizer's state: copies / members, within what cannot be cut.
+    // Each member holds copies / members of the optimizer state, up to rounding to whole shards.
     #expect(load.allSatisfy { abs($0 * count - 256 * copies) <= copies * count })
     let owned = (0..<count).map { member in replicas.count { $0.owner == member } }
     #expect((owned.max() ?? 0) - (owned.min() ?? 0) <= count)
   }
 
-  @Test("have a second replica that shares few of the first one's shards' fate")
+  @Test("are paired so that few double failures lose a shard")
   func apart() {
     let replicas = ShardPlacement.fresh(members: members(8), replicaCount: 2, shards: 256)
-    // Half as many pairs as members are such that losing both loses a shard.
+    // The number of member pairs whose loss loses a shard is half the number of members.
     #expect(Set(replicas.map { Set($0.replicas) }).count == 4)
   }
 
-  /// One step after the other, as long as something moves; what each joining member was sent it
-  /// keeps.
+  /// Runs steps until no shard moves any more. Joining members keep the shards that they receive.
   private func settle(
     _ replicas: [[Int]], _ members: [ShardPlacement.Member], replicaCount: Int,
     _ check: ([ShardReplicas]) -> Void
@@ -62,7 +61,7 @@ struct ShardPlacementTests {
     let replicaCount = 1 + random.below(3)
     let leaving = random.below(3) == 0 ? Set([random.below(count)]) : []
     let able = members(count, leaving: leaving)
-    // Each shard has a replica, some have more than are wanted.
+    // Each shard has a replica; some have more than the target.
     let kept = (0..<shards).map { _ in
       random.shuffled(Array(0..<count)).prefix(1 + random.below(3)).sorted()
     }
@@ -74,7 +73,7 @@ struct ShardPlacementTests {
           + ShardPlacement.repairsMax(shards: shards))
       for (shard, replicas) in step.enumerated() {
         #expect(!replicas.replicas.isEmpty && replicas.replicas.allSatisfy(before[shard].contains))
-        // Whoever is let go is not needed: as many stay as are wanted, or as there were.
+        // Only surplus replicas are dropped: the target number stays, or all if there were fewer.
         let staying = { (members: [Int]) in members.count { !leaving.contains($0) } }
         let wanted = min(replicaCount, count - leaving.count)
         #expect(staying(replicas.replicas) >= min(wanted, staying(before[shard])))
@@ -90,12 +89,12 @@ struct ShardPlacementTests {
     #expect((shares.max() ?? 0) - (shares.min() ?? 0) <= 1)
   }
 
-  @Test("of a lost member have another replica after one step, where there were four or more")
+  @Test("of a lost member have another replica after one step, given four or more members")
   func repaired() {
     for count in 4...16 {
       for lost in 0..<count {
         let kept = ShardPlacement.fresh(members: members(count), replicaCount: 2, shards: 64)
-        // Who is left keeps its place among those who are left.
+        // The remaining members keep their relative order.
         let left = kept.map { shard in
           shard.replicas.filter { $0 != lost }.map { $0 > lost ? $0 - 1 : $0 }
         }
@@ -152,7 +151,7 @@ struct RanksAgainTests {
     #expect(owners([0, 1], [1, 1], after: 2) == [0, 0, 0, 1, 1, 1])
     #expect(owners([0, 1], [1, 9], after: 9) == [0, 0, 0, 0, 1, 1])
     #expect(owners([1], [1], after: 2) == [0, 0, 1, 1, 1, 1])
-    // Somebody without ranks is there: the others have theirs to do first, or are done.
+    // One member has no ranks; the others are either busy with their own or finished.
     #expect(owners([0, 1, 2], [1, 1, 1], after: 0) == [0, 0, 2, 2, 1, 1])
     #expect(owners([0, 1, 2], [1, 1, 1], after: 2) == [0, 0, 0, 1, 1, 1])
     #expect(rankOwners(again: [1, 0], able: [0], paces: [1], elapsed: 0) == [1, 0])
@@ -178,7 +177,7 @@ struct TrafficTests {
         let excess = plan(virtualRanks: virtualRanks, members: members).trafficExcess
         if members <= virtualRanks, members.nonzeroBitCount == 1 { #expect(excess == 0) }
         #expect(excess <= 0.3, "\(virtualRanks) ranks, \(members) members")
-        // Within a tenth over its share, but where less traffic cannot be had so.
+        // A member gets at most a tenth over its share, unless more is needed to limit the traffic.
         let owners = rankOwners(
           virtualRanks: virtualRanks, paces: Array(repeating: 1, count: members))
         let most = (0..<members).map { member in owners.count { $0 == member } }.max() ?? 0

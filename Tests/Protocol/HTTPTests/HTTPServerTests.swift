@@ -4,7 +4,7 @@ import Testing
 
 @testable import HTTP
 
-/// All of them over sockets.
+/// All of these tests use real sockets.
 @Suite("An HTTP server", .timeLimit(.minutes(2)))
 struct HTTPServerTests {
   private func serving(
@@ -114,7 +114,7 @@ struct HTTPServerTests {
     try await serving { port in
       let good = try RawConnection(port: port)
       let endless = try RawConnection(port: port)
-      // Nothing of it is kept, and the reply is not lost while the client is still sending.
+      // The request is not buffered, and the reply is not lost while the client is still sending.
       let sent = Task {
         await endless.send(Array("GET /".utf8) + repeatElement(97, count: 1 << 20))
       }
@@ -174,7 +174,7 @@ struct HTTPServerTests {
 
   @Test("sends no part of a reply to a client that reuses a closed connection's descriptor")
   func sameDescriptor() throws {
-    // So high that no other test, which gets the lowest free one, has it meanwhile.
+    // A descriptor so high that no concurrent test, which gets the lowest free one, takes it.
     let high = Int32(getdtablesize()) - 1
     func pair() throws -> (server: Int32, client: Int32) {
       var ends: [Int32] = [0, 0]
@@ -232,7 +232,7 @@ struct HTTPServerTests {
         await client.send(head + String(repeating: "a", count: 99_999))
         unfinished.append(client)
       }
-      // The oldest had to go.
+      // The oldest request was evicted.
       #expect(await unfinished[0].reply()?.status == 503)
       await unfinished[19].send("a")
       #expect(await unfinished[19].reply()?.body == "/a 100000")

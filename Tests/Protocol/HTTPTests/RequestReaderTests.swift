@@ -49,14 +49,13 @@ struct RequestReaderTests {
       }
       return threadTime() - start
     }
-    // The shortest of some tries, as memory is slow when it is first used.
+    // Take the fastest of several runs, as memory is slow on first use.
     let few = try time(100)
     let many = try (0..<5).map { _ in try time(1000) }.min() ?? .zero
     #expect(many < few * 50, "\(few), \(many)")
   }
 
-  /// What other servers or proxies may read in another way, so that a second request could hide in
-  /// the first one.
+  /// Other servers or proxies may parse these differently, which would allow request smuggling.
   @Test(
     "are rejected when they are ambiguous",
     arguments: [
@@ -134,7 +133,7 @@ struct SenderTests {
     #expect(try sender("Host: \(host)") == .website)
     #expect(try sender("Host: \(host)\r\nOrigin: http://\(host)") == .website)
     #expect(try sender("Host: \(host)\r\nX-Forwarded-For: 10.0.0.1") == .website)
-    // Where other machines can connect, any name may be right. Browsers tell who posts.
+    // On a public address, any host name may be valid. Browsers send the origin of a POST.
     let origin = "Host: \(host)\r\nOrigin: http://\(host)"
     #expect(try sender(origin, peer: "10.0.0.2", isPrivate: false) == .website)
   }
@@ -169,7 +168,7 @@ struct SenderTests {
   }
 }
 
-/// The processor time of this thread, which other tests do not add to.
+/// The CPU time of this thread, which other tests do not affect.
 private func threadTime() -> Duration {
   var time = timespec()
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)

@@ -4,7 +4,7 @@ import Transport
 
 @Suite("An access file")
 final class AccessFileTests {
-  /// Holds secret keys: gone with each test.
+  /// Holds secret keys; deleted after each test.
   private let folder = NSTemporaryDirectory() + "access-\(UUID().uuidString)"
 
   init() throws {
@@ -43,7 +43,7 @@ final class AccessFileTests {
     }
   }
 
-  @Test("may be a link, and another owner decides who may read it", .enabled(if: geteuid() == 0))
+  @Test("may be a symlink, and have any mode if another user owns it", .enabled(if: geteuid() == 0))
   func linked() throws {
     let path = folder + "/w1.access"
     let link = folder + "/link.access"
@@ -55,7 +55,7 @@ final class AccessFileTests {
     _ = try AccessFile(reading: link)
   }
 
-  @Test("is refused with the missing key's name when it is not whole, and when it is not there")
+  @Test("is rejected if it is incomplete, with the missing key's name, or does not exist")
   func broken() throws {
     let path = folder + "/w1.access"
     let made = FileManager.default.createFile(

@@ -15,7 +15,7 @@ import Testing
     #expect(endpoint.description == text)
   }
 
-  @Test("is nothing else", arguments: ["", "tcp://", "tcp://:1", "node1:7702", "tcp://a:70000"])
+  @Test("must be valid", arguments: ["", "tcp://", "tcp://:1", "node1:7702", "tcp://a:70000"])
   func others(text: String) { #expect(TCPEndpoint(text) == nil) }
 
   @Test("of a worker gets the address from which the worker connects")
@@ -24,7 +24,7 @@ import Testing
     #expect(passedOn("tcp://*:7702", from: "fd00::7") == "tcp://[fd00::7]:7702")
   }
 
-  @Test("of a worker beside the coordinator is at the coordinator's host, as each worker knows it")
+  @Test("of a worker on the coordinator's machine uses each peer's address for the coordinator")
   func besideCoordinator() {
     for loopback in ["127.0.0.1", "127.0.1.1", "::1"] {
       let told = passedOn("tcp://*:7702", from: loopback)
@@ -108,7 +108,7 @@ import Testing
     try client.send([frame("here")])
     #expect(await new.nextMessage()?.frames.first?.text == "here")
     await old.close()
-    // It may have to connect once more.
+    // The client may have to reconnect once more.
     while (try? client.send([frame("still here")])) == nil { await Task.yield() }
     #expect(await new.nextMessage()?.frames.first?.text == "still here")
     await client.close()

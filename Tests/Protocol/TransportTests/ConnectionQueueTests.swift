@@ -26,13 +26,13 @@ struct ConnectionQueueTests {
     await running
   }
 
-  @Test("take as many as they are said to, and nothing of a connection twice")
+  @Test("accept items up to their limit, and process no item twice")
   func bounded() async {
     let queues = ConnectionQueues<Int>(itemsMax: 2)
     #expect([1, 2, 3].map { queues.put($0, on: slow) } == [true, true, false])
     #expect(queues.put(4, on: quick))
     queues.end(slow)
-    // A connection of the same name is another one.
+    // A new connection with the same id gets a new queue.
     #expect(queues.put(5, on: slow))
     queues.finish()
     let (done, sink) = AsyncStream<Int>.makeStream()

@@ -3,7 +3,7 @@ import Transport
 
 @Suite("Messages", .timeLimit(.minutes(5)))
 struct DeliveryTests {
-  @Test("arrive all and in order, a hundred thousand of them, through queues of a hundred")
+  @Test("all arrive in order: 100,000 messages through queues of 100")
   func noneLost() async throws {
     var narrow = quick
     narrow.highWaterMark = 10
@@ -31,7 +31,7 @@ struct DeliveryTests {
     await server.close()
   }
 
-  @Test("go to many clients at once, each its own, though their queues in libzmq hold ten")
+  @Test("reach the right client among many, although each libzmq queue holds only ten")
   func toMany() async throws {
     var narrow = quick
     narrow.highWaterMark = 10
@@ -68,7 +68,7 @@ struct DeliveryTests {
     let server = try loopback.server(limits: narrow)
     let client = try loopback.client("a", of: server, limits: narrow)
     #expect(await client.connected())
-    // Nobody reads: everything between fills up. Large frames fill the kernel's buffers.
+    // Nothing is read, so all queues fill up. Large frames fill the kernel's buffers.
     let large = Frame([UInt8](repeating: 7, count: 1 << 20))
     var accepted = 0
     var refusal: TransportError?
@@ -87,7 +87,7 @@ struct DeliveryTests {
     await server.close()
   }
 
-  @Test("of many MiB keep every bit, in both directions")
+  @Test("of many MiB arrive intact, in both directions")
   func large() async throws {
     let loopback = try Loopback()
     let limits = SocketLimits(frameBytesMax: 32 << 20)
@@ -157,7 +157,7 @@ struct DeliveryTests {
   }
 }
 
-/// So large that a few of them are more than queues and buffers hold.
+/// Large enough that a few of these frames overflow all queues and buffers.
 private let narrowing = Frame([UInt8](repeating: 7, count: 1 << 20))
 
 @Suite("A connection", .timeLimit(.minutes(5)))
@@ -208,7 +208,7 @@ struct ConnectionTests {
     await second.close()
   }
 
-  @Test("that ends while nobody reads what came over it ends nothing else")
+  @Test("that closes with unread messages does not crash the process")
   func endsUnread() async throws {
     var narrow = quick
     narrow.highWaterMark = 2
@@ -224,8 +224,8 @@ struct ConnectionTests {
       try await server.sendWaiting([frame("\(number)"), narrowing], to: connection)
     }
     await server.close()
-    // The answer is that there is no such connection any more. With heartbeats of libzmq's own the
-    // next one aborted the process; a second is time for several.
+    // The connection no longer exists. With libzmq's own heartbeats, the next heartbeat aborted the
+    // process; one second is enough for several.
     try client.send([frame("anyone there?")])
     try await Task.sleep(for: .seconds(1))
     #expect(await client.nextMessage()?.first?.text == "0")

@@ -1,6 +1,6 @@
 import Transport
 
-/// A server on a free port of the loopback, and keys of those who may talk to it.
+/// A server on a free loopback port, and the keys of its allowed clients.
 struct Loopback {
   let serverKeys: CurveKeyPair
   let list = AllowList()
@@ -13,7 +13,7 @@ struct Loopback {
     try MessageServer(endpoint: endpoint, security: .curve(serverKeys, list), limits: limits)
   }
 
-  /// A client that the list knows by this name.
+  /// A client that is on the allow list under this name.
   func client(
     _ name: String, of server: MessageServer, limits: SocketLimits = quick
   ) throws -> MessageClient {
@@ -31,8 +31,8 @@ struct Loopback {
   }
 }
 
-/// Connects again soon, so that tests of broken connections are quick; patient with a peer that a
-/// busy machine keeps from answering.
+/// Reconnects quickly, so that tests of broken connections are fast, but tolerates peers that
+/// respond slowly on a busy machine.
 let quick = SocketLimits(
   silenceMax: .seconds(60), reconnectMin: .milliseconds(20), reconnectMax: .milliseconds(100))
 
@@ -43,7 +43,7 @@ extension Frame {
 }
 
 extension MessageServer {
-  /// The next message; other events are passed over.
+  /// The next message; other events are skipped.
   func nextMessage() async -> Incoming? {
     for await event in events {
       if case .message(let incoming) = event { return incoming }
@@ -63,7 +63,7 @@ extension MessageServer {
     return nil
   }
 
-  /// The next message that could not be sent; messages are passed over.
+  /// The next undeliverable message; received messages are skipped.
   func nextUndeliverable() async -> (ConnectionID, [Frame])? {
     for await event in events {
       if case .undeliverable(let connection, let frames) = event { return (connection, frames) }
@@ -80,7 +80,7 @@ extension MessageClient {
     return nil
   }
 
-  /// Passes over everything up to `.connected`.
+  /// Skips all events up to `.connected`.
   func connected() async -> Bool {
     for await event in events {
       if case .connected = event { return true }
@@ -95,7 +95,7 @@ extension MessageClient {
     return false
   }
 
-  /// Passes over everything up to `.refused`; false when a message or connection comes first.
+  /// Skips all events up to `.refused`; false if a message or connection comes first.
   func refused() async -> Bool {
     for await event in events {
       switch event {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Transport
 
-/// A member that keeps what it is sent.
+/// A member that records the messages it receives.
 private actor Member {
   nonisolated let mesh: Mesh
   nonisolated var unownedExecutor: UnownedSerialExecutor { mesh.asUnownedSerialExecutor() }
@@ -15,8 +15,8 @@ private actor Member {
   init(_ name: String) throws {
     self.name = name
     keys = try CurveKeyPair.generate()
-    // Who stands still and has more in its queues than they hold makes no room: on a busy machine
-    // it could take until then, and what was on its way would be lost.
+    // A stalled member with full queues reads nothing. On a busy machine, that could last until the
+    // timeout, and the messages in flight would be lost.
     var limits = SocketLimits.mesh
     limits.silenceMax = .seconds(300)
     mesh = try Mesh(
@@ -42,7 +42,7 @@ private actor Member {
 
   var dropped: Int { mesh.dropped }
 
-  /// Holds up the thread on which the mesh does everything.
+  /// Blocks the mesh's only thread.
   func standStill(until gate: DispatchSemaphore) { gate.wait() }
 
   nonisolated func next() async -> MeshMessage? {
@@ -86,7 +86,7 @@ struct MeshTests {
     let addresses = members.map(\.address)
     for (one, other) in zip(members, members.reversed()) { one.allowPeer(other) }
     for (one, other) in zip(members, addresses.reversed()) { try await one.connect([other]) }
-    // Which each of them says first.
+    // The first message that each of them sends.
     for (one, other) in zip(members, addresses.reversed()) { await one.send("", to: other.name) }
     for one in members { #expect(await one.next()?.text == "") }
     let sizes = [1, 5000, 100_000, 700_000]
@@ -142,7 +142,7 @@ struct MeshTests {
       try await one.connect([host.address])
       await one.send("hello", to: "host")
     }
-    // The stranger's key is as good as the guest's; it is not on the list.
+    // The stranger's key is valid like the guest's, but it is not on the allow list.
     host.allowPeer(guest)
     #expect(await host.next()?.peer == "guest")
     await guest.send("again", to: "host")
@@ -150,7 +150,7 @@ struct MeshTests {
     #expect(await host.dropped == 0)
     host.list.revoke(name: "guest")
     await guest.send("and again", to: "host")
-    // Who has knocked before is let in at once, and has no handshake to wait for.
+    // A peer whose handshake is pending is admitted immediately, without a new handshake.
     let begun = ContinuousClock.now
     host.list.allow(publicKey: stranger.keys.publicKey, name: "stranger")
     #expect(await host.next()?.peer == "stranger")

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Unsolicited connections")
 struct OpenFilesTests {
-  @Test("are accepted by this project's function, also where libzmq does it; so are folders read")
+  @Test("are accepted by our replacement function, also in libzmq; so are folder reads")
   func interposed() throws {
     let library = try #require(unsafe dlopen("libc.so.6", RTLD_NOW))
     for name in ["accept", "accept4", "readdir"] {
@@ -15,7 +15,7 @@ struct OpenFilesTests {
     }
   }
 
-  @Test("crash no process that starts another: folders with many entries are read within memory")
+  @Test("do not crash a process that spawns another: large folders are read within bounds")
   func wholeEntries() throws {
     co_raise_open_files()
     let folder = try #require(unsafe opendir("/proc/self/fd"))
@@ -36,7 +36,7 @@ struct OpenFilesTests {
     #expect(count > 1500)
   }
 
-  @Test("leave a quarter of all files to the process itself")
+  @Test("leave a quarter of all file descriptors to the process itself")
   func reserve() {
     var limit = rlimit()
     unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -58,7 +58,7 @@ struct OpenFilesTests {
     for socket in ours.dropLast() { connections.accepted(socket) }
     connections.remove(ours[0])
     #expect(theirs.allSatisfy { !isClosed($0) })
-    // A descriptor that is so high shows how many are in use.
+    // A descriptor this high indicates how many are in use.
     let high = fcntl(ours[5], F_DUPFD, co_connections_end() - 1)
     try #require(high >= 0)
     ours.append(high)

@@ -9,7 +9,7 @@ private let generatorIsHere = ["/usr/bin", "/usr/local/bin"].contains {
 @Suite("The generated code")
 struct GeneratedCodeTests {
   @Test(
-    "is what protoc-c makes of proto/ today: after a change run proto/generate.sh",
+    "matches protoc-c's output for proto/; run proto/generate.sh after a change",
     .enabled(if: generatorIsHere, "protoc-c (package protobuf-c-compiler) is not installed"))
   func upToDate() throws {
     let target = try TemporaryFolder()

@@ -5,12 +5,12 @@ import Testing
 
 @testable import WireFormat
 
-/// Any decoder, with what it needs to check its own output.
+/// A decoder, with the functions needed to check its output.
 private struct Decoder: Sendable {
   var name: String
   /// A valid message of this kind.
   var sample: @Sendable (inout RandomMessages, Int) -> (bytes: [UInt8], payloadBytes: Int)
-  /// Decodes; encodes again what it took for valid; whether a second decoding agrees.
+  /// Decodes, re-encodes a valid result, and returns whether decoding that gives the same value.
   var accepts: @Sendable ([UInt8], Int) throws(ProtocolError) -> Bool
   var decode: @Sendable ([UInt8], Int) throws(ProtocolError) -> any Sendable
 }
@@ -112,7 +112,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("carry no number that a receiver could not add up, whichever field has the largest one")
+  @Test("cannot overflow a receiver's sums, whichever field has the maximum value")
   func numbers() throws {
     for decoder in decoders {
       var refused = 0
@@ -140,7 +140,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("are refused when there are none: an empty proto3 buffer would be a message of zeros")
+  @Test("are rejected when empty: proto3 would decode that as a message of zeros")
   func empty() {
     #expect(throws: ProtocolError.empty(message: "WorkerMessage")) {
       try decodeWorkerMessage([])
@@ -150,7 +150,7 @@ struct HostileBytesTests {
     }
   }
 
-  @Test("are refused when a required field is missing, by its name")
+  @Test("are rejected when a required field is missing, and the error names it")
   func missing() {
     // A worker message whose hello (field 1) is empty.
     #expect(throws: ProtocolError.self) { try decodeWorkerMessage([0x0a, 0x00]) }
@@ -158,7 +158,7 @@ struct HostileBytesTests {
     #expect(throws: ProtocolError.missing(field: "ShardSaved.weights")) {
       try decodeWorkerMessage([0x32, 0x02, 0x10, 0x01])
     }
-    // A kind that this version does not know.
+    // A kind that is unknown in this version.
     #expect(throws: ProtocolError.missing(field: "the kind of a WorkerMessage")) {
       try decodeWorkerMessage([0xfa, 0x01, 0x00])
     }
@@ -217,7 +217,7 @@ struct HostileBytesTests {
     #expect(throws: ProtocolError.self) { try decodeBulkRequest(encode(message), payloadBytes: 0) }
   }
 
-  @Test("are refused when the data frame has another size than stated")
+  @Test("are rejected when the data frame's size differs from the stated one")
   func payload() {
     var messages = RandomMessages(seed: 3)
     let blob = messages.digest()

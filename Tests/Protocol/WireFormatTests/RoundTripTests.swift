@@ -43,7 +43,7 @@ struct RoundTripTests {
 
   /// Two fields that are swapped in both directions would pass all other tests. Change the number
   /// only together with `proto/` or `RandomMessages`.
-  @Test("has the bytes that other builds expect, and a request its address")
+  @Test("has the bytes, and for a request the content address, that other builds expect")
   func bytes() {
     let hash = (0..<400).reduce(0 as UInt64) { hash, kind in
       var messages = RandomMessages(seed: UInt64(kind))

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The oracle")
 struct OracleTests {
-  /// A 3 by 3 grid of what a cell shows, made from the image's code alone.
+  /// The contents of the 3 × 3 cells, derived from the scene code alone.
   private func grid(_ scene: Scene) -> [[String]] {
     var cells = [[String]](repeating: [], count: 9)
     for field in scene.contentCode.split(separator: " ").dropFirst() where field.first != "~" {
@@ -15,7 +15,7 @@ struct OracleTests {
     return cells
   }
 
-  @Test("counts, finds and compares as a search over the cells does")
+  @Test("agrees with a brute-force search over the cells")
   func bruteForce() {
     for scene in scenes(1_000) {
       let cells = grid(scene)
@@ -51,7 +51,7 @@ struct OracleTests {
     }
   }
 
-  @Test("knows the relations of one scene worked out by hand")
+  @Test("matches the hand-computed relations of one scene")
   func byHand() throws {
     let scene = try #require(
       Scene(code: "desert 0bred:circle 1sblue:square 5byellow:square 5spink:k! 6sred:7 ~0:1 +0"))

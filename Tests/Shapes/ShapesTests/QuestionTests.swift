@@ -5,7 +5,7 @@ import Testing
 
 @Suite("A question")
 struct QuestionTests {
-  @Test("of every kind and wording is read back from its text")
+  @Test("of every kind and wording round-trips through its text")
   func parsedBack() {
     var random = SeededRandom(seed: 3)
     var seen: Set<String> = []
@@ -49,7 +49,7 @@ struct QuestionTests {
     #expect(Set(QuestionKind.allCases.map(\.task)) == [.conversation, .detail, .complexReasoning])
   }
 
-  @Test("is drawn with its answers balanced: yes and no come equally often")
+  @Test("is sampled with balanced answers: yes and no are equally frequent")
   func balance() {
     var random = SeededRandom(seed: 5)
     var counts: [QuestionKind: (yes: Int, all: Int)] = [:]
@@ -66,7 +66,7 @@ struct QuestionTests {
     }
   }
 
-  @Test("has a variation of its task type and dimension in another wording, answerable as well")
+  @Test("has an answerable, reworded variation with the same task type and dimension")
   func variation() {
     var random = SeededRandom(seed: 11)
     var sameKind = 0
@@ -85,7 +85,7 @@ struct QuestionTests {
     #expect(all > 2_000 && Double(sameKind) > 0.6 * Double(all))
   }
 
-  @Test("and its answer need no word outside the vocabulary, which stays small")
+  @Test("and its answer use only words from the vocabulary, which stays small")
   func vocabulary() {
     var random = SeededRandom(seed: 13)
     let known = Set(worldWords)

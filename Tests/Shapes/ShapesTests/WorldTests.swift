@@ -58,13 +58,13 @@ struct SceneTests {
     #expect(seen[.run]?.isDisjoint(with: seen[.evaluation] ?? []) == true)
   }
 
-  @Test("is drawn with the same bytes everywhere")
+  @Test("renders to the same bytes on every machine")
   func golden() {
     let bytes = scenes(50).flatMap { $0.drawing().bytes }
     #expect(checksum(bytes) == 1_058_517_550_877_846_205)
   }
 
-  @Test("looks different when anything in it is different")
+  @Test("renders differently when any of its content changes")
   func visible() {
     for scene in scenes(200) where scene.touching == nil {
       var other = scene

@@ -7,9 +7,9 @@ import ShapesTraining
 import TestSupport
 import Testing
 
-@Suite("Lessons of the embedded world")
+@Suite("Shapes lessons")
 struct LessonTests {
-  @Test("are functions of their seed and number")
+  @Test("are determined by their seed and index")
   func deterministic() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
     let mix = TeacherMix(answers: 4, judgements: 3, minNewInstructions: 2, captions: 1)
@@ -22,7 +22,7 @@ struct LessonTests {
       writer.teacherLesson(1, items: 6, mix: mix) != writer.teacherLesson(2, items: 6, mix: mix))
   }
 
-  @Test("are about scenes that no run and no evaluation has")
+  @Test("use no scene from the run or evaluation splits")
   func splits() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
     for index in 0..<UInt64(200) {
@@ -41,20 +41,20 @@ struct LessonTests {
     var asked = 0
     for index in 0..<UInt64(100) {
       let items = writer.studentLesson(index, items: 8, kinds: QuestionKind.read).items
-      // Of each lesson one item asks for the caption.
+      // One item of each lesson requests the caption.
       for item in items where !captions.contains(item.question) {
         let question = try #require(Question(parsing: item.question), "\(item.question)")
-        #expect(!QuestionKind.validation.contains(question.query.kind), "\(item.question)")
+        #expect(!QuestionKind.unseen.contains(question.query.kind), "\(item.question)")
         asked += 1
       }
       #expect(items.count { captions.contains($0.question) } == 1)
     }
     #expect(asked > 600)
-    let left = Set(QuestionKind.validation.map(\.dimension))
-    #expect(left == Set(Dimension.allCases), "every dimension has something to teach")
+    let left = Set(QuestionKind.unseen.map(\.dimension))
+    #expect(left == Set(Dimension.allCases), "every dimension has an unseen question kind")
   }
 
-  @Test("show a judge answers with the oracle's scores, in the form in which a run reads them")
+  @Test("for the judge pair answers with the oracle's scores, in the format that a run parses")
   func judging() throws {
     let writer = LessonWriter(prompts: try PromptSet(replacing: worldPrompts()), seed: 5)
     let mix = TeacherMix(answers: 0, judgements: 1, minNewInstructions: 0, captions: 0)
@@ -72,7 +72,7 @@ struct LessonTests {
     #expect((40...120).contains(wins), "the first answer is the better one in \(wins) of 160")
   }
 
-  /// What a judge is shown, taken apart again.
+  /// Parses a judge's prompt back into its parts.
   private func judged(
     _ text: String
   ) throws -> (question: Question, first: String, second: String) {
@@ -83,7 +83,7 @@ struct LessonTests {
     return (question, String(parts.2), String(parts.3))
   }
 
-  @Test("hold no word that the world's tokenizer does not know")
+  @Test("contain no out-of-vocabulary word")
   func vocabulary() throws {
     let texts = try worldPrompts()
     let tokenizer = try worldTokenizer(prompts: texts)
@@ -102,7 +102,7 @@ struct LessonTests {
   }
 }
 
-/// The prompts that are shipped with the world's models.
+/// The prompts bundled with the Shapes models.
 func worldPrompts() throws -> [PromptRole: String] {
   let folder = repository.appending(path: "Examples/shapes/prompts")
   var texts: [PromptRole: String] = [:]

@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 import Transformer
 
-@Suite("The world's models that are shipped")
+@Suite("The bundled Shapes models")
 struct ShippedModelsTests {
   private let folder = repository.appending(path: "Models/shapes")
   private let prompts: PromptSet
@@ -22,7 +22,7 @@ struct ShippedModelsTests {
       model: model, encoder: LessonEncoder(tokenizer: tokenizer, sight: .drawing))
   }
 
-  @Test("take 12 MB at most and know the words of today's world and prompts")
+  @Test("take at most 12 MB, and their vocabulary covers the current questions and prompts")
   func size() throws {
     let names = try FileManager.default.subpathsOfDirectory(atPath: folder.path)
     let sizes = try names.map { name in

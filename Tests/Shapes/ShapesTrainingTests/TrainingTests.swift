@@ -10,7 +10,7 @@ import Transformer
 
 @testable import ShapesTraining
 
-@Suite("Training the world's models")
+@Suite("Training the Shapes models")
 struct TrainingTests {
   private let size = LanguageSize(hidden: 32, layers: 2, heads: 2, feedForward: 48)
   private let tokenizer: Tokenizer
@@ -52,7 +52,7 @@ struct TrainingTests {
     #expect(undisturbed.parameters.array != readingModel().parameters.array)
   }
 
-  @Test("keeps a word-reader's patches equal to its words, and leaves other models alone")
+  @Test("ties the patch embedding to the word embedding, only in a word-reading model")
   func wordReader() async throws {
     let model = readingModel()
     try await teach(model, steps: 2, checkpoint: nil)
@@ -81,7 +81,7 @@ struct TrainingTests {
     }
   }
 
-  @Test("refuses the state of another model by name and shape")
+  @Test("rejects another model's checkpoint, naming the tensor and its shape")
   func otherState() async throws {
     let folder = try TemporaryFolder()
     let path = folder.path("state.safetensors")

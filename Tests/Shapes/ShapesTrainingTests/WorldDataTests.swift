@@ -8,7 +8,7 @@ import Testing
 
 @testable import ShapesTraining
 
-@Suite("The world's data on disk")
+@Suite("The Shapes dataset on disk")
 struct WorldDataTests {
   private struct Record: Decodable {
     struct Message: Decodable {
@@ -67,7 +67,7 @@ struct WorldDataTests {
     }
   }
 
-  @Test("is guessed blindly by the most frequent answer")
+  @Test("has a blind baseline that picks the most frequent answer")
   func blind() {
     let guesser = BlindGuesser(perKind: 200, seed: 1)
     let items = evaluationQuestions(from: .evaluation, perKind: 40, seed: 1)

@@ -13,14 +13,14 @@ import Transformer
 public struct TinyCluster: Sendable {
   public let folder: String
   public var config: String { folder + "/cluster.yaml" }
-  /// The first of the images.
+  /// The first image.
   public var image: String { folder + "/images/run-00000.png" }
 
   /// - Parameters:
-  ///   - instructions: in the tuning pool; two about each image, so an even number.
-  ///   - precision: of both models.
-  ///   - finetune: further keys of that section, each followed by a comma.
-  ///   - extra: lines of YAML that go below the defaults of the fixture, whole sections.
+  ///   - instructions: the tuning pool's size; even, because each image has two instructions.
+  ///   - precision: the precision of both models.
+  ///   - finetune: extra keys for that section, each followed by a comma.
+  ///   - extra: complete YAML sections to append to the fixture's config.
   public init(
     instructions: Int = 12, iterations: Int = 1, precision: String = "f32", finetune: String = "",
     extra: String = ""
@@ -56,7 +56,7 @@ public struct TinyCluster: Sendable {
 
   private static let anyPort = "tcp://127.0.0.1:0"
 
-  /// Has the coordinator listen at these ports instead of any that are free.
+  /// Configures fixed coordinator ports instead of ephemeral ones.
   public func listen(control: Int, bulk: Int) throws {
     var text = try String(contentsOfFile: config, encoding: .utf8)
     for (name, port) in [("control", control), ("bulk", bulk)] {
@@ -74,7 +74,7 @@ public struct TinyCluster: Sendable {
     return path
   }
 
-  /// Names of the tensors in which two folders of a model differ.
+  /// Names of the tensors that differ between two model folders.
   public static func tensorsThatDiffer(_ a: String, _ b: String) throws -> Set<String> {
     let (a, b) = (try TensorStore(folder: a), try TensorStore(folder: b))
     let all = Set(a.names).union(b.names)

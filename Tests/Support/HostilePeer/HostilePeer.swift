@@ -25,7 +25,7 @@ enum HostilePeer {
   }
 }
 
-/// Waits this long between two messages to a port: a thousand a second in all.
+/// The delay between two messages to a port: a thousand messages per second in total.
 private let pause = Duration.milliseconds(4)
 
 private actor Peer {
@@ -113,7 +113,7 @@ private actor Peer {
       switch try? decodeBulkReply(head.bytes, payloadBytes: payload.count) {
       case .found(_, _, _, let found) where !found.isEmpty: sources = found
       case .chunk:
-        // The list of a model's files: workers pass on those that are large.
+        // A model's manifest: workers serve its large files to their peers.
         let lines = String(decoding: payload, as: UTF8.self).split(separator: "\n")
         if lines.first == "comd-manifest-1" {
           blobs += lines.compactMap { Digest(hex: $0.prefix(64)) }
@@ -126,12 +126,12 @@ private actor Peer {
   private func controlMessage() -> [Frame] {
     if messages.upTo(2) == 0, let lie = lie() { return [Frame(encode(lie))] }
     let message = messages.workerMessage(messages.upTo(99))
-    // A worker that keeps saying goodbye never becomes a training member.
+    // A worker that keeps leaving never joins the training group.
     if [.goodbye, .leaving].contains(message), messages.upTo(50) > 0 { return controlMessage() }
     return changed(encode(message), payloadBytes: 0)
   }
 
-  /// A false statement about the real training run.
+  /// A message that contradicts the real training run.
   private func lie() -> WorkerMessage? {
     guard let plan else { return nil }
     let training = plan.training
@@ -166,7 +166,7 @@ private actor Peer {
 
   private func bulkRequest() -> [Frame] {
     if messages.upTo(3) == 0, let blob = blobs.randomElement() {
-      // Workers let in the key that was announced last.
+      // Workers accept the most recently announced key.
       let announcement = BulkRequest.announce(
         endpoint: mesh.endpoint, publicKey: meshKeys.publicKey, blobs: [])
       send([Frame(encode(announcement))], to: bulk, "bulk")
@@ -178,7 +178,7 @@ private actor Peer {
 
   // MARK: - The workers
 
-  /// To the ports where workers serve files.
+  /// Sends to the ports on which workers serve files.
   private func sendToSources(_ end: ContinuousClock.Instant) async {
     var clients: [String: MessageClient] = [:]
     while ContinuousClock.now < end, !Task.isCancelled {
@@ -192,7 +192,7 @@ private actor Peer {
     }
   }
 
-  /// To the ports where members of a training run exchange gradients.
+  /// Sends to the ports on which training members exchange gradients.
   private func sendToMembers(_ end: ContinuousClock.Instant) async {
     let sender = MeshSender(mesh)
     while ContinuousClock.now < end, !Task.isCancelled {
@@ -213,7 +213,7 @@ private actor Peer {
 
   // MARK: -
 
-  /// The message as it is, with one number far too large, or truncated.
+  /// Returns the message unchanged, with one number far too large, or truncated.
   private func changed(_ bytes: [UInt8], payloadBytes: Int) -> [Frame] {
     let payload = payloadBytes == 0 ? [] : [Frame([UInt8](repeating: 7, count: payloadBytes))]
     switch messages.upTo(3) {
@@ -224,7 +224,7 @@ private actor Peer {
   }
 
   private func send(_ frames: [Frame], to client: MessageClient, _ port: String) {
-    // Full or not connected: the next one may get through.
+    // The socket is full or not connected; the next message may succeed.
     if (try? client.send(frames)) != nil { sent[port, default: 0] += 1 }
   }
 }

@@ -1,4 +1,4 @@
-/// All encodings that differ from this one in a single number, which is far too large.
+/// All variants of this encoding in which a single number is far too large.
 package func withOneLargeNumber(_ bytes: ArraySlice<UInt8>) -> [[UInt8]] {
   var variants: [[UInt8]] = []
   var rest = bytes
@@ -17,7 +17,8 @@ package func withOneLargeNumber(_ bytes: ArraySlice<UInt8>) -> [[UInt8]] {
       guard let length = varint(&rest), length <= rest.count else { return [] }
       let content = rest.prefix(Int(length))
       rest = rest.dropFirst(Int(length))
-      // Texts and digests are tried, too: what comes of them is refused or read like any bytes.
+      // Strings and digests are mutated too; the result is rejected or decoded like any other
+      // bytes.
       variants += withOneLargeNumber(content).map {
         head + varint(UInt64($0.count)) + $0 + rest
       }

@@ -2,8 +2,8 @@ package import Domain
 package import WireFormat
 import TestSupport
 
-/// Draws values of the vocabulary, awkward ones among them: empty texts, U+0000, characters of
-/// four bytes, ends of number ranges.
+/// Generates random protocol messages, including edge cases: empty strings, U+0000, four-byte
+/// characters and boundary numbers.
 package struct RandomMessages: RandomValues {
   package var random: SeededRandom
 

@@ -1,8 +1,7 @@
-/// The largest difference, as a share of the largest expected magnitude, which is taken as `least`
-/// or more.
+/// The maximum absolute difference, divided by the largest expected magnitude (at least `least`).
 ///
-/// What is not finite must be met by the same: an infinity by itself, not-a-number by not-a-number.
-/// Where it is not, and where the counts differ, the difference is infinite.
+/// Non-finite values must match: an infinity with the same infinity, NaN with NaN. If they do not,
+/// or if the counts differ, the result is infinite.
 public func relativeDifference(
   _ found: [Float], _ expected: [Float], least: Float = 0
 ) -> Float {
@@ -19,5 +18,5 @@ public func relativeDifference(
   return worst == 0 ? 0 : worst / largest
 }
 
-/// The bits, to compare what must be identical: zeros of different sign differ, equal NaNs do not.
+/// Bit patterns, for exact comparison: +0 and -0 differ, and identical NaNs are equal.
 public func bits(_ values: [Float]) -> [UInt32] { values.map(\.bitPattern) }

@@ -1,6 +1,6 @@
 public import Domain
 
-/// What draws values of the vocabulary from a seed.
+/// A seeded generator of random domain values.
 public protocol RandomValues {
   var random: SeededRandom { get set }
 }
@@ -17,12 +17,12 @@ extension RandomValues {
   /// Up to 8 fragments, including edge cases: empty, U+0000, four-byte characters, a right-to-left
   /// override.
   public mutating func text() -> String {
-    let chunks = ["", "a", "\0", "é", "🦆", "?\n", "wörter ", "</s>", "\u{202e}", "  "]
-    return (0..<random.below(9)).map { _ in pick(chunks) }.joined()
+    let fragments = ["", "a", "\0", "é", "🦆", "?\n", "wörter ", "</s>", "\u{202e}", "  "]
+    return (0..<random.below(9)).map { _ in pick(fragments) }.joined()
   }
 }
 
-/// Bytes of which no part is like another; the same ones each time.
+/// Deterministic pseudorandom bytes without repeating patterns.
 public func randomBytes(_ count: Int, seed: UInt64 = 1) -> [UInt8] {
   var random = SeededRandom(seed: seed)
   var bytes: [UInt8] = []

@@ -1,7 +1,7 @@
 import Executors
 import Foundation
 
-/// A connection to a server of this machine over which a test sends any bytes, right or wrong.
+/// A connection to a local server, over which a test can send arbitrary bytes.
 public actor RawConnection {
   private let executor = ThreadExecutor(label: "connection")
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -9,10 +9,10 @@ public actor RawConnection {
   }
   private let descriptor: Int32
   private var received: [UInt8] = []
-  /// No test waits longer for a server.
+  /// The timeout for server replies, in milliseconds.
   private static let waitMax: Int32 = 60_000
 
-  /// - Throws: if nobody listens there.
+  /// - Throws: if no server is listening on the port.
   public init(port: UInt16) throws {
     let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
     var address = sockaddr_in()
@@ -30,7 +30,7 @@ public actor RawConnection {
 
   deinit { close(descriptor) }
 
-  /// - Returns: whether the server has taken all bytes.
+  /// - Returns: whether all bytes were sent.
   @discardableResult
   public func send(_ bytes: some Sequence<UInt8> & Sendable) -> Bool {
     var rest = Array(bytes)[...]
@@ -52,7 +52,7 @@ public actor RawConnection {
   /// Closes the sending side, but keeps reading.
   public func finishSending() { shutdown(descriptor, Int32(SHUT_WR)) }
 
-  /// What comes up to a text, with it; up to the end, if it does not come.
+  /// Reads up to and including `text`, or to the end of the stream if it does not occur.
   public func read(through text: String? = nil) -> String {
     repeat {
       if let text, let found = received.firstRange(of: Array(text.utf8)) {
@@ -62,7 +62,7 @@ public actor RawConnection {
     return take(received.count)
   }
 
-  /// The next reply whose head tells its length; nil: there is none.
+  /// The next reply, whose body is delimited by Content-Length; nil if there is none.
   public func reply() -> (status: Int, body: String)? {
     let lines = read(through: "\r\n\r\n").split(separator: "\r\n")
     guard let words = lines.first?.split(separator: " "), words.count > 1,
@@ -78,7 +78,7 @@ public actor RawConnection {
     return String(decoding: received[..<count], as: UTF8.self)
   }
 
-  /// - Returns: whether anything has come.
+  /// - Returns: whether any bytes were received.
   private func receive() -> Bool {
     var chunk = [UInt8](repeating: 0, count: 1 << 16)
     var ready = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
@@ -89,7 +89,7 @@ public actor RawConnection {
   }
 }
 
-/// Sends one request over a connection of its own, and returns the reply.
+/// Sends one request over a new connection and returns the reply.
 public func exchange(_ request: String, port: UInt16) async throws -> (status: Int, body: String)? {
   let connection = try RawConnection(port: port)
   await connection.send(request)

@@ -5,15 +5,15 @@ import Locks
 public final class ScriptedServer: Sendable {
   public enum Response: Sendable {
     case json(String, status: Int = 200, headers: [String] = [])
-    /// Any text as the whole reply; then the connection ends.
+    /// Sends this string as the entire reply, then closes the connection.
     case raw(String)
-    /// A reply with this body, which need not be text.
+    /// A reply with this body, which may be binary.
     case data([UInt8], headers: [String])
-    /// The connection ends after this many bytes of this body.
+    /// Closes the connection after this many bytes of the body.
     case part(Int, of: [UInt8], status: Int)
-    /// The connection ends without a reply.
+    /// Closes the connection without a reply.
     case cut
-    /// A body without end.
+    /// An infinite body.
     case endless
     indirect case late(Duration, Response)
   }
@@ -33,13 +33,13 @@ public final class ScriptedServer: Sendable {
   }
   private let state = Mutex(State())
 
-  /// In storage of their own: ThreadSanitizer does not see when a shared one is released.
+  /// Returns copies, because ThreadSanitizer cannot track the release of shared storage.
   public var requests: [String] { state.withLock { $0.requests.map { $0 } } }
   /// The requests, without health probes.
   public var questions: [String] { requests.filter { !$0.contains("Hello") } }
   public var mostAtOnce: Int { state.withLock { $0.mostAtOnce } }
 
-  /// - Parameter port: 0: any free one.
+  /// - Parameter port: 0 picks a free port.
   public init(port wanted: UInt16 = 0, _ script: @escaping Script) throws {
     self.script = script
     let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
@@ -75,7 +75,7 @@ public final class ScriptedServer: Sendable {
 
   public func close() {
     state.withLock { state in
-      // The thread that accepts then closes the listener, and its number may be somebody else's.
+      // The accepting thread then closes the listener, and its descriptor may be reused.
       if !state.isClosed { shutdown(listener, Int32(SHUT_RDWR)) }
       state.isClosed = true
       for connection in state.connections { shutdown(connection, Int32(SHUT_RDWR)) }

@@ -1,11 +1,11 @@
 public import Foundation
 
-/// A folder of its own that is gone with the last reference to it.
+/// A unique temporary folder that is removed when its last reference is released.
 public final class TemporaryFolder: Sendable {
   public let path: String
   public var url: URL { URL(filePath: path, directoryHint: .isDirectory) }
 
-  /// - Throws: when the folder cannot be made.
+  /// - Throws: if the folder cannot be created.
   public init() throws {
     path = NSTemporaryDirectory() + "comd-test-" + UUID().uuidString
     try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
@@ -13,10 +13,10 @@ public final class TemporaryFolder: Sendable {
 
   deinit { try? FileManager.default.removeItem(atPath: path) }
 
-  /// The path of something in the folder, there or not.
+  /// The path of an entry in the folder, which need not exist.
   public func path(_ name: String) -> String { path + "/" + name }
 
-  /// Writes a file, and the folders that it lies in, and gives its path.
+  /// Writes a file, creating its parent folders, and returns its path.
   @discardableResult
   public func write(_ name: String, _ bytes: some Sequence<UInt8>) throws -> String {
     let file = url.appending(path: name)
@@ -32,7 +32,7 @@ public final class TemporaryFolder: Sendable {
   }
 }
 
-/// Lends a folder of its own, which is gone afterwards.
+/// Runs `body` with a temporary folder that is removed afterwards.
 public func withTemporaryFolder<Result>(_ body: (String) throws -> Result) throws -> Result {
   let folder = try TemporaryFolder()
   return try withExtendedLifetime(folder) { try body(folder.path) }

@@ -1,4 +1,4 @@
-/// All signed numbers in a value: counts, sizes, steps. What is unsigned is only compared.
+/// All signed integers in a value: counts, sizes, steps. Unsigned ones are only ever compared.
 public func wholeNumbers(in value: Any) -> [Int] {
   if let number = value as? Int { return [number] }
   if let number = value as? Int64 { return [Int(number)] }

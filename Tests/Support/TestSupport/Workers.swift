@@ -1,6 +1,6 @@
 public import Domain
 
-// Workers and answers for tests that decide without a cluster.
+// Worker IDs and answers for tests that run without a cluster.
 
 public let alice = WorkerID(name: "alice", incarnation: 1)
 public let bob = WorkerID(name: "bob", incarnation: 1)

@@ -1,9 +1,9 @@
 import TestSupport
 import Testing
 
-@Suite("The difference of two rows of numbers")
+@Suite("The relative difference of two arrays")
 struct FloatComparisonTests {
-  @Test("is the largest one, as a share of the largest expected magnitude")
+  @Test("is the maximum difference divided by the largest expected magnitude")
   func share() {
     #expect(relativeDifference([1, -4], [1, -4]) == 0)
     #expect(relativeDifference([1.5, -4], [1, -4]) == 0.125)
@@ -12,7 +12,7 @@ struct FloatComparisonTests {
     #expect(relativeDifference([], []) == 0)
   }
 
-  @Test("is infinite where one is not finite and the other is something else")
+  @Test("is infinite if a non-finite value does not match")
   func notFinite() {
     let (nan, infinity) = (Float.nan, Float.infinity)
     for (found, expected) in [
@@ -20,7 +20,7 @@ struct FloatComparisonTests {
       (1, infinity),
     ] {
       #expect(relativeDifference([found], [expected]) == infinity, "\(found), \(expected)")
-      // Nor does anything before or after it hide it.
+      // Values before or after it do not mask it.
       #expect(relativeDifference([0, found, 3], [0, expected, 3]) == infinity)
       #expect(relativeDifference([3, 5, found], [3, 4, expected]) == infinity)
     }

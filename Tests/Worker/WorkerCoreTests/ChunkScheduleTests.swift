@@ -40,7 +40,7 @@ struct ChunkScheduleTests {
     var schedule = schedule(10)
     schedule.add("w1", at: .zero)
     #expect(schedule.surveys(at: .zero) { _ in true } == ["w1"])
-    // What the member has is not known yet: the coordinator is not asked for it meanwhile.
+    // The member's chunks are not known yet, so the coordinator is not asked yet either.
     #expect(schedule.asks(at: .zero) == [])
     schedule.surveyed("w1", has: set(0..<6, of: 10))
     #expect(
@@ -99,7 +99,7 @@ struct ChunkScheduleTests {
     schedule.surveyed("w2", has: ChunkSet(none: 4))
     #expect(schedule.canContinue(at: second(99)))
     schedule.ban(.coordinator)
-    // What w1 has is not known yet; it is waited for, but not for ever.
+    // The chunks of w1 are not known yet; the schedule waits for them, with a timeout.
     #expect(schedule.canContinue(at: second(29)) && !schedule.canContinue(at: second(30)))
     schedule.surveyed("w1", has: ChunkSet(all: 4))
     #expect(schedule.canContinue(at: second(99)))
@@ -142,7 +142,7 @@ struct ChunkScheduleTests {
       while !schedule.isComplete {
         for ask in schedule.asks(at: .zero) {
           order.append(ask.chunk)
-          // What was lost is asked for again: the order goes both ways.
+          // Lost chunks are requested again, which needs the inverse of the order.
           if order.count % 3 == 0 { schedule.lost(.coordinator) }
           schedule.take(ask.chunk, from: ask.source, at: .zero)
         }
@@ -153,14 +153,14 @@ struct ChunkScheduleTests {
     if chunks > 5 { #expect(orders.count > 2) }
   }
 
-  /// Workers that fetch one blob at one time, each served by the others and by the coordinator,
-  /// with links that are slow, stop and come back.
+  /// Simulates workers that fetch one blob concurrently from each other and from the coordinator,
+  /// over links that are slow, fail and recover.
   @Test("all arrive, whatever members do, and the coordinator sends few twice", arguments: 1...40)
   func together(seed: UInt64) {
     var random = SeededRandom(seed: seed)
     let (chunks, takers) = (400, 4)
     var schedules = (0..<takers).map { schedule(chunks, seed: random.next() &+ UInt64($0)) }
-    /// Answers on their way: when, to whom, and from whom.
+    /// Replies in flight: arrival time, receiver and request.
     var coming: [(at: Double, taker: Int, ask: Ask)] = []
     var served = 0
     var now = 0.0

@@ -17,7 +17,7 @@ struct MemberMachineTests {
     }
   }
 
-  /// Alice keeps all; Bob computes the second rank.
+  /// Alice keeps all shards; Bob computes the second rank.
   private func plan(_ step: Int, ranks: [Int] = [0, 1]) -> StepPlan {
     StepPlan(
       training: .pretraining, attempt: UInt64(step + 1), step: step,
@@ -92,7 +92,7 @@ struct MemberMachineTests {
       }
       #expect(votes(replica.computed(TreeNode(rank: 0), ranks: [ranks[0]]) { _ in 1 }))
       #expect(replica.progress.summed?.attempt == 1)
-      // The second attempt is one that it has not heard of.
+      // This member was never notified of the second attempt.
       let cells = replica.commit(step: 0, attempt: attempt)
       #expect(cells == (attempt == 1 ? [0, 1] : []))
       _ = replica.updated(cells) + replica.settled()
@@ -106,7 +106,7 @@ struct MemberMachineTests {
     _ = machine.open(plan(0), me: bob)
     _ = machine.commit(step: 0, attempt: 1)
     _ = machine.settled()
-    // Bob computes nothing and is to keep the shard, too.
+    // Bob computes no ranks and becomes a replica of the shard.
     var next = plan(1, ranks: [0, 0])
     next.shards = [ShardReplicas([0], joining: 1)]
     _ = machine.open(next, me: bob)
@@ -145,7 +145,7 @@ struct MemberMachineTests {
   func change() {
     let machine = member(.bf16)
     _ = machine.open(plan(0), me: bob)
-    // Before it has heard of the commit itself.
+    // The update arrives before the commit message.
     #expect(added(machine.received(.change(step: 1), cell: 0, 5, ranks: [], from: alice)).isEmpty)
     #expect(machine.commit(step: 0, attempt: 1).isEmpty)
     #expect(added(machine.settled()) == [0])
@@ -154,12 +154,12 @@ struct MemberMachineTests {
     #expect(!last.contains(where: isAsk) && !computes(last))
     last = machine.received(.change(step: 1), cell: 1, 5, ranks: [], from: alice)
     #expect(added(last) == [1] && computes(last) && machine.isWhole)
-    // One that skips a step fits nothing that it has.
+    // An update that skips a step does not apply to the member's weights.
     let other = member(.bf16)
     _ = other.open(plan(0), me: bob)
     _ = other.open(plan(2), me: bob)
     #expect(added(other.received(.change(step: 2), cell: 0, 5, ranks: [], from: alice)).isEmpty)
-    // In f32 there are none.
+    // There are no updates in f32.
     let plain = member(.f32)
     _ = plain.open(plan(0), me: bob)
     _ = plain.commit(step: 0, attempt: 1)
@@ -171,11 +171,11 @@ struct MemberMachineTests {
   func asks() {
     for gradientFormat in FloatFormat.allCases {
       let machine = member(gradientFormat)
-      // Ranks are Alice's alone.
+      // Alice has all ranks.
       let asked = machine.open(plan(3, ranks: [0, 0]), me: bob).contains(where: isAsk)
       #expect(asked == (gradientFormat == .bf16))
     }
-    // Weights that come after the commit are good for the change that follows them.
+    // The next update applies to weights that arrive after the commit.
     let machine = member(.bf16)
     _ = machine.open(plan(3, ranks: [0, 0]), me: bob)
     _ = machine.commit(step: 3, attempt: 4)

@@ -78,7 +78,7 @@ struct WorkerDeskTests {
     let first = queue.begin(2)
     #expect(first.map(\.job) == [JobID(3), JobID(2)])
     #expect(queue.begin(2).isEmpty)
-    // One joins as soon as there is room; another model waits until all have ended.
+    // A job joins as soon as there is room; another model waits until all jobs have ended.
     _ = queue.finish([success(first[0], "yes")])
     let joined = queue.begin(2)
     #expect(joined.map(\.job) == [JobID(4)])
@@ -109,7 +109,7 @@ struct WorkerDeskTests {
       _ = queue.take([assignment(Int64(job), model: 2)])
       let new = queue.begin(2)
       joined += new.count
-      // The oldest ends, so that there is room but never nobody.
+      // End the oldest job, so that there is room but the batch is never empty.
       if running.count + new.count > 1 {
         _ = queue.finish([success(running.removeFirst(), "yes")])
       }

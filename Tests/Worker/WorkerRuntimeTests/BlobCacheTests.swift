@@ -11,7 +11,7 @@ private let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
 @Suite("A worker's cache")
 struct BlobCacheTests {
-  /// A hundred bytes that are told by their number.
+  /// A hundred bytes that are distinct for each number.
   private func bytes(_ number: Int) -> [UInt8] {
     Array(repeating: UInt8(number), count: 100)
   }
@@ -34,7 +34,7 @@ struct BlobCacheTests {
     let cache = try BlobCache(path: folder.path, bytesMax: 250, log: silent)
     let names = (0..<3).map { Digest(hashing: bytes($0)) }
     do {
-      // A pin may be there before its blob.
+      // A blob can be pinned before it is cached.
       let pin = cache.pin(names)
       for number in 0..<3 { _ = try cache.put(bytes(number)) }
       #expect(names.allSatisfy(cache.has))
@@ -85,7 +85,7 @@ struct BlobCacheTests {
     #expect(cache.survey(blob)?.count == 1)
     #expect(try cache.read(blob, offset: 5, length: 2)?.bytes == [7, 7])
     #expect(try cache.read(blob, offset: Int64(chunkBytes), length: 2) == nil)
-    // There is no room for as much again while it arrives; the other one goes.
+    // The partial blob counts towards the limit, so adding one more evicts the other blob.
     _ = try cache.put([UInt8](repeating: 8, count: chunkBytes))
     #expect(!cache.has(other))
     for chunk in 1...2 {

@@ -10,7 +10,7 @@ import Transport
 @testable import WorkerRuntime
 
 extension MessageServer {
-  /// The next bulk request and who sent it.
+  /// The next bulk request and its sender.
   fileprivate func request() async throws -> (BulkRequest, ConnectionID)? {
     while let event = await events.next() {
       guard case .message(let incoming) = event else { continue }
@@ -94,7 +94,7 @@ struct BlobFetchTests {
     let peering = BlobPeering(
       name: "w0", endpoint: "tcp://127.0.0.1:1", coordinator: { "" }, keys: keys,
       guests: AllowList())
-    // Each knows the taker; none of them answers.
+    // Every member accepts the client's key, but none of them replies.
     var members: [(source: BlobSource, server: MessageServer)] = []
     for number in 1...3 {
       let own = try CurveKeyPair.generate()

@@ -42,7 +42,7 @@ struct ExternalCommandTests {
     while processes.contains(where: isRunning) { try await Task.sleep(for: .milliseconds(5)) }
   }
 
-  /// A process that nobody has waited for yet is still there, as a zombie.
+  /// A process that has not been reaped yet still exists, as a zombie.
   private func isRunning(_ process: Int32) -> Bool {
     let state = FileManager.default.contents(atPath: "/proc/\(process)/stat")
     return state.map { !String(decoding: $0, as: UTF8.self).contains(") Z ") } ?? false

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Image features on a worker's disk")
 struct FeatureFilesTests {
-  /// Whether the output of 100 values was found; it has to be right either way.
+  /// Whether the 100 output values were a cache hit; they must be correct either way.
   private func isFound(_ image: Float, tower: String = "a", in files: FeatureFiles) -> Bool {
     let expected = (0..<100).map { image + Float($0 * tower.count) }
     let output = FloatBuffer(zeros: expected.count)

@@ -10,7 +10,7 @@ import Transport
 
 @testable import WorkerRuntime
 
-/// A worker's library whose cache has a small model and two images, one of which is none.
+/// A worker's library whose cache has a small model, a valid image and an invalid one.
 private struct Workshop {
   let cluster: TinyCluster
   let cache: BlobCache
@@ -23,7 +23,7 @@ private struct Workshop {
     cluster = try TinyCluster(instructions: 2)
     let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     cache = try BlobCache(path: cluster.folder + "/blobs", bytesMax: cacheBytes, log: log)
-    // Nobody is there: what is not in the cache cannot be had.
+    // There is no coordinator, so only cached blobs are available.
     let nobody = try MessageClient(endpoint: "tcp://127.0.0.1:1", security: .plainForBenchmarks)
     let peering = BlobPeering(
       name: "w1", endpoint: "tcp://127.0.0.1:1", coordinator: { "" }, keys: try .generate(),
@@ -35,7 +35,7 @@ private struct Workshop {
       folder: models, loadedMax: 1)
     model = try Self.keep(cluster.folder + "/teacher", in: cache)
     image = try cache.put(file: cluster.image)
-    noImage = try cache.put(Array("not a picture".utf8))
+    noImage = try cache.put(Array("not an image".utf8))
   }
 
   /// Puts a model's folder into the cache.
@@ -61,7 +61,7 @@ private struct Workshop {
     Assignment(job: JobID(job), attempt: 2, address: Digest(of: request), request: request)
   }
 
-  /// What becomes of these requests together.
+  /// The outcomes of these requests when they run as one batch.
   func outcomes(_ requests: [GenerationRequest]) async throws -> [JobOutcome?] {
     let engine = try engine()
     var reports: [JobReport] = []
@@ -134,7 +134,7 @@ struct GenerationEngineTests {
     for text in ["red", "how many", "red circle", "how many red", "circle", "many red"] {
       var request = workshop.request([.special("<s>"), .image(workshop.image), .text(text)])
       request.sampling.maxTokens = 1
-      // Without an image they share no beginning that one would wait for.
+      // Without an image, they share no prefix that one of them would wait for.
       request.prompt.parts.remove(at: 1)
       requests.append(request)
     }
@@ -189,12 +189,12 @@ struct GenerationEngineTests {
       if !continues { break }
     }
     #expect((0..<4).map { ended[$0] } == alone)
-    // What is dropped computes no further.
+    // A dropped job is not computed any further.
     #expect(await engine.take([workshop.assignment(5, requests[2])]).isEmpty)
     #expect(await engine.step() == ([], true))
     await engine.drop([JobID(5)])
     #expect(await engine.step() == ([], false))
-    // Nobody waits for a job whose model gives way to another.
+    // Jobs are dropped when another model is loaded.
     #expect(await engine.take([workshop.assignment(4, requests[2])]).isEmpty)
     let student = try Workshop.keep(workshop.cluster.folder + "/student", in: workshop.cache)
     #expect(await engine.use(ServedModel(student)) == nil)
@@ -244,7 +244,7 @@ struct ModelLibraryTests {
     let workshop = try Workshop()
     defer { workshop.cluster.remove() }
     let student = try Workshop.keep(workshop.cluster.folder + "/student", in: workshop.cache)
-    // Marked in memory, where the same model has the same weights.
+    // Mark the weights in memory, to detect whether the same instance is returned.
     let weights = try await workshop.library.model(workshop.model, for: .anything).parameters
     weights[0] = 1_234
     #expect(try await workshop.library.model(workshop.model, for: .anything).parameters[0] == 1_234)

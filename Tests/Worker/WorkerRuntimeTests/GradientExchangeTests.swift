@@ -8,7 +8,7 @@ import Transport
 
 @testable import WorkerRuntime
 
-/// A member of a sum with a mesh of its own.
+/// A member of an all-reduce, with its own mesh.
 private final class Party: Sendable {
   let keys: CurveKeyPair
   let list = AllowList()
@@ -18,7 +18,7 @@ private final class Party: Sendable {
   let id: WorkerID
   private let events: AsyncStream<ExchangeEvent>
 
-  /// - Parameter sumsOnly: takes part in sums alone, and keeps no moments.
+  /// - Parameter sumsOnly: only reduces gradients, and keeps no moments.
   init(_ number: Int, sumsOnly: Bool = true) throws {
     id = WorkerID(name: "w\(number)", incarnation: 1)
     keys = try CurveKeyPair.generate()
@@ -36,7 +36,7 @@ private final class Party: Sendable {
     StepMember(worker: id, endpoint: mesh.endpoint, publicKey: keys.publicKey)
   }
 
-  /// Begins, computes and sends its part; `leaves` are the ranks' vectors.
+  /// Opens the step, then computes and sends this member's sums; `leaves` are the ranks' vectors.
   func contribute(
     _ plan: StepPlan, _ leaves: [[Float]], _ gradientFormat: FloatFormat = .f32,
     weights: FloatBuffer? = nil
@@ -70,7 +70,7 @@ private final class Party: Sendable {
     return nil
   }
 
-  /// Loads so many shards that are wanted.
+  /// Serves `count` requests to load a shard.
   func load(_ count: Int) async throws {
     var left = count
     for await event in events {
@@ -81,7 +81,7 @@ private final class Party: Sendable {
     }
   }
 
-  /// The moments that the step's base has are zeros.
+  /// The moments of the step's base are zeros.
   private func load(_ shard: Int, _ plan: StepPlan) async {
     let count = await exchange.grid?.range(ofShard: shard).count ?? 0
     await exchange.loaded(
@@ -99,7 +99,7 @@ private final class Party: Sendable {
 
 @Suite("Summing a step's gradients", .timeLimit(.minutes(5)))
 struct StepExchangeTests {
-  /// A gradient for each virtual rank, with values far apart so that the order of additions shows.
+  /// A gradient per virtual rank, with magnitudes so different that the order of additions matters.
   static func leaves(_ ranks: Int, count: Int, random: inout SeededRandom) -> [[Float]] {
     (0..<ranks).map { _ in
       (0..<count).map { _ in Float(random.unit() - 0.5) * Float(1 << random.below(20)) }
@@ -119,7 +119,7 @@ struct StepExchangeTests {
   @Test(
     "gives every replica a result bit-identical to a single worker's, for any ownership",
     arguments: 1...8 as ClosedRange<UInt64>, FloatFormat.allCases)
-  func sameBits(seed: UInt64, gradientFormat: FloatFormat) async throws {
+  func bitIdentical(seed: UInt64, gradientFormat: FloatFormat) async throws {
     var random = SeededRandom(seed: seed)
     let parties = try (0..<1 + random.below(4)).map { try Party($0) }
     for party in parties {
@@ -132,7 +132,7 @@ struct StepExchangeTests {
       let leaves = Self.leaves(ranks, count: 1 + random.below(400), random: &random)
       let plan = Self.plan(parties, attempt: attempt, ranks: ranks, random: &random)
       let expected = treeSum(leaves, gradientFormat).map(\.bitPattern)
-      // One after the other: the first ones' messages come before the others know of the step.
+      // Start one by one, so that messages reach members that have not opened the step yet.
       for party in random.shuffled(parties) {
         try await party.contribute(plan, leaves, gradientFormat)
       }
@@ -161,7 +161,7 @@ struct StepExchangeTests {
     let right = Self.leaves(2, count: 40, random: &random)
     var plan = Self.plan(parties, attempt: 1, ranks: 2, random: &random)
     plan.rankOwners = [0, 1]
-    // The second hears of the second attempt alone.
+    // The second member only opens the second attempt.
     try await parties[0].contribute(plan, wrong)
     plan.attempt = 2
     parties[1].fence.advance(to: plan.training, attempt: plan.attempt)
@@ -189,7 +189,7 @@ struct MemberCheckpointTests {
       shards: shards.map { _ in ShardReplicas([0]) }, base: .beginning)
   }
 
-  /// All numbers of a shard's weights, and of its moments.
+  /// The values of a shard's weights and moments.
   private func kept(_ shard: Int, step: Int) async -> [Set<Float>]? {
     let copy = await party.exchange.copy(shard: shard, of: .pretraining, step: step)
     return copy.map {

@@ -40,7 +40,7 @@ struct MemberLinksTests {
       return
     }
     #expect(new.source == after && old.source == before)
-    // What the old one still says counts for nothing.
+    // Events of the replaced connection are ignored.
     #expect(!links.note(old, isConnected: true) && !links.isConnected("w1"))
     #expect(links.note(new, isConnected: true) && links.isConnected("w1"))
     for link in links.takeAll() + [old] { link.client.beginClosing() }

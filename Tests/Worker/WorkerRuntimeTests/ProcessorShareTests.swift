@@ -14,7 +14,7 @@ struct ProcessorShareTests {
     #expect(share.trouble(times(1, 0)) == nil)
     #expect(share.trouble(times(10, 3)) == nil)
     #expect(share.trouble(times(11, 12))?.hasPrefix("gets 10 %") == true)
-    // Too little was wanted since to tell.
+    // Too little CPU time was requested since then for a new measurement.
     #expect(share.trouble(times(12, 12)) != nil)
     #expect(share.trouble(times(20, 13)) == nil)
   }

@@ -14,8 +14,7 @@ struct RankSumsTests {
     return (0..<count).map { _ in Float(random.unit() - 0.5) * Float(1 << random.below(30)) }
   }
 
-  /// The sums that a member's program makes, as the worker goes through it; gradients come in
-  /// parts.
+  /// Runs a member's program as the worker does and returns its sums; gradients arrive in parts.
   private func run(
     _ program: some Collection<ReductionInstruction>, _ sums: inout RankSums, parts: Int,
     _ compute: Compute
@@ -53,11 +52,11 @@ struct RankSumsTests {
     var random = SeededRandom(seed: seed, "sums")
     let ranks = 1 + random.below(16)
     var sums = RankSums(count: count, gradientFormat)
-    // Attempts of one step, each with other owners; this member's place is 0.
+    // Attempts at one step, each with different owners; this member's index is 0.
     for _ in 0..<3 {
       let owners = (0..<ranks).map { _ in random.below(2) }
       let plan = ReductionPlan(rankOwners: owners, shardOwners: [0], members: 2)
-      // An attempt that ends before its sums do, with still other owners.
+      // An attempt that is aborted before its sums are finished, again with different owners.
       let void = ReductionPlan(
         rankOwners: (0..<ranks).map { _ in random.below(2) }, shardOwners: [0], members: 2
       ).localProgram(member: 0, known: sums.nodes)
@@ -75,7 +74,7 @@ struct RankSumsTests {
         #expect(sum.values.array.map(\.bitPattern) == expected.map(\.bitPattern))
         #expect(sum.ranks.map(\.rank) == Array(leaves))
       }
-      // What may be on its way to others was not written.
+      // Sums that may still be in flight were not overwritten.
       for (node, values) in before { #expect(sums.known[node]?.values.array == values) }
     }
     // The next step uses the vectors again.
@@ -144,7 +143,7 @@ struct RankSumsTests {
     let found = run(rest, &sums, parts: 3, compute)
     #expect(found.values.first?.values.array == treeSum((0..<8).map(leaf)))
     #expect(sums.nodes == [TreeNode(level: 3, index: 0)])
-    // Who has no use for them any more has their vectors.
+    // The vectors of sums that are no longer needed are freed.
     sums.recycle()
     _ = run(program.prefix { $0 != .push(rank: 6) }, &sums, parts: 1, compute)
     sums.keepForRetry(virtualRanks: 8)

@@ -51,8 +51,8 @@ struct TrainingStateTests {
     return TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
   }
 
-  /// One step alone; `moments` are of the whole vector.
-  /// - Returns: what it added to the weights, where that is sent.
+  /// Runs one step on a single worker; `moments` cover the whole vector.
+  /// - Returns: the weight update, if the gradient format sends one.
   @discardableResult
   func advance(_ state: inout TrainingState, _ moments: ReplicaState, step: Int) throws -> [Float] {
     let gradient = FloatBuffer(zeros: state.weights.count)
@@ -77,7 +77,7 @@ struct TrainingStateTests {
       TrainingPart(.text("Yes."), trained: true),
       TrainingPart(.special("<|im_end|>"), trained: true),
     ])
-    // Its config ends texts with token 1, which is <|im_end|>; <think> is token 2.
+    // The config's EOS token is 1, which is <|im_end|>; <think> is token 2.
     let thinking = TrainingSample([TrainingPart(.special("<think>"), trained: true)])
     let qwen = try Model.load(fixture("Transformer/qwen3"))
     #expect(qwen.endingGeneration(asIn: [sample]).endTokens == [1])
@@ -107,7 +107,7 @@ struct TrainingStateTests {
       #expect(changes.allSatisfy { $0.bitPattern & 0xffff == 0 })
       let master = try #require(moments.master?.array)
       for place in weights.indices {
-        // The change is the nearest bf16 of what the master is ahead.
+        // The update is the difference to the master weight, rounded to the nearest bf16.
         let wanted = master[place] - weights[place]
         #expect(abs(changes[place] - wanted) <= abs(wanted) / 256)
         weights[place] += changes[place]
@@ -116,8 +116,8 @@ struct TrainingStateTests {
       // The rounding error is carried over to a later update.
       #expect(step == 0 || behind.contains { $0 != 0 })
     }
-    // Where rounded once and for all, a step would be wrong by up to 1/512 of a weight, which is
-    // more than it changes: here what is lacking is a part of the last change.
+    // Rounding the weights themselves would cause an error of up to 1/512 of a weight, more than a
+    // step changes it. Here the error is only a fraction of the last update.
     let master = try #require(moments.master?.array)
     let distance = zip(weights, master).map { abs($0 - $1) }.max() ?? 1
     let moved = zip(before, master).map { abs($0 - $1) }.max() ?? 0
@@ -126,7 +126,7 @@ struct TrainingStateTests {
     #expect(apart > 0 && apart < moved / 4)
   }
 
-  /// Where blobs are that this worker has; nobody else has any.
+  /// A blob client with only a local cache and no other source.
   private func blobs(_ folder: TemporaryFolder) throws -> (client: BlobClient, cache: BlobCache) {
     let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     let cache = try BlobCache(path: folder.path + "/blobs", log: log)

@@ -63,7 +63,7 @@ struct Replay: AsyncParsableCommand {
 
   private func window(of run: RunReplay) throws -> ClosedRange<Date> {
     let first = try from.map { try $0.date(in: run.begins...run.ends, "--from") } ?? run.begins
-    // A journal that is still being written is replayed as far as it goes.
+    // The journal of a run in progress is replayed up to its current end.
     let last = try to.map { try $0.date(in: run.begins...run.ends, "--to") } ?? .distantFuture
     guard first <= last else {
       throw ValidationError("--from \(written(first)) is after --to \(written(last)).")
@@ -83,7 +83,7 @@ struct Replay: AsyncParsableCommand {
     printFact(told.explanation)
   }
 
-  /// What `--json` prints.
+  /// The output of `--json`.
   private struct Told: Encodable, Sendable {
     var at: String
     var events: Int64
@@ -111,7 +111,7 @@ extension StatusReport.Happening {
   fileprivate var date: Date { Date(timeIntervalSince1970: at) }
 }
 
-/// A point in a run's past, as users write it.
+/// A point in a run's history, as given on the command line.
 enum PastTime: ExpressibleByArgument, Equatable {
   /// Seconds since the run's start.
   case after(Double)

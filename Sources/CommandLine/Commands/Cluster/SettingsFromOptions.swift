@@ -5,7 +5,7 @@ import Foundation
 import HTTPClient
 import Settings
 
-/// A run without a settings file: models and images are named on the command line.
+/// Options for a run without a config file: models and images are given on the command line.
 struct SettingsFromOptions: ParsableArguments {
   @Option(help: "The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL.")
   var teacher: String?
@@ -44,7 +44,7 @@ struct SettingsFromOptions: ParsableArguments {
     }
   }
 
-  /// The only model that the teacher's server has.
+  /// The name of the only model that the teacher's endpoint serves.
   private func servedModel(at address: String) throws -> String {
     struct Listing: Decodable {
       struct Model: Decodable { var id: String }
@@ -63,16 +63,16 @@ struct SettingsFromOptions: ParsableArguments {
       "choose a model with --teacher-model: the teacher's endpoint \(found)")
   }
 
-  /// Writes the settings that the options stand for into the run's folder.
+  /// Writes a config file equivalent to the options into the run's folder.
   ///
-  /// - Returns: the path of the settings.
+  /// - Returns: the path of the config file.
   func write(into folder: String) throws -> String {
     guard let teacher, let student, let images else {
       throw CommandError.usage("pass either --config, or --teacher, --student and --images")
     }
     let path = folder + "/cluster.yaml"
     let questions = "\(folder)/questions.json"
-    // A run that is resumed does not wait for its teacher's server here.
+    // A resumed run does not wait for the teacher's endpoint here.
     let before = try? ClusterSettings.load(file: path).endpoints[.teacher]?.model
     let served = isServer ? try teacherModel ?? before ?? servedModel(at: teacher) : ""
     let text = try settings(teacher, student, images, questions: questions, served: served)
@@ -83,7 +83,7 @@ struct SettingsFromOptions: ParsableArguments {
           "\(path) has other settings than these options; pass `--config \(path)` to use them")
       }
     } else {
-      // A name that is misspelt, or of a model that is not supported, would stay in the settings.
+      // Otherwise a misspelled or unsupported model name would be saved in the config file.
       for model in [teacher, student] where hubName(model) != nil {
         _ = try ModelConfig(folder: modelPath(model, weights: false))
       }
@@ -110,7 +110,7 @@ struct SettingsFromOptions: ParsableArguments {
       try hubName(name) == nil ? quoted(name) : text(name)
     }
     let key = try teacherApiKey.map { key in
-      // Relative paths in settings begin at the settings' folder.
+      // Relative paths in a config file are resolved against its folder.
       let file = key.hasPrefix("file:") ? String(key.dropFirst("file:".count)) : nil
       let whole = file.map { "file:" + URL(fileURLWithPath: $0).standardizedFileURL.path }
       return ", api_key: \(try text(whole ?? key))"

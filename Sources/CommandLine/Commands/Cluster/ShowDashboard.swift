@@ -46,7 +46,7 @@ struct ShowDashboard: AsyncParsableCommand {
         }
       }
     }
-    // The dashboard writes nothing, so a signal may end it at any time.
+    // The dashboard writes nothing, so a signal can safely terminate it at any time.
     do {
       if let parent { try await whileLives(parent, serve) } else { try await serve() }
     } catch is CancellationError {

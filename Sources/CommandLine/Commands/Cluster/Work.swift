@@ -122,7 +122,7 @@ struct Work: AsyncParsableCommand {
       }
       if stay, end == .runOver {
         log("comd: the run is over; waiting for the next one")
-        // Its coordinator may still be there for a moment.
+        // The finished run's coordinator may still be shutting down.
         try await Task.sleep(for: .seconds(5))
         continue
       }
@@ -138,14 +138,14 @@ struct Work: AsyncParsableCommand {
     _ work: @escaping @Sendable () async throws -> WorkerEnd
   ) async throws -> WorkerEnd? {
     let path = access
-    // The worker has ended before its folder is used again.
+    // Wait for the worker to stop before its folder is reused.
     return try await race(
       { try await work() },
       {
         var known = first
         while true {
           try await Task.sleep(for: .seconds(1))
-          // An unreadable file is being written, or removed.
+          // An unreadable file is either being written or was removed.
           guard let new = try? AccessFile(reading: path), new != known else { continue }
           (known.control, known.bulk) = (new.control, new.bulk)
           if new != known { return nil }

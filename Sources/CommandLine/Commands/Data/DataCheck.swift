@@ -94,12 +94,12 @@ struct DataCheck: AsyncParsableCommand {
     _ settings: ClusterSettings, _ inputs: InputReport, _ trialInputs: TrialInputs,
     _ check: InputCheck, scratch: String
   ) async throws -> TimeEstimate {
-    let dialogues = inputs.trainings.first { $0.name == "stage 1" }?.samples ?? 0
+    let conversations = inputs.trainings.first { $0.name == "stage 1" }?.samples ?? 0
     let batch = settings.pretrain.batch
     let sizes = [1, 3, 12, 48, 192].map { thirds in
       (
         questions: min(max(1, trial * thirds / 3), inputs.questions, TrialInputs.most),
-        dialogues: min(batch * thirds, dialogues, TrialInputs.most)
+        conversations: min(batch * thirds, conversations, TrialInputs.most)
       )
     }
     var trials: [TimeEstimate.Trial] = []
@@ -110,7 +110,7 @@ struct DataCheck: AsyncParsableCommand {
       let folder = "\(scratch)/trial-\(number)"
       let run = LocalRun(
         settings: try check.writeTrial(
-          trialInputs, questions: size.questions, dialogues: size.dialogues,
+          trialInputs, questions: size.questions, conversations: size.conversations,
           to: folder + "/data"),
         configText: "", folder: folder + "/run", workers: 1,
         threads: availableProcessors())
@@ -126,10 +126,10 @@ struct DataCheck: AsyncParsableCommand {
       }
       trials.append(
         TimeEstimate.Trial(
-          dialogues: size.dialogues, questions: size.questions, seconds: seconds))
+          conversations: size.conversations, questions: size.questions, seconds: seconds))
     }
     return TimeEstimate(
-      trials: trials.suffix(2), dialogues: dialogues, questions: inputs.questions,
+      trials: trials.suffix(2), conversations: conversations, questions: inputs.questions,
       method: settings.method, trainOn: settings.trainOn)
   }
 }

@@ -50,7 +50,7 @@ extension DataCheck.Found {
       parts.append(
         textTable(
           ["training", "samples", "steps"],
-          inputs.trainings.map { [$0.name, "\($0.samples)", "\($0.steps)"] }))
+          inputs.trainings.map { [displayName($0.name), "\($0.samples)", "\($0.steps)"] }))
     }
     if let memoryBytes { parts.append(text(of: memoryBytes)) }
     if !servers.isEmpty { parts.append(ServerRequests.text(servers)) }
@@ -58,7 +58,7 @@ extension DataCheck.Found {
   }
 
   private func text(of source: InputReport.Source) -> String {
-    var lines = ["\(source.name): \(source.file): \(source.records) records"]
+    var lines = ["\(displayName(source.name)): \(source.file): \(source.records) records"]
     guard source.skipped > 0 else { return lines[0] + ", all valid" }
     lines[0] += ", \(source.skipped) skipped: \(reasonsText(source.reasons))"
     lines += source.examples.map { "  \($0)" }

@@ -4,7 +4,7 @@ import Domain
 import Evaluation
 import Foundation
 
-/// The answers of one model, scored in one way.
+/// One model's answers under one scoring method.
 struct ScoredAnswers {
   enum Source: String, Encodable {
     /// The model's reply.
@@ -65,7 +65,7 @@ struct EvaluationFacts: Encodable {
 
 /// Scores, categories and comparisons, plus the first prompt, since scores depend on the prompt.
 ///
-/// - Parameter columns: the columns in which the paper shows these questions; nil if it does not.
+/// - Parameter columns: the paper's table columns for this benchmark; nil if it has none.
 func evaluationText(
   _ rows: [ScoredAnswers], _ items: [EvaluationItem], columns: [String]?
 ) -> String {

@@ -8,7 +8,7 @@ import Distillation
 struct TimeEstimate: Encodable, Equatable {
   struct Trial: Equatable {
     /// The number of conversations in projector pretraining.
-    var dialogues: Int
+    var conversations: Int
     var questions: Int
     /// Keyed by phase name, without the iteration number.
     var seconds: [String: Double]
@@ -31,9 +31,9 @@ struct TimeEstimate: Encodable, Equatable {
   var all: Range
 
   /// - Parameters:
-  ///   - trials: the smaller one first; only one if it covered all inputs.
+  ///   - trials: the smaller one first; a single one if it covered all inputs.
   init(
-    trials: [Trial], dialogues: Int, questions: Int, method: Method, trainOn: TrainingScope
+    trials: [Trial], conversations: Int, questions: Int, method: Method, trainOn: TrainingScope
   ) {
     func time(_ phase: String, _ count: Int, of size: (Trial) -> Int) -> Range {
       guard let last = trials.last, let seconds = last.seconds[phase], size(last) > 0 else {
@@ -48,9 +48,9 @@ struct TimeEstimate: Encodable, Equatable {
       let added = min(max(0, growth), mean) * Double(count - size(last))
       return Range(from: seconds + max(0, added), to: most)
     }
-    pretraining = time("pretraining", dialogues, of: \.dialogues)
+    pretraining = time("pretraining", conversations, of: \.conversations)
     /// The duration of one iteration, given the total number of instructions in each.
-    func round(_ number: Int, of counts: [Int]) -> Range {
+    func duration(_ number: Int, of counts: [Int]) -> Range {
       let all = counts[number]
       let old = number > 0 ? counts[number - 1] : 0
       let assessed = number == counts.count - 1 ? min(all, Method.lastAssessedMax) : all
@@ -64,11 +64,11 @@ struct TimeEstimate: Encodable, Equatable {
     var generous = method
     generous.minNewInstructions = max(method.minNewInstructions ?? 0, questions)
     let most = generous.instructionsByIteration(first: questions)
-    firstIteration = least.isEmpty ? Range(from: 0, to: 0) : round(0, of: least)
+    firstIteration = least.isEmpty ? Range(from: 0, to: 0) : duration(0, of: least)
     all = pretraining + firstIteration
     for number in least.indices.dropFirst() {
-      all.from += round(number, of: least).from
-      all.to += round(number, of: most).to
+      all.from += duration(number, of: least).from
+      all.to += duration(number, of: most).to
     }
   }
 

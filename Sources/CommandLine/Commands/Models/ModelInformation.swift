@@ -113,7 +113,7 @@ struct ModelInformation: ParsableCommand {
   }
 }
 
-/// The facts that are printed about a model.
+/// The information printed about a model.
 struct ModelFacts: Encodable {
   struct Part: Encodable {
     var name: String

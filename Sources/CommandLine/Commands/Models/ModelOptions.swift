@@ -44,7 +44,7 @@ package struct ComputeOptions: ParsableArguments {
 
 extension Precision: ExpressibleByArgument {}
 
-/// For commands about one model.
+/// Options for commands that take one model.
 package struct ModelOptions: ParsableArguments {
   @Option(help: "A Hugging Face folder, a GGUF file, or a Hugging Face Hub ID.")
   package var model: String

@@ -16,7 +16,7 @@ func ownChatTemplate(
 }
 
 extension ChatTemplate {
-  /// A built-in template, with the tokens that begin each text of this tokenizer.
+  /// A built-in template, with the tokens that this tokenizer prepends to every text.
   func bound(to tokenizer: Tokenizer?) -> ChatTemplate {
     beginning(with: tokenizer.map { $0.prefixTokens.compactMap($0.name) } ?? [])
   }
@@ -38,7 +38,7 @@ package func chatTemplate(named name: String?, for model: Model, at path: String
   return template.bound(to: model.tokenizer)
 }
 
-/// An image file as the input of a model, with its digest.
+/// Loads an image file as model input, with its digest.
 package func modelImage(_ file: String, for model: Model) throws -> (
   digest: Digest, image: ModelImage
 ) {

@@ -62,8 +62,7 @@ struct ShapesShow: ParsableCommand {
   }
 }
 
-/// Draws an image in a terminal with 24-bit colours: each character is two pixels, one above the
-/// other.
+/// Renders an image in a 24-bit color terminal, with two vertically stacked pixels per character.
 func colourBlocks(_ drawing: Drawing) -> String {
   let side = Drawing.side
   func colour(_ x: Int, _ y: Int) -> String {

@@ -1,6 +1,6 @@
 import Domain
 
-/// The purposes of a phase for which no job exists yet, in order. Jobs are created a few at a time.
+/// The purposes in a phase that have no job yet, in order. Jobs are created a few at a time.
 struct Backlog: Sendable {
   private var purposes: [JobKind]
   private var next = 0

@@ -30,7 +30,7 @@ public struct Verification: Hashable, Codable, Sendable {
 public struct FaultyWorker: Hashable, Sendable, CustomStringConvertible {
   public enum Result: Hashable, Sendable {
     case job(JobID)
-    /// Of a virtual rank.
+    /// The gradient of a virtual rank.
     case gradient(TrainingID, step: Int, rank: Int)
   }
 
@@ -66,10 +66,10 @@ extension JobBoard {
       && verification.draws(entry.job.address)
   }
 
-  /// Compares a result with those of other workers. If none has the same, it is kept, and the job
-  /// goes to one more worker.
+  /// Compares a result with those of other workers. If none matches, it is kept, and the job goes
+  /// to one more worker.
   ///
-  /// - Returns: whether the result counts.
+  /// - Returns: whether the result is accepted.
   mutating func confirm(
     _ result: GenerationResult, _ report: JobReport, from worker: WorkerID, at now: Moment,
     _ effects: inout Effects
@@ -78,10 +78,10 @@ extension JobBoard {
     let known = entry.unconfirmed
     let agreeing = known.filter { $0.result == result && $0.worker.name != worker.name }
     if !agreeing.isEmpty {
-      let wrong = known.filter { $0.result != result }
+      let faulty = known.filter { $0.result != result }
       counts.duplicatesCompared += known.count
-      counts.duplicatesDiffering += wrong.count
-      for name in Set(wrong.map(\.worker.name)).sorted() {
+      counts.duplicatesDiffering += faulty.count
+      for name in Set(faulty.map(\.worker.name)).sorted() {
         let others = Set(agreeing.map(\.worker.name) + [worker.name]).subtracting([name])
         effects.wrong.append(
           FaultyWorker(name: name, result: .job(report.job), confirmedBy: others.sorted()))
@@ -122,7 +122,7 @@ extension JobBoard {
     for id in open.unconfirmable(by: workers) {
       guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { continue }
       if entry.isAskedAgain {
-        quarantined(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
+        quarantine(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
       } else {
         entries[id]?.isAskedAgain = true
         open.remove(id)
@@ -131,8 +131,8 @@ extension JobBoard {
     }
   }
 
-  /// Ends a job with the result that it has, although no second worker has confirmed it.
-  /// - Returns: false if there is none, or if workers have different ones.
+  /// Ends a job with its unconfirmed result.
+  /// - Returns: false if there is no result, or if the workers' results differ.
   mutating func acceptUnconfirmed(_ id: JobID, _ effects: inout Effects) -> Bool {
     guard let entry = entries[id], let first = entry.unconfirmed.first,
       entry.unconfirmed.allSatisfy({ $0.result == first.result })
@@ -154,7 +154,7 @@ extension JobBoard {
     confirmingSince = nil
     confirmationsMissed += 1
     for (id, entry) in entries.sorted(by: { $0.key < $1.key }) where !entry.unconfirmed.isEmpty {
-      quarantined(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
+      quarantine(id, .disputed(Set(entry.unconfirmed.map(\.worker.name)).sorted()), &effects)
     }
   }
 

@@ -62,8 +62,8 @@ extension JobBoard {
     for follower in entry.followers { reuse(follower, result, &effects) }
   }
 
-  /// Compares a result that was reported after the job had ended with the one in the store. If it
-  /// is from another attempt, this is a free check; otherwise it is only a repetition.
+  /// Compares a result that was reported after the job had ended with the stored one. If it is from
+  /// another attempt, this is a free check; otherwise it is only a resent report.
   mutating func recalled(
     _ report: JobReport, from worker: WorkerID, _ accepted: AcceptedResult, _ effects: inout Effects
   ) {
@@ -134,12 +134,12 @@ extension JobBoard {
     entries[report.job] = changed
     if case .requestRefused = failure, servers.isServed(entry.job.request.model) {
       // A worker that calls an endpoint has already retried.
-      quarantined(report.job, .failures(changed.failures, failure), &effects)
+      quarantine(report.job, .failures(changed.failures, failure), &effects)
     } else if changed.failedOn.count >= limits.failedWorkersMax {
-      quarantined(
+      quarantine(
         report.job, .failedOn(workers: changed.failedOn.sorted(), changed.failure), &effects)
     } else if changed.failures >= limits.failuresMax {
-      quarantined(report.job, .failures(changed.failures, changed.failure), &effects)
+      quarantine(report.job, .failures(changed.failures, changed.failure), &effects)
     } else {
       switch entry.state {
       case .leased:
@@ -186,7 +186,7 @@ extension JobBoard {
   }
 
   /// A job that has a result is not quarantined merely because no other worker can confirm it.
-  mutating func quarantined(_ id: JobID, _ reason: QuarantineReason, _ effects: inout Effects) {
+  mutating func quarantine(_ id: JobID, _ reason: QuarantineReason, _ effects: inout Effects) {
     guard let entry = entries[id], !acceptUnconfirmed(id, &effects) else { return }
     effects.persist(.quarantined(id))
     effects.note(.quarantined(id, entry.job.purpose, reason))
@@ -196,7 +196,7 @@ extension JobBoard {
     entries[id]?.state = .quarantined(reason)
     entries[id]?.followers = []
     effects.settled.append(SettledJob(purpose: entry.job.purpose, text: nil))
-    for follower in entry.followers { quarantined(follower, .sameRequest(as: id), &effects) }
+    for follower in entry.followers { quarantine(follower, .sameRequest(as: id), &effects) }
   }
 
   /// Removes a job that has its result.
@@ -230,9 +230,9 @@ extension JobBoard {
     // Confirming a result must not crash more workers.
     if isSuspect(id), acceptUnconfirmed(id, &effects) { return }
     if let lost = entries[id]?.lostAlone, lost >= limits.lostAloneMax {
-      quarantined(id, .lostWorkers(lost), &effects)
+      quarantine(id, .lostWorkers(lost), &effects)
     } else if let attempts = entries[id]?.attempts, attempts >= limits.attemptsMax {
-      quarantined(id, .attempts(attempts), &effects)
+      quarantine(id, .attempts(attempts), &effects)
     } else {
       putBack(id)
     }

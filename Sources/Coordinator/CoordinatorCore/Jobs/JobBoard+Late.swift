@@ -12,7 +12,7 @@ extension JobBoard {
     }
   }
 
-  /// The longest time for one token of a model's jobs that is usual on this worker.
+  /// The upper bound of the usual time per token for a model's jobs on this worker.
   func usualPerToken(of model: Digest, on worker: String) -> Duration? {
     paces[PaceKey(worker: worker, model: model)]?.usualPerToken
   }
@@ -40,7 +40,7 @@ extension JobBoard {
       for (id, lease) in leases where now - lease.since > timing.speculateAfter {
         guard let entry = entries[id], entry.holders.count == 1, !isSuspect(id),
           !servers.isServed(entry.job.request.model),
-          // `expire` ends the lease where it is known how long the worker usually takes.
+          // If the worker's usual time is known, `expire` ends the lease.
           isEnding || self.usual(entry.job, on: lease.worker) == nil
         else { continue }
         let time =
@@ -55,8 +55,8 @@ extension JobBoard {
     return late.sorted { ($1.by, $0.id) < ($0.by, $1.id) }.map(\.id)
   }
 
-  /// How long a job is left to one worker while others have nothing to do. Servers may have to load
-  /// a model first.
+  /// How long a job stays with one worker while others are idle. Servers may have to load a model
+  /// first.
   private var aloneMax: Duration {
     hasExternalEngine ? timing.fineTuningPatience : timing.stuckAfter * 2
   }

@@ -84,7 +84,7 @@ struct JobBoard: Sendable {
     var holders: [WorkerID] = []
     var state: State
     var followers: [JobID] = []
-    /// Results that another worker has to confirm, in the order in which they came.
+    /// Results that another worker has to confirm, in order of arrival.
     var unconfirmed: [UnconfirmedResult] = []
     /// The results differ, so their workers are recomputing them.
     var isAskedAgain = false
@@ -178,7 +178,7 @@ struct JobBoard: Sendable {
       let state = entries[earlier]?.state
     else { return false }
     switch state {
-    case .quarantined: quarantined(job.id, .sameRequest(as: earlier), &effects)
+    case .quarantined: quarantine(job.id, .sameRequest(as: earlier), &effects)
     case .awaitingLookUp, .waiting, .leased, .following:
       entries[job.id]?.state = .following(earlier)
       entries[earlier]?.followers.append(job.id)
@@ -186,7 +186,7 @@ struct JobBoard: Sendable {
     return true
   }
 
-  /// Handles the answer to a look-up: jobs with known results end, the others can be handed out.
+  /// Handles the answer to a look-up: jobs with cached results end, and the others are queued.
   mutating func lookedUp(_ asked: [JobID], found: [KnownResult], _ effects: inout Effects) {
     let results = Dictionary(found.map { ($0.job, $0.result) }, uniquingKeysWith: { $1 })
     for job in asked.sorted() {
@@ -264,7 +264,7 @@ struct JobBoard: Sendable {
     }
   }
 
-  /// Renews the leases of the jobs that a worker says it holds.
+  /// Renews the leases of the jobs that a worker reports holding.
   ///
   /// A job whose lease has expired stays with its worker, as the same attempt, if no other worker
   /// was given it.

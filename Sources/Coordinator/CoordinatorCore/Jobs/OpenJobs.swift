@@ -38,8 +38,7 @@ struct OpenJobs: Sendable {
   private var countsOfModels: [Digest: Int] = [:]
   private var groups: [Digest: Group] = [:]
   private var homes: [String: Set<Digest>] = [:]
-  /// For each model, the lanes of results that have to be confirmed, in the order in which they
-  /// were made.
+  /// For each model, the lanes of results that have to be confirmed, in order of creation.
   private var confirming: [Digest: [Lane]] = [:]
   /// Jobs for workers that hold no other job, each with the moment from which it may be taken.
   private var waitingAlone: [JobID: Moment] = [:]
@@ -61,7 +60,7 @@ struct OpenJobs: Sendable {
 
   var count: Int { waiting.count + retryFailures.count + waitingAlone.count }
   var isEmpty: Bool { count == 0 }
-  /// Whether all have results, which others have to confirm.
+  /// Whether all queued jobs already have results and only await confirmation.
   var haveResults: Bool {
     count == confirming.values.joined().reduce(0) { $0 + counts[$1, default: 0] }
   }
@@ -160,7 +159,7 @@ struct OpenJobs: Sendable {
     }
   }
 
-  /// Forgets which worker has which image; only allowed while no job waits.
+  /// Clears the image affinity of all workers; only allowed while no job is queued.
   mutating func forgetHomes() {
     precondition(isEmpty, "image affinity is reset only between phases")
     self = OpenJobs()
@@ -168,7 +167,7 @@ struct OpenJobs: Sendable {
 
   /// Jobs with results that none of these workers can confirm, in id order.
   ///
-  /// - Parameter workers: the names of those that may do jobs of a model.
+  /// - Parameter workers: returns the names of the workers that may run a model's jobs.
   func unconfirmable(by workers: (Digest) -> [String]) -> [JobID] {
     var found: Set<JobID> = []
     for (model, lanes) in confirming {

@@ -14,7 +14,7 @@ public enum Event: Hashable, Sendable {
   case prepared(RunInput, pool: [Instruction])
   /// A message. The transport has verified that the key belongs to the sender's name.
   case received(WorkerMessage, from: WorkerID)
-  /// The connection of a worker has ended. All messages that came over it were passed on before.
+  /// A worker's connection has ended. All messages received on it have already been delivered.
   case disconnected(WorkerID)
   /// Time has passed. The process sends this at least every `timing.tickEvery`, because time limits
   /// are checked only when an event arrives.

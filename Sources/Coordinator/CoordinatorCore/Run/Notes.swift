@@ -26,7 +26,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   case stepAborted(TrainingID, step: Int, attempt: UInt64, AbortReason)
   /// Members computed different sums in the same step, because of faulty hardware or kernels.
   case sumsDiffer(TrainingID, step: Int, on: [WorkerID])
-  /// A gradient was not the same when another worker computed it.
+  /// A gradient differed when another worker recomputed it.
   case gradientsDiffer(TrainingID, step: Int)
   case weightsDiffer(TrainingID, exported: Digest, other: Digest, on: WorkerID)
   /// No worker has the state after the last committed step any more, so training was rolled back.
@@ -45,14 +45,14 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   /// This many of the teacher's first answers were truncated at the token limit.
   case answersTruncated(Int, of: Int)
   /// The run is aborted.
-  case gaveUp(RunFailure)
+  case aborted(RunFailure)
 
   /// Whether the operator should investigate: the problem is not transient, or is costly each time.
   public var isWarning: Bool {
     switch self {
     case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
       .quarantined, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .steppedBack,
-      .trainingFailed, .slowMember, .unreachable, .answersTruncated, .gaveUp:
+      .trainingFailed, .slowMember, .unreachable, .answersTruncated, .aborted:
       true
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
       .speculated, .stepAborted, .reachable, .membersChanged, .phase:
@@ -79,8 +79,8 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
       "\(job) timed out on \(worker) after \(text(of: time)); it usually takes \(text(of: usual))"
     case .duplicateResultMismatch(let job, let worker):
       "\(worker) returned a different result for \(job)"
-    case .corruptsResults(let wrong):
-      "\(wrong). The worker is excluded, and its unconfirmed results are recomputed"
+    case .corruptsResults(let faulty):
+      "\(faulty). The worker is excluded, and its unconfirmed results are recomputed"
     case .invalidMessage(let worker, let invalidMessage):
       "dropped an invalid message from \(worker): \(invalidMessage)"
     case .stepAborted(let training, let step, let attempt, let reason):
@@ -114,7 +114,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .answersTruncated(let count, let all):
       "\(count) of the teacher's first \(all) answers were truncated. For complete answers, stop "
         + "this run, raise `max_new_tokens.answer`, and start a new run"
-    case .gaveUp(let failure): "aborting the run: \(failure)"
+    case .aborted(let failure): "aborting the run: \(failure)"
     }
   }
 }
@@ -159,7 +159,7 @@ public enum Departure: Hashable, Sendable, CustomStringConvertible {
   case replaced(incarnation: UInt64)
   case revoked
   case corruptedResults
-  /// Most workers have another kernel set.
+  /// Most workers have a different kernel set.
   case kernelSet
 
   public var description: String {
@@ -186,7 +186,7 @@ public enum InvalidMessage: Hashable, Sendable, CustomStringConvertible {
   case notGiven(JobID, attempt: Int)
   case vote(TrainingID, step: Int, attempt: UInt64)
   case unaskedCheckpoint(TrainingID, step: Int)
-  /// A state that no worker can have.
+  /// An impossible training state.
   case trainingProgress(TrainingID, step: Int)
 
   public var description: String {

@@ -7,10 +7,10 @@ extension RunMachine {
   /// machine resumes from there.
   mutating func excludeFaultyWorkers(_ effects: inout Effects) {
     var named: Set<String> = []
-    for wrong in effects.wrong where named.insert(wrong.name).inserted {
-      effects.note(.corruptsResults(wrong))
-      effects.persist(.distrusted(worker: wrong.name))
-      guard let worker = registry.workers[wrong.name]?.id else { continue }
+    for faulty in effects.wrong where named.insert(faulty.name).inserted {
+      effects.note(.corruptsResults(faulty))
+      effects.persist(.distrusted(worker: faulty.name))
+      guard let worker = registry.workers[faulty.name]?.id else { continue }
       effects.send(worker, .refused(.revoked))
       leave(worker, .corruptedResults, &effects)
     }

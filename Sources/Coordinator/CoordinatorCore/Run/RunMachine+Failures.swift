@@ -8,7 +8,7 @@ extension RunMachine {
   mutating func abortRun(_ failure: RunFailure, _ effects: inout Effects) {
     guard self.failure == nil else { return }
     self.failure = failure
-    effects.note(.gaveUp(failure))
+    effects.note(.aborted(failure))
     effects.list.append(.request(.fail(failure)))
   }
 
@@ -38,7 +38,7 @@ extension RunMachine {
     }
   }
 
-  /// Whether the present phase had jobs, all have ended, and none gave a usable result.
+  /// Whether the current phase had jobs, all have ended, and none gave a usable result.
   var hasNoUsableResults: Bool {
     guard board.counts.settled > 0 else { return false }
     if board.quarantined == board.counts.settled { return !hasEarlierAnswers }
@@ -61,7 +61,7 @@ extension RunMachine {
     }
   }
 
-  /// The model that does such a job in the present phase.
+  /// The model that runs such a job in the current phase.
   func model(of purpose: JobKind) -> Digest? {
     if case .fineTuning = purpose { return ExternalFineTuning.model }
     return input.map { input in

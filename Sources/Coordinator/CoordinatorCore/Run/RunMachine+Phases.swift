@@ -87,7 +87,7 @@ extension RunMachine {
     board.add(jobs, lookUp: looksUpResults, &effects)
   }
 
-  /// Another run's student is known by name only: its files are not here.
+  /// Another run's student is known only by its digest: its files are not available here.
   private var looksUpResults: Bool {
     if case .fineTuning = state.phase { false } else { settings.reuse }
   }
@@ -149,7 +149,7 @@ extension RunMachine {
     guard case .text(let teacher) = state.teacherAnswers[id],
       case .text(let student) = state.studentAnswers[id], state.judgements[id] == nil
     else { return }
-    // A judge has nothing to compare in equal answers.
+    // Identical answers need no judge.
     if settings.scores == .agreement || similarity(of: student, to: teacher) == 1 {
       let scores = agreementScores(teacher: teacher, student: student)
       return assessed(
@@ -201,7 +201,7 @@ extension RunMachine {
     state.scoring.insert(evaluation)
     var scored = [evaluation]
     if evaluation.set == input?.validation {
-      // All are compared with the teacher's answers, so they wait for each other.
+      // All evaluations are compared with the teacher's answers, so they wait for each other.
       if state.answersMissing.keys.contains(where: { $0.set == evaluation.set }) { return }
       scored = state.scoring.filter { $0.set == evaluation.set }.sorted()
     }
@@ -248,8 +248,7 @@ extension RunMachine {
     return true
   }
 
-  /// Admits new instructions to the pools, in the order of the instructions that they were written
-  /// from.
+  /// Admits new instructions to the pools, in the order of their source instructions.
   private mutating func admitProposals(_ iteration: Int, _ effects: inout Effects) {
     let decisions = admit(
       state.proposals.values.sorted { $0.from < $1.from }, to: &state.pools,
@@ -287,7 +286,7 @@ extension RunMachine {
       }
     }
     let present = restored.jobs.filter { belongs($0.job.purpose) }
-    // Teacher answers were restored above, and answered instructions are not asked again.
+    // Teacher answers were restored above, and answered instructions get no new jobs.
     let ended = restored.ended.filter { job in
       if case .teacherAnswer = job.purpose { false } else { belongs(job.purpose) }
     }

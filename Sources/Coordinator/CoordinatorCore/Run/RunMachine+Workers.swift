@@ -1,6 +1,6 @@
 import Domain
 
-// Messages of workers and commands of the operator.
+// Worker messages and operator commands.
 
 extension RunMachine {
   mutating func received(
@@ -190,7 +190,7 @@ extension RunMachine {
     }
   }
 
-  /// Ends all leases of a worker and forgets what it has.
+  /// Ends all leases of a worker and drops its state.
   private mutating func forget(_ worker: WorkerID, isLoss: Bool, _ effects: inout Effects) {
     persistBusy(worker, &effects)
     let isOnly = registry.names.allSatisfy { $0 == worker.name }

@@ -32,7 +32,7 @@ public struct RunMachine: Sendable {
   var departures: [String: Departure] = [:]
   /// The last refusal of each name, until a worker of that name joins.
   var refusals: [String: Refusal] = [:]
-  /// Jobs of the present phase that are not created yet.
+  /// Jobs of the current phase that are not created yet.
   var backlog = Backlog()
   /// Names of the workers to which the next dispatch offers jobs.
   var workersWantingJobs: Set<String> = []
@@ -43,7 +43,7 @@ public struct RunMachine: Sendable {
   var failure: RunFailure?
   /// The store was rolled back and a new state machine has taken over: events have no effects.
   var isReplaced = false
-  /// When the last worker was lost that may return, or the coordinator was started.
+  /// When a worker that may return was last lost, or when the coordinator started.
   var lastLossAt: Moment
   /// The state from the store, until `prepared` uses it.
   private var restored: RestoredRun?
@@ -107,7 +107,7 @@ public struct RunMachine: Sendable {
     return effects.list
   }
 
-  /// Takes all decisions that the event has made possible.
+  /// Makes all decisions that the event has enabled.
   private mutating func advance(at now: Moment, _ effects: inout Effects) {
     guard input != nil else { return }
     var moved = true
@@ -136,7 +136,7 @@ public struct RunMachine: Sendable {
       effects.persist(.instructionsAdded(pool, iteration: 1))
     case .pretraining, .answering, .fineTuning, .evaluating, .assessing, .augmenting, .finished:
       resume(restored, at: now, &effects)
-      // Workers that have joined meanwhile report what they know of these jobs.
+      // Workers that have joined in the meantime report their state of these jobs.
       for worker in registry.ids {
         let assignments = board.assignments(of: worker)
         if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
@@ -215,7 +215,7 @@ public struct RunMachine: Sendable {
     }
   }
 
-  /// The role in which a model does an open job.
+  /// The role of the model that runs an open job.
   public func role(of job: JobID) -> ModelRole? { board.entries[job]?.job.purpose.role }
 
   func mayTakeJobs(_ name: String, at now: Moment) -> Bool {

@@ -42,7 +42,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public private(set) var protocolVersion = Domain.protocolVersion
   /// Whether workers use an external inference engine instead of the built-in one.
   public var hasExternalEngine = false
-  /// Whether the bits of any result depend on the workers' kernels.
+  /// Whether any result depends bitwise on the workers' kernels.
   public var dependsOnKernels = true
   /// Which results a second worker has to confirm; nil: none.
   public var verification: Verification?
@@ -212,7 +212,7 @@ public struct Timing: Hashable, Codable, Sendable {
   public init() {}
 }
 
-/// Bounds, and what happens at each.
+/// Limits, and what happens when each is reached.
 public struct Limits: Hashable, Codable, Sendable {
   /// Jobs that one worker may hold, even if it is willing to hold more.
   public var heldJobsMax: Int = 16
@@ -295,7 +295,7 @@ public struct EvaluationQuestions: Hashable, Codable, Sendable {
 public struct EvaluationQuestion: Hashable, Codable, Sendable {
   public var image: Digest?
   public var text: String
-  /// The answer is the most probable of these; nil: the model answers freely.
+  /// The answer is the most likely of these; nil: free-form generation.
   public var choices: [String]?
   public init(image: Digest?, text: String, choices: [String]? = nil) {
     self.image = image

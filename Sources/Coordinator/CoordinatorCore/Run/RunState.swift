@@ -33,9 +33,9 @@ struct TruncatedAnswers: Sendable {
   }
 }
 
-/// The progress of the method: phase, pools, and what the present phase has collected.
+/// The progress of the method: phase, pools, and what the current phase has collected.
 ///
-/// It knows nothing of workers and leases. Jobs may end in any order; what is kept here for later
+/// It is independent of workers and leases. Jobs may end in any order; the state kept for later
 /// phases does not depend on it.
 struct RunState: Sendable {
   var phase: RunPhase
@@ -43,7 +43,7 @@ struct RunState: Sendable {
   /// Answers to the instructions of all tuning pools so far; `keep` adds one.
   var teacherAnswers: [InstructionID: Answer] = [:]
   var truncatedAnswers = TruncatedAnswers()
-  /// Answers in the present assessment.
+  /// Answers in the current assessment.
   var studentAnswers: [InstructionID: Answer] = [:]
   var judgements: [InstructionID: JudgementProgress] = [:]
   /// `assess` adds one.
@@ -51,9 +51,9 @@ struct RunState: Sendable {
   private(set) var assessmentCounts = AssessmentCounts()
   /// The image of each new instruction, where it differs from its source's.
   var freshImages: [InstructionID: Digest] = [:]
-  /// Replies of the augmentor in the present phase.
+  /// Replies of the augmentor in the current phase.
   var proposals: [InstructionID: Proposal] = [:]
-  /// Number of jobs that each present evaluation still waits for; `scoring`: evaluations that are
+  /// Number of jobs that each current evaluation still waits for; `scoring`: evaluations that are
   /// being scored.
   var answersMissing: [EvaluationRun: Int] = [:]
   var scoring: Set<EvaluationRun> = []
@@ -66,7 +66,7 @@ struct RunState: Sendable {
   /// processed.
   var asked: Set<JobKind> = []
   var awaitingDataset: TrainingID?
-  /// The present phase's training is finished, or there is nothing to train.
+  /// The current phase's training is finished, or there is nothing to train.
   var trainingDone = false
   let seeds: Seeds
 

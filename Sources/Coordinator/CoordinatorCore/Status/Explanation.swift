@@ -1,7 +1,7 @@
 public import Distillation
 public import Domain
 
-/// What `comd explain` can be asked about.
+/// The subjects of `comd explain`.
 public enum ExplanationSubject: Hashable, Sendable {
   case phase
   case job(JobID)
@@ -46,7 +46,7 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
   case finished(Completion)
   /// A failure that is retried, perhaps on another worker.
   case trouble(Trouble)
-  case gaveUp(RunFailure)
+  case aborted(RunFailure)
 
   public var description: String {
     switch self {
@@ -60,7 +60,7 @@ public enum PhaseReason: Hashable, Sendable, CustomStringConvertible {
     case .scores(let count): "\(count) evaluations are being scored"
     case .finished(let completion): completion.description
     case .trouble(let trouble): trouble.description
-    case .gaveUp(let failure): failure.description
+    case .aborted(let failure): failure.description
     }
   }
 }
@@ -169,7 +169,7 @@ extension RunMachine {
   }
 
   private var phaseReasons: [PhaseReason] {
-    if let failure { return [.gaveUp(failure)] }
+    if let failure { return [.aborted(failure)] }
     guard input != nil else { return [.inputNotRead] }
     if state.phase == .finished {
       return [

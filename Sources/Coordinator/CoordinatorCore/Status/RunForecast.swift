@@ -19,7 +19,7 @@ public struct RunForecast: Sendable {
   /// Seconds until the run ends; nil until each kind of phase that is still to come has been seen
   /// once.
   ///
-  /// - Parameter left: seconds to the end of the present phase, if they are known.
+  /// - Parameter left: seconds to the end of the current phase, if they are known.
   public func remaining(in phase: RunPhase, left: Double?, iterations: Int, at now: Double)
     -> Double?
   {
@@ -41,7 +41,7 @@ public struct RunForecast: Sendable {
     return seconds
   }
 
-  /// The shorter one of the last two phases of this kind: the run may have been stopped in one.
+  /// The shorter of the last two phases of this kind: the run may have been stopped during one.
   private func usual(_ phase: RunPhase) -> Double? {
     func kind(_ name: String) -> Substring { name.prefix { $0 != " " } }
     let wanted = kind(phase.name)

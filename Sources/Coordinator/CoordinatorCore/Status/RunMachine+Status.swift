@@ -31,7 +31,7 @@ extension RunMachine {
   /// Results that workers have sent since the coordinator started.
   public var acceptedResults: Int { board.counts.accepted }
 
-  /// What the state machine knows of the status; `ClusterLoop.status` adds the rest.
+  /// The state machine's part of the status; `ClusterLoop.status` adds the rest.
   public func status(at moment: Moment) -> StatusReport {
     let (rate, jobs) = (rates.perSecond, board.counts)
     let away = departures.filter { registry.workers[$0.key] == nil }.sorted { $0.key < $1.key }

@@ -17,7 +17,7 @@ public struct StatusReport: Codable, Sendable {
     public var memoryBytes: Int64?
     /// What the worker is doing or why it is idle, as text.
     public var doing: String?
-    /// How fast it computes, compared with the median of the workers that do the same.
+    /// Its speed relative to the median of the workers that do the same work.
     public var speed: Double?
   }
   /// A worker that has left and not come back.
@@ -58,11 +58,11 @@ public struct StatusReport: Codable, Sendable {
   public var paused = false
   public var jobs = Jobs()
   public var jobsPerSecond: Double?
-  /// Until the end of the phase, at the present rate.
+  /// Until the end of the phase, at the current rate.
   public var etaSeconds: Double?
   /// Until the end of the whole run, judging by earlier iterations; nil during the first one.
   public var runEtaSeconds: Double?
-  /// How much of the run's time is over, from 0 to 1.
+  /// The elapsed fraction of the run's time, from 0 to 1.
   public var runProgress: Double?
   public var tuningPool = 0
   public var cachePool = 0
@@ -77,9 +77,9 @@ public struct StatusReport: Codable, Sendable {
   public var waitingFor: String
   /// Current failures that are being retried, possibly on another worker.
   public var troubles: [String]?
-  /// What happened last, oldest first.
+  /// The latest events, oldest first.
   public var recent: [Happening] = []
-  /// What is being read, before there are jobs.
+  /// The loading progress, before there are jobs.
   public var preparing: PreparationStep?
   /// Token usage by role; nil if no model is served by an endpoint.
   public var servers: [ServerTokens]?

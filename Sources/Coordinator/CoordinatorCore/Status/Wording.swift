@@ -1,6 +1,6 @@
 import Domain
 
-// Texts for the types of Domain, used in notes and explanations.
+// Descriptions of Domain's types, used in notes and explanations.
 
 func text(of refusal: Refusal) -> String {
   switch refusal {

@@ -2,7 +2,7 @@ public import Domain
 
 /// New blobs that the run has asked a worker for.
 public enum AwaitedUpload: Hashable, Sendable {
-  /// A shard's weights and moments, with the most bytes that they can have together.
+  /// A shard's weights and moments, with their maximum total size.
   case shard(SavedShard, bytesMax: Int64)
   /// The manifest of a student and the files that it names.
   case student(Digest)
@@ -12,7 +12,7 @@ public enum AwaitedUpload: Hashable, Sendable {
 }
 
 extension TrainingMachine {
-  /// What this worker was asked to upload and refers to now; nil for everything else.
+  /// The requested upload that this worker's message refers to; nil if there is none.
   func awaitedUpload(with message: WorkerMessage, from worker: WorkerID) -> AwaitedUpload? {
     switch (message, mode) {
     case (.shardSaved(plan.training, let step, let saved), _):
@@ -34,8 +34,8 @@ extension TrainingMachine {
 }
 
 extension RunMachine {
-  /// What this worker was asked to upload and refers to with this message; nil if the message
-  /// refers to no new blobs, or is not awaited.
+  /// The requested upload that this worker's message refers to; nil if the message refers to no new
+  /// blobs, or is not awaited.
   public func awaitedUpload(
     with message: WorkerMessage, from worker: WorkerID
   ) -> AwaitedUpload? {

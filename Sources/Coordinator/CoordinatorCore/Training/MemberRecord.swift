@@ -11,7 +11,7 @@ struct MemberRecord: Sendable {
   private(set) var waits = 0
   /// Steps that it must complete before training waits for it again.
   private(set) var stepsOwed = 0
-  /// Times that it was late or failed since it last owed nothing.
+  /// How often it was late or failed since `stepsOwed` was last 0.
   private(set) var suspensions = 0
   /// Excluded until this time, because it was late or failed.
   var suspendedUntil: Moment?
@@ -23,7 +23,7 @@ struct MemberRecord: Sendable {
   var contradicted: Set<String> = []
   /// Names of the members that could not reach it at some time.
   var unreachableFrom: Set<String> = []
-  /// Until then, its reports about links do not hold up the others.
+  /// Until this time, its link reports do not delay the others.
   var linksIgnoredUntil: Moment?
 
   private static let waitsMax = 16
@@ -46,7 +46,7 @@ struct MemberRecord: Sendable {
     suspendedUntil = now + time * (1 << suspensions)
   }
 
-  /// It has computed or summed in a committed step.
+  /// Records that it has computed or summed in a committed step.
   mutating func tookPart() {
     stepsOwed = max(0, stepsOwed - 1)
     if stepsOwed == 0 { suspensions = 0 }

@@ -3,7 +3,7 @@ public import Domain
 /// Why the next training step is not open.
 public enum QuorumWait: Hashable, Sendable, CustomStringConvertible {
   case paused
-  /// The coordinator has just started again; its workers are coming back.
+  /// The coordinator has just restarted, and its workers are reconnecting.
   case reconnecting
   case noWorkers
   /// No worker has the model, the samples and a state yet.
@@ -51,14 +51,14 @@ struct Quorum: Hashable, Sendable {
 enum QuorumDecision: Hashable, Sendable {
   case go([WorkerID])
   case wait(QuorumWait)
-  /// Back to the stored state.
+  /// Roll back to the stored state.
   case rollBack
 }
 
 /// Decides on the members of the next step.
 ///
 /// - Parameters:
-///   - position: the step at which the training stands.
+///   - position: the next step of the training run.
 ///   - best: committed steps in the stored state.
 ///   - isReconnecting: the coordinator restarted so recently that workers are still reconnecting.
 ///   - mayWaitForOthers: workers that are not ready are given time.

@@ -4,7 +4,7 @@ import ExchangePlan
 /// A straggler: a member that slows training down by more than it contributes.
 public struct SlowMember: Hashable, Sendable {
   public var worker: WorkerID
-  /// How many times longer it computes a rank than the others.
+  /// How many times longer it takes per rank than the others.
   public var factor: Double
   /// Median time of the last steps, and the forecast without this member.
   public var step: Duration
@@ -59,7 +59,7 @@ struct SlowMemberSearch: Sendable {
   }
 }
 
-/// The middle value, or the upper one of two.
+/// The middle value, or the upper of the two middle values.
 func median<Value: Comparable>(_ values: [Value]) -> Value {
   values.sorted()[values.count / 2]
 }

@@ -9,9 +9,9 @@ struct StepCheck: Sendable {
   private struct Attempt {
     /// The member that computed each virtual rank, by name.
     var ranks: [String]
-    /// The owner of each shard, which makes its sum; nil where nobody else could.
+    /// The owner of each shard, which computes its sum; nil if no other member could.
     var shards: [String?]
-    /// All that the members voted for: loss, tokens, and a checksum of each shard's sum.
+    /// The members' votes: loss, tokens, and a checksum of each shard's sum.
     var result: [UInt64]
   }
 
@@ -89,20 +89,20 @@ struct StepCheck: Sendable {
   /// one.
   var wrong: [(name: String, rank: Int, confirmedBy: [String])] {
     if !membersWithOtherWeights.isEmpty { return [] }
-    var wrong: [String: (rank: Int, confirmedBy: [String])] = [:]
+    var faulty: [String: (rank: Int, confirmedBy: [String])] = [:]
     for (rank, said) in claims.enumerated() {
       let known = said.keys.filter { weights[$0] != nil }.sorted()
       let groups = Dictionary(grouping: known) { said[$0] ?? 0 }
       guard groups.count > 1, let right = groups.values.max(by: { $0.count < $1.count }),
         groups.values.count(where: { $0.count == right.count }) == 1
       else { continue }
-      for name in known where !right.contains(name) { wrong[name] = (rank, right) }
+      for name in known where !right.contains(name) { faulty[name] = (rank, right) }
     }
-    for (name, rank) in contradictions where wrong[name] == nil && weights[name] != nil {
-      wrong[name] = (rank, [])
+    for (name, rank) in contradictions where faulty[name] == nil && weights[name] != nil {
+      faulty[name] = (rank, [])
     }
-    return wrong.keys.sorted().compactMap { name in
-      wrong[name].map { (name, $0.rank, $0.confirmedBy) }
+    return faulty.keys.sorted().compactMap { name in
+      faulty[name].map { (name, $0.rank, $0.confirmedBy) }
     }
   }
 
@@ -117,7 +117,7 @@ struct StepCheck: Sendable {
   }
 
   /// The members that compute the next attempt: for each rank the one that has computed it least
-  /// often, and of these the next after the last one, so that neighbouring ranks stay together.
+  /// often, and of these the next after the last one, so that neighboring ranks stay together.
   ///
   /// - Parameter able: names of the members that can compute; not empty.
   /// - Returns: for each rank, an index in `able`.

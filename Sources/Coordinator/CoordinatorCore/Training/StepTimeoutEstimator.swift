@@ -5,7 +5,7 @@ import Domain
 /// Times are divided by the number of virtual ranks of the busiest member, so that they stay
 /// comparable when members come and go. The limit is 2 · (median + 6 · MAD), where 6 · MAD is about
 /// four standard deviations; after only one or two steps it is 10 · the longest time. It doubles
-/// with every time-out of the same step.
+/// with every timeout of the same step.
 struct StepTimeoutEstimator: Sendable {
   private var perRank: [Duration] = []
   private let first: Duration

@@ -28,15 +28,15 @@ extension TrainingMachine {
         round.votes[worker].map { (worker.name, $0) }
       })
     check = present
-    let wrong = present.wrong
-    if !wrong.isEmpty {
-      effects.wrong += wrong.map { member in
+    let faulty = present.wrong
+    if !faulty.isEmpty {
+      effects.wrong += faulty.map { member in
         FaultyWorker(
           name: member.name,
           result: .gradient(plan.training, step: round.plan.step, rank: member.rank),
           confirmedBy: member.confirmedBy)
       }
-      forget(wrong.map(\.name), &effects)
+      forget(faulty.map(\.name), &effects)
       mode = .between
       return true
     }

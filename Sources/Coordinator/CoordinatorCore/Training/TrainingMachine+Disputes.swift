@@ -3,13 +3,13 @@ import Domain
 // Votes that contradict each other.
 
 extension TrainingMachine {
-  /// Two members whose votes about the same sums differ. The first is in the minority.
+  /// Two members whose votes on the same sums differ. The first is in the minority.
   struct Dispute: Hashable {
     var worker: WorkerID
     var other: WorkerID
   }
 
-  /// Compares the votes about each shard, and those about the loss.
+  /// Compares the votes on each shard and on the loss.
   ///
   /// - Parameter owners: the owner of each shard. It wins a tie, because the others received the
   ///   sum from it.
@@ -24,9 +24,9 @@ extension TrainingMachine {
         (counts[said.value] ?? 0, said.worker == believed ? 1 : 0)
       }
       guard let right = said.max(by: { rank($0) < rank($1) })?.value else { return }
-      for wrong in said where wrong.value != right {
+      for faulty in said where faulty.value != right {
         for other in said where other.value == right {
-          disputes.insert(Dispute(worker: wrong.worker, other: other.worker))
+          disputes.insert(Dispute(worker: faulty.worker, other: other.worker))
         }
       }
     }
@@ -65,16 +65,16 @@ extension TrainingMachine {
     }
     let parties = Set(disputes.flatMap { [$0.worker, $0.other] }).sorted()
     let most = parties.map { record(of: $0).contradicted.count }.max() ?? 0
-    let wrong = parties.filter { most > 1 && record(of: $0).contradicted.count == most }
-    for worker in wrong {
+    let faulty = parties.filter { most > 1 && record(of: $0).contradicted.count == most }
+    for worker in faulty {
       records[worker.name]?.isExcluded = true
       failures.failed(.machineFault("its sums are wrong"), on: worker, tries: 2, at: now)
-      // Those that it contradicted were right.
+      // The members that it contradicted were correct.
       for name in records.keys where records[name]?.contradicted.remove(worker.name) != nil {
         records[name]?.suspendedUntil = nil
       }
     }
-    if !wrong.isEmpty { return }
+    if !faulty.isEmpty { return }
     for dispute in disputes.sorted(by: { ($0.worker, $0.other) < ($1.worker, $1.other) }) {
       let (worker, other) = (dispute.worker, dispute.other)
       let isOthersTurn = record(of: worker).suspensions > record(of: other).suspensions

@@ -60,8 +60,8 @@ extension TrainingMachine {
     return most >= min(2, knowing.count)
   }
 
-  /// The workers that know the finished student: those that say so, and those that have summed in
-  /// the last step; after a restart of the coordinator all that are waited for.
+  /// The workers that can vouch for the finished student: those that report having it, and those
+  /// that summed in the last step. After a coordinator restart, all workers that are waited for.
   private var witnesses: Set<WorkerID> {
     let known =
       lastVoters.isEmpty ? Set(participants.keys.filter { record(of: $0).isAwaited }) : lastVoters
@@ -83,7 +83,7 @@ extension TrainingMachine {
     }
     let there = members.compactMap { worker in participants[worker].map { (worker, $0) } }
     var (replicas, base) = placement(there)
-    // An owner may not send what it has: another replica is asked each time.
+    // An owner may fail to send its shard, so a different replica is asked each time.
     replicas = replicas.map { $0.rotated(by: export.gatherCount) }
     export.gatherCount += 1
     var last = newPlan(members, ranks: [], shards: replicas, &effects)

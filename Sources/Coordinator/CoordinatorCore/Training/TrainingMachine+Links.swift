@@ -4,7 +4,7 @@ import Domain
 // a broken link between them are never members of the same step.
 
 extension TrainingMachine {
-  /// A worker's complete list of the others that it cannot connect to.
+  /// Handles a worker's complete list of the peers that it cannot connect to.
   mutating func heard(
     unreachable peers: [UnreachablePeer], from worker: WorkerID, at now: Moment,
     _ effects: inout Effects
@@ -87,10 +87,10 @@ extension TrainingMachine {
     return out
   }
 
-  /// Whether others say that they cannot reach this worker.
+  /// Whether other workers report that they cannot reach this one.
   func isReported(_ worker: WorkerID) -> Bool { brokenLinks.values.contains { $0[worker] != nil } }
 
-  /// Sends all workers the list of the others when it has changed, for them to test the links while
+  /// Sends the peer list to all workers when it has changed, so that they can test the links while
   /// they prepare.
   mutating func tellPeers(at now: Moment, _ effects: inout Effects) {
     let isTooSoon = peersToldAt.map { now - $0 < Self.peersToldEvery } ?? false

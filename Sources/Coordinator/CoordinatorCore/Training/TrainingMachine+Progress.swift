@@ -26,7 +26,7 @@ extension TrainingMachine {
     case .preparing:
       if participant.progress == nil { participants[worker]?.trainingStatus = trainingStatus }
     case .following(let progress):
-      // A step is durable before any worker hears of it.
+      // A commit is durable before any worker is notified of it.
       guard progress.step <= committed, progress.rollbackGeneration <= plan.rollbackGeneration,
         progress.kept.chunkCount == shardCount(of: progress.elements),
         progress.summed?.shards.chunkCount ?? progress.kept.chunkCount == progress.kept.chunkCount
@@ -54,8 +54,8 @@ extension TrainingMachine {
   private mutating func follow(_ progress: TrainingProgress, _ worker: WorkerID) {
     guard var participant = participants[worker] else { return }
     countElements(progress, of: worker)
-    // Status messages may arrive out of order, so an older state is ignored. After a time-out it is
-    // believed: the worker may have lost its state in a failure whose message did not arrive.
+    // Status messages may arrive out of order, so an older state is ignored. After a timeout it is
+    // accepted: the worker may have lost its state in a failure whose message did not arrive.
     if let old = participant.progress, order(of: progress) < order(of: old) {
       guard timeouts > 0 else { return }
       participant.loseState()

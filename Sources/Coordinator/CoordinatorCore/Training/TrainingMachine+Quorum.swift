@@ -66,7 +66,7 @@ extension TrainingMachine {
       mayStepBack: isOver || (!quorum.isCovered && position > plan.baseStep && haveAllReported))
   }
 
-  /// Whether all workers that could keep a shard are connected and have said what they keep.
+  /// Whether all workers that could keep a shard are connected and have reported their shards.
   var haveAllReported: Bool {
     !isAnyoneAway
       && participants.allSatisfy { $1.trainingStatus != nil || !record(of: $0).isAwaited }
@@ -129,7 +129,7 @@ extension TrainingMachine {
     return record.suspendedUntil == nil ? .left : .late
   }
 
-  /// Which members keep which shard: those that do now, with a few changes.
+  /// Assigns shards to members, with few changes to the current placement.
   func placement(
     _ members: [(WorkerID, Participant)]
   ) -> (replicas: [ShardReplicas], base: TrainingBase?) {

@@ -4,7 +4,7 @@ import ExchangePlan
 // The decisions of a training run: opening, checking and committing steps.
 
 extension TrainingMachine {
-  /// Takes all decisions that are possible at this moment.
+  /// Makes all decisions that are possible at this moment.
   /// - Returns: the finished student, once, when the workers agree on it.
   mutating func advance(
     at now: Moment, isPaused: Bool, _ effects: inout Effects
@@ -204,7 +204,7 @@ extension TrainingMachine {
   mutating func excludeNext(of candidates: [WorkerID], at now: Moment) {
     let untried = candidates.filter { !excludedInTurn.contains($0.name) }
     if untried.isEmpty { excludedInTurn = [] }
-    // The most suspicious first; of equals the one that has been a member for the shortest time.
+    // The most suspicious member first; on a tie, the one that joined most recently.
     func rank(_ worker: WorkerID) -> (Int, Int) {
       (record(of: worker).waits, participants[worker]?.memberSince ?? .max)
     }

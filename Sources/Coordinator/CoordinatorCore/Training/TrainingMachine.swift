@@ -24,9 +24,9 @@ struct TrainingMachine: Sendable {
     /// The shards that it keeps, as they are after `step` steps; from its votes and status
     /// messages.
     var kept: (step: Int, shards: ChunkSet)?
-    /// The latest step after which it reported to have all weights.
+    /// The latest step after which it reported having all weights.
     var weightsAt: Int?
-    /// The first step from which on it has been a member of every committed step.
+    /// It has been a member of every committed step since this one.
     var memberSince: Int?
     /// Seconds per virtual rank, as last measured.
     var pace: Double?
@@ -62,8 +62,8 @@ struct TrainingMachine: Sendable {
     /// Members whose loss voids the step: those that keep a shard or compute a rank.
     var needed: Set<WorkerID>
 
-    /// Whether a vote is about all shards that the member keeps, and no others than those that it
-    /// keeps or receives.
+    /// Whether a vote covers all shards that the member keeps, and only shards that it keeps or
+    /// receives.
     func isComplete(_ vote: StepVote, of member: Int) -> Bool {
       let own = plan.rankOwners.indices.filter { plan.rankOwners[$0] == member }
       if plan.isComputedAnew, !own.isEmpty,
@@ -135,24 +135,24 @@ struct TrainingMachine: Sendable {
   var committed: Int
   /// The next step; less than `committed` after a rollback.
   var position: Int
-  /// Of the step before `position`.
+  /// The totals of the step before `position`.
   var lastTotals: StepTotals?
   /// Number of trained weights, as most workers report it; nil until one does.
   var elements: Int?
   var patience: StepTimeoutEstimator
-  /// The last attempt at the present step, if it was aborted.
+  /// The last attempt at the current step, if it was aborted.
   var activeAttempt: Attempt?
-  /// Attempts at the present step that timed out, or in which sums differed.
+  /// Attempts at the current step that timed out, or in which sums differed.
   var timeouts = 0
   var disagreements = 0
   /// Which steps are computed twice; nil: none.
   let verification: Verification?
-  /// Of the present step, if it is one of these.
+  /// The check of the current step, if it is computed twice.
   var check: StepCheck?
-  /// For each worker, by name, the first step of which nobody has confirmed its gradients. They are
-  /// part of the present state.
+  /// For each worker, by name, the first step with unconfirmed gradients from it. These gradients
+  /// are part of the current state.
   var unconfirmed: [String: Int] = [:]
-  /// Shards that a step may send to new replicas; fewer after a time-out.
+  /// Shards that a step may send to new replicas; fewer after a timeout.
   var movesMax = Int.max
   /// Workers that are not ready are waited for until then.
   var gatherUntil: Moment
@@ -160,7 +160,7 @@ struct TrainingMachine: Sendable {
   var reconnectUntil: Moment
   /// Names of lost workers that may return, perhaps with missing parts of the state.
   var absent: Set<String> = []
-  /// Names of the members that were excluded in turn, because nobody voted in the current step.
+  /// Names of the members that were excluded in turn, because the current step got no votes.
   var excludedInTurn: [String] = []
   /// Since when part of the state at `position` has been missing.
   var stateMissingSince: Moment?
@@ -176,9 +176,9 @@ struct TrainingMachine: Sendable {
   /// By worker, the others that it cannot connect to.
   var brokenLinks: [WorkerID: [WorkerID: UnreachablePeer]] = [:]
   var slowMembers = SlowMemberSearch()
-  /// When all workers have had the time to report links that broke together.
+  /// The time by which all workers can have reported links that broke together.
   var linksKnownAt = Moment.zero
-  /// The workers, or their endpoints, have changed since all were told about each other.
+  /// The workers, or their endpoints, have changed since the peer list was last sent.
   var hasNewPeers = false
   var peersToldAt: Moment?
   var lastLoss: Double?
@@ -352,7 +352,7 @@ struct TrainingMachine: Sendable {
 
   // MARK: Participants
 
-  /// Workers that report to have the whole finished student, in id order.
+  /// Workers that report having the whole finished student, in id order.
   var finishers: [WorkerID] {
     participants.keys.sorted().filter { worker in
       guard let progress = participants[worker]?.progress, !record(of: worker).isExcluded else {

@@ -3,8 +3,8 @@ public import Domain
 /// Tracks which workers have which blobs, from their announcements and requests, and chooses the
 /// sources for a worker that wants a blob.
 ///
-/// This knowledge may be out of date. A worker that is named as a source but lacks the blob says
-/// so, and the coordinator always has it.
+/// The records may be stale. A source that lacks the blob reports this, and the coordinator always
+/// has it.
 public struct BlobTracker: Sendable {
   /// How a worker gets the blob that it asked for.
   public enum Way: Hashable, Sendable {
@@ -52,7 +52,7 @@ public struct BlobTracker: Sendable {
     return .workers(named)
   }
 
-  /// Notes blobs that a worker says it has.
+  /// Records blobs that a worker has announced.
   public mutating func announced(_ blobs: [Digest], by name: String) {
     for blob in blobs {
       var entry = touch(blob)

@@ -26,7 +26,7 @@ struct JoinedWorker: Sendable {
   /// The model of the last job that it was given, which is therefore in its memory.
   var lastModel: Digest?
   var accepted = 0
-  /// Leases in a row that ran out without the worker ever listing the job.
+  /// Consecutive leases that expired without the worker ever listing the job.
   var missedLeases = 0
   var heldBackUntil = Moment.zero
 
@@ -70,7 +70,7 @@ struct JoinedWorker: Sendable {
 /// The result of a hello.
 enum HelloOutcome: Hashable, Sendable {
   case refused(Refusal)
-  /// A worker said hello again, after its connection was renewed.
+  /// A worker repeated its hello after reconnecting.
   case again
   case joined(replacing: WorkerID?)
 }
@@ -174,7 +174,7 @@ struct WorkerRegistry: Sendable {
   /// Pins the kernel set, because a result now depends on it.
   mutating func fixKernelSet() { isKernelSetFixed = kernelSet != nil }
 
-  /// Workers that joined before others, with another kernel set, were in the majority.
+  /// Joined workers whose kernel set has since been outvoted by a majority with a different one.
   var outvoted: [JoinedWorker] {
     if isKernelSetFixed || !dependsOnKernels { return [] }
     return names.compactMap { workers[$0] }

@@ -1,6 +1,6 @@
 /// Runs the statements of a template, once.
 final class Interpreter {
-  /// The innermost last.
+  /// The innermost scope is last.
   private var scopes: [[String: JinjaValue]]
   private var macros: [String: Macro] = [:]
   var namespaces: [[String: JinjaValue]] = []
@@ -148,7 +148,7 @@ final class Interpreter {
     return arguments
   }
 
-  /// A macro sees the template's variables, but not those of its caller.
+  /// A macro can access the template's variables, but not those of its caller.
   private func call(_ macro: Macro, _ arguments: Arguments) throws -> JinjaValue {
     let before = scopes
     defer { scopes = before }

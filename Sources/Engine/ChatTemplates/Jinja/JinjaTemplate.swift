@@ -35,7 +35,7 @@ public enum JinjaValue: Hashable, Sendable {
   case integer(Int)
   case string(String)
   case list([JinjaValue])
-  /// Loops go through its keys in sorted order.
+  /// Loops iterate over its keys in sorted order.
   case mapping([String: JinjaValue])
   /// An index into the interpreter's namespaces, which all copies share.
   case namespace(Int)

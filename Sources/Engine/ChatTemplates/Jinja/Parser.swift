@@ -36,7 +36,7 @@ indirect enum Term {
   case call(Term, [Argument])
   case filter(String, Term, [Argument])
   case test(String, Term, [Argument])
-  /// What some statements print.
+  /// The rendered output of a block of statements.
   case block([Statement])
 }
 

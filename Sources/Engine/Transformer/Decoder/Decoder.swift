@@ -89,12 +89,12 @@ struct Decoder {
     (whole, windowed) = Self.attentions(config, positions: positions)
   }
 
-  /// Factor for the embedding's rows; nil: none.
+  /// The scale factor of the token embeddings; nil: none.
   var embeddingScale: Float? {
     config.traits.scalesEmbedding ? Float(Double(columns).squareRoot()) : nil
   }
 
-  /// Looks up rows of the embedding: `x` is (ids, columns).
+  /// Looks up token embeddings: `x` is (ids, hiddenSize).
   func embed(_ ids: [Int32], into x: FloatBuffer) {
     if let codedEmbedding {
       codedEmbedding.gatherRows(into: x, ids: ids, on: compute)
@@ -114,8 +114,8 @@ struct Decoder {
   /// The backward pass of `embed`.
   ///
   /// - Parameters:
-  ///   - d: (ids, columns).
-  ///   - dEmbedding: (vocabulary, columns), added to.
+  ///   - d: (ids, hiddenSize).
+  ///   - dEmbedding: (vocabulary, hiddenSize), added to.
   func embedBackward(_ d: FloatBuffer, _ ids: [Int32], into dEmbedding: FloatBuffer) {
     arena.scope {
       var scaled = d
@@ -128,7 +128,7 @@ struct Decoder {
     }
   }
 
-  /// RMS norm of rows as wide as the weight.
+  /// RMSNorm over vectors of the weight's size.
   func norm(_ x: FloatBuffer, _ weight: FloatBuffer, into y: FloatBuffer) {
     rmsNorm(into: y, x, weight: weight, plus: normPlus, eps: epsilon, on: compute)
   }
@@ -145,7 +145,7 @@ struct Decoder {
 
 /// The activations of one layer that are saved for the backward pass; all in the arena.
 struct DecoderLayerState {
-  /// (T, columns), the layer's input.
+  /// (T, hiddenSize), the layer's input.
   let input: FloatBuffer
   /// (T, heads · headSize), rotated.
   let query: FloatBuffer
@@ -155,7 +155,7 @@ struct DecoderLayerState {
   let value: FloatBuffer
   /// (T, heads · headSize), the output of attention.
   let attentionValues: FloatBuffer
-  /// (T, columns), between attention and feed-forward.
+  /// (T, hiddenSize), between attention and feed-forward.
   let attentionResidual: FloatBuffer
   /// (T, intermediate).
   let gate: FloatBuffer
@@ -163,15 +163,15 @@ struct DecoderLayerState {
   let up: FloatBuffer
   /// Inputs of norms that only some architectures have; nil without them.
   /// `rawQuery`: (T, heads · headSize); `rawKey`: (T, keyValueHeads · headSize); the outputs of
-  /// attention and feed-forward: (T, columns), before they are added to the residual.
+  /// attention and feed-forward: (T, hiddenSize), before they are added to the residual.
   let rawQuery, rawKey, attentionOutput, feedForwardOutput: FloatBuffer?
 }
 
-/// What the forward pass keeps of a layer for the backward pass; all in the arena.
+/// The activations of a layer that the forward pass saves for the backward pass, in the arena.
 enum KeptLayer {
-  /// Everything, and attention's log-sum-exps, (T, heads).
+  /// All activations, and attention's log-sum-exps, (T, heads).
   case state(DecoderLayerState, logSumExp: FloatBuffer)
-  /// Only the layer's input, (T, columns): the backward pass runs the layer forward again.
+  /// Only the layer's input, (T, hiddenSize): the backward pass recomputes the rest.
   case input(FloatBuffer)
 }
 
@@ -181,8 +181,8 @@ extension Decoder {
   ///
   /// - Parameters:
   ///   - index: the layer.
-  ///   - x: (T, columns).
-  ///   - y: (T, columns), overwritten; nil: only the state is needed.
+  ///   - x: (T, hiddenSize).
+  ///   - y: (T, hiddenSize), overwritten; nil: only the state is needed.
   ///   - attend: fills `attentionValues` from query, key and value; the first two are rotated.
   func forward(
     _ index: Int, _ x: FloatBuffer, into y: FloatBuffer?, _ pass: DecoderRows,
@@ -246,9 +246,9 @@ extension Decoder {
   /// Runs all layers over packed sequences and saves the activations for the backward pass.
   ///
   /// - Parameters:
-  ///   - x: (T, columns), the embeddings.
+  ///   - x: (T, hiddenSize), the embeddings.
   ///   - gradientCheckpointing: keep only each layer's input.
-  /// - Returns: what was kept of each layer, and the last layer's output, (T, columns).
+  /// - Returns: each layer's saved activations, and the last one's output, (T, hiddenSize).
   func forwardKeeping(
     _ x: FloatBuffer, _ layout: AttentionLayout, _ pass: DecoderRows, gradientCheckpointing: Bool
   ) -> (layers: [KeptLayer], output: FloatBuffer) {
@@ -280,9 +280,9 @@ extension Decoder {
     }
   }
 
-  /// One layer over packed rows.
+  /// Runs one layer over packed sequences.
   ///
-  /// - Parameter y: (T, columns), overwritten; nil: only the state is needed.
+  /// - Parameter y: (T, hiddenSize), overwritten; nil: only the state is needed.
   func forward(
     _ index: Int, _ x: FloatBuffer, into y: FloatBuffer?, _ layout: AttentionLayout,
     _ pass: DecoderRows
@@ -296,11 +296,11 @@ extension Decoder {
     return (state, logSumExp)
   }
 
-  /// Final norm and output matrix: turns rows of the last layer's output into logits.
+  /// The final norm and the LM head: computes logits from the last layer's hidden states.
   ///
   /// - Parameters:
   ///   - logits: (R, vocabulary), overwritten.
-  ///   - x: (R, columns).
+  ///   - x: (R, hiddenSize).
   func head(_ x: FloatBuffer, into logits: FloatBuffer, rows: Int) {
     arena.scope {
       let normed = arena.floats(x.count)

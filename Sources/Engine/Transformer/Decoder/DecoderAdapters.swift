@@ -1,7 +1,7 @@
 import Kernels
 import ModelTypes
 
-/// Views of one layer's part of the gradient; nil for what is frozen.
+/// Views of one layer's part of the gradient; nil for frozen parameters.
 struct LayerGradient {
   let tensors: DecoderLayerTensors<FloatBuffer>?
   let adapters: [AdaptedLayer: AdapterTensors<FloatBuffer>]?
@@ -10,16 +10,16 @@ struct LayerGradient {
   var isTrained: Bool { tensors != nil || adapters != nil }
 }
 
-// Adapter matrices are narrow: one side has only `rank` columns. The gradient of the frozen weight
-// beside them is not computed.
+// LoRA matrices are narrow: one dimension is only `rank`. The gradient of the frozen base weight is
+// not computed.
 
 extension Decoder {
   /// A linear layer of a block, with its adapter: `Y = X·Wᵀ + b + s·(X·Aᵀ)·Bᵀ`.
   ///
   /// - Parameters:
   ///   - index: the block.
-  ///   - x: (rows, in).
-  ///   - y: (rows, out), overwritten.
+  ///   - x: (tokens, in).
+  ///   - y: (tokens, out), overwritten.
   func apply(
     _ target: AdaptedLayer, of index: Int, _ x: FloatBuffer, into y: FloatBuffer, rows: Int
   ) {
@@ -40,9 +40,9 @@ extension Decoder {
   /// `dA += (s·dY·B)ᵀ·X`, and those of weight and bias.
   ///
   /// - Parameters:
-  ///   - x: (rows, in), the layer's input; read only if something is trained.
-  ///   - dy: (rows, out).
-  ///   - dx: (rows, in), overwritten, or added to with `accumulate`.
+  ///   - x: (tokens, in), the layer's input; read only if something is trained.
+  ///   - dy: (tokens, out).
+  ///   - dx: (tokens, in), overwritten, or added to with `accumulate`.
   func back(
     _ target: AdaptedLayer, of index: Int, _ x: FloatBuffer, dy: FloatBuffer, dx: FloatBuffer,
     _ gradient: LayerGradient, rows: Int, accumulate: Bool = false
@@ -70,7 +70,7 @@ extension Decoder {
     }
   }
 
-  /// `s·X·Aᵀ`: (rows, rank), in the arena.
+  /// `s·X·Aᵀ`: (tokens, rank), in the arena.
   private func narrowed(
     _ x: FloatBuffer, by adapter: AdapterTensors<FloatBuffer>, _ factor: Float, rows: Int
   ) -> FloatBuffer {

@@ -6,7 +6,7 @@ extension Decoder {
   /// The backward pass through all layers.
   ///
   /// - Parameters:
-  ///   - d: (T, columns), the gradient of the last layer's output; replaced by that of the first
+  ///   - d: (T, hiddenSize), the gradient of the last layer's output; replaced by that of the first
   ///     layer's input.
   ///   - dAdditions: the gradients of `pass.additions`, overwritten.
   ///   - gradient: added to; nil: the decoder's own weights are frozen.
@@ -130,10 +130,10 @@ extension DecoderConfig {
 extension Decoder {
   /// The summed cross-entropy of the counted tokens, and its gradient.
   ///
-  /// A row may count more than once: the end of a prefix predicts the start of every branch.
+  /// A position may count more than once: the end of a prefix predicts the start of every branch.
   /// - Parameters:
-  ///   - x: (T, columns), the last layer's output.
-  ///   - dx: (T, columns), overwritten; nil: only the loss is needed.
+  ///   - x: (T, hiddenSize), the last layer's output.
+  ///   - dx: (T, hiddenSize), overwritten; nil: only the loss is needed.
   ///   - gradient: added to; nil: the decoder is frozen.
   func loss(
     _ x: FloatBuffer, _ targets: [LossTarget], dx: FloatBuffer?,

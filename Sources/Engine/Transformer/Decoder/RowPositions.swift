@@ -51,16 +51,17 @@ struct RowPositions {
 struct DecoderRows {
   /// (T), in the rotary table.
   var positions: [Int32]
-  /// A table for these rows alone; nil: that of the layer.
+  /// A rotary table for these tokens only; nil: the layer's own.
   var rotary: RotaryTable?
-  /// (T, columns) each: the n-th is added to the output of layer n.
+  /// (T, hiddenSize) each: the n-th is added to the output of layer n.
   var additions: [FloatBuffer]
 
   var count: Int { positions.count }
 }
 
 extension Decoder {
-  /// - Parameter embedded: (T, columns) for each level; the first is the input of the first layer.
+  /// - Parameter embedded: (T, hiddenSize) for each level; the first is the input of the first
+  ///   layer.
   func rows(at positions: RowPositions, embedded: [FloatBuffer]) -> DecoderRows {
     let places = positions.rows
     var rows = DecoderRows(positions: places.map(\.time), additions: Array(embedded.dropFirst()))

@@ -8,7 +8,7 @@ public struct GenerationInput: Sendable {
   public var maxTokens: Int
   /// Stop tokens; they are not included in the output.
   public var stops: [Int32]
-  /// The replies that are allowed; nil: any. The result is their probabilities; nothing is sampled.
+  /// The allowed replies; nil: unconstrained. The result is their probabilities, not a sample.
   public var allowed: TokenTree?
   /// The number of top logprobs to return at each generated position; 0: no logprobs.
   public var topLogprobsCount = 0
@@ -35,7 +35,7 @@ public struct GenerationInput: Sendable {
 
 /// The output of a generation request.
 public struct GeneratedAnswer: Hashable, Sendable {
-  /// Without the stop token.
+  /// Excludes the stop token.
   public var tokens: [Int32]
   public var stop: StopReason
   /// The prompt length, including image tokens.

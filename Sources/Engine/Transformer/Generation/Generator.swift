@@ -30,7 +30,7 @@ public final class Generator {
   /// In order of arrival.
   var requests: [RunningRequest] = []
   var constrained = ConstrainedRequests()
-  /// The rows of a pass, kept between passes to avoid allocations.
+  /// The batch of a step, reused between steps to avoid allocations.
   let batch: PagedBatch
   var positions = RowPositions()
   var weights: [Double] = []
@@ -74,7 +74,7 @@ public final class Generator {
   /// Whether a request that is admitted now can begin with the next step, memory permitting.
   public var hasRoom: Bool { requests.count < limits.batchMax }
 
-  /// Adds a request; it waits for a place in the batch and for memory.
+  /// Adds a request; it waits for a batch slot and for memory.
   ///
   /// - Parameters:
   ///   - id: not negative, and not that of another active request.
@@ -90,7 +90,7 @@ public final class Generator {
     let prompt = try prompt(of: request.input)
     var cost = WorkCost()
     cost.images = request.input.segments.count { if case .image = $0 { true } else { false } }
-    // Until they go through the tower.
+    // Held until the vision tower encodes them.
     cost.imagesCached = cost.images
     if cost.images > 0 { cost.towerSeconds = stopwatch.lap() }
     guard prompt.rows > 0 else { throw InputError.empty }
@@ -214,7 +214,7 @@ public final class Generator {
   }
 }
 
-// MARK: - Beginning
+// MARK: - Starting requests
 
 extension Generator {
   func place(of id: Int) -> Int? { requests.firstIndex { $0.id == id } }
@@ -291,7 +291,7 @@ extension Generator {
     return pool.take()
   }
 
-  /// Adds pages for more rows, which the next pass fills.
+  /// Allocates pages for the tokens that the next pass computes.
   func extend(_ place: Int, by rows: Int) {
     requests[place].length += rows
     while requests[place].pages.count < pool.layout.pages(requests[place].length) {

@@ -35,7 +35,7 @@ extension Generator {
       key: image.key, layout: layout, source: .pixels(pixels, grid))
   }
 
-  /// The embeddings of an image: (levels, rows, columns).
+  /// The embeddings of an image: (levels, tokens, hiddenSize).
   private func projected(_ prepared: PreparedPrompt.Image, cost: inout WorkCost) -> FloatBuffer {
     guard let tower, let projector else { preconditionFailure("admitted without a tower") }
     switch prepared.source {
@@ -65,9 +65,9 @@ extension Generator {
     }
   }
 
-  /// Embeds the next rows of a prompt; a chunk may begin or end within an image.
+  /// Embeds the next tokens of a prompt; a chunk may begin or end within an image.
   ///
-  /// - Parameter levels: (rows, columns) each. Tokens are written into the first only.
+  /// - Parameter levels: (tokens, hiddenSize) each. Tokens are written into the first only.
   private func embedPrompt(_ place: Int, into levels: [FloatBuffer]) {
     let columns = decoder.columns
     let wanted = requests[place].length..<requests[place].length + levels[0].count / columns
@@ -108,7 +108,7 @@ extension Generator {
       choices: request.choices)
   }
 
-  /// Runs all layers over the parts' rows, then samples a token for each complete prompt.
+  /// Runs all layers over the parts' tokens, then samples a token for each complete prompt.
   /// - Returns: the requests that ended.
   func run(_ parts: [StepScheduler.Part]) -> [Outcome] {
     guard !parts.isEmpty else { return [] }
@@ -156,8 +156,8 @@ extension Generator {
     return ended
   }
 
-  /// - Parameter x: (rows, columns), overwritten.
-  /// - Returns: (rows, columns), the last layer's output.
+  /// - Parameter x: (tokens, hiddenSize), overwritten.
+  /// - Returns: (tokens, hiddenSize), the last layer's output.
   private func runLayers(_ x: FloatBuffer, _ rows: DecoderRows) -> FloatBuffer {
     var (current, next) = (x, arena.floats(x.count))
     for index in decoder.weights.layers.indices {
@@ -173,7 +173,7 @@ extension Generator {
     return current
   }
 
-  /// Samples the next token of each request from the output of its last row.
+  /// Samples the next token of each request from the hidden state of its last position.
   private func sample(
     _ predicted: [(place: Int, row: Int32)], from x: FloatBuffer
   ) -> [Outcome] {
@@ -187,7 +187,7 @@ extension Generator {
     argmaxRows(into: &best, logits, columns: vocabulary, on: compute)
     var ended: [Outcome] = []
     for (index, (place, _)) in predicted.enumerated() {
-      // A NaN in any layer makes all logits of the row NaN, so checking one is enough.
+      // A NaN in any layer makes all logits of the position NaN, so checking one is enough.
       guard logits[index * vocabulary + Int(best[index])].isFinite else {
         ended.append((requests[place].id, .failure(NotFinite())))
         continue

@@ -3,7 +3,7 @@ import Kernels
 /// A bounded pool of KV cache pages, allocated lazily.
 ///
 /// A page may be held by several sequences and by the prefix cache. Only the sequence that took the
-/// page, or one that continues it, writes to it, after the rows that others read.
+/// page, or one that continues it, writes to it, after the tokens that others read.
 struct PagePool {
   typealias Page = Int
 
@@ -29,7 +29,7 @@ struct PagePool {
 
   static func pageBytes(_ layout: PageLayout) -> Int { 4 * layout.words }
 
-  /// Whether a page must be given back before `take` can return one.
+  /// Whether a page must be released before `take` can return one.
   var isEmpty: Bool { free.isEmpty && entries.count == capacity }
 
   func memory(_ page: Page) -> FloatBuffer { entries[page].memory }

@@ -8,13 +8,13 @@ struct PrefixCache {
   struct Match {
     /// Whole pages, to be read in place.
     var pages: [PagePool.Page] = []
-    /// A page of which only the first rows match, to be copied.
+    /// A page of which only the first tokens match, to be copied.
     var partial: (page: PagePool.Page, rows: Int)?
     var rows = 0
   }
 
   private struct Node {
-    /// Keys of the page's rows; fewer than `pageRows` if the prompt ended here.
+    /// Keys of the page's tokens; fewer than `pageRows` if the prompt ended here.
     var keys: ArraySlice<Int>
     var page: PagePool.Page
     var parent: Int?
@@ -43,7 +43,7 @@ struct PrefixCache {
 
   var count: Int { nodes.count - free.count }
 
-  /// The longest cached prefix of at most `rowsMax` rows; marks its pages as used.
+  /// The longest cached prefix of at most `rowsMax` tokens; marks its pages as used.
   mutating func find(_ keys: [Int], rowsMax: Int) -> Match {
     var match = Match()
     var way: [Int] = []
@@ -63,8 +63,8 @@ struct PrefixCache {
     return match
   }
 
-  /// The sibling that shares the most leading rows with a prompt; nil if none shares any. Siblings
-  /// are sorted, so it is one of the two next to the prompt's insertion point.
+  /// The sibling that shares the most leading tokens with a prompt; nil if none shares any.
+  /// Siblings are sorted, so it is one of the two next to the prompt's insertion point.
   private func best(_ siblings: [Int], _ keys: ArraySlice<Int>) -> (node: Int, common: Int)? {
     let place = place(of: keys, among: siblings)
     var best: (node: Int, common: Int)?
@@ -89,7 +89,7 @@ struct PrefixCache {
     return low
   }
 
-  /// Caches the pages of a prompt's first `rows` rows, except rows that are already cached.
+  /// Caches the pages of a prompt's first `rows` tokens, except tokens that are already cached.
   mutating func keep(
     _ keys: [Int], rows: Int, pages: [PagePool.Page], in pool: inout PagePool
   ) {

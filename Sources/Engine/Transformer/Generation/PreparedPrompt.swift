@@ -3,7 +3,7 @@ import Kernels
 
 /// A prompt, with the pixels or the embeddings of its images.
 struct PreparedPrompt {
-  /// A token, or an image's rows.
+  /// A token, or an image.
   enum Part {
     case token(Int32)
     case image(Image)
@@ -18,7 +18,7 @@ struct PreparedPrompt {
 
   enum Source {
     case pixels(PixelValues, ImageGrid)
-    /// (levels, rows, columns), embeddings for the language model.
+    /// (levels, tokens, hiddenSize), embeddings for the language model.
     case projected(FloatBuffer)
   }
 
@@ -39,7 +39,7 @@ struct PreparedPrompt {
   mutating func append(_ image: Image, number: Int) {
     parts.append(.image(image))
     positions.append(image.layout)
-    // Negative, unlike tokens; an image has fewer than 2²⁴ rows.
+    // Negative, unlike token ids; an image has fewer than 2²⁴ tokens.
     for row in 0..<image.rows { keys.append(-1 - (number << 24 | row)) }
   }
 

@@ -46,7 +46,7 @@ struct RunningRequest {
     self.memory.append(memory)
   }
 
-  /// Adds the layers' work for the last `rows` rows to its cost.
+  /// Adds the layers' work for the last `rows` tokens to its cost.
   mutating func charge(rows: Int, secondsPerRow: Double, _ config: DecoderConfig) {
     if tokens.isEmpty {
       cost.prefillSeconds += Double(rows) * secondsPerRow
@@ -57,7 +57,7 @@ struct RunningRequest {
   }
 
   /// Adds the next token to the answer.
-  /// - Returns: why the answer is complete; nil if it is not.
+  /// - Returns: the finish reason; nil if generation continues.
   mutating func accept(_ token: Int32, contextMax: Int) -> StopReason? {
     cost.tokensWritten += 1
     if request.stops.contains(token) { return .stopToken }

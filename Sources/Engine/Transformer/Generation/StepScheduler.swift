@@ -8,7 +8,7 @@
 ///
 /// The scheduler only plans: its owner must run every step that it returns.
 struct StepScheduler {
-  /// A request's part of a pass: its next `rows` rows.
+  /// A request's part of a step: its next `rows` tokens.
   struct Part: Equatable {
     var id: Int
     var rows: Int
@@ -16,7 +16,7 @@ struct StepScheduler {
 
   /// Whether a waiting request can begin.
   enum Start: Equatable {
-    /// It begins; its first `cachedRows` rows need not be computed.
+    /// It begins; its first `cachedRows` tokens need not be computed.
     case now(cachedRows: Int)
     /// It waits for a prefix that another request is computing; requests after it may begin.
     case held
@@ -47,7 +47,7 @@ struct StepScheduler {
   private var running: [Entry] = []
   private var arrivals = 0
 
-  /// - Precondition: `rowsMax > batchMax`, so that a full batch of answers leaves rows for prompts.
+  /// - Precondition: `rowsMax > batchMax`, so that a full decode batch leaves a budget for prefill.
   init(batchMax: Int, rowsMax: Int) {
     precondition(batchMax > 0 && rowsMax > batchMax, "\(rowsMax) rows for \(batchMax) requests")
     (self.batchMax, self.rowsMax) = (batchMax, rowsMax)
@@ -58,7 +58,7 @@ struct StepScheduler {
 
   /// - Parameters:
   ///   - priority: higher goes first.
-  ///   - lookahead: for the prompt's rows, as `AttentionLayout.lookahead`.
+  ///   - lookahead: for the prompt's tokens, as `AttentionLayout.lookahead`.
   mutating func add(_ id: Int, priority: Int, promptRows: Int, lookahead: [Int32] = []) {
     let entry = Entry(
       id: id, priority: priority, arrival: arrivals, promptRows: promptRows, lookahead: lookahead)
@@ -115,8 +115,8 @@ struct StepScheduler {
     }
   }
 
-  /// Divides a pass's rows among prompts: in order, each gets at most half of what is left, the
-  /// last one all of it; what then remains is given out in order.
+  /// Divides the token budget among prompts: in order, each gets at most half of the remainder, and
+  /// the last one all of it. Any unused budget is then distributed in order.
   private func shares(_ prompts: [Entry], of rows: Int) -> [Int] {
     var left = rows
     var shares = prompts.enumerated().map { place, entry in

@@ -102,7 +102,7 @@ private struct TensorList {
   }
 
   mutating func add(_ tower: VisionTensors<GGUFTensor>, _ config: VisionConfig) {
-    // Each frame has a tensor of its own.
+    // Each frame has its own tensor.
     let (frames, area) = (config.traits.frames, config.patchSize * config.patchSize)
     var patches = tower.patches.weight
     patches.shape = [config.hiddenSize, config.channelCount, config.patchSize, config.patchSize]
@@ -131,7 +131,7 @@ private struct TensorList {
   }
 
   mutating func add(_ projector: ProjectorTensors<GGUFTensor>, _ config: VisionLanguageConfig) {
-    // Of the norm, and of the first and the second layer.
+    // The indices of the norm, the first layer and the second layer.
     let main: [String] =
       switch config.architecture {
       case .idefics3, .smolvlm: ["", "mm.model.fc", ""]

@@ -113,7 +113,7 @@ public struct GenerationMemory: Hashable, Sendable {
   public var weights: Int
   /// The KV cache pages of all sequences and of the prefix cache.
   public var keyValues: Int
-  /// Scratch of the largest pass: rows of prompts and answers, logits, or an image in the tower.
+  /// The peak scratch memory of a pass: prefill and decode tokens, logits, or one image.
   public var activations: Int
   public var features: Int
   public var keyValuesPerToken: Int
@@ -134,7 +134,7 @@ extension ModelOutline {
       keyValuesPerToken: pageBytes(rows: 32) / 32)
   }
 
-  /// Limits for `batch` requests at one time, each with up to `context` positions.
+  /// Limits for `batch` concurrent requests, each with up to `context` positions.
   public func limits(batch: Int, context: Int) -> GenerationLimits {
     var limits = GenerationLimits(batchMax: batch, contextMax: context)
     limits.keyValueBytesMax = keyValueBytes(sequences: batch, positions: context, limits: limits)
@@ -181,7 +181,7 @@ extension ModelOutline {
     let passes = max(
       rows * layer + head, rows * columns + towerFloats(images: 1, keepsLayers: false))
     let context = limits.contextMax ?? text.contextLength
-    // For each thread: packed blocks of both operands, and the scores of 64 query rows.
+    // For each thread: packed blocks of both operands, and the scores of 64 queries.
     let kernels = threads * (768 * 256 + 128 * 272 + 64 * (context + 256))
     return 4 * (2 * passes + kernels + packedRows(rows))
   }
@@ -194,7 +194,7 @@ extension ModelOutline {
     return max(rows * widest, towerRows * (vlm?.tower.intermediateSize ?? 0))
   }
 
-  /// Rows of an image at the tower's own size, or with the most tiles.
+  /// The tower's tokens for an image at its native resolution, or with the most tiles.
   private var towerRows: Int {
     guard let vlm else { return 0 }
     let (tiles, patches) = vlm.towerInputMax(plannedProcessor)
@@ -277,7 +277,7 @@ extension ModelOutline {
 /// The memory that a `Trainer` needs, in bytes. Gradients and the optimizer's state come on top;
 /// they depend on the number of workers.
 public struct TrainingMemory: Hashable, Sendable {
-  /// All of them, in f32.
+  /// All weights, in f32.
   public var weights: Int
   /// The part of `weights` that is trained.
   public var trainedWeights: Int
@@ -331,7 +331,7 @@ extension ModelOutline {
     }
   }
 
-  /// Floats in the arena when the decoder is trained on `rows` rows.
+  /// Floats in the arena when the decoder is trained on `rows` tokens.
   ///
   /// - Parameter keeps: whether there is a backward pass through the layers.
   private func decoderFloats(rows: Int, keeps: Bool, gradientCheckpointing: Bool) -> Int {

@@ -30,7 +30,7 @@ public struct ModelFiles: Sendable {
     guard isFolder.boolValue else {
       let file = try GGUFFile(path: path)
       var text = try file.decoderConfig()
-      // `huggingFaceTensors` puts the rows of queries and keys into Hugging Face's order.
+      // `huggingFaceTensors` permutes the query and key weights into Hugging Face's order.
       text.ropeStyle = .halfSplit
       config = .decoder(text)
       tensors = try file.huggingFaceTensors()
@@ -151,7 +151,7 @@ func canonicalName(_ name: String, _ config: ModelConfig) -> String? {
   }
 }
 
-/// The part of a vision tensor's name that is the same for all writers.
+/// The part of a vision tensor's name that is the same in all checkpoint formats.
 private func towerName(_ name: Substring) -> String? {
   for prefix in ["vision_model.", "dinov2."] where name.hasPrefix(prefix) {
     return String(name.dropFirst(prefix.count))

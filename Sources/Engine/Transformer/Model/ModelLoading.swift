@@ -92,8 +92,8 @@ private func readParameters(
   return parameters
 }
 
-/// Reads the matrices in the form that the kernels use, one after the other; none if the model is
-/// not loaded for generation only.
+/// Reads the matrices one at a time, in the kernels' format; none unless the model is loaded for
+/// inference only.
 private func readPacked(
   _ layout: ParameterLayout, _ config: ModelConfig, _ source: TensorStore, _ purpose: ModelPurpose
 ) throws(FormatError) -> [String: PackedMatrix] {

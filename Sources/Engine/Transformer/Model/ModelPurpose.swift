@@ -4,7 +4,7 @@ public import ModelTypes
 
 /// What a model is loaded for.
 public enum ModelPurpose: Sendable {
-  /// All parameters as f32: for training, cutting and saving.
+  /// All parameters as f32: for training, slicing and saving.
   case anything
   /// Inference only, and only on a `Compute` of this kind.
   case generation(Precision, on: Compute)

@@ -6,8 +6,8 @@ import Kernels
 
 extension LinearTensors<FloatBuffer> {
   /// - Parameters:
-  ///   - x: (rows, in).
-  ///   - y: (rows, out), overwritten.
+  ///   - x: (tokens, in).
+  ///   - y: (tokens, out), overwritten.
   func apply(_ x: FloatBuffer, into y: FloatBuffer, rows: Int, on compute: Compute) {
     linear(into: y, x, weight: weight, packed: packed, bias: bias, rows: rows, on: compute)
   }

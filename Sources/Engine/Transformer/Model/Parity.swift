@@ -36,7 +36,7 @@ extension Model {
         segments.append(TrainingSegment(.token(token), trained: trained))
       } else {
         if found == patches {
-          // The tokens that mark an image are among its rows.
+          // The special tokens around an image count among its tokens.
           let before = layouts[image].runs.prefix(while: \.isToken).count
           segments.removeLast(min(before, segments.count))
           skipped = layouts[image].rows - before - 1

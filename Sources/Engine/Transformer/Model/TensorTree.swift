@@ -31,7 +31,7 @@ struct LinearTensors<Tensor> {
   }
 }
 
-/// A LayerNorm. Both: (columns).
+/// A LayerNorm. Both: (hiddenSize).
 struct NormTensors<Tensor> {
   let weight: Tensor
   let bias: Tensor
@@ -89,13 +89,13 @@ struct DecoderLayerTensors<Tensor> {
 
 /// A decoder.
 struct DecoderTensors<Tensor> {
-  /// (vocabulary, columns)
+  /// (vocabulary, hiddenSize)
   let embedding: Tensor
   /// Its name in Hugging Face's files.
   let embeddingName: String
   var layers: [DecoderLayerTensors<Tensor>]
   let norm: Tensor
-  /// (vocabulary, columns), without bias; the embedding itself when tied.
+  /// (vocabulary, hiddenSize), without bias; the embedding itself when tied.
   var head: LinearTensors<Tensor>
 
   init(_ names: TensorPrefixes, _ config: DecoderConfig, _ take: TakeTensor<Tensor>) {
@@ -172,7 +172,7 @@ struct VisionLayerTensors<Tensor> {
   /// Three layers, or one with the outputs of all three.
   var queryKeyValue: [LinearTensors<Tensor>]
   var output: LinearTensors<Tensor>
-  /// LayerScale, (columns); nil without it.
+  /// LayerScale, (hiddenSize); nil without it.
   let attentionScale: Tensor?
   let feedForwardNorm: NormTensors<Tensor>
   var first, second: LinearTensors<Tensor>
@@ -204,11 +204,11 @@ struct VisionLayerTensors<Tensor> {
 
 /// A vision tower.
 struct VisionTensors<Tensor> {
-  /// (columns); nil without a class token.
+  /// (hiddenSize); nil without a class token.
   let classEmbedding: Tensor?
-  /// weight: (columns, channels · frames · patch · patch)
+  /// weight: (hiddenSize, channels · frames · patch · patch)
   var patches: LinearTensors<Tensor>
-  /// (classRows + side², columns), the class token first.
+  /// (classRows + side², hiddenSize), the class token first.
   let positions: Tensor
   /// Before the first layer; nil without one.
   let inputNorm: NormTensors<Tensor>?
@@ -253,7 +253,7 @@ extension LinearTensors {
 struct ProjectorTensors<Tensor> {
   /// For the feature layer, then for each of `deepstackLayers`.
   var levels: [ProjectorLayers<Tensor>]
-  /// The embedding after each line of features in LLaVA-NeXT, (columns); otherwise nil.
+  /// The embedding after each row of image features in LLaVA-NeXT, (hiddenSize); otherwise nil.
   let newline: Tensor?
 
   init(_ config: VisionLanguageConfig, _ take: TakeTensor<Tensor>) {

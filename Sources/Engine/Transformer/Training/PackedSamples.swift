@@ -1,11 +1,11 @@
 import Formats
 import Kernels
 
-/// The rows of several samples, one after the other, for one pass.
+/// Several samples, packed into one sequence for a pass.
 struct PackedSamples {
-  /// The token of each row; 0 in those of `featureRuns`.
+  /// The token id at each position; 0 at those of `featureRuns`.
   var tokens: [Int32] = []
-  /// The rows of images, in order.
+  /// The positions of images, in order.
   var featureRuns: [FeatureRun] = []
   var positions = RowPositions()
   var sequences: [AttentionLayout.Sequence] = []
@@ -31,7 +31,7 @@ struct PackedSamples {
     return layout
   }
 
-  /// Adds the rows of a sample.
+  /// Adds the tokens of a sample.
   ///
   /// - Parameter images: the sample's.
   mutating func append(_ sample: TrainingInput, _ images: [PlacedImage]) {
@@ -89,8 +89,9 @@ struct PackedSamples {
   /// Embeds the tokens, and puts projected features and newlines between them.
   ///
   /// - Parameters:
-  ///   - levels: (T, columns) each, overwritten. All but the first are 0 where there is no feature.
-  ///   - projected: (levels, P, columns).
+  ///   - levels: (T, hiddenSize) each, overwritten. All but the first are 0 where there is no
+  ///     feature.
+  ///   - projected: (levels, P, hiddenSize).
   func embed(
     into levels: [FloatBuffer], projected: FloatBuffer, _ decoder: Decoder, _ projector: Projector?
   ) {
@@ -104,7 +105,7 @@ struct PackedSamples {
     }
   }
 
-  /// Calls `body` with the rows of each run at each level, and with what they are made from.
+  /// Calls `body` with the embeddings of each run at each level, and with their source.
   func forEachRun(
     in levels: [FloatBuffer], projected: FloatBuffer, newline: FloatBuffer?, columns: Int,
     _ body: (_ rows: FloatBuffer, _ source: FloatBuffer) -> Void
@@ -119,9 +120,9 @@ struct PackedSamples {
 }
 
 extension TrainingInput {
-  /// The number of rows of this sample, including all branches.
+  /// The number of tokens of this sample, including all branches.
   ///
-  /// - Parameter rowsPerImage: rows of each image.
+  /// - Parameter rowsPerImage: the number of tokens of each image.
   func rows(rowsPerImage: [Int]) -> Int {
     ([prefix] + branches).joined().reduce(0) { $0 + $1.segment.rows(rowsPerImage: rowsPerImage) }
   }

@@ -5,7 +5,7 @@ public import ModelTypes
 /// Computes losses of samples, and their gradients for the trained parts of a model.
 ///
 /// The result of a call depends on the samples, their order and the parameters; not on threads or
-/// earlier calls. Each pass computes whole samples, together at most `rowsPerPass` rows (a longer
+/// earlier calls. Each pass computes whole samples, together at most `rowsPerPass` tokens (a longer
 /// sample has its own pass); this determines the order of summation. Scratch memory is reused. Use
 /// a trainer from one thread only.
 public final class Trainer {
@@ -124,8 +124,8 @@ public final class Trainer {
     }
   }
 
-  /// Logits of every row of a sample, branches after the prefix.
-  /// - Returns: (rows, vocabulary), newly allocated.
+  /// Logits of every position of a sample, branches after the prefix.
+  /// - Returns: (tokens, vocabulary), newly allocated.
   public func logits(of sample: TrainingInput) throws -> FloatBuffer {
     var result = FloatBuffer(zeros: 0)
     _ = try forEachPass([sample], passes([sample])) { pass, _ in
@@ -149,10 +149,10 @@ extension Trainer {
     var isLast = false
     var featureRanges: [[Range<Int>]] = []
     var packed = PackedSamples()
-    /// (P, levels, featureSize) and (levels, P, columns).
+    /// (P, levels, featureSize) and (levels, P, hiddenSize).
     var features = FloatBuffer(zeros: 0)
     var projected = FloatBuffer(zeros: 0)
-    /// What `Projector.forward` returned.
+    /// The result of `Projector.forward`.
     var projection: [Projector.State] = []
     /// The tower's state for its backward pass, if it is trained.
     var vision: VisionState?
@@ -264,7 +264,7 @@ extension Trainer {
 
   /// Fills in the features of all images: from the cache, or from one run of the tower. Features
   /// of a frozen tower are cached.
-  /// - Returns: what the tower needs for its backward pass.
+  /// - Returns: the tower's saved activations for its backward pass.
   private func fillFeatures(
     _ features: FloatBuffer, _ images: [SeenImage], _ tower: VisionTower
   ) -> VisionState {
@@ -307,7 +307,7 @@ extension Trainer {
 // MARK: - Forward and backward of a pass
 
 extension Trainer {
-  /// The input of the first layer, (T, columns), and what all layers need.
+  /// The input of the first layer, (T, hiddenSize), and the per-token inputs of all layers.
   private func embed(_ pass: Pass) -> (x: FloatBuffer, rows: DecoderRows) {
     let levels = (0..<(projector?.levels ?? 1)).map { _ in
       arena.floats(pass.packed.tokens.count * decoder.columns)

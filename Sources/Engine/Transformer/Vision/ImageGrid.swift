@@ -6,7 +6,7 @@ struct PatchGrid: Hashable {
   let columns: Int
   var count: Int { rows * columns }
 
-  /// The indices of all patches, square by square; squares and their patches go line by line.
+  /// The indices of all patches, square by square; squares and their patches are row-major.
   func inSquares(of side: Int) -> [Int] {
     (0..<count).map { index in
       let (square, patch) = index.quotientAndRemainder(dividingBy: side * side)
@@ -45,9 +45,9 @@ struct ImageLayout: Hashable {
     var isToken: Bool { if case .token = self { true } else { false } }
   }
 
-  /// With positions in three axes, the features in a line of the image; otherwise nil.
+  /// With M-RoPE, the number of features in a row of the image; otherwise nil.
   var lineLength: Int?
-  /// The rows of a run attend to each other in both directions.
+  /// The tokens of a run attend to each other bidirectionally.
   var isBidirectional = false
   private(set) var runs: [Run] = []
   private(set) var features = 0
@@ -126,8 +126,8 @@ extension VisionLanguageConfig {
 
   func featureCount(of grid: ImageGrid) -> Int { featureRows(of: grid).count / patchesPerFeature }
 
-  /// The rows of the tower's output that are features, in the order in which the language model
-  /// reads them; the patches of one feature follow each other. The image's first row is 0.
+  /// The positions in the tower's output that are features, in the order of the language model's
+  /// input; the patches of one feature are adjacent. The image starts at position 0.
   func featureRows(of grid: ImageGrid) -> [Int] {
     let rows = tower.traits.classRows + grid.patches.count
     let first = rows - tower.featureCount(patches: grid.patches.count, featureSelection)

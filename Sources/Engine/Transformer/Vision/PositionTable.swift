@@ -19,8 +19,8 @@ struct PositionTable {
   var isIdentity: Bool { gridRows == side && gridColumns == side }
 
   /// - Parameters:
-  ///   - positions: (classRows + gridRows · gridColumns, columns), overwritten.
-  ///   - table: (classRows + side², columns).
+  ///   - positions: (classRows + gridRows · gridColumns, hiddenSize), overwritten.
+  ///   - table: (classRows + side², hiddenSize).
   func resize(into positions: FloatBuffer, _ table: FloatBuffer, columns: Int, on compute: Compute)
   {
     guard !isIdentity else { return positions.copy(from: table) }
@@ -36,8 +36,8 @@ struct PositionTable {
   /// The backward pass of `resize`.
   ///
   /// - Parameters:
-  ///   - dTable: (classRows + side², columns), added to.
-  ///   - dPositions: (classRows + gridRows · gridColumns, columns).
+  ///   - dTable: (classRows + side², hiddenSize), added to.
+  ///   - dPositions: (classRows + gridRows · gridColumns, hiddenSize).
   func resizeBackward(
     dTable: FloatBuffer, _ dPositions: FloatBuffer, columns: Int, on compute: Compute
   ) {

@@ -29,7 +29,7 @@ struct Projector {
 
   var levels: Int { weights.levels.count }
 
-  /// What the backward pass needs of one level; all in the arena.
+  /// The activations of one level that are saved for the backward pass; all in the arena.
   struct State {
     /// (P, inputs), before and after the norm.
     let input, normed: FloatBuffer

@@ -35,7 +35,7 @@ struct VisionTower {
   var columns: Int { config.hiddenSize }
   var epsilon: Float { Float(config.normEpsilon) }
   var side: Int { config.imageSize / config.patchSize }
-  /// Values of one feature, at all levels.
+  /// The size of one feature, over all levels.
   var featureColumns: Int { vlm.featureLevels * vlm.featureSize }
   var outputNorm: NormTensors<FloatBuffer>? {
     vlm.traits.normsTowerOutput ? weights.outputNorm : nil
@@ -45,28 +45,28 @@ struct VisionTower {
   }
   var activation: Activation { config.activation }
 
-  /// Rows of an image or tile in the tower: the patches, and the class token if there is one.
+  /// The tower's tokens for an image or tile: the patches, and the class token if there is one.
   func rows(_ grid: PatchGrid) -> Int { config.traits.classRows + grid.count }
 }
 
-/// What the backward pass needs from one vision layer's forward pass; all in the arena.
+/// The activations of one vision layer that are saved for the backward pass; all in the arena.
 struct VisionLayerState {
-  /// (T, columns) each; `logSumExp` (T, heads).
+  /// (T, hiddenSize) each; `logSumExp` (T, heads).
   let input, query, key, value, attentionValues, logSumExp: FloatBuffer
-  /// (T, columns), the output of attention, before LayerScale.
+  /// (T, hiddenSize), the output of attention, before LayerScale.
   let attentionOutput: FloatBuffer
   let attentionResidual: FloatBuffer
   /// (T, intermediate), before the activation.
   let hidden: FloatBuffer
-  /// (T, columns), the output of the feed-forward, before LayerScale.
+  /// (T, hiddenSize), the output of the feed-forward, before LayerScale.
   let feedForwardOutput: FloatBuffer
 }
 
-/// The output of the tower for some images, and what its backward pass needs; all in the arena.
+/// The tower's output for a batch of images, and its saved activations; all in the arena.
 struct VisionState {
   let grids: [ImageGrid]
-  /// (levels, T, columns): the output of the last layer that runs, then those of `deepstackLayers`.
-  /// Each tile begins with its class token.
+  /// (levels, T, hiddenSize): the output of the last layer that runs, then those of
+  /// `deepstackLayers`. Each tile begins with its class token.
   let output: FloatBuffer
   /// Nil if layers were not kept.
   let kept: Kept?
@@ -74,10 +74,10 @@ struct VisionState {
   struct Kept {
     /// (patches of all images, pixelColumns).
     let unfolded: FloatBuffer
-    /// (T, columns), before CLIP's first norm.
+    /// (T, hiddenSize), before CLIP's first norm.
     let embedded: FloatBuffer
     let layers: [VisionLayerState]
-    /// (T, columns), before the last norm.
+    /// (T, hiddenSize), before the last norm.
     let last: FloatBuffer
   }
 
@@ -118,7 +118,7 @@ extension VisionTower {
     return VisionState(grids: grids, output: output, kept: nil)
   }
 
-  /// Rows that a frozen tower computes at a time, unless one tile has more.
+  /// The tokens that a frozen tower computes at a time, unless one tile has more.
   static let frozenRows = 2_048
 
   private struct Tile {
@@ -127,7 +127,7 @@ extension VisionTower {
     let grid: PatchGrid
   }
 
-  /// - Parameter levels: (T, columns) each, overwritten.
+  /// - Parameter levels: (T, hiddenSize) each, overwritten.
   private func forward(
     _ tiles: ArraySlice<Tile>, into levels: [FloatBuffer], keepsLayers: Bool
   ) -> VisionState.Kept {
@@ -164,7 +164,7 @@ extension VisionTower {
     return VisionState.Kept(unfolded: unfolded, embedded: embedded, layers: states, last: current)
   }
 
-  /// The angles of each patch: half of a head's pairs turn with its line, half with its column.
+  /// 2D RoPE: half of the frequencies encode the patch's row, half its column.
   func rotary(_ tiles: [PatchGrid]) -> RotaryTable? {
     guard let base = config.traits.ropeBase else { return nil }
     let longest = tiles.map { max($0.rows, $0.columns) }.max() ?? 0
@@ -293,7 +293,7 @@ extension VisionTower {
     add(into: y, x, on: compute)
   }
 
-  /// Makes features of the rows of the tower's output.
+  /// Selects the features from the tower's output.
   ///
   /// - Parameters:
   ///   - features: (Σ features of the images, levels, featureSize), overwritten.
@@ -336,7 +336,7 @@ extension VisionTower {
     }
   }
 
-  /// The rows of the output for all images: (features, levels, patches of a feature).
+  /// The output positions for all images: (features, levels, patches of a feature).
   private func featureRows(_ grids: [ImageGrid]) -> [Int32] {
     var total = 0
     let patches = grids.flatMap { grid in

@@ -3,13 +3,13 @@ import ModelTypes
 
 @testable import Kernels
 
-/// The naive twin of `activate`, in f64.
+/// The reference implementation of `activate`, in f64.
 func activateReference(into y: FloatBuffer, _ x: FloatBuffer, _ activation: Activation) {
   precondition(x.count == y.count, "\(y.count) values expected, \(x.count) given")
   for i in 0..<x.count { y[i] = Float(value(of: activation, at: Double(x[i]))) }
 }
 
-/// The naive twin of `activateBackward`, in f64.
+/// The reference implementation of `activateBackward`, in f64.
 func activateBackwardReference(
   dx: FloatBuffer, dy: FloatBuffer, _ x: FloatBuffer, _ activation: Activation
 ) {
@@ -19,7 +19,7 @@ func activateBackwardReference(
   }
 }
 
-/// The naive twin of `gated`, in f64.
+/// The reference implementation of `gated`, in f64.
 func gatedReference(
   into h: FloatBuffer, gate: FloatBuffer, up: FloatBuffer, _ function: GateActivation
 ) {
@@ -29,7 +29,7 @@ func gatedReference(
   }
 }
 
-/// The naive twin of `gatedBackward`, in f64.
+/// The reference implementation of `gatedBackward`, in f64.
 func gatedBackwardReference(
   dGate: FloatBuffer, dUp: FloatBuffer, dh: FloatBuffer, gate: FloatBuffer, up: FloatBuffer,
   _ function: GateActivation
@@ -71,7 +71,7 @@ private func tanhArgument(_ x: Double) -> Double {
   (2 / Double.pi).squareRoot() * (x + 0.044715 * x * x * x)
 }
 
-/// The derivative of `x · σ(a x)`.
+/// The slope of `x · σ(a x)`.
 private func sigmoidSlope(_ x: Double, _ a: Double) -> Double {
   let s = 1 / (1 + exp(-a * x))
   return s + a * x * s * (1 - s)

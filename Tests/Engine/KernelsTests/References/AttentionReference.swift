@@ -3,7 +3,7 @@ import ModelTypes
 
 @testable import Kernels
 
-/// The naive twin of `attention`, in f64.
+/// The reference implementation of `attention`, in f64.
 func attentionReference(
   into out: FloatBuffer, logSumExp: FloatBuffer, q: FloatBuffer, k: FloatBuffer, v: FloatBuffer,
   _ layout: AttentionLayout, _ shape: AttentionShape
@@ -24,7 +24,7 @@ func attentionReference(
   }
 }
 
-/// The naive twin of `attentionBackward`, in f64.
+/// The reference implementation of `attentionBackward`, in f64.
 func attentionBackwardReference(
   dq: FloatBuffer, dk: FloatBuffer, dv: FloatBuffer, dOut: FloatBuffer, out: FloatBuffer,
   logSumExp: FloatBuffer,
@@ -55,7 +55,7 @@ func attentionBackwardReference(
   }
 }
 
-/// The naive twin of `attentionOverPages`, in f64.
+/// The reference implementation of `attentionOverPages`, in f64.
 func attentionOverPagesReference(
   into out: FloatBuffer, q: FloatBuffer, k: FloatBuffer, v: FloatBuffer, _ batch: PagedBatch,
   layer: Int,
@@ -160,7 +160,7 @@ extension PageLayout {
   }
 }
 
-/// The rows that each row sees.
+/// The rows that each row attends to.
 private func visibleRows(_ layout: AttentionLayout, _ shape: AttentionShape) -> [[Int]] {
   layout.pieces.flatMap { piece in
     piece.own.map { row in

@@ -3,7 +3,7 @@ import ModelTypes
 
 @testable import Kernels
 
-/// The naive twin of the matmul with 8-bit activations: `C = A · Wᵀ`, or `C += …`.
+/// The reference for the matmul with 8-bit activations: `C = A · Wᵀ`, or `C += …`.
 ///
 /// Every 256 terms of a row of A, a part, share a scale s. For each part in order,
 /// `C = fma(s, P, C)`. P begins with 0; for each block of the part in order,

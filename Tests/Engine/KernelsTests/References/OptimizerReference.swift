@@ -27,7 +27,7 @@ func adamWReference(
   }
 }
 
-/// The naive twin of `sumOfSquares`.
+/// The reference implementation of `sumOfSquares`.
 func sumOfSquaresReference(_ x: FloatBuffer) -> Double {
   var sum = 0.0
   for i in 0..<x.count { sum += Double(x[i]) * Double(x[i]) }

@@ -3,7 +3,7 @@ import ModelTypes
 
 @testable import Kernels
 
-/// The naive twin of `softmaxCrossEntropy`, in f64.
+/// The reference implementation of `softmaxCrossEntropy`, in f64.
 func softmaxCrossEntropyReference(
   dLogits: FloatBuffer?, _ logits: FloatBuffer, targets: [Int32], counted: [Bool]
 ) -> Double {
@@ -32,7 +32,7 @@ func softmaxCrossEntropyReference(
   return loss
 }
 
-/// The naive twin of `layerNorm`.
+/// The reference implementation of `layerNorm`.
 func layerNormReference(
   into y: FloatBuffer, _ x: FloatBuffer, weight: FloatBuffer, bias: FloatBuffer, eps: Float
 ) {
@@ -47,7 +47,7 @@ func layerNormReference(
   }
 }
 
-/// The naive twin of `layerNormBackward`.
+/// The reference implementation of `layerNormBackward`.
 func layerNormBackwardReference(
   dx: FloatBuffer, dWeight: FloatBuffer?, dBias: FloatBuffer?, dy: FloatBuffer, _ x: FloatBuffer,
   weight: FloatBuffer,
@@ -83,7 +83,7 @@ private func momentsReference(_ row: FloatBuffer, eps: Float) -> (mean: Double, 
   return (mean, 1 / (squares / Double(row.count) + Double(eps)).squareRoot())
 }
 
-/// The naive twin of `rmsNorm`.
+/// The reference implementation of `rmsNorm`.
 func rmsNormReference(
   into y: FloatBuffer, _ x: FloatBuffer, weight: FloatBuffer, plus: Float = 0, eps: Float
 ) {
@@ -97,7 +97,7 @@ func rmsNormReference(
   }
 }
 
-/// The naive twin of `rmsNormBackward`.
+/// The reference implementation of `rmsNormBackward`.
 func rmsNormBackwardReference(
   dx: FloatBuffer, dWeight: FloatBuffer?, dy: FloatBuffer, _ x: FloatBuffer, weight: FloatBuffer,
   plus: Float = 0,
@@ -122,7 +122,7 @@ func rmsNormBackwardReference(
   }
 }
 
-/// The naive twin of `rotate`.
+/// The reference implementation of `rotate`.
 func rotateReference(
   _ x: FloatBuffer, positions: [Int32], _ table: RotaryTable, _ pairing: RotaryPairing,
   inverse: Bool = false
