@@ -292,7 +292,7 @@ let package = Package(
         "TestSupport", "ClusterFixtures", "Domain", "Formats", "BlobStore",
         "ChatTemplates", "Locks", "Transformer",
       ]),
-    tests("Engine", "ChatTemplates", ["TestSupport"]),
+    tests("Engine", "ChatTemplates", ["TestSupport", "Domain"]),
     tests("Engine", "Endpoints", ["TestSupport", "Domain", "HTTPClient", "Executors"]),
     tests(
       "Engine", "ChatServer",

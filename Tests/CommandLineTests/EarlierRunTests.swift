@@ -18,7 +18,8 @@ struct EarlierRunTests {
     .filter { $0.hasSuffix(".tar.gz") }.sorted()
 
   @Test(
-    "are reported, exported, and resumed to the student that the release produced", arguments: archives
+    "are reported, exported, and resumed to the student that the release produced",
+    arguments: archives
   )
   func opened(archive: String) async throws {
     let place = try TemporaryFolder()

@@ -1,3 +1,5 @@
+import Distillation
+import Domain
 import Testing
 
 @testable import Settings

@@ -40,7 +40,8 @@ struct LayerTests {
   @Test("are respected by every dependency in Package.swift")
   func dependenciesPointDown() throws {
     // `module("Area", "Name", [...]`, `module("Name", [...]`, or `name: "Name", dependencies: [...]`.
-    let declaration = /(?:module\(\s*(?:"\w+",\s*)?|name: )"(\w+)",\s*(?:dependencies: )?\[([^\]]*)\]/
+    let declaration =
+      /(?:module\(\s*(?:"\w+",\s*)?|name: )"(\w+)",\s*(?:dependencies: )?\[([^\]]*)\]/
     var checked: Set<String> = []
     for match in try Self.text("Package.swift").matches(of: declaration) {
       guard let folder = folders[String(match.1)] else { continue }

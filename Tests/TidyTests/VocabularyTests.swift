@@ -51,7 +51,7 @@ struct VocabularyTests {
       previous = character
     }
     text += " "
-    let words = Set(text.split(separator: " "))
+    let words = Set(text.split(separator: " ").map(String.init))
     guard !words.isDisjoint(with: keywords) else { return [] }
     for phrase in allowed { text.replace(" \(phrase) ", with: " _ ") }
     return terms.flatMap { term, phrases in
@@ -61,7 +61,9 @@ struct VocabularyTests {
 
   /// The longest word of each phrase: most lines have none of them.
   private static let keywords = Set(
-    terms.flatMap(\.value).compactMap { $0.split(separator: " ").max { $0.count < $1.count } })
+    terms.flatMap(\.value).compactMap { phrase -> String? in
+      phrase.components(separatedBy: " ").max { $0.count < $1.count }
+    })
 
   /// A line without the names that have to stay as 1.0 had them. In Markdown, those are code spans.
   /// In code, they are string literals of a few words, and any literal of a test or a tool.

@@ -1,5 +1,4 @@
 import ChatTemplates
-import Distillation
 import Domain
 import Formats
 import BlobStore

@@ -1,6 +1,5 @@
 import ChatTemplates
 import Executors
-import Distillation
 import Domain
 import Formats
 import Foundation

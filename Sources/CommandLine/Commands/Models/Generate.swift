@@ -1,6 +1,5 @@
 import ChatTemplates
 import ArgumentParser
-import Distillation
 import Domain
 import Formats
 import Kernels

@@ -1,7 +1,6 @@
 import ChatTemplates
 import ArgumentParser
 import ChatServer
-import Distillation
 import Domain
 import Foundation
 import Kernels

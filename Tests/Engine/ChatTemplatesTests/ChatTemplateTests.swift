@@ -1,5 +1,4 @@
-import ChatTemplates
-import Distillation
+@testable import ChatTemplates
 import Domain
 import Testing
 
@@ -206,3 +205,5 @@ struct ChatTemplateTests {
     #expect(Set(ChatTemplate.names).count == ChatTemplate.all.count)
   }
 }
+
+private func imageDigest(_ number: UInt64) -> Digest { Digest(words: (number, 0, 0, 0)) }
