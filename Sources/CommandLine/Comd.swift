@@ -24,18 +24,18 @@ package struct Comd: AsyncParsableCommand {
     version: "comd " + comdVersion,
     groupedSubcommands: [
       CommandGroup(
-        name: "Runs",
+        name: "Run",
         subcommands: [Init.self, Run.self, Report.self, ShowInstruction.self, Replay.self]),
-      CommandGroup(name: "Clusters", subcommands: [Coordinate.self, Work.self]),
+      CommandGroup(name: "Cluster", subcommands: [Coordinate.self, Work.self]),
       CommandGroup(
-        name: "A run in progress",
+        name: "Monitoring and control",
         subcommands: [
           Status.self, ShowDashboard.self, Explain.self, Pause.self, Resume.self, Drain.self,
           Revoke.self, Admit.self,
           Backup.self,
         ]),
       CommandGroup(
-        name: "Models and data",
+        name: "Model and data",
         subcommands: [
           ModelCommand.self, PlanTraining.self, Generate.self, Serve.self,
           Export.self, DataCommand.self, JudgeCommand.self, Batch.self, Evaluate.self,

@@ -28,6 +28,7 @@ extension ClusterSettings {
     run: \(run)                    # a name made of letters, digits, '.', '_' and '-'
 
     # The coordinator's addresses. Port 0 picks a free port; `dashboard: none` disables it.
+    # control carries jobs and heartbeats, bulk carries files.
     # journal: maximum size of the event log that `comd replay` reads, or none.
     coordinator:
       control: \(coordinator.control.zeroMQ)
@@ -43,8 +44,8 @@ extension ClusterSettings {
     #   with AMX); or, for the teacher only, int8 (faster decoding; `comd-dev parity precision`
     #   measures its error).
     #
-    # The teacher also acts as judge and augmentor, unless you set those. Each of the three can be
-    # an OpenAI-compatible endpoint (docs/endpoints.md):
+    # The teacher also acts as the judge and as the augmentor (which generates new instructions),
+    # unless you set those. All three can be OpenAI-compatible endpoints (docs/endpoints.md):
     #   teacher: { endpoint: "http://gpu-box:8000/v1", model: NAME, api_key: env:TEACHER_KEY }
     #   judge: { path: models/judge, chat_template: chatml }
     models:
@@ -54,12 +55,15 @@ extension ClusterSettings {
     data:
       instructions: \(data.instructions)   # LLaVA JSON or messages; its answers are ignored
       images: \(data.images)
-      captions: \(data.captions ?? "none")           # for projector pretraining; omit to skip it
+      captions: \(data.captions ?? "none")           # for pretraining and `images: fresh`
       # conversations: data/conversations.json  # pretrain on these instead of captions
       # max_instructions: 1000              # use a seeded random sample of this size
       # max_captions: 10000
-      # validation_size: 300                # instructions kept for early stopping; 0 disables it
-      # instructions_per_image: 3           # the teacher generates `instructions` if it is missing
+      # The validation set for early stopping. Default: 5 % of the instructions, at most 500; none
+      # for fewer than 1,000 instructions.
+      # validation_size: 300
+      # If the instructions file does not exist, the teacher generates this many for each image.
+      # instructions_per_image: 3
       # Abort if more than this fraction of the records, and more than 10, are invalid.
       max_invalid_fraction: \(reading.badRecords)
       # encoding: windows-1252              # for files that are neither UTF-8 nor UTF-16
@@ -68,17 +72,23 @@ extension ClusterSettings {
     method:
       iterations: \(method.iterations)
       # preset: paper                       # follow the paper exactly: docs/results.md
-      # min_new_instructions: 6000          # per iteration; default: the size of your dataset
-      threshold: \(method.threshold)       # an instruction is difficult if S >= threshold (eq. 6)
+      # min_new_instructions: 6000          # requested per iteration; default: dataset size
+      # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
+      # this threshold (eq. 6).
+      threshold: \(method.threshold)
       max_rouge_l: \(method.rougeLMax)      # reject new instructions this similar to existing ones
       temperature: \(method.temperature)      # sampling temperature
-      scores: \(scores)      # or preference, written, agreement: docs/judging.md
-      judge_attempts: \(method.judgeAttempts)     # tries until written scores can be parsed
+      # expected (from the judge's logprobs), written (parsed from its reply), preference
+      # (pairwise), or agreement (word overlap, no judge): docs/judging.md.
+      scores: \(scores)
+      judge_attempts: \(method.judgeAttempts)     # maximum attempts to get a parsable reply
       train_on: \(trainOn)         # all instructions so far; or only the new ones (paper: new)
       samples: \(samples.rawValue)  # or one conversation per image (paper: multi-turn)
-      images: \(images)         # new instructions use unseen caption images (paper: same)
+      # fresh: new instructions are about captioned images that have none yet. same (paper): they
+      # are about the image of their seed instruction.
+      images: \(images)
       seed: \(method.seed)
-      max_turns: \(method.turnsMax)          # instructions per training sample
+      max_turns: \(method.turnsMax)          # maximum instructions that share a sample
       max_instruction_chars: \(method.instructionCharactersMax)
 
     # Maximum number of generated tokens, by the kind of output.
@@ -89,9 +99,10 @@ extension ClusterSettings {
     # optimizer: adamw, or lion, which halves the optimizer state.
     # max_grad_norm: 0 disables gradient clipping.
     # trainable: projector, projector-and-language, or all.
-    # virtual_ranks: the number of parts of each batch. It is fixed, so that results do not depend
-    #   on the number of workers. Set it to at least the largest number of workers you will use.
-    # optimizer_replicas: copies of each optimizer shard; 2 survives losing a worker, 0 means all.
+    # virtual_ranks: the number of data-parallel shards of each batch. It is fixed, so that results
+    #   do not depend on the number of workers. Use at least the largest number of workers.
+    # optimizer_replicas: copies of each optimizer shard; 2 survives losing a worker; 0 keeps a
+    #   copy on every worker.
     # gradient_checkpointing: saves memory and takes a third longer; results are bit-identical.
     # gradient_dtype: bf16 rounds the gradients and halves their traffic, for slow networks.
     pretrain:
@@ -103,7 +114,7 @@ extension ClusterSettings {
     \(text(of: finetune))
     \(lines(of: finetune.adapters))
 
-    # The caption filter's noun phrase extractor.
+    # Captions are subsampled by the frequency of their noun phrases. This extracts the phrases.
     noun_phrases: \(nounPhrasesLine)
     # noun_phrases: { spacy: "python3 noun_phrases.py" }
 
@@ -127,8 +138,8 @@ extension ClusterSettings {
 
     # Failure detection.
     # suspect_after: a worker that is silent for this long gets no new jobs.
-    # gone_after: after this much silence, its jobs are reassigned. The timeout grows for a worker
-    #   that has recovered from a longer silence, and is 500ms after a closed connection.
+    # gone_after: after this much silence, its jobs are reassigned. The timeout is extended for a
+    #   worker that has timed out and come back. If the connection closes, it is 500ms.
     # lease: a job is reassigned unless its worker renews the lease within this time.
     # first_step: the timeout of the first step of a training run.
     timing:
@@ -139,7 +150,7 @@ extension ClusterSettings {
       first_step: \(timing.firstStep.written)
 
     # Benchmarks, evaluated after projector pretraining and after every iteration.
-    # name: \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", "))
+    # name: \(EvaluationFormat.allCases.map(\.rawValue).joined(separator: ", ")) (a VLMEvalKit .tsv)
     evaluate: []
     # evaluate:
     #   - { name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5 }

@@ -73,7 +73,7 @@ struct ExternalEngineTests {
     let process = try ComdProcess(
       ["run", "--config", cluster.config, "--dir", cluster.folder + "/run", "--workers", "1"],
       in: cluster.folder)
-    #expect(await process.said().contains { $0.contains("exit code 9") && $0.contains("CUDA out") })
+    #expect(await process.said().contains { $0.contains("with code 9") && $0.contains("CUDA out") })
     #expect(await process.end().status == 1)
   }
 

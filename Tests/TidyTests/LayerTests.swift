@@ -39,7 +39,7 @@ struct LayerTests {
 
   @Test("are respected by every dependency in Package.swift")
   func dependenciesPointDown() throws {
-    // `module("Area", "Name", [...]`, `module("Name", [...]`, or `name: "Name", dependencies: [...]`.
+    // Matches both forms of `module(...)`, and `name: "Name", dependencies: [...]`.
     let declaration =
       /(?:module\(\s*(?:"\w+",\s*)?|name: )"(\w+)",\s*(?:dependencies: )?\[([^\]]*)\]/
     var checked: Set<String> = []

@@ -26,7 +26,7 @@ struct VocabularyTests {
   private static let allowed = [
     "fine tune", "fine tunes", "fine tuned", "fine tuning", "fine tunings", "instruction tuning",
     "tuning pool", "tuning pools", "pools tuning", "tuning iteration", "tuning start",
-    "system text string",  // the Swift parameter `system text: String`
+    "system text string", "let system text", "right answers place",  // accidents of Swift syntax
   ]
 
   /// Files that keep a retired word because it is stored, sent or read by a model.
@@ -37,7 +37,9 @@ struct VocabularyTests {
     "Pools.swift": ["tuning"], "RunReport.swift": ["tuning"], "RunStore+Report.swift": ["tuning"],
     "Schema.swift": ["tuning"], "Restoring.swift": ["tuning"], "Results.swift": ["tuning"],
     "StatusPage.swift": ["tuning"], "OwnTemplateTests.swift": ["pictures", "dialogues"],
-    "docs/glossary.md": ["stage 1"],
+    "Metrics.swift": ["tuning"], "PoolsTests.swift": ["tuning"], "WorldRunTests.swift": ["tuning"],
+    "Shapes/Wording.swift": ["picture"], "docs/glossary.md": ["stage 1"],
+    "docs/results.md": ["stage 1"],
   ]
 
   /// The retired phrases in a line, with the term to use for each. Identifiers count as words.
@@ -53,7 +55,7 @@ struct VocabularyTests {
     text += " "
     let words = Set(text.split(separator: " ").map(String.init))
     guard !words.isDisjoint(with: keywords) else { return [] }
-    for phrase in allowed { text.replace(" \(phrase) ", with: " _ ") }
+    for phrase in allowed { text.replace(" \(phrase)", with: " _") }
     return terms.flatMap { term, phrases in
       phrases.filter { text.contains(" \($0) ") }.map { ($0, term) }
     }

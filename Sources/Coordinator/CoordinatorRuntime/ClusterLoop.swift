@@ -375,7 +375,7 @@ package actor ClusterLoop {
     dropped[name] = count
     guard count <= 10 || count.nonzeroBitCount == 1 else { return }
     log.warning("dropped invalid message \(count): \(what)")
-    tell("dropped \(what)" + (count > 1 ? " (\(count) so far)" : ""))
+    tell("dropped an invalid message \(what)" + (count > 1 ? " (\(count) so far)" : ""))
   }
 
   /// Reports a warning in the log and in `comd status`.

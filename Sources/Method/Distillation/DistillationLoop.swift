@@ -7,7 +7,10 @@ public import Domain
 //                                  ↑                                                  │
 //                                  └────────────────── next iteration ────────────────┘
 //
-// Instructions live in two pools (eq. 4, `Pools`): the tuning pool D_T holds those that are new in
+// Where the defaults differ from the paper, the paper's choice is in parentheses; `preset: paper`
+// selects it.
+//
+// Instructions live in two pools (section 3.3, `Pools`): the tuning pool D_T holds those that are new in
 // this iteration, and the cache pool D_C holds all so far.
 
 extension RunPhase {
@@ -26,11 +29,12 @@ extension RunPhase {
     // Section 3.3.1. D_T → the teacher's answers.
     case .answering(let iteration): .fineTuning(iteration: iteration)
 
-    // Section 3.3.1. The teacher's answers, filtered and grouped by image (eq. 1 and 2) → the next
-    // student. The loss is on the answer tokens only (eq. 3).
+    // Section 3.3.1. The teacher's answers to D_C (paper: D_T) → the next student, with the loss on
+    // the answer tokens only (eq. 3). Samples are single-turn (paper: multi-turn, eq. 1 and 2).
     case .fineTuning(let iteration): .evaluating(iteration: iteration)
 
-    // Not in the paper. Benchmarks and the validation set → the scores for early stopping.
+    // Not in the paper. Benchmarks → accuracy. The validation set → agreement with the teacher,
+    // for early stopping.
     case .evaluating(let iteration): .assessing(iteration: iteration)
 
     // Section 3.3.2. D_C → the student's answers → the judge's scores for both models' answers, in
@@ -39,7 +43,8 @@ extension RunPhase {
       iteration < iterations ? .augmenting(iteration: iteration) : .finished
 
     // Section 3.3.3. Difficult and easy instructions → the augmentor's new instructions → a ROUGE-L
-    // filter (`admit`). Those that pass replace D_T and join D_C.
+    // filter (`admit`). Those that pass replace D_T and join D_C. They are about unused pretraining
+    // images, if there are any (`freshImages`; paper: the source instruction's image).
     case .augmenting(let iteration): .answering(iteration: iteration + 1)
 
     case .finished: .finished
@@ -50,7 +55,7 @@ extension RunPhase {
 // MARK: - When the loop stops
 
 extension Method {
-  /// The next phase, after applying both rules for early stopping.
+  /// The next phase, after applying both rules for early stopping, which are not in the paper.
   ///
   /// - Parameters:
   ///   - scores: all evaluation scores so far.
@@ -96,7 +101,7 @@ extension TrainingScope {
 /// Why a teacher's answer is not used as training data.
 public enum AnswerRejection: Hashable, Sendable { case blank, truncated }
 
-/// Filters the teacher's answers; `groupIntoConversations` makes samples of those that pass.
+/// Filters the teacher's answers (not in the paper). `groupIntoConversations` groups the rest.
 ///
 /// - Parameter keepsTruncated: the built-in trainer can train on a truncated answer without its
 ///   end-of-sequence token; an external trainer cannot.
@@ -111,7 +116,7 @@ extension Method {
   /// The sample size of the last assessment, which only compares the student with the teacher.
   public static let lastAssessedMax = 500
 
-  /// The instructions to assess: all of D_C, or a random sample of it in the last iteration.
+  /// The instructions to assess: all of D_C, or in the last iteration a sample (not in the paper).
   public func instructionsToAssess(in iteration: Int, pools: Pools) -> [Instruction] {
     guard iteration == iterations, pools.cache.count > Self.lastAssessedMax else {
       return pools.cache
@@ -120,8 +125,8 @@ extension Method {
     return random.shuffled(pools.cache).prefix(Self.lastAssessedMax).sorted { $0.id < $1.id }
   }
 
-  /// The instructions that the augmentor writes from: every difficult one, as many easy ones, and
-  /// more easy ones up to `minNewInstructions` (by default, the size of the user's dataset).
+  /// The augmentor's seed instructions: every difficult one and as many easy ones, then more easy
+  /// ones up to `minNewInstructions` (default: the size of the user's dataset; paper: 0).
   public func instructionsToAugment(
     in iteration: Int, pools: Pools, assessments: [InstructionID: Assessment]
   ) -> [InstructionID] {

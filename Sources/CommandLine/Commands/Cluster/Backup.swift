@@ -3,7 +3,7 @@ import Store
 
 struct Backup: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Back up a run, even while it is running. The backup can be resumed.",
+    abstract: "Back up a run, even while it is running, into a folder that can be resumed.",
     discussion: """
       The backup is a consistent snapshot that includes every result acknowledged so far.
 

@@ -6,7 +6,7 @@ import Settings
 
 struct Replay: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Replay a run's journal to inspect an earlier moment.",
+    abstract: "Replay a run's event log to inspect its state at an earlier time.",
     discussion: """
       Replays the journal deterministically from its start, and checks each decision against the \
       recorded one. Prints the events in the time window, and the output of `comd status` and \

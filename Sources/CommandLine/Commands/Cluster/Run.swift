@@ -9,8 +9,8 @@ struct Run: AsyncParsableCommand {
     discussion: """
       The coordinator and workers communicate over authenticated TCP, as in a cluster. To resume \
       an interrupted run, rerun the same command with the same folder. A table of results per \
-      iteration is printed at the end. RUN/keys/workers contains one spare access file, so \
-      another worker can join mid-run.
+      iteration is printed at the end. To add a worker mid-run, use the spare access file in \
+      keys/workers of the run's folder.
 
       Without a config file, pass --teacher, --student and --images. If you provide no \
       instructions, the teacher generates them.

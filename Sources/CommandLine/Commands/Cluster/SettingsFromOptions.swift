@@ -23,7 +23,9 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
   var instructions: String?
-  @Option(help: "Image captions for projector pretraining.", completion: .file())
+  @Option(
+    help: "Captioned images, for projector pretraining and for new instructions.",
+    completion: .file())
   var captions: String?
   @Option(
     help: ArgumentHelp("Instructions that the teacher generates per image.", valueName: "count"))

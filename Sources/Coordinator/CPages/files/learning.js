@@ -5,7 +5,7 @@ import { lineChart } from "./chart.js"
 import { count, decimal, number, percent } from "./words.js"
 
 const iterationName = iteration => iteration === 0 ? "baseline" : `iteration ${iteration}`
-const since = iteration => iteration === 0 ? "since the start" : `since iteration ${iteration}`
+const since = iteration => iteration === 0 ? "since baseline" : `since iteration ${iteration}`
 
 /** The iterations of a report. Iteration 0 has the evaluations from before fine-tuning. */
 const iterationsOf = ({ first_evaluations: first, iterations = [] }) => [
@@ -93,7 +93,7 @@ function changeTable(kinds) {
   const worse = clear.filter(kind => kind.change < 0).length
   const better = clear.filter(kind => kind.change > 0).length
   return [
-    h("p", `Accuracy ${since(before)}: lower in ${count(worse, "category", "categories")}, higher `
+    h("p", `Accuracy ${since(before)} fell in ${count(worse, "category", "categories")} and rose `
       + `in ${number(better)}. Changes are in percentage points; those marked (?) are not `
       + "statistically significant and are not counted."),
     table("accuracy by category", [
@@ -126,8 +126,9 @@ function iterationTable(iterations) {
       tuning?.loss_last == null ? "–" : decimal(tuning.loss_last, 3),
       ...results([iteration], "student")]
   })
-  return table("iterations", ["iteration", "tuning pool", "cache pool", "judged", "difficult",
-    "order consistency", "generated", "loss", ...sets.map(set => `accuracy: ${set}`)],
+  return table("iterations", ["iteration", "new instructions", "total instructions", "judged",
+    "difficult", "position consistency", "generated and kept", "loss",
+    ...sets.map(set => `accuracy: ${set}`)],
   [...lines, ["teacher", "", "", "", "", "", "", "", ...results(iterations, "teacher")]])
 }
 

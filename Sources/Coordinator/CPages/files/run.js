@@ -148,7 +148,7 @@ function positionBiasCard() {
 }
 
 function instructionsCard(status) {
-  return ["Instructions", `${number(status.tuning_pool)} in this iteration`,
+  return ["Instructions", `${number(status.tuning_pool)} new in this iteration`,
     `${number(status.cache_pool)} in total. `
       + `Judged: ${number(status.judged)}, of which ${number(status.difficult)} difficult.`,
     "/examples?difficult=1", "difficult instructions"]
@@ -168,7 +168,7 @@ function jobs(status) {
     ]),
     servers?.length > 0 && [
       h("h3", "Endpoint usage, whole run"),
-      table("endpoint usage", ["model", "requests", "input tokens", "output tokens", "cost"],
+      table("endpoint usage", ["role", "requests", "input tokens", "output tokens", "cost"],
         servers.map(server => [server.role, number(server.requests), number(server.prompt_tokens),
           number(server.reply_tokens), server.cost == null ? "–" : decimal(server.cost, 2)])),
     ],

@@ -28,7 +28,8 @@ export function whySlow(worker, workers) {
     worker.threads < threads && `It has ${count(worker.threads, "thread")}; the median is `
       + `${threads}.`,
   ].filter(Boolean)
-  return reasons.join(" ") || "It has enough threads. Check for other load on its machine, "
+  return reasons.join(" ") || "It has at least the median number of threads. "
+    + "Check for other load on its machine, "
     + "and check its network."
 }
 
