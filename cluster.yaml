@@ -5,6 +5,7 @@
 run: comd                    # a name made of letters, digits, '.', '_' and '-'
 
 # The coordinator's addresses. Port 0 picks a free port; `dashboard: none` disables it.
+# control carries jobs and heartbeats, bulk carries files.
 # journal: maximum size of the event log that `comd replay` reads, or none.
 coordinator:
   control: tcp://*:7700
@@ -20,8 +21,8 @@ coordinator:
 #   with AMX); or, for the teacher only, int8 (faster decoding; `comd-dev parity precision`
 #   measures its error).
 #
-# The teacher also acts as judge and augmentor, unless you set those. Each of the three can be
-# an OpenAI-compatible endpoint (docs/endpoints.md):
+# The teacher also acts as the judge and as the augmentor (which generates new instructions),
+# unless you set those. All three can be OpenAI-compatible endpoints (docs/endpoints.md):
 #   teacher: { endpoint: "http://gpu-box:8000/v1", model: NAME, api_key: env:TEACHER_KEY }
 #   judge: { path: models/judge, chat_template: chatml }
 models:
@@ -31,12 +32,15 @@ models:
 data:
   instructions: data/instructions.json   # LLaVA JSON or messages; its answers are ignored
   images: data/images
-  captions: data/captions.json           # for projector pretraining; omit to skip it
+  captions: data/captions.json           # for pretraining and `images: fresh`
   # conversations: data/conversations.json  # pretrain on these instead of captions
   # max_instructions: 1000              # use a seeded random sample of this size
   # max_captions: 10000
-  # validation_size: 300                # instructions kept for early stopping; 0 disables it
-  # instructions_per_image: 3           # the teacher generates `instructions` if it is missing
+  # The validation set for early stopping. Default: 5 % of the instructions, at most 500; none
+  # for fewer than 1,000 instructions.
+  # validation_size: 300
+  # If the instructions file does not exist, the teacher generates this many for each image.
+  # instructions_per_image: 3
   # Abort if more than this fraction of the records, and more than 10, are invalid.
   max_invalid_fraction: 0.01
   # encoding: windows-1252              # for files that are neither UTF-8 nor UTF-16
@@ -45,17 +49,23 @@ data:
 method:
   iterations: 4
   # preset: paper                       # follow the paper exactly: docs/results.md
-  # min_new_instructions: 6000          # per iteration; default: the size of your dataset
-  threshold: 0.33       # an instruction is difficult if S >= threshold (eq. 6)
+  # min_new_instructions: 6000          # requested per iteration; default: dataset size
+  # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
+  # this threshold (eq. 6).
+  threshold: 0.33
   max_rouge_l: 0.7      # reject new instructions this similar to existing ones
   temperature: 0.5      # sampling temperature
-  scores: expected      # or preference, written, agreement: docs/judging.md
-  judge_attempts: 3     # tries until written scores can be parsed
+  # expected (from the judge's logprobs), written (parsed from its reply), preference
+  # (pairwise), or agreement (word overlap, no judge): docs/judging.md.
+  scores: expected
+  judge_attempts: 3     # maximum attempts to get a parsable reply
   train_on: all         # all instructions so far; or only the new ones (paper: new)
   samples: single-turn  # or one conversation per image (paper: multi-turn)
-  images: fresh         # new instructions use unseen caption images (paper: same)
+  # fresh: new instructions are about captioned images that have none yet. same (paper): they
+  # are about the image of their seed instruction.
+  images: fresh
   seed: 1
-  max_turns: 8          # instructions per training sample
+  max_turns: 8          # maximum instructions that share a sample
   max_instruction_chars: 500
 
 # Maximum number of generated tokens, by the kind of output.
@@ -65,9 +75,10 @@ max_new_tokens: { answer: 512, judge: 256, instruction: 128 }
 # optimizer: adamw, or lion, which halves the optimizer state.
 # max_grad_norm: 0 disables gradient clipping.
 # trainable: projector, projector-and-language, or all.
-# virtual_ranks: the number of parts of each batch. It is fixed, so that results do not depend
-#   on the number of workers. Set it to at least the largest number of workers you will use.
-# optimizer_replicas: copies of each optimizer shard; 2 survives losing a worker, 0 means all.
+# virtual_ranks: the number of data-parallel shards of each batch. It is fixed, so that results
+#   do not depend on the number of workers. Use at least the largest number of workers.
+# optimizer_replicas: copies of each optimizer shard; 2 survives losing a worker; 0 keeps a
+#   copy on every worker.
 # gradient_checkpointing: saves memory and takes a third longer; results are bit-identical.
 # gradient_dtype: bf16 rounds the gradients and halves their traffic, for slow networks.
 pretrain:
@@ -108,7 +119,7 @@ finetune:
   # lora: { r: 16, lora_alpha: 32.0,
   #         target_modules: [q_proj, k_proj, v_proj, o_proj, gate_proj, up_proj, down_proj] }
 
-# The caption filter's noun phrase extractor.
+# Captions are subsampled by the frequency of their noun phrases. This extracts the phrases.
 noun_phrases: builtin             # or a spaCy process:
 # noun_phrases: { spacy: "python3 noun_phrases.py" }
 
@@ -132,8 +143,8 @@ verify: 1 %
 
 # Failure detection.
 # suspect_after: a worker that is silent for this long gets no new jobs.
-# gone_after: after this much silence, its jobs are reassigned. The timeout grows for a worker
-#   that has recovered from a longer silence, and is 500ms after a closed connection.
+# gone_after: after this much silence, its jobs are reassigned. The timeout is extended for a
+#   worker that has timed out and come back. If the connection closes, it is 500ms.
 # lease: a job is reassigned unless its worker renews the lease within this time.
 # first_step: the timeout of the first step of a training run.
 timing:
@@ -144,7 +155,7 @@ timing:
   first_step: 5m
 
 # Benchmarks, evaluated after projector pretraining and after every iteration.
-# name: scienceqa, seed-bench, llava, shapes, exact-match, table
+# name: scienceqa, seed-bench, llava, shapes, exact-match, table (a VLMEvalKit .tsv)
 evaluate: []
 # evaluate:
 #   - { name: scienceqa, path: data/scienceqa, limit: 500, temperature: 0.5 }
