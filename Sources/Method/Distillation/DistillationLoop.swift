@@ -10,8 +10,8 @@ public import Domain
 // Where the defaults differ from the paper, the paper's choice is in parentheses; `preset: paper`
 // selects it.
 //
-// Instructions live in two pools (section 3.3, `Pools`): the tuning pool D_T holds those that are new in
-// this iteration, and the cache pool D_C holds all so far.
+// Instructions live in two pools (section 3.3, `Pools`): the tuning pool D_T holds those that are
+// new in this iteration, and the cache pool D_C holds all so far.
 
 extension RunPhase {
   /// The next phase of a run that does not stop early.
