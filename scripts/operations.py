@@ -8,6 +8,7 @@ each situation, whether the student's weights match, and the duration.
 """
 
 import argparse
+import contextlib
 import json
 import os
 import pathlib
@@ -263,11 +264,13 @@ def crawling(site):
     worker = site.processes["w2"]
 
     def crawl():
-        while worker.poll() is None and coordinator.poll() is None:
-            os.killpg(worker.pid, signal.SIGSTOP)
-            time.sleep(0.99)
-            os.killpg(worker.pid, signal.SIGCONT)
-            time.sleep(0.01)
+        # The worker may exit between two signals.
+        with contextlib.suppress(ProcessLookupError):
+            while worker.poll() is None and coordinator.poll() is None:
+                os.killpg(worker.pid, signal.SIGSTOP)
+                time.sleep(0.99)
+                os.killpg(worker.pid, signal.SIGCONT)
+                time.sleep(0.01)
 
     threading.Thread(target=crawl, daemon=True).start()
     return coordinator
