@@ -66,7 +66,11 @@ public final class RunStore: Sendable {
     guard isOpen else { throw .io(path: path, reason: "it is closed") }
     return try naming(path) {
       let db = try idle ?? Database(path, isReadOnly: true)
-      defer { readers.withLock { $0?.append(db) } }
+      // Temporary tables would hide those that a coordinator adds later, so such a connection is
+      // not reused.
+      let isOlder = try idle == nil && db.count("PRAGMA user_version") < schemaVersion
+      for table in addedTables where isOlder { try db.execute("CREATE TEMP TABLE \(table)") }
+      defer { if !isOlder { readers.withLock { $0?.append(db) } } }
       return try db.transaction("BEGIN") { try body(db) }
     }
   }
@@ -298,8 +302,12 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
       throw StoreError.io(path: path, reason: "SQLite cannot use WAL mode here; use a local disk")
     }
     try db.execute("PRAGMA synchronous = FULL")
-    if isNew {
-      try db.transaction { try db.execute("\(tables) PRAGMA user_version = \(schemaVersion)") }
+    if try db.count("PRAGMA user_version") < schemaVersion {
+      try db.transaction {
+        if isNew { try db.execute(tables) }
+        for table in addedTables { try db.execute("CREATE TABLE IF NOT EXISTS \(table)") }
+        try db.execute("PRAGMA user_version = \(schemaVersion)")
+      }
     }
     // A run writes its students only when it ends: until then, a model there is the user's.
     if try db.phase() != .finished { try requireFree(folder, ["student", "students"]) }
@@ -314,7 +322,7 @@ extension Database {
     let names = try rows("SELECT name FROM sqlite_master") { try $0.text(0) }
     if names.isEmpty { return false }
     guard names.contains("facts") else { throw BlobError.taken(path: path) }
-    if try count("PRAGMA user_version") == schemaVersion { return true }
+    if oldestSchemaVersion...schemaVersion ~= (try count("PRAGMA user_version")) { return true }
     throw StoreError.otherVersion(folder: folder)
   }
 

@@ -1,7 +1,15 @@
 /// SQLite's `user_version` of a run's database. Increment it whenever the stored format changes:
 /// older versions then reject the run. All later versions must read 16, the schema of 1.0: a
 /// coordinator may migrate a database, but `RunStore(reading:)` must not modify it.
-let schemaVersion = 16
+let schemaVersion = 17
+let oldestSchemaVersion = 16
+
+/// The tables that 1.0 did not have, as they follow `CREATE TABLE`. A coordinator adds them to an
+/// older database; a reader sees them as empty temporary tables.
+let addedTables = [
+  // See `Instruction.messages`; encoded by `ByteWriter.messages`.
+  "instruction_messages (instruction INTEGER PRIMARY KEY, messages BLOB NOT NULL)"
+]
 
 /// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
