@@ -44,7 +44,7 @@ public struct RestartTrial: Sendable {
         guard number < jobs * 9 / 10 + 100 else { continue }
         let request = GenerationRequest(
           model: trialInput.teacher,
-          prompt: prompts.answer(instruction.text, images: instruction.images, in: .plain),
+          prompt: prompts.answer(instruction.messages, in: .plain),
           sampling: Sampling(temperature: 0, maxTokens: 64, seed: UInt64(number)))
         let job = Job(
           id: JobID(Int64(number + 1)), purpose: .teacherAnswer(instruction.id),

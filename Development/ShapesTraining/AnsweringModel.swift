@@ -68,7 +68,8 @@ public struct AnsweringModel {
       to: items.map { item in
         (
           prompts.answer(
-            item.exercise.question.text, images: [placeholder], in: encoder.template), item.scene
+            [.user(item.exercise.question.text, images: [placeholder])], in: encoder.template),
+          item.scene
         )
       }, temperature: temperature)
   }

@@ -41,10 +41,14 @@ public struct LessonEncoder: Sendable {
   private func segments(
     _ lesson: Lesson, turns: [LessonItem], placement: ImagePlacement
   ) -> [TrainingSegment] {
-    let conversation = Conversation(
-      images: [placeholder], placement: placement,
-      turns: turns.map { Turn(question: $0.question, answer: $0.answer) })
-    return template.trainingSample(conversation, system: "").parts.flatMap { part in
+    let conversation = turns.enumerated().map { index, turn in
+      Turn(
+        prompt: [
+          .user(turn.question, images: index == 0 ? [placeholder] : [], placement: placement)
+        ],
+        answer: turn.answer)
+    }
+    return template.trainingSample(conversation).parts.flatMap { part in
       segments(of: part.part).map { TrainingSegment($0, trained: part.trained) }
     }
   }

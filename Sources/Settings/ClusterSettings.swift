@@ -29,6 +29,9 @@ public struct ClusterSettings: Hashable, Sendable {
   public var trainOn = TrainingScope.all
   public var samples = SampleFormat.singleTurn
   public var images = ImageSource.fresh
+  public var turns = TurnHandling.context
+  public var answers = AnswerSource.teacher
+  public var filters = FilterSettings()
   public var maxTokens: TokenLimits
   /// Pretraining; trains the projector unless `trainable` says otherwise.
   public var pretrain: TrainingRecipe
@@ -175,7 +178,7 @@ extension ClusterSettings {
 }
 
 public struct DataSettings: Hashable, Sendable {
-  /// A file in LLaVA's JSON format; its answers are ignored.
+  /// A file of prompts, with or without reference answers; see `InstructionFile`.
   public var instructions: String
   /// The folder with the images that instructions and captions refer to.
   public var images: String

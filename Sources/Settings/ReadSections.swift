@@ -21,18 +21,23 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   var trainOn = TrainingScope.all
   var samples = SampleFormat.singleTurn
   var images = ImageSource.fresh
+  var turns = TurnHandling.context
+  var answers = AnswerSource.teacher
   let method = root.section("method") { section in
     var method = readMethod(section)
     if section.value("preset", .oneOf) == MethodPreset.paper {
-      (trainOn, samples, images) = (.new, .multiTurn, .same)
+      (trainOn, samples, images, turns) = (.new, .multiTurn, .same, .split)
       method.minNewInstructions = method.minNewInstructions ?? 0
     }
     section.take("scores", .oneOf, into: &scores)
     section.take("train_on", .oneOf, into: &trainOn)
     section.take("samples", .oneOf, into: &samples)
     section.take("images", .oneOf, into: &images)
+    section.take("turns", .oneOf, into: &turns)
+    section.take("answers", .oneOf, into: &answers)
     return method
   }
+  let filters = root.section("filters") { readFilters($0, places) }
   let limits = root.section("max_new_tokens", readTokenLimits)
   let pretrain = root.section("pretrain") {
     readPretraining($0, defaults: ClusterSettings.pretrainDefault(seed: method.seed))
@@ -61,6 +66,7 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   settings.reading = reading
   settings.scores = scores
   (settings.trainOn, settings.samples, settings.images) = (trainOn, samples, images)
+  (settings.turns, settings.answers, settings.filters) = (turns, answers, filters)
   settings.maxTokens = limits
   settings.pretrain = pretrain
   settings.finetune = finetune

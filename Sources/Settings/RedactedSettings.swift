@@ -13,6 +13,7 @@ extension ClusterSettings {
     var omitted: [String] = []
     if engine?.serve != nil { omitted.append("engine.serve") }
     if engine?.train != nil { omitted.append("engine.train") }
+    if filters.command != nil { omitted.append("filters.command") }
     if case .spacy = nounPhrases { omitted.append("noun_phrases.spacy") }
     let models = ModelRole.allCases.compactMap { role in
       text(of: role, &omitted).map { "  \(role.rawValue): \($0)" }
@@ -25,7 +26,7 @@ extension ClusterSettings {
         ])
     }
     var lines = ["run: \(run)", "models:"] + models
-    lines += ["data: " + dataText, "method: " + methodText]
+    lines += ["data: " + dataText, "method: " + methodText, "filters:"] + filters.lines
     lines.append(
       "max_new_tokens: "
         + mapping([
@@ -102,7 +103,7 @@ extension ClusterSettings {
       ("temperature", method.temperature),
       ("scores", scores.rawValue), ("train_on", trainOn.rawValue), ("samples", samples.rawValue),
       ("images", images.rawValue), ("judge_attempts", method.judgeAttempts),
-      ("seed", method.seed),
+      ("turns", turns.rawValue), ("answers", answers.rawValue), ("seed", method.seed),
       ("max_turns", method.turnsMax),
       ("max_instruction_chars", method.instructionCharactersMax),
     ])

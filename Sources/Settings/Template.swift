@@ -53,7 +53,7 @@ extension ClusterSettings {
     \(lines(of: models.student, key: "student"))
 
     data:
-      instructions: \(data.instructions)   # LLaVA JSON or messages; its answers are ignored
+      instructions: \(data.instructions)   # LLaVA JSON, messages, or prompt and completion
       images: \(data.images)
       captions: \(data.captions ?? "none")           # for pretraining and `images: fresh`
       # conversations: data/conversations.json  # pretrain on these instead of captions
@@ -87,9 +87,21 @@ extension ClusterSettings {
       # fresh: new instructions are about captioned images that have none yet. same (paper): they
       # are about the image of their seed instruction.
       images: \(images)
+      # context: each user message of a record is asked after the record's earlier turns. split
+      # (paper): it is asked alone.
+      turns: \(turns)
+      # teacher: the answers in the instructions file serve only for evaluation. references: the
+      # student is trained on them, and the teacher answers the rest.
+      answers: \(answers)
       seed: \(method.seed)
       max_turns: \(method.turnsMax)          # maximum instructions that share a sample
       max_instruction_chars: \(method.instructionCharactersMax)
+
+    # Filters between the teacher's answers and the training data; false disables one. The report
+    # counts what each one skipped.
+    filters:
+    \(filters.lines.joined(separator: "\n"))
+      # command: python3 filter.py   # JSON Lines in and out: docs/data.md
 
     # Maximum number of generated tokens, by the kind of output.
     max_new_tokens: { answer: \(maxTokens.answer), judge: \(maxTokens.judge), \

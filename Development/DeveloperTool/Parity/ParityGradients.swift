@@ -126,7 +126,8 @@ struct ParityGradients: ParsableCommand {
         try segments(of: part.part, isFirst: place == 0, tokenizer)
           .map { TrainingSegment($0, trained: part.trained) }
       }
-      return TrainingInput(images: conversation.images.isEmpty ? [] : images, prefix: read)
+      return TrainingInput(
+        images: conversation.allSatisfy(\.images.isEmpty) ? [] : images, prefix: read)
     }
   }
 }
@@ -135,13 +136,18 @@ struct ParityGradients: ParsableCommand {
 /// `image`.
 ///
 /// - Throws: `CommandError` that names the first invalid record.
-func readConversations(_ file: String, image: Digest?) throws -> [Conversation] {
+func readConversations(_ file: String, image: Digest?) throws -> [[Turn<Digest>]] {
   try ConversationFile(file).map { record in
     switch record {
     case .success(let record):
-      Conversation(
-        images: record.images.isEmpty ? [] : [image].compactMap(\.self),
-        placement: record.placement, turns: record.turns)
+      record.turns.map { turn in
+        Turn(
+          prompt: turn.prompt.map { message in
+            var shown = message
+            if image == nil { shown.parts = message.texts.map { .text($0) } }
+            return shown.mapImages { _ in image ?? Digest(words: (0, 0, 0, 0)) }
+          }, answer: turn.answer)
+      }
     case .failure(let problem): throw CommandError.failed("\(problem)")
     }
   }

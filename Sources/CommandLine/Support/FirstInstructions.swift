@@ -114,7 +114,7 @@ struct FirstInstructions {
       """
     return LocalRequest(
       prompt: prompts.answer(
-        text, images: [digest(place.image)], in: settings.models.teacher.chatTemplate),
+        [.user(text, images: [digest(place.image)])], in: settings.models.teacher.chatTemplate),
       maxTokens: settings.maxTokens.instruction, temperature: settings.method.temperature,
       seed: UInt64(number), needsEnd: true)
   }

@@ -17,15 +17,22 @@ public enum Lineage: Hashable, Sendable {
   case augmented(from: InstructionID, iteration: Int)
 }
 
-/// An item of the pools: an instruction about an image, without an answer (eq. 4).
+/// An item of the pools: a prompt about an image (eq. 4).
 public struct Instruction: Hashable, Sendable {
   public var id: InstructionID
-  /// The instruction's images, in order; empty for a text-only instruction.
+  /// All images of the prompt, in order; empty for a text-only instruction.
   public var images: [Digest]
+  /// The text of the last user message, or the system prompt if that message has only images.
   public var text: String
   public var task: TaskType
   public var lineage: Lineage
+  /// The prompt, unless it is a single user message with `images` before `text`. Most are, and a
+  /// pool may have millions.
+  public var explicitMessages: [Message<Digest>]?
+  /// The answer in the user's dataset, if it has one.
+  public var reference: String?
 
+  /// An instruction that is a single user message, with the images before the text.
   public init(
     id: InstructionID, images: [Digest], text: String, task: TaskType, lineage: Lineage
   ) {
@@ -35,34 +42,34 @@ public struct Instruction: Hashable, Sendable {
     self.task = task
     self.lineage = lineage
   }
-}
 
-/// One turn of a conversation: `(Q_t, A_t)` of eq. 1.
-public struct Turn: Hashable, Sendable {
-  public var question: String
-  public var answer: String
-  /// The answer was truncated: generation stopped before its natural end.
-  public var isTruncated: Bool
-  public init(question: String, answer: String, isTruncated: Bool = false) {
-    self.question = question
-    self.answer = answer
-    self.isTruncated = isTruncated
+  /// - Parameter messages: an optional system message, earlier turns, and the user message to
+  ///   answer.
+  public init(id: InstructionID, messages: [Message<Digest>], task: TaskType, lineage: Lineage) {
+    let asked = messages.last?.text ?? ""
+    let system = messages.first { $0.role == .system }?.text ?? ""
+    self.init(
+      id: id, images: messages.flatMap(\.images), text: asked.isEmpty ? system : asked, task: task,
+      lineage: lineage)
+    if messages != self.messages { explicitMessages = messages }
   }
-}
 
-/// Whether the images come before or after the first question: the two cases of eq. 2.
-public enum ImagePlacement: Hashable, Sendable { case beforeQuestion, afterQuestion }
+  /// The prompt that teacher and student answer.
+  public var messages: [Message<Digest>] { explicitMessages ?? [.user(text, images: images)] }
 
-/// A single- or multi-turn conversation about an image: `(V_i, C_i)` of eq. 1.
-public struct Conversation: Hashable, Sendable {
-  /// In prompt order.
-  public var images: [Digest]
-  public var placement: ImagePlacement
-  public var turns: [Turn]
-  public init(images: [Digest], placement: ImagePlacement, turns: [Turn]) {
-    self.images = images
-    self.placement = placement
-    self.turns = turns
+  /// The prompt as one text, for a judge or a person who sees `images` beside it. Several images
+  /// are referred to as `[image 1]`, `[image 2]`, …
+  public var transcript: String {
+    guard let messages = explicitMessages else { return text }
+    var number = 0
+    return messages.map { message in
+      let content = message.parts.compactMap { part -> String? in
+        if case .text(let text) = part { return trimmed(text) }
+        number += 1
+        return images.count > 1 || message.parts.count == 1 ? "[image \(number)]" : nil
+      }.joined(separator: " ")
+      return messages.count > 1 ? "\(message.role.rawValue): \(content)" : content
+    }.joined(separator: "\n")
   }
 }
 

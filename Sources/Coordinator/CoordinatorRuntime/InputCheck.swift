@@ -86,14 +86,13 @@ public final class InputCheck: Sendable {
         report.add(error, name, evaluation.path)
       }
     }
-    var conversations: [Conversation] = []
+    var conversations: [[Turn<Digest>]] = []
     if let student {
       report.contextLength = student.contextLength
       report.questionTokens = InputReport.Spread(
         evenSubset(pool).map { question in
           student.length(
-            of: settings.models.student.chatTemplate.prompt(
-              system: run.prompts.system, images: question.images, question: question.text))
+            of: run.prompts.answer(question.messages, in: settings.models.student.chatTemplate))
         })
       if settings.data.hasPretraining { conversations = readPretrainingData(student, &report) }
     }
@@ -118,8 +117,8 @@ public final class InputCheck: Sendable {
       report.questions = questions.count
       report.validation = pool.validation.count
       report.questionsWithImage = questions.count { !$0.images.isEmpty }
-      report.repeatedQuestions = questions.count - Set(questions.map(QuestionKey.init)).count
-      let conversations = groupIntoConversations(
+      report.repeatedQuestions = questions.count - Set(questions.map(\.messages)).count
+      let conversations = groupByImage(
         questions.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
         iteration: 1, seeds: Seeds(run: settings.method.seed))
       if settings.method.iterations > 0 {
@@ -136,7 +135,7 @@ public final class InputCheck: Sendable {
   }
 
   private func readPretrainingData(_ student: CheckedModel, _ report: inout InputReport)
-    -> [Conversation]
+    -> [[Turn<Digest>]]
   {
     let builder = SampleBuilder(
       settings: settings, run: run, store: store, student: student, reader: reader,
@@ -152,7 +151,7 @@ public final class InputCheck: Sendable {
           name: "stage 1", samples: samples.count,
           steps: settings.pretrain.steps(samples: samples.count)), at: 0)
       report.sampleTokens = InputReport.Spread(evenSubset(samples).map { student.length(of: $0) })
-      return material.candidates.map(\.conversation)
+      return material.candidates.map(\.turns)
     } catch {
       report.add(error, "stage 1", file)
       return []
@@ -174,10 +173,10 @@ public final class InputCheck: Sendable {
     _ inputs: TrialInputs, questions: Int, conversations: Int, to folder: String
   ) throws -> ClusterSettings {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-    func paths(_ images: [Digest]) -> [String] {
-      images.map { reader.fileDigests.file(of: $0)?.path ?? store.blobs.path($0) }
+    func path(_ image: Digest) -> String {
+      reader.fileDigests.file(of: image)?.path ?? store.blobs.path(image)
     }
-    func write(_ records: [TrialRecord], _ name: String) throws -> String {
+    func write(_ records: [ChatRecord], _ name: String) throws -> String {
       let path = folder + "/" + name
       try JSONEncoder().encode(records).write(to: URL(filePath: path))
       return path
@@ -186,16 +185,20 @@ public final class InputCheck: Sendable {
     trial.data = DataSettings(
       instructions: try write(
         inputs.questions.prefix(questions).map {
-          TrialRecord(paths($0.images), $0.text, type: "\($0.task)")
+          ChatRecord(
+            [Turn(prompt: $0.messages, answer: $0.reference ?? "").mapImages(path)],
+            type: "\($0.task)")
         }, "instructions.json"),
       images: "/")
     if conversations > 0, !inputs.conversations.isEmpty {
       trial.data.conversations = try write(
         inputs.conversations.prefix(conversations).map {
-          TrialRecord(paths($0.images), turns: $0.turns)
+          ChatRecord($0.map { $0.mapImages(path) })
         }, "conversations.json")
     }
     trial.reading.encoding = .utf8
+    // The records already are what `method.turns` made of them.
+    trial.turns = .context
     (trial.evaluate, trial.data.validationSize) = ([], 0)
     trial.method.iterations = 1
     return trial
@@ -208,46 +211,14 @@ public struct TrialInputs: Sendable {
   public static let most = 2_000
 
   let questions: [Instruction]
-  let conversations: [Conversation]
+  let conversations: [[Turn<Digest>]]
 
-  init(_ questions: [Instruction], _ conversations: [Conversation]) {
+  init(_ questions: [Instruction], _ conversations: [[Turn<Digest>]]) {
     var random = SeededRandom(seed: 1, "trial")
     let keys = questions.map { $0.images.first?.words.0 ?? random.next() }
     let order = questions.indices.sorted { (keys[$0], $0) < (keys[$1], $1) }
     self.questions = order.prefix(Self.most).map { questions[$0] }
     self.conversations = Array(random.shuffled(conversations).prefix(Self.most))
-  }
-}
-
-/// A record in LLaVA's format.
-private struct TrialRecord: Encodable {
-  struct Message: Encodable {
-    var from: String
-    var value: String
-  }
-  var image: [String]
-  var type: String?
-  var conversations: [Message]
-
-  init(_ image: [String], _ question: String, type: String) {
-    (self.image, self.type) = (image, type)
-    conversations = [Message(from: "human", value: question)]
-  }
-
-  init(_ image: [String], turns: [Turn]) {
-    self.image = image
-    conversations = turns.flatMap {
-      [Message(from: "human", value: $0.question), Message(from: "gpt", value: $0.answer)]
-    }
-  }
-}
-
-/// The content of an instruction, for finding duplicates.
-private struct QuestionKey: Hashable {
-  var images: [Digest]
-  var text: String
-  init(_ instruction: Instruction) {
-    (images, text) = (instruction.images, instruction.text)
   }
 }
 

@@ -3,17 +3,21 @@ import Domain
 import Evaluation
 import Store
 
-/// Short reference answers from the instruction file. They are never in a prompt; they show whether
-/// the teacher or the student was correct, and so measure the judge's accuracy.
+/// Short reference answers from the instruction file. They show whether the teacher or the student
+/// was correct, and so measure the judge's accuracy.
 struct KnownAnswers {
   let store: RunStore
 
-  /// - Parameter answers: those in the file; answers too long to be compared are skipped.
-  func keep(_ answers: [Instruction: String]) throws {
-    let short = answers.filter { expectedAnswer($1, to: $0.text) != nil }
-    if short.isEmpty { return }
-    let byID = Dictionary(
-      uniqueKeysWithValues: short.map { ("\($0.key.id.number)", $0.value) })
+  /// References that are too long to be compared are skipped.
+  func keep(referencesOf pool: [Instruction]) throws {
+    var byID: [String: String] = [:]
+    for instruction in pool {
+      guard let reference = instruction.reference, reference.count <= 80,
+        expectedAnswer(reference, to: instruction.text) != nil
+      else { continue }
+      byID["\(instruction.id.number)"] = reference
+    }
+    if byID.isEmpty { return }
     try store.setLargeValue(Fact.knownAnswers, byID)
   }
 

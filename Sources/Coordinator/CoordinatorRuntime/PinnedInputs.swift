@@ -118,6 +118,7 @@ extension ClusterSettings {
       "data": settings.data, "data.encoding": reading.encoding,
       "method": method, "method.scores": scores, "method.taught": trainOn,
       "method.samples": samples, "method.pictures": images, "tokens_max": maxTokens,
+      "method.turns": turns, "method.answers": answers,
       "pretrain": pretrain, "tune": finetune, "noun_phrases": nounPhrases,
       "prompts": prompts.map(name) as Any,
       "evaluate": settings.evaluate,

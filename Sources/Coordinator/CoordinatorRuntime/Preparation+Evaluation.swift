@@ -61,11 +61,10 @@ extension Preparation {
     for (place, item) in all.enumerated() {
       do throws(DataProblem.Kind) {
         let image = try item.image.flatMap { digests[FileName($0)] }?.get()
-        if let problem = tooLong(item.question, [image].compactMap(\.self), for: models) {
-          throw problem
-        }
+        let question = EvaluationQuestion(image: image, text: item.question)
+        if let problem = tooLong(question.messages, for: models) { throw problem }
         places.append(place)
-        items.append(EvaluationQuestion(image: image, text: item.question))
+        items.append(question)
       } catch {
         skipped.add(DataProblem(file: evaluation.path, record: place + 1, error))
       }
@@ -99,9 +98,10 @@ extension Preparation {
       if questions.isEmpty { return nil }
       asked = EvaluationQuestions(
         name: Self.validationTitle,
-        items: questions.map { EvaluationQuestion(image: $0.images.first, text: $0.text) },
+        items: questions.map { EvaluationQuestion($0.instruction) },
         sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
       try store.setLargeValue(Fact.validation, asked)
+      try ValidationReferences(store: store).keep(questions.map(\.instruction))
       log.info("validation set: \(questions.count) more instructions, evaluated every iteration")
     }
     // The reference answers are unknown until the teacher has answered.

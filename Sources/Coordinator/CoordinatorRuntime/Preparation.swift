@@ -58,7 +58,7 @@ struct Preparation {
     let imported = begun ? nil : try readPool(for: models)
     let pool = imported?.instructions ?? []
     let validation = try validationSet(imported?.validation ?? [])
-    try KnownAnswers(store: store).keep(imported?.answers ?? [:])
+    try KnownAnswers(store: store).keep(referencesOf: pool)
     if begun { try checkImages() } else { tell(of: pool) }
     let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
       try readEvaluationSet($0, titled: $1, for: models)
@@ -90,6 +90,29 @@ struct Preparation {
       log.warning("none of the \(pool.count) instructions has an image")
     } else {
       log.info("\(pool.count) instructions, \(shown) of them with an image")
+    }
+    let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
+    if followUps > 0 {
+      log.info(
+        """
+        \(followUps) instructions are asked with their earlier turns as context; \
+        `method.turns: split` asks them alone
+        """)
+    }
+    let references = pool.count { $0.reference != nil }
+    if settings.answers == .references {
+      log.log(
+        level: references == 0 ? .warning : .info,
+        """
+        \(references) instructions have a reference answer to train on; the teacher answers the \
+        other \(pool.count - references)
+        """)
+    } else if references > 0 {
+      log.info(
+        """
+        \(references) instructions have a reference answer; `method.answers: references` trains \
+        on it instead of the teacher's
+        """)
     }
   }
 
@@ -175,38 +198,37 @@ struct Preparation {
     var instructions: [Instruction]
     /// The validation set, which no student is trained on.
     var validation: [InstructionDraft]
-    /// Short answers from the file.
-    var answers: [Instruction: String]
     /// Records in the file.
     var total: Int
     var skipped: SkippedRecords
   }
 
-  /// The imported pool (eq. 4) without the file's answers, with IDs in the order of the file.
+  /// The imported pool (eq. 4), with IDs in the order of the file.
   ///
   /// - Parameter models: the models that will be prompted, each with its chat template.
   func readPool(for models: [(CheckedModel, ChatTemplate)]) throws -> ImportedPool {
     let file = settings.data.instructions
     var drafts: [InstructionDraft] = []
-    var answers: [String?] = []
     var skipped = SkippedRecords(phase: "instructions")
     let total = try reader.forEach(
       of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
     ) { record in
       RecordPlace(number: record.number, line: record.line, images: record.images)
     } _: { record, images, skipped in
+      let digests = Dictionary(zip(record.images.map(FileName.init), images)) { $1 }
       for (turn, question) in record.questions.enumerated() {
-        if let problem = tooLong(question, images, for: models) {
+        let messages = (settings.turns == .split ? question.alone : question.withContext).map {
+          $0.mapImages { digests[FileName($0)] ?? images[0] }
+        }
+        if let problem = tooLong(messages, for: models) {
           skipped.add(
             DataProblem(file: file, record: record.number, line: record.line, problem))
           continue
         }
         drafts.append(
           InstructionDraft(
-            images: images, text: question, task: record.task,
+            messages: messages, reference: question.reference, task: record.task,
             lineage: .imported(record: record.name, turn: turn)))
-        // Long answers cannot be compared, and there may be millions of them.
-        answers.append(record.answers[turn].flatMap { $0.count <= 80 ? $0 : nil })
       }
     }
     try fileDigests.save()
@@ -215,7 +237,6 @@ struct Preparation {
       var random = SeededRandom(seed: settings.method.seed, "instructions limit")
       let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
       drafts = kept.map { drafts[$0] }
-      answers = kept.map { answers[$0] }
     }
     let count = settings.data.validationSize(of: drafts.count)
     if count > drafts.count / 2, !drafts.isEmpty {
@@ -223,27 +244,21 @@ struct Preparation {
     }
     let held = Distillation.validation(count, of: drafts, seed: settings.method.seed)
     let trainedOn = drafts.indices.filter { !held.contains($0) }
-    answers = trainedOn.map { answers[$0] }
     let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
     if pool.isEmpty {
       throw PreparationError.noInstructions(file: file, first: skipped.records.first)
     }
-    let known = zip(pool, answers).compactMap { instruction, answer in
-      answer.map { (instruction, $0) }
-    }
     return ImportedPool(
       instructions: pool, validation: held.sorted().map { drafts[$0] },
-      answers: Dictionary(uniqueKeysWithValues: known), total: total,
-      skipped: skipped)
+      total: total, skipped: skipped)
   }
 
   /// Returns a problem if a prompt leaves no room for an answer in a model's context.
   func tooLong(
-    _ question: String, _ images: [Digest], for models: [(CheckedModel, ChatTemplate)]
+    _ messages: [Message<Digest>], for models: [(CheckedModel, ChatTemplate)]
   ) -> DataProblem.Kind? {
     for (model, template) in models {
-      let prompt = template.prompt(
-        system: run.prompts.system, images: images, question: question)
+      let prompt = run.prompts.answer(messages, in: template)
       if model.fits(prompt) { continue }
       return .tooLong(tokens: model.length(of: prompt), limit: model.contextLength - 1)
     }

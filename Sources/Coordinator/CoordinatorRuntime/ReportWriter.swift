@@ -50,9 +50,11 @@ struct ReportWriter {
     (report.version, report.kernelSet) = (comdVersion, kernelSet)
     report.configSha256 = Digest(hashing: configText.utf8).hex
     report.pretraining?.pairs = try store.fact(Fact.pairs).flatMap { Int($0) } ?? 0
+    report.firstEvaluations = try withReferenceScores(report.firstEvaluations, iteration: 0)
     var trainedOn = 0
     report.iterations = try report.iterations.map { counted in
       var iteration = counted
+      iteration.evaluations = try withReferenceScores(counted.evaluations, iteration: counted.index)
       trainedOn += counted.fineTuning?.instructions ?? 0
       if settings.trainOn == .all { iteration.fineTuning?.instructions = trainedOn }
       iteration.fineTuning?.answersTruncated =
@@ -76,6 +78,16 @@ struct ReportWriter {
       return named
     }.sorted { $0.role < $1.role }
     try write(report, to: folder.report)
+  }
+
+  private func withReferenceScores(
+    _ evaluations: [RunReport.Evaluation]?, iteration: Int
+  ) throws -> [RunReport.Evaluation]? {
+    guard let evaluations, let set = input.validation else { return evaluations }
+    return try evaluations
+      + ValidationReferences(store: store).scores(
+        beside: evaluations, set: set, questions: input.evaluationSets[set].items.map(\.text),
+        iteration: iteration)
   }
 
   /// The quarantined jobs, by phase.

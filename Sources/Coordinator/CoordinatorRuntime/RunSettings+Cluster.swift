@@ -41,5 +41,6 @@ extension RunSettings {
     dependsOnKernels = !settings.isExternal(.student)
     badRecordShare = settings.reading.badRecords
     scores = settings.scores
+    answers = settings.answers
   }
 }

@@ -39,9 +39,13 @@ struct SampleBuilder: Sendable {
 
   /// A conversation that may become a sample, and where it came from.
   struct Candidate: Sendable {
-    var conversation: Conversation
+    var turns: [Turn<Digest>]
+    /// Nil if the turns are a conversation from the user's file, and not a `TurnGroup`.
+    var placement: ImagePlacement?
     var file: String
     var place: RecordPlace?
+
+    var images: [Digest] { turns.flatMap(\.images) }
   }
 
   /// - Throws: as `samples(from:)`.
@@ -56,14 +60,14 @@ struct SampleBuilder: Sendable {
   ///   images and the student has no vision tower.
   func samples(from material: inout Material) throws -> [TrainingSample] {
     skipLostImages(of: &material)
-    if material.candidates.contains(where: { !$0.conversation.images.isEmpty }) {
+    if material.candidates.contains(where: { !$0.images.isEmpty }) {
       try student?.requireVision()
     }
     let isFirst = material.training == .pretraining
     let isExternal = !isFirst && settings.engine?.train != nil
     let samples = fitting(
       material.candidates, in: isExternal ? .messages : settings.models.student.chatTemplate,
-      keepsBeginning: isFirst, &material.skipped)
+      &material.skipped)
     // Long teacher answers are not the fault of the user's data, so any number may be skipped.
     try material.skipped.finish(
       of: material.total, atMost: isFirst ? settings.reading.badRecords : 1, in: folder, log)
@@ -80,7 +84,7 @@ struct SampleBuilder: Sendable {
     let files = reader.fileDigests
     var kept: [Candidate] = []
     for candidate in material.candidates {
-      guard let lost = candidate.conversation.images.first(where: { !files.isAvailable($0) }) else {
+      guard let lost = candidate.images.first(where: { !files.isAvailable($0) }) else {
         kept.append(candidate)
         continue
       }
@@ -117,9 +121,9 @@ struct SampleBuilder: Sendable {
       of: file, ConversationFile(file, encoding: settings.reading.encoding),
       skipping: &material.skipped, place: place
     ) { record, images, _ in
-      let conversation = Conversation(
-        images: images, placement: record.placement, turns: record.turns)
-      candidates.append(Candidate(conversation: conversation, file: file, place: place(record)))
+      var digests = images[...]
+      let turns = record.turns.map { $0.mapImages { _ in digests.removeFirst() } }
+      candidates.append(Candidate(turns: turns, file: file, place: place(record)))
     }
     material.candidates = candidates
     try reader.fileDigests.save()
@@ -134,7 +138,7 @@ struct SampleBuilder: Sendable {
     material.candidates = found.pairs.enumerated().map { number, pair in
       let seed = seeds.captionInstruction(pair: number)
       return Candidate(
-        conversation: run.prompts.conversation(captioned: pair.0, seed: seed),
+        turns: [run.prompts.turn(captioned: pair.0, seed: seed)],
         file: settings.data.captions ?? "", place: pair.1)
     }
   }
@@ -149,22 +153,20 @@ struct SampleBuilder: Sendable {
       AnsweredInstruction(
         $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated)
     }
-    let source = "the teacher's answers"
-    var accepted: [AnsweredInstruction] = []
-    for item in answered {
-      let text = item.instruction.text
-      switch rejection(of: item, keepsTruncated: settings.engine?.train == nil) {
-      case .blank: material.skipped.add(DataProblem(file: source, .noAnswer(text)))
-      case .truncated: material.skipped.add(DataProblem(file: source, .answerTruncated(text)))
-      case nil: accepted.append(item)
-      }
-    }
+    var accepted = try AnswerFiltering(settings: settings, files: reader.fileDigests, log: log)
+      .accepted(of: answered, skipping: &material.skipped)
     try tell(ofTruncated: accepted.count(where: \.isTruncated), of: accepted.count, in: iteration)
     material.total = answered.count
-    material.candidates = groupIntoConversations(
+    // The user's own answers are not filtered.
+    for iteration in iterations where settings.answers == .references {
+      let given = try store.instructionsWithReference(iteration: iteration)
+      accepted += given.map { AnsweredInstruction($0, answer: $0.reference ?? "") }
+      material.total += given.count
+    }
+    material.candidates = groupByImage(
       accepted, turnsMax: settings.method.turnsMax, iteration: iteration,
       seeds: Seeds(run: settings.method.seed)
-    ).map { Candidate(conversation: $0, file: source) }
+    ).map { Candidate(turns: $0.turns, placement: $0.placement, file: AnswerFiltering.source) }
   }
 
   private func tell(ofTruncated count: Int, of all: Int, in iteration: Int) throws {
@@ -174,23 +176,17 @@ struct SampleBuilder: Sendable {
       """
       \(count) of the teacher's \(all) answers were truncated at \(settings.maxTokens.answer) \
       tokens; the student is trained on them without an end-of-sequence token. To avoid this, \
-      raise `max_new_tokens.answer` in a new run
+      set `filters.truncated`, or raise `max_new_tokens.answer` in a new run
       """)
   }
 
   // MARK: - Length
 
   /// The samples that fit into the student's context.
-  ///
-  /// - Parameter keepsBeginning: true if turns depend on earlier ones: a long conversation then
-  ///   loses its last turns. Otherwise the turns are independent, and it is split in two.
   private func fitting(
-    _ candidates: [Candidate], in template: ChatTemplate, keepsBeginning: Bool,
-    _ skipped: inout SkippedRecords
+    _ candidates: [Candidate], in template: ChatTemplate, _ skipped: inout SkippedRecords
   ) -> [TrainingSample] {
-    let found = concurrentMap(candidates) { candidate in
-      parts(of: candidate.conversation, in: template, keepsBeginning: keepsBeginning)
-    }
+    let found = concurrentMap(candidates) { parts(of: $0, in: template) }
     let limit = student?.contextLength ?? 0
     var samples: [TrainingSample] = []
     var shortened = 0
@@ -220,22 +216,31 @@ struct SampleBuilder: Sendable {
     var isShortened = false
   }
 
-  private func parts(
-    of conversation: Conversation, in template: ChatTemplate, keepsBeginning: Bool
-  ) -> Parts {
-    let sample =
-      keepsBeginning || settings.samples == .multiTurn
-      ? template.trainingSample(conversation, system: run.prompts.system)
-      : template.singleTurnSample(conversation, system: run.prompts.system)
-    guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }
-    let turns = conversation.turns
-    guard turns.count > 1 else { return Parts(tooLong: student.length(of: sample)) }
-    func part(_ turns: ArraySlice<Turn>) -> Parts {
-      var part = conversation
-      part.turns = Array(turns)
-      return parts(of: part, in: template, keepsBeginning: keepsBeginning)
+  private func sample(of candidate: Candidate, in template: ChatTemplate) -> TrainingSample {
+    let (turns, system) = (candidate.turns, run.prompts.system)
+    guard let placement = candidate.placement else {
+      return template.trainingSample(turns, system: system)
     }
-    if keepsBeginning {
+    if settings.samples == .multiTurn,
+      let conversation = TurnGroup(turns: turns, placement: placement).conversation
+    {
+      return template.trainingSample(conversation, system: system)
+    }
+    return template.singleTurnSample(turns, system: system)
+  }
+
+  /// A conversation that is too long loses its last turns. Independent turns are split in two.
+  private func parts(of candidate: Candidate, in template: ChatTemplate) -> Parts {
+    let sample = sample(of: candidate, in: template)
+    guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }
+    let turns = candidate.turns
+    guard turns.count > 1 else { return Parts(tooLong: student.length(of: sample)) }
+    func part(_ turns: ArraySlice<Turn<Digest>>) -> Parts {
+      var part = candidate
+      part.turns = Array(turns)
+      return parts(of: part, in: template)
+    }
+    if candidate.placement == nil {
       var shorter = part(turns.dropLast())
       shorter.isShortened = shorter.tooLong == nil
       return shorter

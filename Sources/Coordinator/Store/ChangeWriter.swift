@@ -128,6 +128,12 @@ struct ChangeWriter {
         instruction.images.isEmpty ? nil : instruction.images.flatMap(\.bytes), instruction.text,
         instruction.task.name, record, turn, parent, written, iteration,
       ])
+    guard instruction.explicitMessages != nil || instruction.reference != nil else { return }
+    var messages = ByteWriter()
+    if let explicit = instruction.explicitMessages { messages.messages(explicit) }
+    try db.run(
+      "INSERT OR IGNORE INTO instruction_details VALUES (?, ?, ?)",
+      [instruction.id.number, messages.bytes.isEmpty ? nil : messages.bytes, instruction.reference])
   }
 
   private func create(_ job: Job) throws {

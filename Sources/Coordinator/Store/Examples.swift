@@ -172,7 +172,7 @@ extension Database {
         isDifficult: try fields.flag(10))
     }
     let ids = examples.map { "\($0.id)" }.joined(separator: ",")
-    let teacher = try answers(PurposeColumns.teacherAnswer, iteration: nil, among: ids)
+    let teacher = try teacherAnswers(among: ids)
     let student = try answers(PurposeColumns.studentAnswer, iteration: choice.iteration, among: ids)
     let written = try rows(
       """

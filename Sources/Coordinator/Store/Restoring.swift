@@ -36,17 +36,21 @@ extension Database {
     var iterations: [Int] = []
     let instructions = try rows(
       """
-      SELECT id, image, text, task, record, turn, parent, written, tuning FROM instructions
-      ORDER BY id
+      SELECT \(Self.instructionColumns), i.tuning FROM \(Self.instructionTables) ORDER BY i.id
       """
     ) { fields -> Instruction in
-      iterations.append(try fields.integer(8, in: .iterations))
+      iterations.append(try fields.integer(10, in: .iterations))
       return try instruction(fields)
     }
     return (instructions, iterations)
   }
 
-  /// `id, image, text, task, record, turn, parent, written`.
+  static let instructionTables =
+    "instructions i LEFT JOIN instruction_details d ON d.instruction = i.id"
+  static let instructionColumns =
+    "i.id, i.image, i.text, i.task, i.record, i.turn, i.parent, i.written, d.messages, d.reference"
+
+  /// Reads a row that begins with the ten `instructionColumns`.
   func instruction(_ fields: Fields) throws -> Instruction {
     let lineage: Lineage
     if let record = try fields.optionalText(4) {
@@ -56,9 +60,27 @@ extension Database {
         from: InstructionID(try fields.ordinal(6)),
         iteration: try fields.integer(7, in: .iterations))
     }
-    return Instruction(
+    var instruction = Instruction(
       id: InstructionID(try fields.ordinal(0)), images: try fields.digests(1),
       text: try fields.text(2), task: TaskType(try fields.text(3)), lineage: lineage)
+    instruction.reference = try fields.optionalText(9)
+    if fields.isNull(8) { return instruction }
+    instruction.explicitMessages = try fields.decoded(8) { bytes in
+      var reader = ByteReader(bytes)
+      return try reader.messages()
+    }
+    return instruction
+  }
+
+  /// The answers that the judge compares the student's with: the teacher's, or else the references.
+  /// - Parameter ids: as for `answers`.
+  func teacherAnswers(among ids: String? = nil) throws -> [Int64: String] {
+    let chosen = ids.map { "AND instruction IN (\($0))" } ?? ""
+    let references = try rows(
+      "SELECT instruction, reference FROM instruction_details WHERE reference NOT NULL \(chosen)"
+    ) { (try $0.ordinal(0), try $0.text(1)) }
+    return try answers(PurposeColumns.teacherAnswer, iteration: nil, among: ids)
+      .merging(references) { teacher, _ in teacher }
   }
 
   /// Result texts of the jobs with this purpose, by instruction.

@@ -64,17 +64,28 @@ extension RunStore {
     try read { db in
       try db.rows(
         """
-        SELECT i.id, i.image, i.text, i.task, i.record, i.turn, i.parent, i.written, r.text, r.stop
-        FROM jobs j JOIN instructions i ON i.id = j.instruction
+        SELECT \(Database.instructionColumns), r.text, r.stop
+        FROM \(Database.instructionTables) JOIN jobs j ON j.instruction = i.id
         JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
         WHERE j.iteration IS NULL AND j.purpose = ? AND i.tuning = ? AND s.state = 2
         ORDER BY i.id
         """, [PurposeColumns.teacherAnswer, iteration]
       ) { fields in
         StoredAnswer(
-          instruction: try db.instruction(fields), answer: try fields.text(8),
-          isTruncated: try fields.stop(9).isTruncated)
+          instruction: try db.instruction(fields), answer: try fields.text(10),
+          isTruncated: try fields.stop(11).isTruncated)
       }
+    }
+  }
+
+  /// The instructions in the tuning pool of `iteration` that have a reference answer.
+  public func instructionsWithReference(iteration: Int) throws(StoreError) -> [Instruction] {
+    try read { db in
+      try db.rows(
+        """
+        SELECT \(Database.instructionColumns) FROM \(Database.instructionTables)
+        WHERE i.tuning = ? AND d.reference NOT NULL ORDER BY i.id
+        """, [iteration], db.instruction)
     }
   }
 
@@ -82,7 +93,7 @@ extension RunStore {
   public func judged(iteration: Int) throws(StoreError) -> [JudgedAnswers] {
     try read { db in
       // Joined here: SQLite has no index for it and would scan all answers for each instruction.
-      let teacher = try db.answers(PurposeColumns.teacherAnswer, iteration: nil)
+      let teacher = try db.teacherAnswers()
       let student = try db.answers(PurposeColumns.studentAnswer, iteration: iteration)
       return try db.rows(
         """

@@ -7,8 +7,8 @@ let oldestSchemaVersion = 16
 /// The tables that 1.0 did not have, as they follow `CREATE TABLE`. A coordinator adds them to an
 /// older database; a reader sees them as empty temporary tables.
 let addedTables = [
-  // See `Instruction.messages`; encoded by `ByteWriter.messages`.
-  "instruction_messages (instruction INTEGER PRIMARY KEY, messages BLOB NOT NULL)"
+  // A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
+  "instruction_details (instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT)"
 ]
 
 /// Position bias: how much an instruction's scores depend on the order of the answers.

@@ -22,12 +22,16 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   /// The instruction that it was generated from, that one's parent, and so on.
   public var ancestors: [Ancestor]
   public var teacher: String?
+  /// The answer in the instruction file.
+  public var reference: String?
+  /// The whole prompt, if it is more than the images followed by `question`.
+  public var prompt: String?
   /// The iterations in which it was judged.
   public var iterations: [Iteration]
 
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
-    case id, question, task, record, written, ancestors, teacher, iterations
+    case id, question, task, record, written, ancestors, teacher, reference, prompt, iterations
     case images = "pictures"
   }
 }
@@ -46,6 +50,8 @@ extension Database {
     var story = InstructionHistory(
       id: id, question: instruction.text, task: instruction.task.name, images: instruction.images,
       ancestors: [], teacher: answers[id], iterations: [])
+    story.reference = instruction.reference
+    if instruction.transcript != instruction.text { story.prompt = instruction.transcript }
     switch instruction.lineage {
     case .imported(let record, _): story.record = record
     case .augmented(_, let iteration): story.written = iteration
@@ -73,7 +79,7 @@ extension Database {
   private func instruction(_ id: Int64) throws -> Instruction? {
     try rows(
       """
-      SELECT id, image, text, task, record, turn, parent, written FROM instructions WHERE id = ?
+      SELECT \(Self.instructionColumns) FROM \(Self.instructionTables) WHERE i.id = ?
       """, [id], instruction
     ).first
   }

@@ -152,65 +152,34 @@ struct ChatRequest: Decodable {
   func prompt(
     in template: ChatTemplate
   ) throws -> (prompt: Domain.Prompt, images: [Digest: [UInt8]]) {
-    var rest = messages[...]
-    var system: [String] = []
-    while let first = rest.first, ["system", "developer"].contains(first.role) {
-      system.append(try text(of: first.parts))
-      rest = rest.dropFirst()
-    }
     var images: [Digest: [UInt8]] = [:]
-    var order: [Digest] = []
-    var placement = ImagePlacement.beforeQuestion
-    var preamble = ""
-    if var first = rest.first, first.role == "user" {
-      for part in first.parts where part.type == "image_url" {
-        let bytes = try image(part)
-        let digest = Digest(hashing: bytes)
-        images[digest] = bytes
-        order.append(digest)
-      }
-      if let place = first.parts.firstIndex(where: { $0.type == "image_url" }), place > 0 {
-        if first.parts[place...].contains(where: { $0.type == "text" }) {
-          preamble = try text(of: first.parts[..<place])
-          first.parts.removeFirst(place)
-          rest[rest.startIndex] = first
-        } else {
-          placement = .afterQuestion
-        }
-      }
-    }
-    var turns: [Turn] = []
-    while rest.count > 1 {
-      let (question, answer) = (rest.removeFirst(), rest.removeFirst())
-      guard question.role == "user", answer.role == "assistant" else {
+    var list: [Domain.Message<Digest>] = []
+    for message in messages {
+      let isSystem = ["system", "developer"].contains(message.role)
+      let role: Domain.Message<Digest>.Role =
+        isSystem && (list.last?.role ?? .system) == .system
+        ? .system : list.last?.role == .user ? .assistant : .user
+      guard role == .system || message.role == role.rawValue else {
         throw ChatProblem("messages: after the system prompt, user and assistant must alternate")
       }
-      turns.append(
-        Turn(
-          question: try text(of: question.parts, mayShow: turns.isEmpty),
-          answer: try text(of: answer.parts)))
+      let parts = try message.parts.map { part -> Domain.Message<Digest>.Part in
+        switch part.type {
+        case "text": return .text(part.text ?? "")
+        case "image_url" where role == .user:
+          let bytes = try image(part)
+          let digest = Digest(hashing: bytes)
+          images[digest] = bytes
+          return .image(digest)
+        case "image_url": throw ChatProblem("messages: only user messages may have images")
+        default: throw ChatProblem("messages: content must be text or image_url, got \(part.type)")
+        }
+      }
+      list.append(Domain.Message(role: role, parts: parts))
     }
-    guard let last = rest.first, last.role == "user" else {
+    guard list.last?.role == .user else {
       throw ChatProblem("messages: the last message must be a user message")
     }
-    let prompt = template.prompt(
-      system: system.joined(separator: "\n"), preamble: preamble, images: order,
-      placement: placement,
-      history: turns, question: try text(of: last.parts, mayShow: turns.isEmpty))
-    return (prompt, images)
-  }
-
-  private func text(of parts: some Sequence<Message.Part>, mayShow: Bool = false) throws -> String {
-    let texts = try parts.compactMap { part -> String? in
-      switch part.type {
-      case "text": return part.text ?? ""
-      case "image_url" where mayShow: return nil
-      case "image_url":
-        throw ChatProblem("messages: images are supported only in the first user message")
-      default: throw ChatProblem("messages: content must be text or image_url, got \(part.type)")
-      }
-    }
-    return texts.joined(separator: "\n")
+    return (template.prompt(list), images)
   }
 
   private func image(_ part: Message.Part) throws -> [UInt8] {

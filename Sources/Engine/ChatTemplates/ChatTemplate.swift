@@ -23,9 +23,9 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
   let question: [PromptPart]
   /// Follows `question` if the first user message does not begin with an image.
   var textLead: [PromptPart] = []
-  /// Around the images if they come before the first question.
+  /// Around the images at the start of a message; `after` also follows those in its middle.
   var imagesFirst = Frame(before: [], after: [.text("\n")])
-  /// Around the images if they come after the first question; nil: they always come first.
+  /// Around the images after a text; nil if the template moves all images to the start.
   var imagesLast: Frame? = Frame(before: [.text("\n")], after: [])
   /// Between a question and its answer; contains the instruction's `<STOP>` if the family has one.
   let questionEnd: [PromptPart]
@@ -36,6 +36,11 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
   let answerTail: String
   /// Between an answer's `<STOP>` and the next question.
   let nextTurn: [PromptPart]
+  /// Replaces `nextTurn`, `question` and `imagesFirst.before` if a later user message begins with
+  /// an image; nil if it is their concatenation.
+  var nextTurnWithImage: [PromptPart]?
+  /// Between two adjacent text parts of a message; nil is a newline.
+  var betweenTexts: String?
   /// White space around questions and answers is removed.
   var trims = false
 
@@ -67,7 +72,7 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
     }
     let parts = [
       opening, frames, withoutSystem, question, textLead, questionEnd, earlierQuestionEnd ?? [],
-      nextTurn,
+      nextTurn, nextTurnWithImage ?? [],
     ].joined()
     var names: Set<String> = [stop]
     for case .special(let name) in parts { names.insert(name) }
@@ -78,86 +83,84 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
   private enum CodingKeys: String, CodingKey {
     case name, stop, opening, system, withoutSystem, question, textLead, questionEnd
     case earlierQuestionEnd, answerLead, answerTail, nextTurn, trims
+    case nextTurnWithImage, betweenTexts
     case imagesFirst = "picturesFirst"
     case imagesLast = "picturesLast"
   }
 }
 
 extension ChatTemplate {
-  /// The prompt for an answer: `[P, V, Q]` or `[P, Q, V]`, then later turns (eq. 2).
+  /// Whether images stay where a message has them. LLaVA's templates move them before its text.
+  public var keepsImagePositions: Bool { imagesLast != nil }
+
+  /// The prompt for the answer to the last message, as `apply_chat_template` renders it with
+  /// `add_generation_prompt`.
   ///
   /// - Parameters:
-  ///   - system: `P`; ignored if the template has no system prompt.
-  ///   - preamble: begins the first question, before its images if the family allows that.
-  ///   - images: `V`, one after another; empty for a conversation without an image.
-  ///   - placement: whether the images come before or after the first question.
-  ///   - history: turns before this question, answers included.
-  ///   - question: `Q_t`, the question to answer.
-  /// - Returns: without a preamble, exactly the parts with which `trainingSample` of the same
-  ///   conversation begins.
-  public func prompt(
-    system: String, preamble: String = "", images: [Digest],
-    placement: ImagePlacement = .beforeQuestion,
-    history: [Turn] = [], question: String
-  ) -> Prompt {
-    var builder = PartBuilder()
-    appendConversation(
-      to: &builder, system: system, preamble: preamble, images, placement, turns: history,
-      open: question)
-    return Prompt(builder.parts.map(\.part))
+  ///   - messages: an optional system message, then user and assistant messages in alternation,
+  ///     ending with the user's. Only user messages have images.
+  ///   - system: `P`, the system prompt for messages that have none. A template without a system
+  ///     role ignores it, and puts a system message before the first user message.
+  /// - Returns: exactly the parts with which `trainingSample` of the same messages begins.
+  public func prompt(_ messages: [Message<Digest>], system: String = "") -> Prompt {
+    Prompt(render(messages.map { ($0, .none) }, system: system).map(\.part))
   }
 
   /// A conversation as a training sample, with the loss on answers and their `<STOP>` only (eq. 3).
   /// For a truncated answer, the loss covers its tokens but not the `<STOP>`.
   ///
   /// - Parameters:
-  ///   - conversation: `(V_i, C_i)` of eq. 1; at least one turn.
-  ///   - system: `P`; ignored if the template has no system prompt.
-  public func trainingSample(_ conversation: Conversation, system: String) -> TrainingSample {
-    precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
-    var builder = PartBuilder()
-    appendConversation(
-      to: &builder, system: system, conversation.images, conversation.placement,
-      turns: conversation.turns, open: nil)
-    return TrainingSample(builder.parts)
-  }
-
-  /// A sample in which each turn is an independent single-turn prompt, as at inference. The image
-  /// comes first, as a shared prefix.
-  public func singleTurnSample(_ conversation: Conversation, system: String) -> TrainingSample {
-    precondition(!conversation.turns.isEmpty, "a conversation has at least one turn")
-    let samples = conversation.turns.map { turn in
-      let alone = Conversation(
-        images: conversation.images, placement: .beforeQuestion, turns: [turn])
-      return trainingSample(alone, system: system).parts
+  ///   - turns: `C_i` of eq. 1; at least one.
+  ///   - system: as for `prompt`.
+  public func trainingSample(_ turns: [Turn<Digest>], system: String = "") -> TrainingSample {
+    precondition(!turns.isEmpty, "a conversation has at least one turn")
+    let messages = turns.flatMap { turn -> [(Message<Digest>, Loss)] in
+      turn.prompt.map { ($0, .none) }
+        + [(.assistant(turn.answer), turn.isTruncated ? .text : .textAndStop)]
     }
-    let imageEnd = samples[0].lastIndex { if case .image = $0.part { true } else { false } }
-    guard samples.count > 1, let imageEnd else { return TrainingSample(samples[0]) }
-    return TrainingSample(
-      Array(samples[0][...imageEnd]),
-      branches: samples.map { Array($0[(imageEnd + 1)...]) })
+    return TrainingSample(render(messages, system: system))
   }
 
-  private func appendConversation(
-    to builder: inout PartBuilder, system text: String, preamble: String = "", _ images: [Digest],
-    _ placement: ImagePlacement, turns: [Turn], open: String?
-  ) {
-    builder.append(opening + systemParts(text))
-    let questions = turns.map(\.question) + (open.map { [$0] } ?? [])
-    for (index, asked) in questions.map(cleaned).enumerated() {
-      builder.append(index == 0 ? [] : nextTurn)
-      builder.append(question)
-      builder.append(
-        index == 0 ? illustrated(preamble, asked, by: images, placement) : [.text(asked)])
-      builder.append(index + 1 < questions.count ? earlierQuestionEnd ?? questionEnd : questionEnd)
-      if index < turns.count {
-        let turn = turns[index]
-        builder.append(
-          .text(answerLead + cleaned(turn.answer) + (turn.isTruncated ? "" : answerTail)),
-          trained: true)
-        builder.append(.special(stop), trained: !turn.isTruncated)
+  /// A sample of independent turns, each with its complete prompt, as at inference. They share
+  /// their prefix up to the last image, which is therefore encoded once.
+  ///
+  /// - Precondition: there is at least one turn, and all prompts are equal up to their last image.
+  public func singleTurnSample(_ turns: [Turn<Digest>], system: String = "") -> TrainingSample {
+    let samples = turns.map { trainingSample([$0], system: system).parts }
+    guard samples.count > 1 else { return TrainingSample(samples[0]) }
+    let imageEnd = samples[0].lastIndex { if case .image = $0.part { true } else { false } }
+    let prefix = samples[0].prefix(imageEnd.map { $0 + 1 } ?? 0)
+    precondition(samples.allSatisfy { $0.starts(with: prefix) }, "the turns share no prefix")
+    return TrainingSample(Array(prefix), branches: samples.map { Array($0[prefix.count...]) })
+  }
+
+  /// The tokens of a message that count towards the loss.
+  private enum Loss { case none, text, textAndStop }
+
+  private func render(
+    _ all: [(message: Message<Digest>, loss: Loss)], system defaultSystem: String
+  ) -> [TrainingPart] {
+    let own = all.prefix { $0.message.role == .system }.map(\.message)
+    var messages = Array(all.dropFirst(own.count))
+    let systemText = own.flatMap(\.texts).joined(separator: betweenTexts ?? "\n")
+    if system == nil, !systemText.isEmpty, !messages.isEmpty {
+      let text = messages[0].message.parts.prefix { if case .image = $0 { true } else { false } }
+      messages[0].message.parts.insert(.text(systemText), at: text.count)
+    }
+    var builder = PartBuilder()
+    builder.append(opening + systemParts(own.isEmpty ? defaultSystem : systemText))
+    let lastQuestion = messages.lastIndex { $0.message.role != .assistant }
+    for (index, (message, loss)) in messages.enumerated() {
+      if message.role == .assistant {
+        let text = answerLead + joined(message.texts) + (loss == .text ? "" : answerTail)
+        builder.append(.text(text), trained: loss != .none)
+        builder.append(.special(stop), trained: loss == .textAndStop)
+      } else {
+        builder.append(userParts(message, isFirst: index == 0))
+        builder.append(index == lastQuestion ? questionEnd : earlierQuestionEnd ?? questionEnd)
       }
     }
+    return builder.parts
   }
 
   func systemParts(_ text: String) -> [PromptPart] {
@@ -165,26 +168,41 @@ extension ChatTemplate {
     return system.before + [.text(text)] + system.after
   }
 
-  private func cleaned(_ text: String) -> String { trims ? trimmed(text) : text }
+  private func joined(_ texts: [String]) -> String {
+    (trims ? texts.map { trimmed($0) } : texts).joined(separator: betweenTexts ?? "\n")
+  }
 
-  /// `[V, Q]` or `[Q, V]`; with a preamble, `[preamble, V, Q]`.
-  private func illustrated(
-    _ preamble: String, _ question: String, by images: [Digest], _ placement: ImagePlacement
-  ) -> [PromptPart] {
-    let whole = PromptPart.text(
-      [preamble, question].filter { !$0.isEmpty }.joined(separator: "\n\n"))
-    if images.isEmpty { return textLead + [whole] }
-    func shown(_ frame: Frame) -> [PromptPart] {
-      frame.before + images.map { [PromptPart.image($0)] }.joined(separator: frame.between)
-        + frame.after
+  /// A user message with the tokens before it.
+  private func userParts(_ message: Message<Digest>, isFirst: Bool) -> [PromptPart] {
+    let content =
+      keepsImagePositions
+      ? message.parts : message.images.map { .image($0) } + message.texts.map { .text($0) }
+    let afterText = imagesLast ?? imagesFirst
+    var parts: [PromptPart]
+    switch (content.first, isFirst) {
+    case (.image?, true): parts = question + imagesFirst.before
+    case (.image?, false): parts = nextTurnWithImage ?? nextTurn + question + imagesFirst.before
+    case (_, true): parts = question + textLead
+    case (_, false): parts = nextTurn + question
     }
-    guard var last = imagesLast else { return shown(imagesFirst) + [whole] }
-    if placement == .afterQuestion || question.isEmpty && !preamble.isEmpty {
-      return textLead + [whole] + shown(last)
+    var frame = imagesFirst
+    for (index, part) in content.enumerated() {
+      switch (index > 0 ? content[index - 1] : nil, part) {
+      case (.text?, .text): parts.append(.text(betweenTexts ?? "\n"))
+      case (.text?, .image):
+        frame = afterText
+        parts += frame.before
+      case (.image?, .image): parts += frame.between
+      case (.image?, .text): parts += imagesFirst.after
+      case (nil, _): break
+      }
+      switch part {
+      case .text(let text): parts.append(.text(joined([text])))
+      case .image(let digest): parts.append(.image(digest))
+      }
     }
-    if preamble.isEmpty { return shown(imagesFirst) + [whole] }
-    last.after = imagesFirst.after
-    return textLead + [.text(preamble)] + shown(last) + [.text(question)]
+    if case .image? = content.last { parts += afterText.after }
+    return parts
   }
 }
 

@@ -51,8 +51,8 @@ extension ChatTemplate {
   public static let messages = ChatTemplate(
     name: "messages", stop: "end", opening: [],
     system: Frame(before: [.special("system")], after: []), question: [.special("user")],
-    imagesFirst: Frame(), imagesLast: Frame(), questionEnd: [], answerLead: "", answerTail: "",
-    nextTurn: [])
+    imagesFirst: Frame(), imagesLast: Frame(), questionEnd: [],
+    earlierQuestionEnd: [.special("assistant")], answerLead: "", answerTail: "", nextTurn: [])
 
   /// `V Q</s>A</s>` and nothing else: bare eq. 2, for models too small to use a system prompt.
   public static let plain = ChatTemplate(

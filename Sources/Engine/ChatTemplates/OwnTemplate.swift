@@ -84,11 +84,12 @@ public struct OwnTemplate {
   }
 
   private func parts(_ content: String) -> JinjaValue {
-    let texts = content.split(
-      separator: Character(TemplateProbe.image), omittingEmptySubsequences: false
-    ).map { text -> [JinjaValue] in
-      text.isEmpty ? [] : [.mapping(["type": .string("text"), "text": .string(String(text))])]
-    }
-    return .list(Array(texts.joined(separator: [.mapping(["type": .string("image")])])))
+    .list(
+      TemplateProbe.parts(of: content).map { part in
+        switch part {
+        case .text(let text): .mapping(["type": .string("text"), "text": .string(text)])
+        case .image: .mapping(["type": .string("image")])
+        }
+      })
   }
 }

@@ -13,45 +13,71 @@ extension ChatTemplate {
   ///   - placeholder: what the model's processor replaces by an image.
   public func jinja(system text: String, placeholder: String) -> String {
     func code(_ parts: [PromptPart]) -> String { quoted(parts.spelled) }
-    func shown(_ frame: Frame) -> String {
-      "\(code(frame.before)) + ns.pictures | join(\(code(frame.between))) + \(code(frame.after))"
-    }
-    let (lead, said) = (
-      "('' if ns.asked else \(code(textLead)))", trims ? "ns.text | trim" : "ns.text"
-    )
+    let afterText = imagesLast ?? imagesFirst
     let framed = system.map { "\(code($0.before)) + ns.text + \(code($0.after))" }
-    let first = "\(shown(imagesFirst)) + \(said)"
+    let beforeImage = nextTurnWithImage ?? nextTurn + question + imagesFirst.before
+    let separator = quoted(betweenTexts ?? "\n")
+    let ordered =
+      keepsImagePositions ? "ns.parts" : "ns.images + ns.texts"
+    // The same rules as in `render` and `userParts`.
     return """
       {{- \(code(opening)) }}
       {%- if messages[0]['role'] != 'system' %}{{ \(code(systemParts(text))) }}{% endif %}
-      {%- set ns = namespace(asked=false, text='', pictures=[]) %}
+      {%- set ns = namespace(asked=false, system='') %}
       {%- for message in messages %}
-        {%- set ns.text = '' %}
-        {%- set ns.pictures = [] %}
-        {%- if message['content'] is string %}
-          {%- set ns.text = message['content'] %}
-        {%- else %}
-          {%- for part in message['content'] %}
-            {%- if part['type'] == 'text' %}
-              {%- set ns.text = ns.text + part['text'] %}
-            {%- else %}
-              {%- set ns.pictures = ns.pictures + [\(quoted(placeholder))] %}
-            {%- endif %}
-          {%- endfor %}
+        {%- set ns.parts = message['content'] %}
+        {%- if ns.parts is string %}
+          {%- set ns.parts = [{'type': 'text', 'text': ns.parts}] %}
         {%- endif %}
+        {%- set ns.text = '' %}
+        {%- set ns.texts = [] %}
+        {%- set ns.images = [] %}
+        {%- for part in ns.parts %}
+          {%- if part['type'] == 'text' %}
+            {%- set ns.text = ns.text + (\(separator) if ns.texts else '') + part['text'] %}
+            {%- set ns.texts = ns.texts + [part] %}
+          {%- else %}
+            {%- set ns.images = ns.images + [part] %}
+          {%- endif %}
+        {%- endfor %}
         {%- if message['role'] == 'system' %}
           {{- \(framed ?? code(withoutSystem)) }}
+          {%- set ns.system = \(system == nil ? "ns.text" : "''") %}
         {%- elif message['role'] == 'assistant' %}
           {{- \(code(questionEnd)) if loop.last else \(code(earlierQuestionEnd ?? questionEnd)) }}
-          {{- \(quoted(answerLead)) + \(said) + \(quoted(answerTail + stop)) }}
+          {{- \(quoted(answerLead)) + ns.text\(trims ? " | trim" : "") }}
+          {{- \(quoted(answerTail + stop)) }}
         {%- else %}
-          {{- (\(code(nextTurn)) if ns.asked else '') + \(code(question)) }}
-          {%- if not ns.pictures %}
-            {{- \(lead) + \(said) }}
-          {%- elif message['content'][0]['type'] == 'text' %}
-            {{- \(imagesLast.map { "\(lead) + \(said) + \(shown($0))" } ?? first) }}
-          {%- else %}
-            {{- \(first) }}
+          {%- set ns.last = '' %}
+          {%- set ns.between = \(code(imagesFirst.between)) %}
+          {%- for part in \(ordered) %}
+            {%- if part['type'] == 'text' %}
+              {%- if ns.last %}
+                {{- \(separator) if ns.last == 'text' else \(code(imagesFirst.after)) }}
+              {%- else %}
+                {{- \(code(nextTurn + question)) if ns.asked else \(code(question + textLead)) }}
+              {%- endif %}
+              {{- ns.system + \(separator) if ns.system else '' }}
+              {%- set ns.system = '' %}
+              {{- part['text']\(trims ? " | trim" : "") }}
+            {%- else %}
+              {%- if ns.last == 'text' %}
+                {{- \(code(afterText.before)) }}
+                {%- set ns.between = \(code(afterText.between)) %}
+              {%- elif ns.last %}
+                {{- ns.between }}
+              {%- else %}
+                {{- \(code(beforeImage)) if ns.asked else \(code(question + imagesFirst.before)) }}
+              {%- endif %}
+              {{- \(quoted(placeholder)) }}
+            {%- endif %}
+            {%- set ns.last = part['type'] %}
+          {%- endfor %}
+          {%- if ns.last != 'text' and ns.system %}
+            {{- \(code(imagesFirst.after)) + ns.system }}
+            {%- set ns.system = '' %}
+          {%- elif ns.last != 'text' %}
+            {{- \(code(afterText.after)) }}
           {%- endif %}
           {%- set ns.asked = true %}
         {%- endif %}

@@ -18,6 +18,8 @@ public struct TemplateProbe {
 
   /// The placeholder for an image, in messages and in the rendered text.
   public static let image = "\u{E000}"
+  /// Separates two adjacent text parts in a message.
+  public static let nextPart = "\u{E005}"
   private let system = "\u{E001}"
   private let question = "\u{E002}"
   private let answer = "\u{E003}"
@@ -66,6 +68,9 @@ public struct TemplateProbe {
         .init(
           before: split($0[1]), between: split($0[2]), after: parts($0[3].dropLast(asked[1].count)))
       }
+      let later = try gaps([question, answer, Self.image + next])
+      probed.nextTurnWithImage = Array(split(later[2]).dropFirst(place + 1))
+      probed.betweenTexts = try gaps([question + Self.nextPart + next])[1]
     }
     probed.withoutSystem = parts(asked[0].prefix(common))
     probed.textLead = parts(asked[0].dropFirst(common))
@@ -78,23 +83,32 @@ public struct TemplateProbe {
 
   /// Verifies against the Jinja template on longer conversations than those used for probing.
   private func check(_ probed: ChatTemplate) throws {
-    let image = Digest(bytes: [UInt8](repeating: 0, count: 32)).map { [$0] } ?? []
-    let openings: [(String, [Digest], ImagePlacement)] = [
-      ("Who?", [], .beforeQuestion), (Self.image + "Who?", image, .beforeQuestion),
-      ("Who?" + Self.image, image, .afterQuestion),
-    ]
-    let turns = [
-      Turn(question: "Who?", answer: "A dog."), Turn(question: "Where?", answer: "Here."),
-    ]
+    let image = Self.image
+    var questions = [["Who?", "Where?", "Why?"]]
+    if showsImages {
+      questions += [
+        ["\(image)Who?", "Where?", "Why?"], ["Who?\(image)", "Where?", "Why?"],
+        ["This\(image)or\(image)that?", "\(image)Where?", "Why\(Self.nextPart)so?\(image)"],
+      ]
+    }
     for system in probed.system == nil ? [""] : ["", "Be brief."] {
-      for (first, images, placement) in openings.prefix(showsImages ? 3 : 1) {
+      for asked in questions {
+        let texts = messages([asked[0], "A dog.", asked[1], "Here.", asked[2]], system: system)
         let own = probed.prompt(
-          system: system, images: images, placement: placement, history: turns, question: "Why?")
-        let expected = try render(
-          messages([first, "A dog.", "Where?", "Here.", "Why?"], system: system))
-        guard own.parts.spelled == split(expected).spelled else { throw Mismatch.irregular }
+          texts.map { .init(role: .init(rawValue: $0) ?? .user, parts: Self.parts(of: $1)) })
+        guard own.parts.spelled == split(try render(texts)).spelled else {
+          throw Mismatch.irregular
+        }
       }
     }
+  }
+
+  /// Splits the content of a message at `image` and `nextPart`.
+  static func parts(of content: String) -> [Domain.Message<Digest>.Part] {
+    let texts = content.split(separator: Character(image), omittingEmptySubsequences: false).map {
+      $0.split(separator: Character(nextPart)).map { Domain.Message<Digest>.Part.text(String($0)) }
+    }
+    return Array(texts.joined(separator: [.image(Digest(words: (0, 0, 0, 0)))]))
   }
 
   private func parts(_ text: Substring) -> [PromptPart] { split(String(text)) }
@@ -107,7 +121,8 @@ public struct TemplateProbe {
 
   /// The rendered text before each marker, and after the last.
   private func gaps(_ texts: [String], system: String = "") throws -> [String] {
-    let (rendered, marks) = (try render(messages(texts, system: system)), system + texts.joined())
+    let rendered = try render(messages(texts, system: system))
+    let marks = (system + texts.joined()).filter { String($0) != Self.nextPart }
     guard rendered.filter({ marks.contains($0) }) == marks else { throw Mismatch.order }
     return rendered.split(omittingEmptySubsequences: false) { marks.contains($0) }.map(String.init)
   }

@@ -1,35 +1,11 @@
 import Domain
 import Foundation
 
-/// One message of a conversation.
-struct ChatMessage {
-  enum Part {
-    case text(String)
-    /// A data URL.
-    case image(String)
-  }
-  var role: String
-  var parts: [Part] = []
-
-  /// Parses a prompt in the `messages` template, whose special tokens mark the roles.
-  static func messages(
-    _ prompt: Prompt, image: (Digest) throws -> String
-  ) rethrows -> [ChatMessage] {
-    var messages: [ChatMessage] = []
-    for part in prompt.parts {
-      switch part {
-      case .special(let role): messages.append(ChatMessage(role: role))
-      case .text(let text): messages[messages.count - 1].parts.append(.text(text))
-      case .image(let digest):
-        messages[messages.count - 1].parts.append(.image(try image(digest)))
-      }
-    }
-    return messages
-  }
-
-  var json: [String: Any] {
+extension Message<String> {
+  /// The message in a request. Its images are data URLs.
+  fileprivate var json: [String: Any] {
     if case .text(let text)? = parts.first, parts.count == 1 {
-      return ["role": role, "content": text]
+      return ["role": role.rawValue, "content": text]
     }
     let content = parts.map { part -> [String: Any] in
       switch part {
@@ -37,7 +13,7 @@ struct ChatMessage {
       case .image(let url): ["type": "image_url", "image_url": ["url": url]]
       }
     }
-    return ["role": role, "content": content]
+    return ["role": role.rawValue, "content": content]
   }
 }
 
@@ -72,9 +48,10 @@ func chatBody(
   image: (Digest) throws -> String
 ) throws -> (json: Data, maxTokens: Int?) {
   let sampling = request.sampling
+  let messages = Message.list(from: request.prompt.parts.map { TrainingPart($0, trained: false) })
   var body: [String: Any] = [
     "model": endpoint.model,
-    "messages": try ChatMessage.messages(request.prompt, image: image).map(\.json),
+    "messages": try messages.map { try $0.message.mapImages(image).json },
     "max_tokens": sampling.maxTokens, "temperature": sampling.temperature,
     "top_p": sampling.topP,
     // Several servers accept only 31-bit seeds.

@@ -91,10 +91,10 @@ public struct CaptionFile: Sequence, IteratorProtocol {
       let messageList = try MessageList(record)
       guard let image = messageList.images.first else { throw .missing("image") }
       if messageList.images.count > 1 { throw .severalImages(messageList.images.count) }
-      guard let answer = messageList.messages.first(where: { $0.role == .model }) else {
+      guard let answer = messageList.entries.first(where: { $0.message.role == .assistant }) else {
         throw .missing("caption")
       }
-      return (image, answer.text)
+      return (image, answer.message.text)
     }
     var image = try record.image(in: Self.imageNames)
     if image == nil, let number = record["image_id"]?.name {

@@ -5,20 +5,19 @@ public struct ConversationRecord: Hashable, Sendable {
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
-  /// Each is a path relative to the image folder, or the image itself as a data URL
-  /// (`inlineImage`).
-  public var images: [String]
-  public var placement: ImagePlacement
-  /// Never empty; no question or answer is blank.
-  public var turns: [Turn]
+  /// Never empty; no question or answer is blank. Each image is a path relative to the image
+  /// folder, or the image itself as a data URL (`inlineImage`).
+  public var turns: [Turn<String>]
+
+  public var images: [String] { turns.flatMap(\.images) }
 }
 
 /// Reads conversations from a JSON array or JSON Lines, one record at a time, in the formats of
 /// `InstructionFile`: `{"image", "conversations": [{"from": "human", "value": "<image>\n…"},
 /// {"from": "gpt", …}, …]}`, or with `messages` of `{"role", "content"}`.
 ///
-/// User and assistant messages must alternate, starting with the user; `system` messages are
-/// ignored. The images keep their position before or after the first question.
+/// After an optional system message, user and assistant messages must alternate, starting with the
+/// user. Images keep their positions.
 public struct ConversationFile: Sequence, IteratorProtocol {
   private static let expected =
     #"JSON such as {"image": "1.jpg", "conversations": "#
@@ -40,8 +39,7 @@ public struct ConversationFile: Sequence, IteratorProtocol {
         let messageList = try MessageList(numbered.value)
         return .success(
           ConversationRecord(
-            number: numbered.number, line: numbered.line, images: messageList.images,
-            placement: messageList.placement ?? .beforeQuestion, turns: try turns(of: messageList)))
+            number: numbered.number, line: numbered.line, turns: try turns(of: messageList)))
       } catch {
         return .failure(
           DataProblem(file: file, record: numbered.number, line: numbered.line, error))
@@ -49,27 +47,32 @@ public struct ConversationFile: Sequence, IteratorProtocol {
     }
   }
 
-  private func turns(of messageList: MessageList) throws(DataProblem.Kind) -> [Turn] {
-    var turns: [Turn] = []
-    var question: String?
-    for message in messageList.messages {
-      let text = trimmed(message.text)
-      switch (message.role, question) {
-      case (.person, nil):
-        if text.isEmpty || text == "<image>" { throw .emptyQuestion(turn: turns.count + 1) }
-        question = text
-      case (.model, let asked?):
-        if text.isEmpty { throw .emptyAnswer(turn: turns.count + 1) }
-        turns.append(Turn(question: asked, answer: text))
-        question = nil
-      default:
-        throw .unexpected(
-          "\"\(message.writtenRole)\" in \(messageList.listName)[\(message.place)]",
-          messageList.expected(question == nil ? .person : .model))
+  private func turns(of list: MessageList) throws(DataProblem.Kind) -> [Turn<String>] {
+    var turns: [Turn<String>] = []
+    var prompt = list.system
+    for (index, entry) in list.entries.enumerated() {
+      let (message, role): (_, Message<String>.Role) = (
+        entry.message, index % 2 == 0 ? .user : .assistant
+      )
+      guard message.role == role else {
+        throw .unexpected("\"\(entry.writtenRole)\" in \(entry.field)", list.expected(role))
+      }
+      if role == .user {
+        try list.requireQuestion(at: index)
+      } else if message.text.isEmpty {
+        throw .emptyAnswer(turn: index / 2 + 1)
+      }
+      if role == .user || entry.isContext {
+        prompt.append(message)
+      } else {
+        turns.append(Turn(prompt: prompt, answer: message.text))
+        prompt = []
       }
     }
-    if question != nil { throw .missing("the last answer in \(messageList.listName)") }
-    if turns.isEmpty { throw .unknownFormat(Self.expected) }
+    if list.entries.isEmpty { throw .unknownFormat(Self.expected) }
+    if list.entries.count % 2 == 1 || turns.isEmpty {
+      throw .missing("the last answer in \(list.listName)")
+    }
     return turns
   }
 }

@@ -25,8 +25,8 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case emptyCaption
     /// The teacher's answer to this instruction is empty or only whitespace.
     case noAnswer(String)
-    /// The teacher's answer to this instruction was truncated at the token limit.
-    case answerTruncated(String)
+    /// A filter rejected the teacher's answer to an instruction: its name, and the details.
+    case filtered(by: String, String)
     /// The text has a placeholder for an image, but the record names none.
     case placeholderWithoutImage
     /// The record has more than one image: their number.
@@ -84,7 +84,8 @@ extension DataProblem.Kind {
     case .imageUnreadable: "the picture cannot be read"
     case .severalImages: "several pictures"
     case .placeholderWithoutImage: "no picture is named"
-    case .tooLong, .recordTooLarge, .answerTruncated: "too long"
+    case .tooLong, .recordTooLarge: "too long"
+    case .filtered(let filter, _): "filter: \(filter)"
     case .notText: "not in the encoding of the file"
     case .emptyQuestion, .emptyAnswer, .emptyCaption, .noAnswer: "empty"
     case .missing, .unexpected, .unknownFormat: "a field is missing or odd"
@@ -116,8 +117,7 @@ extension DataProblem.Kind: CustomStringConvertible {
     case .emptyAnswer(let turn): "has an empty answer in turn \(turn): remove or fill it in"
     case .emptyCaption: "has an empty caption: remove the record"
     case .noAnswer(let question): "the answer to \"\(question)\" is blank"
-    case .answerTruncated(let question):
-      "the answer to \"\(question)\" was truncated: raise `max_new_tokens.answer`"
+    case .filtered(let filter, let details): "rejected by `filters.\(filter)`: \(details)"
     case .placeholderWithoutImage:
       "has <image> in its text but no image: add `image` or remove the placeholder"
     case .severalImages(let count):

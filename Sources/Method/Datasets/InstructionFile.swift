@@ -1,9 +1,19 @@
 import JSON
 public import Domain
 
-/// The instructions of one record of an instruction file. Its answers are not used for training
-/// (eq. 4), only to test a judge.
+/// The instructions of one record of an instruction file.
 public struct InstructionRecord: Hashable, Sendable {
+  /// A user message to answer.
+  public struct Question: Hashable, Sendable {
+    /// The system prompt, the earlier turns that have an answer, and the message itself.
+    public var withContext: [Message<String>]
+    /// The system prompt and the message, as a single-turn instruction (eq. 4). A message without
+    /// images gets those of the earlier turns. Images at its end are moved to its start.
+    public var alone: [Message<String>]
+    /// The answer in the file; nil if there is none.
+    public var reference: String?
+  }
+
   /// From 1, in the order of the file.
   public var number: Int
   public var line: Int
@@ -13,21 +23,17 @@ public struct InstructionRecord: Hashable, Sendable {
   /// (`inlineImage`).
   public var images: [String]
   public var task: TaskType
-  /// One per turn, without the image placeholder; never empty, none of them blank.
-  public var questions: [String]
-  /// One per question; nil if the file has none.
-  public var answers: [String?]
+  /// Never empty.
+  public var questions: [Question]
 }
 
 /// Reads instructions from a JSON array or JSON Lines, in LLaVA's format: `{"id", "image",
-/// "conversations": [{"from": "human", "value": "<image>\n…"}, {"from": "gpt",
-/// …}]}`, or with `messages` of `{"role",
-/// "content"}`, or with one `question` (`text`, `instruction`) in the record.
+/// "conversations": [{"from": "human", "value": "<image>\n…"}, {"from": "gpt", …}]}`, or with
+/// `messages` of `{"role", "content"}`, TRL's `prompt` and `completion`, or one `question` (`text`,
+/// `instruction`) in the record.
 ///
-/// A multi-turn record becomes several single-turn instructions, each with all of the record's
-/// images. The `<image>` placeholder at the start or end of the first one is removed, because its
-/// position is resampled for every training run. The task type is the record's `type`, `task` or
-/// `category`, else the prefix of its id, else conversation.
+/// Each user message is an instruction, unless its answer is given as context. The task type is the
+/// record's `type`, `task` or `category`, else the prefix of its id, else conversation.
 ///
 /// Only one record is in memory at a time. An invalid one yields a `DataProblem` with file, record
 /// and line.
@@ -62,29 +68,60 @@ public struct InstructionFile: Sequence, IteratorProtocol {
   ) throws(DataProblem.Kind) -> InstructionRecord {
     let record = numbered.value
     let messageList = try MessageList(record)
-    var questions: [String] = []
-    var answers: [String?] = []
-    for message in messageList.messages {
-      guard message.role == .person else {
-        if let last = answers.indices.last, answers[last] == nil { answers[last] = message.text }
-        continue
-      }
-      let question = trimmed(message.text)
-      guard !question.isEmpty, question != "<image>" else {
-        throw .emptyQuestion(turn: questions.count + 1)
-      }
-      questions.append(question)
-      answers.append(nil)
-    }
+    let questions = try questions(of: messageList)
     guard !questions.isEmpty else {
-      throw messageList.messages.isEmpty
+      throw messageList.entries.isEmpty
         ? .unknownFormat(Self.expected) : .missing("a question in \(messageList.listName)")
     }
     let name = (record["id"] ?? record["question_id"])?.name
     return InstructionRecord(
       number: numbered.number, line: numbered.line, name: name ?? String(numbered.number),
-      images: messageList.images, task: taskType(of: record, name: name), questions: questions,
-      answers: answers)
+      images: messageList.images, task: taskType(of: record, name: name), questions: questions)
+  }
+
+  private func questions(
+    of list: MessageList
+  ) throws(DataProblem.Kind) -> [InstructionRecord.Question] {
+    // Every instruction has its own copy of the context.
+    guard list.entries.count <= 2_000 else {
+      throw .unexpected("number of messages (\(list.entries.count))", "at most 2000")
+    }
+    var questions: [InstructionRecord.Question] = []
+    var context = list.system
+    // The images so far, and those of them that are not in `context`.
+    var (earlier, unseen): ([String], [String]) = ([], [])
+    for (index, entry) in list.entries.enumerated() where entry.message.role == .user {
+      var (message, alone) = (entry.message, entry.message)
+      let next = list.entries.dropFirst(index + 1).first
+      if message.texts.isEmpty, !message.images.isEmpty, next?.message.role == .user {
+        // Images in a message of their own belong to the questions that follow.
+        (earlier, unseen) = (earlier + message.images, unseen + message.images)
+        continue
+      }
+      try list.requireQuestion(at: index)
+      if next?.message.role == .user, entry.isContext {
+        throw .unexpected("second user message after \(entry.field)", "an assistant message")
+      }
+      if message.images.isEmpty {
+        message.parts = unseen.map { .image($0) } + message.parts
+        alone.parts = earlier.map { .image($0) } + alone.parts
+      } else if alone == .user(alone.text, images: alone.images, placement: .afterQuestion) {
+        alone = .user(alone.text, images: alone.images)
+      }
+      earlier += entry.message.images
+      let answer = next.flatMap { $0.message.role == .assistant ? $0 : nil }
+      let reference = answer.flatMap { $0.message.text.isEmpty ? nil : $0.message.text }
+      if answer?.isContext != true {
+        questions.append(
+          .init(
+            withContext: context + [message], alone: list.system + [alone], reference: reference)
+        )
+      }
+      // A question without an answer cannot be context, but later ones may be about its images.
+      if let reference { context += [message, .assistant(reference)] }
+      unseen = reference == nil ? message.images : []
+    }
+    return questions
   }
 }
 

@@ -1,30 +1,31 @@
 import JSON
 import Domain
 
-/// A record of questions and answers, in any of the known formats.
+/// The messages of a record, in any of the known formats.
 ///
 /// - `conversations` of `{"from", "value"}`: LLaVA and ShareGPT.
 /// - `messages` of `{"role", "content"}`, where the content is a string or a list of parts: OpenAI
 ///   and most trainers.
+/// - `prompt` and `completion`, each a string or such a list: TRL.
 /// - One question in the record itself, with its answer if there is one.
 struct MessageList {
-  enum Role { case person, model, system }
-
-  struct Message {
-    var role: Role
-    var text: String
-    /// Index in the list of messages.
-    var place: Int
+  struct Entry {
+    var message: Message<String>
+    /// An assistant message that is given as context, and is not an answer to train on.
+    var isContext = false
+    /// Its position in the record, like `messages[2]`.
+    var field = "the record"
     /// The name of the role as in the file.
-    var writtenRole: String
+    var writtenRole = ""
   }
 
-  private(set) var images: [String] = []
-  /// Whether the images come before or after the question; nil if unspecified.
-  private(set) var placement: ImagePlacement?
+  /// Empty if the record has no system prompt.
+  private(set) var system: [Message<String>] = []
   /// The user and assistant messages, in order.
-  private(set) var messages: [Message] = []
-  private(set) var listName = "conversations"
+  private(set) var entries: [Entry] = []
+  private(set) var listName = "the record"
+
+  var images: [String] { entries.flatMap(\.message.images) }
 
   /// Other tools' names for the field `image`.
   private static let imageNames = [
@@ -34,31 +35,35 @@ struct MessageList {
 
   /// - Throws: a problem if the record is invalid, or has an image placeholder but no image.
   init(_ record: JSONValue) throws(DataProblem.Kind) {
-    var names: [String] = []
-    for name in ["image", "images"] {
+    var listed: [String] = []
+    for name in ["images", "image"] + Self.imageNames where name == "image" || listed.isEmpty {
+      var names: [String] = []
       if let value = record[name] { try addImages(value, name, to: &names) }
-    }
-    for name in Self.imageNames where names.isEmpty {
-      if let value = record[name] { try addImages(value, name, to: &names) }
+      listed = names.filter { !listed.contains($0) } + listed
     }
     for name in ["video", "videos"] {
       if let value = record[name], value.list?.isEmpty != true, value.text != "" {
         throw .unexpected(name, "an image instead")
       }
     }
-    for name in ["conversations", "messages"] {
-      guard let value = record[name] else { continue }
-      guard let list = value.list else { throw .unexpected(name, "a list of messages") }
-      listName = name
-      for (place, message) in list.enumerated() {
-        try add(message, place, names: &names)
+    if let name = ["conversations", "messages"].first(where: { record[$0] != nil }) {
+      try addList(record, name, listed: &listed)
+    } else if record["prompt"]?.list != nil {
+      try addList(record, "prompt", listed: &listed)
+      for index in entries.indices { entries[index].isContext = true }
+      if let text = record["completion"]?.text {
+        entries.append(Entry(message: .assistant(text)))
+      } else if record["completion"] != nil {
+        try addList(record, "completion", listed: &listed)
       }
-      break
     }
-    if messages.isEmpty { addFlat(record) }
-    images = names
-    numberMarks()
-    try placeImages()
+    if entries.isEmpty { try addFlat(record) }
+    if system.isEmpty, let text = (record["system"] ?? record["system_prompt"])?.text {
+      addSystem(text)
+    }
+    var messages = entries.map(\.message)
+    try place(listed, in: &messages)
+    for index in entries.indices { entries[index].message = messages[index] }
     if images.isEmpty { try checkForImages(record) }
   }
 
@@ -76,67 +81,102 @@ struct MessageList {
   }
 
   /// The name of this role in the record's format: `human` or `user`, `gpt` or `assistant`.
-  func expected(_ role: Role) -> String {
-    switch role {
-    case .person: listName == "messages" ? "user" : "human"
-    case .model, .system: listName == "messages" ? "assistant" : "gpt"
+  func expected(_ role: Message<String>.Role) -> String {
+    listName != "conversations" ? role.rawValue : role == .user ? "human" : "gpt"
+  }
+
+  /// - Throws: `emptyQuestion` unless the user message at this index asks something. An image
+  ///   alone does if a system prompt or an earlier turn says what to do with it.
+  func requireQuestion(at index: Int) throws(DataProblem.Kind) {
+    let message = entries[index].message
+    if !message.texts.isEmpty && message.text != "<image>" { return }
+    if !message.images.isEmpty && (index > 0 || !system.isEmpty) { return }
+    throw .emptyQuestion(turn: entries[...index].count { $0.message.role == .user })
+  }
+
+  private mutating func addSystem(_ text: String) {
+    if trimmed(text).isEmpty { return }
+    system = [.system((system.map(\.text) + [trimmed(text)]).joined(separator: "\n"))]
+  }
+
+  private mutating func addList(
+    _ record: JSONValue, _ name: String, listed: inout [String]
+  ) throws(DataProblem.Kind) {
+    guard let list = record[name]?.list else { throw .unexpected(name, "a list of messages") }
+    listName = name
+    for (place, message) in list.enumerated() {
+      try add(message, "\(name)[\(place)]", listed: &listed)
     }
   }
 
   private mutating func add(
-    _ message: JSONValue, _ place: Int, names: inout [String]
+    _ value: JSONValue, _ field: String, listed: inout [String]
   ) throws(DataProblem.Kind) {
-    let list = listName
-    func field(_ name: String) -> String { "\(list)[\(place)].\(name)" }
-    let (roleName, textName) =
-      message["role"] == nil ? ("from", "value") : ("role", "content")
-    guard let written = message[roleName]?.text else { throw .missing(field(roleName)) }
+    let (roleName, textName) = value["role"] == nil ? ("from", "value") : ("role", "content")
+    guard let written = value[roleName]?.text else { throw .missing("\(field).\(roleName)") }
     guard let role = knownRole(written) else {
       throw .unexpected(
-        "\(field(roleName)) \"\(written)\"", "\(expected(.person)) or \(expected(.model))")
+        "\(field).\(roleName) \"\(written)\"", "\(expected(.user)) or \(expected(.assistant))")
     }
-    guard role != .system else { return }
-    if let value = message["images"] { try addImages(value, field("images"), to: &names) }
-    var text = message[textName]?.text
-    if role == .model {
-      // Missing text is an empty answer; callers that need answers check for it.
-      text = text ?? message[textName]?.list?.compactMap { $0["text"]?.text }.joined() ?? ""
-    } else if let parts = message[textName]?.list {
-      text = try joined(parts, names: &names, field)
+    let content = "\(field).\(textName)"
+    var message = Message<String>(role: role, parts: [])
+    if let text = value[textName]?.text {
+      message.parts = [.text(text)]
+    } else if let parts = value[textName]?.list {
+      for part in parts { message.parts += try Self.parts(of: part, content) }
+    } else if role == .user {
+      // Otherwise it is an empty answer; callers that need answers check for it.
+      throw value[textName] == nil ? .missing(content) : .unexpected(content, "text")
     }
-    guard let text else {
-      throw message[textName] == nil
-        ? .missing(field(textName)) : .unexpected(field(textName), "text")
+    // Ollama lists a message's images beside its text.
+    var own: [String] = []
+    if let images = value["images"] { try addImages(images, "\(field).images", to: &own) }
+    if role == .user, message.text.utf8.contains("<image>".utf8) {
+      listed += own
+    } else {
+      message.parts = own.map { .image($0) } + message.parts
     }
-    messages.append(Message(role: role, text: text, place: place, writtenRole: written))
-  }
-
-  /// Joins the text parts of a multi-part question, and adds its images to `names`.
-  private mutating func joined(
-    _ parts: [JSONValue], names: inout [String], _ field: (String) -> String
-  ) throws(DataProblem.Kind) -> String {
-    var texts: [String] = []
-    for part in parts {
-      if let text = part.text ?? part["text"]?.text {
-        texts.append(text)
-      } else if let type = part["type"]?.text, ["image", "image_url", "input_image"].contains(type)
-      {
-        // An image part without a path refers to one of the record's `images`.
-        for name in ["image", "image_url", "source", "url", "path"] {
-          if let value = part[name] { try addImages(value, field("content"), to: &names) }
-        }
-        if messages.isEmpty { placement = texts.isEmpty ? .beforeQuestion : .afterQuestion }
-      } else {
-        throw .unexpected("part of \(field("content"))", "text or an image")
+    if role != .user, !message.images.isEmpty {
+      throw .unexpected("image in \(field)", "images in user messages only")
+    }
+    switch role {
+    case .system:
+      guard entries.isEmpty else {
+        throw .unexpected("system message in \(field)", "it before all other messages")
       }
+      return addSystem(message.text)
+    case .assistant: message = .assistant(trimmed(message.texts.joined()))
+    case .user: break
     }
-    return texts.joined(separator: "\n")
+    // OpenAI's fine-tuning format excludes an answer from the loss with a weight of 0.
+    let isContext = ["0", "0.0"].contains(value["weight"]?.name)
+    entries.append(
+      Entry(message: message, isContext: isContext, field: field, writtenRole: written))
   }
 
-  private mutating func addFlat(_ record: JSONValue) {
+  /// An image part without a path refers to one of the record's `images`; it gets an empty name.
+  private static func parts(
+    of part: JSONValue, _ field: String
+  ) throws(DataProblem.Kind) -> [Message<String>.Part] {
+    guard ["image", "image_url", "input_image"].contains(part["type"]?.text) else {
+      guard let text = part.text ?? part["text"]?.text else {
+        throw .unexpected("part of \(field)", "text or an image")
+      }
+      return [.text(text)]
+    }
+    var names: [String] = []
+    for name in ["image", "image_url", "source", "url", "path"] where names.isEmpty {
+      if let value = part[name] { try addImages(value, field, to: &names) }
+    }
+    return (names.isEmpty ? [""] : names).map { .image($0) }
+  }
+
+  private mutating func addFlat(_ record: JSONValue) throws(DataProblem.Kind) {
     listName = "the record"
-    let named = ["question", "text", "instruction"].lazy.compactMap { record[$0]?.text }.first
-    guard var question = named else { return }
+    func first(of names: String...) -> String? { names.lazy.compactMap { record[$0]?.text }.first }
+    guard var question = first(of: "question", "text", "instruction", "prompt", "query") else {
+      return
+    }
     if let input = record["input"]?.text, !input.isEmpty { question += "\n" + input }
     if let hint = (record["hint"] ?? record["context"])?.text, !trimmed(hint).isEmpty {
       question = "Context: \(hint)\n\(question)"
@@ -145,66 +185,25 @@ struct MessageList {
     if !choices.isEmpty, choices.count <= letters.count {
       question = withChoices(question, choices)
     }
-    messages = [Message(role: .person, text: question, place: 0, writtenRole: "human")]
-    if let answer = record["answer"]?.text ?? record["output"]?.text {
-      messages.append(Message(role: .model, text: answer, place: 1, writtenRole: "gpt"))
-    }
-  }
-
-  /// If a multi-image record has one placeholder per image, replaces those inside a question or in
-  /// later questions with numbered references, because all images go with the first question.
-  private mutating func numberMarks() {
-    let asked = messages.indices.filter { messages[$0].role == .person }
-    guard images.count > 1, let first = asked.first,
-      asked.reduce(0, { $0 + messages[$1].text.matches(of: /<image>/).count }) == images.count
-    else { return }
-    var number = 0
-    for place in asked {
-      var text = messages[place].text
-      var atEnd = 0
-      while place == first, let found = takeMark(from: text),
-        placement == nil || placement == found.placement
-      {
-        (text, placement) = found
-        if found.placement == .beforeQuestion { number += 1 } else { atEnd += 1 }
+    // Alpaca's earlier turns.
+    for pair in record["history"]?.list ?? [] {
+      guard let texts = pair.list?.compactMap(\.text), texts.count == 2 else {
+        throw .unexpected("history", "a list of [question, answer] pairs")
       }
-      // Placeholders alone are not a question.
-      if trimmed(text.replacing(/<image>/, with: "")).isEmpty { text = "" }
-      text.replace(/<image>/) { _ in
-        number += 1
-        return "picture \(number)"
-      }
-      number += atEnd
-      messages[place].text = text
+      entries.append(Entry(message: .user(texts[0])))
+      entries.append(Entry(message: .assistant(trimmed(texts[1])), isContext: true))
     }
-  }
-
-  /// Removes the image placeholder from the first question. If the record has no image,
-  /// `<image>` is ordinary text, unless it has a line of its own.
-  private mutating func placeImages() throws(DataProblem.Kind) {
-    guard placement == nil, let first = messages.firstIndex(where: { $0.role == .person }) else {
-      return
+    entries.append(Entry(message: .user(question)))
+    if let answer = first(of: "answer", "output", "completion", "response") {
+      entries.append(Entry(message: .assistant(trimmed(answer))))
     }
-    // Qwen-VL puts image paths in the text, in `<img>` tags.
-    if images.isEmpty {
-      let tag = /<img>([^<\n]+)<\/img>/
-      images = messages[first].text.matches(of: tag).map { String($0.1) }
-      if !images.isEmpty {
-        messages[first].text = trimmed(messages[first].text.replacing(tag, with: ""))
-      }
-    }
-    guard let (text, placement) = takeMark(from: messages[first].text, alone: images.isEmpty)
-    else { return }
-    if images.isEmpty { throw .placeholderWithoutImage }
-    messages[first].text = text
-    self.placement = placement
   }
 }
 
-private func knownRole(_ name: String) -> MessageList.Role? {
+private func knownRole(_ name: String) -> Message<String>.Role? {
   switch name.lowercased() {
-  case "human", "user": .person
-  case "gpt", "assistant", "chatgpt", "bing", "bard", "model": .model
+  case "human", "user": .user
+  case "gpt", "assistant", "chatgpt", "bing", "bard", "model": .assistant
   case "system", "developer": .system
   default: nil
   }
@@ -217,18 +216,18 @@ extension JSONValue {
     for field in fields where names.isEmpty {
       if let value = self[field] { try addImages(value, field, to: &names) }
     }
-    guard names.count <= 1 else { throw .severalImages(names.count) }
+    guard Set(names).count <= 1 else { throw .severalImages(names.count) }
     return names.first
   }
 }
 
 /// Adds the images in a field: a path, a list of paths, or an object that contains one.
-private func addImages(
+func addImages(
   _ value: JSONValue, _ field: String, to names: inout [String]
 ) throws(DataProblem.Kind) {
   switch value {
   case .null: return
-  case .string(let name): if !name.isEmpty, !names.contains(name) { names.append(name) }
+  case .string(let name): if !name.isEmpty { names.append(name) }
   case .array(let values): for value in values { try addImages(value, field, to: &names) }
   case .object:
     if let data = value["data"]?.text {

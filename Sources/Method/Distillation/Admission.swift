@@ -35,8 +35,8 @@ public struct Decision: Hashable, Sendable {
 /// Proposals are processed in id order of their source instructions, so the result does not depend
 /// on the order of arrival. Each is cleaned, then compared with every instruction about the same
 /// image, including those admitted earlier in the iteration. It is admitted only if every ROUGE-L
-/// F-measure is below `method.rougeLMax`. It inherits the task type from its source, and the
-/// images, unless the proposal has its own.
+/// F-measure is below `method.rougeLMax`. It inherits its source's task type and system prompt, and
+/// the images, unless the proposal has its own. It does not inherit earlier turns.
 ///
 /// - Returns: one decision per proposal, in the order processed.
 /// - Precondition: every `from` is in the cache pool and occurs at most once.
@@ -65,9 +65,10 @@ public func admit(
         reply, like: source.text, charactersMax: method.instructionCharactersMax)
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
       try index.insert(text, of: source.images, as: id)
+      let system = source.explicitMessages?.filter { $0.role == .system } ?? []
       drafts.append(
         InstructionDraft(
-          images: source.images, text: text, task: source.task,
+          messages: system + [.user(text, images: source.images)], task: source.task,
           lineage: .augmented(from: source.id, iteration: iteration)))
       outcome = .admitted(id)
     } catch {

@@ -31,6 +31,7 @@ extension RunPhase {
 
     // Section 3.3.1. The teacher's answers to D_C (paper: D_T) → the next student, with the loss on
     // the answer tokens only (eq. 3). Samples are single-turn (paper: multi-turn, eq. 1 and 2).
+    // Answers pass `AnswerFilter.all` first (not in the paper); `groupByImage` makes the samples.
     case .fineTuning(let iteration): .evaluating(iteration: iteration)
 
     // Not in the paper. Benchmarks → accuracy. The validation set → agreement with the teacher,
@@ -96,18 +97,6 @@ extension TrainingScope {
   public func iterations(upTo iteration: Int) -> ClosedRange<Int> {
     (self == .all ? 1 : iteration)...iteration
   }
-}
-
-/// Why a teacher's answer is not used as training data.
-public enum AnswerRejection: Hashable, Sendable { case blank, truncated }
-
-/// Filters the teacher's answers (not in the paper). `groupIntoConversations` groups the rest.
-///
-/// - Parameter keepsTruncated: the built-in trainer can train on a truncated answer without its
-///   end-of-sequence token; an external trainer cannot.
-public func rejection(of answer: AnsweredInstruction, keepsTruncated: Bool) -> AnswerRejection? {
-  if answer.isBlank { return .blank }
-  return answer.isTruncated && !keepsTruncated ? .truncated : nil
 }
 
 // MARK: - What is judged, and what is augmented

@@ -6,59 +6,96 @@ public struct AnsweredInstruction: Hashable, Sendable {
   public var answer: String
   /// The teacher's answer was truncated at the token limit.
   public var isTruncated: Bool
-  public init(_ instruction: Instruction, answer: String, isTruncated: Bool = false) {
+  /// The teacher's log-probability of each token, in nats; empty if unknown.
+  public var logprobs: [Float]
+
+  public init(
+    _ instruction: Instruction, answer: String, isTruncated: Bool = false, logprobs: [Float] = []
+  ) {
     self.instruction = instruction
     self.answer = answer
     self.isTruncated = isTruncated
+    self.logprobs = logprobs
   }
 
   /// The answer is empty or white space only.
   public var isBlank: Bool { answer.allSatisfy(\.isWhitespace) }
 
-  var turn: Turn {
+  var turn: Turn<Digest> {
     var text = trimmed(answer)
     // The last word may be incomplete. Some scripts have no spaces between words.
     if isTruncated, let space = text.lastIndex(where: \.isWhitespace), text[space...].count <= 40 {
       text = trimmed(text[..<space])
     }
-    return Turn(question: instruction.text, answer: text, isTruncated: isTruncated)
+    return Turn(prompt: instruction.messages, answer: text, isTruncated: isTruncated)
   }
 }
 
-/// Groups single-turn answers into conversations as in eq. 1: all answers about one image become
-/// the turns of one conversation.
+/// Independent turns about the same images, which make one training sample: `(V_i, C_i)` of eq. 1.
+public struct TurnGroup: Hashable, Sendable {
+  /// Each has its complete prompt. The prompts are equal up to their last image.
+  public var turns: [Turn<Digest>]
+  /// The position of the images in `conversation`.
+  public var placement: ImagePlacement
+
+  public init(turns: [Turn<Digest>], placement: ImagePlacement) {
+    self.turns = turns
+    self.placement = placement
+  }
+
+  /// The turns as one conversation, with the images in the first only (eq. 2). Nil if a prompt is
+  /// more than images and a question: the user has then chosen its context and its order.
+  public var conversation: [Turn<Digest>]? {
+    var conversation = turns
+    for (index, turn) in turns.enumerated() {
+      let question = turn.prompt.last?.text ?? ""
+      guard turn.prompt == [.user(question, images: turn.images)] else { return nil }
+      conversation[index].prompt = [
+        .user(question, images: index == 0 ? turn.images : [], placement: placement)
+      ]
+    }
+    return conversation
+  }
+}
+
+/// Groups the answers about each image, as in eq. 1.
 ///
-/// Turns and conversations are reshuffled in each iteration, regardless of the order of `answered`,
-/// so that the student cannot overfit to a fixed order. More than `turnsMax` turns are split into
-/// several conversations. Text-only instructions are not grouped. Blank answers are dropped, so
-/// that the student is not trained on empty replies. Whitespace around an answer comes from the
-/// tokenizer and is removed.
+/// Turns and groups are reshuffled in each iteration, regardless of the order of `answered`, so
+/// that the student cannot overfit to a fixed order. More than `turnsMax` turns are split into
+/// several groups. Text-only instructions are not grouped. Blank answers are dropped, so that the
+/// student is not trained on empty replies. Whitespace around an answer comes from the tokenizer
+/// and is removed.
 ///
 /// - Parameter seeds: determine the order, and the position of each image (eq. 2).
 /// - Source: Li et al. 2024, section 3.3.1.
-public func groupIntoConversations(
+public func groupByImage(
   _ answered: [AnsweredInstruction], turnsMax: Int, iteration: Int, seeds: Seeds
-) -> [Conversation] {
+) -> [TurnGroup] {
   precondition(turnsMax > 0, "at least 1 turn expected, \(turnsMax) given")
-  var groups: [[AnsweredInstruction]] = []
-  var groupOf: [[Digest]: Int] = [:]
+  var groups: [TurnGroup] = []
+  var groupOf: [[Message<Digest>]: Int] = [:]
   var random = SeededRandom(seed: seeds.turnOrder(iteration: iteration))
   for item in random.shuffled(answered.sorted { $0.instruction.id < $1.instruction.id })
   where !item.isBlank {
-    let images = item.instruction.images
-    if let group = groupOf[images], groups[group].count < turnsMax {
-      groups[group].append(item)
+    let prefix = item.instruction.prefixThroughImages
+    if let group = groupOf[prefix], groups[group].turns.count < turnsMax {
+      groups[group].turns.append(item.turn)
     } else {
-      if !images.isEmpty { groupOf[images] = groups.count }
-      groups.append([item])
+      if !prefix.isEmpty { groupOf[prefix] = groups.count }
+      let seed = seeds.placement(item.instruction.id, iteration: iteration)
+      groups.append(TurnGroup(turns: [item.turn], placement: drawnPlacement(seed: seed)))
     }
   }
-  return groups.map { group in
-    let first = group[0].instruction
-    return Conversation(
-      images: first.images,
-      placement: drawnPlacement(seed: seeds.placement(first.id, iteration: iteration)),
-      turns: group.map(\.turn))
+  return groups
+}
+
+extension Instruction {
+  /// The prompt up to its last image; empty if it has none.
+  fileprivate var prefixThroughImages: [Message<Digest>] {
+    var prefix = messages
+    while prefix.last?.images.isEmpty == true { prefix.removeLast() }
+    while case .text? = prefix.last?.parts.last { prefix[prefix.count - 1].parts.removeLast() }
+    return prefix
   }
 }
 

@@ -37,6 +37,22 @@ public enum SampleFormat: String, Hashable, Codable, Sendable, CaseIterable {
   case multiTurn = "multi-turn"
 }
 
+/// What a multi-turn record of the instruction file becomes: `method.turns` in `cluster.yaml`.
+public enum TurnHandling: String, Hashable, Codable, Sendable, CaseIterable {
+  /// One instruction per user message, with the earlier turns and their answers as its context.
+  case context
+  /// Independent single-turn instructions with their images first, as in the paper.
+  case split
+}
+
+/// The answers that the student is trained on: `method.answers` in `cluster.yaml`.
+public enum AnswerSource: String, Hashable, Codable, Sendable, CaseIterable {
+  /// Always the teacher's, as in the paper.
+  case teacher
+  /// Those in the instruction file. The teacher answers the instructions that have none.
+  case references
+}
+
 /// A preset for the method's settings. The raw value is the name in `cluster.yaml`.
 public enum MethodPreset: String, Hashable, Codable, Sendable, CaseIterable {
   /// The settings that gave the best accuracy: docs/results.md.

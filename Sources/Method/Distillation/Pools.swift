@@ -2,19 +2,29 @@ public import Domain
 
 /// An instruction that has no id yet.
 public struct InstructionDraft: Hashable, Sendable {
-  public var images: [Digest]
-  public var text: String
-  public var task: TaskType
-  public var lineage: Lineage
+  /// Its id is 0.
+  public var instruction: Instruction
+
   public init(images: [Digest], text: String, task: TaskType, lineage: Lineage) {
-    self.images = images
-    self.text = text
-    self.task = task
-    self.lineage = lineage
+    instruction = Instruction(
+      id: InstructionID(0), images: images, text: text, task: task, lineage: lineage)
   }
 
+  public init(
+    messages: [Message<Digest>], reference: String? = nil, task: TaskType, lineage: Lineage
+  ) {
+    instruction = Instruction(
+      id: InstructionID(0), messages: messages, task: task, lineage: lineage)
+    instruction.reference = reference
+  }
+
+  public var images: [Digest] { instruction.images }
+  public var text: String { instruction.text }
+
   func numbered(_ id: InstructionID) -> Instruction {
-    Instruction(id: id, images: images, text: text, task: task, lineage: lineage)
+    var numbered = instruction
+    numbered.id = id
+    return numbered
   }
 }
 

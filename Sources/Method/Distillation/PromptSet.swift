@@ -40,10 +40,22 @@ public struct PromptSet: Hashable, Codable, Sendable {
 
 extension PromptSet {
   /// Builds the prompt for an answer: `T(V_k, X_k)` and `S(V_k, X_k)` of eq. 5.
-  public func answer(
-    _ question: String, images: [Digest], in template: ChatTemplate
+  /// The messages' own system prompt takes the place of `system`.
+  public func answer(_ messages: [Message<Digest>], in template: ChatTemplate) -> Prompt {
+    template.prompt(messages, system: system)
+  }
+
+  /// A prompt of one user message, with images between two texts if the template allows that.
+  private func prompt(
+    _ before: String, _ images: [Digest], _ after: String, in template: ChatTemplate
   ) -> Prompt {
-    template.prompt(system: system, images: images, question: question)
+    let texts = [before, after].filter { !$0.isEmpty }
+    var message = Message.user(texts.joined(separator: "\n\n"), images: images)
+    if !before.isEmpty, !images.isEmpty, template.keepsImagePositions {
+      message = .user(before, images: images, placement: .afterQuestion)
+      if !after.isEmpty { message.parts.append(.text(after)) }
+    }
+    return answer([message], in: template)
   }
 
   /// Builds the judge's prompt for one order of the answers: for both scores (eq. 5), or for a
@@ -61,7 +73,7 @@ extension PromptSet {
     let (preamble, rest) = asked.filled([
       .question: question, .firstAnswer: trimmed(answers[0]), .secondAnswer: trimmed(answers[1]),
     ])
-    return template.prompt(system: system, preamble: preamble, images: images, question: rest)
+    return prompt(preamble, images, rest, in: template)
   }
 
   /// Builds the augmentor's prompt for a new instruction: same task type, different content.
@@ -73,8 +85,7 @@ extension PromptSet {
     let (preamble, rest) = augmentor.filled([
       .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
     ])
-    return template.prompt(
-      system: system, preamble: preamble, images: instruction.images, question: rest)
+    return prompt(preamble, instruction.images, rest, in: template)
   }
 
   /// Turns an image-caption pair into a single-turn conversation for projector pretraining: a
@@ -83,12 +94,13 @@ extension PromptSet {
   /// - Parameter seed: `Seeds.captionInstruction` of the pair; also determines the image's
   ///   position.
   /// - Source: Li et al. 2024, section 3.2, in the form of eq. 1 and 2.
-  public func conversation(captioned pair: CaptionPair, seed: UInt64) -> Conversation {
+  public func turn(captioned pair: CaptionPair, seed: UInt64) -> Turn<Digest> {
     var random = SeededRandom(seed: seed)
     let question = captions[random.below(captions.count)]
-    return Conversation(
-      images: [pair.image], placement: drawnPlacement(seed: random.next()),
-      turns: [Turn(question: question, answer: trimmed(pair.caption))])
+    let placement = drawnPlacement(seed: random.next())
+    return Turn(
+      prompt: [.user(question, images: [pair.image], placement: placement)],
+      answer: trimmed(pair.caption))
   }
 }
 

@@ -144,6 +144,8 @@ struct SampleLine: Encodable {
     }
     var role: String
     var content: [Part]
+    /// 0 for an assistant message that is only context, as in OpenAI's fine-tuning format.
+    var weight: Int?
   }
   var messages: [Message] = []
   var images: [String] = []
@@ -153,21 +155,17 @@ struct SampleLine: Encodable {
   ///     model is trained on the answers.
   ///   - image: the path of an image's file.
   init(_ conversation: [TrainingPart], image: (Digest) -> String) {
-    for part in conversation {
-      switch part.part {
-      case .special(let role):
-        if role != ChatTemplate.messages.stop {
-          messages.append(Message(role: role, content: []))
+    for (message, trained) in Domain.Message.list(from: conversation) {
+      let content = message.parts.map { part in
+        switch part {
+        case .text(let text): Message.Part(type: "text", text: text)
+        case .image: Message.Part(type: "image")
         }
-      case .text(let text):
-        if part.trained, messages.last?.role != "assistant" {
-          messages.append(Message(role: "assistant", content: []))
-        }
-        messages[messages.count - 1].content.append(Message.Part(type: "text", text: text))
-      case .image(let digest):
-        messages[messages.count - 1].content.append(Message.Part(type: "image"))
-        images.append(image(digest))
       }
+      let isContext = message.role == .assistant && !trained
+      messages.append(
+        Message(role: message.role.rawValue, content: content, weight: isContext ? 0 : nil))
+      images += message.images.map(image)
     }
   }
 }

@@ -41,7 +41,9 @@ struct ShowInstruction: AsyncParsableCommand {
 func text(of story: InstructionHistory, images: [String?] = []) -> String {
   let origin =
     story.record.map { "record \($0)" } ?? "generated in iteration \(story.written ?? 0)"
-  var lines = ["instruction \(story.id), \(story.task), \(origin)", "", story.question, ""]
+  var lines = [
+    "instruction \(story.id), \(story.task), \(origin)", "", story.prompt ?? story.question, "",
+  ]
   for (digest, file) in zip(story.images, images) {
     lines.append("image: \(file ?? digest.hex)")
   }
@@ -49,6 +51,7 @@ func text(of story: InstructionHistory, images: [String?] = []) -> String {
     lines.append("derived from instruction \(ancestor.id): \(ancestor.question)")
   }
   lines.append("teacher: \(story.teacher ?? "no answer")")
+  if let reference = story.reference { lines.append("reference: \(reference)") }
   for iteration in story.iterations {
     let judged = iteration.judged
     func scores(_ pair: [Double]) -> String { pair.map(short).joined(separator: " to ") }

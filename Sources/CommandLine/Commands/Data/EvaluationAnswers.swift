@@ -34,7 +34,7 @@ extension ReplyFile<String, EvaluationAnswer> {
       let digest = item.image.map { Digest(hashing: $0.utf8) }
       if let digest { names.withLock { $0[digest] = item.image } }
       let prompt = model.template.prompt(
-        system: defaultPrompt(.system), images: [digest].compactMap(\.self), question: item.question
+        [.user(item.question, images: [digest].compactMap(\.self))], system: defaultPrompt(.system)
       )
       var asked = [LocalRequest(prompt: prompt, maxTokens: maxTokens)]
       if case .choice(_, let choices) = item.expected {

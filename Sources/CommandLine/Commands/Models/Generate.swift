@@ -57,7 +57,7 @@ struct Generate: ParsableCommand {
     let parts =
       raw
       ? (shown.map { [.image($0.digest)] } ?? []) + [.text(prompt)]
-      : template.prompt(system: "", images: shown.map { [$0.digest] } ?? [], question: prompt).parts
+      : template.prompt([.user(prompt, images: shown.map { [$0.digest] } ?? [])]).parts
     var input = ModelInput(segments: [], images: shown.map { [$0.image] } ?? [])
     if raw { input.segments = tokenizer.prefixTokens.map { .token($0) } }
     for (place, part) in parts.enumerated() {

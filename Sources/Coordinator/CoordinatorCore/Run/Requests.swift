@@ -81,8 +81,7 @@ extension RunMachine {
   ) -> GenerationRequest {
     request(
       .teacherAnswer(instruction.id), model: input.teacher,
-      prompt: settings.prompts.answer(
-        instruction.text, images: instruction.images, in: settings.teacherTemplate),
+      prompt: settings.prompts.answer(instruction.messages, in: settings.teacherTemplate),
       settings.teacher)
   }
 
@@ -93,8 +92,7 @@ extension RunMachine {
     request(
       .studentAnswer(instruction.id, iteration: iteration),
       model: state.student(after: iteration, base: input.student),
-      prompt: settings.prompts.answer(
-        instruction.text, images: instruction.images, in: settings.studentTemplate),
+      prompt: settings.prompts.answer(instruction.messages, in: settings.studentTemplate),
       settings.student)
   }
 
@@ -107,7 +105,7 @@ extension RunMachine {
       .judgement(instruction.id, iteration: iteration, order: order, attempt: attempt),
       model: input.judge ?? input.teacher,
       prompt: settings.prompts.judgement(
-        of: instruction.text, images: instruction.images, teacher: teacher, student: student,
+        of: instruction.transcript, images: instruction.images, teacher: teacher, student: student,
         order: order, scores: settings.scores, in: template),
       settings.judge, form: template.judgement(settings.scores))
   }
@@ -132,21 +130,22 @@ extension RunMachine {
     let question = set.items[item]
     let template: ChatTemplate
     let model: Digest
-    let image: Digest?
     switch evaluation.subject {
     case .teacher:
-      (template, model, image) = (settings.teacherTemplate, input.teacher, question.image)
+      (template, model) = (settings.teacherTemplate, input.teacher)
     case .student, .studentBlind:
       template = settings.studentTemplate
       model = state.student(after: iteration, base: input.student)
-      image = evaluation.subject == .student ? question.image : nil
+    }
+    var messages = question.messages
+    for index in messages.indices where evaluation.subject == .studentBlind {
+      messages[index].parts = messages[index].texts.map { .text($0) }
     }
     let purpose = JobKind.evaluation(
       evaluation.subject, set: evaluation.set, item: item, iteration: iteration)
     return request(
       purpose, model: model,
-      prompt: settings.prompts.answer(
-        question.text, images: [image].compactMap(\.self), in: template),
+      prompt: settings.prompts.answer(messages, in: template),
       set.sampling, form: question.choices.map(template.choice) ?? .text)
   }
 }

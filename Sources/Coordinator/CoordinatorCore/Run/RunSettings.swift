@@ -49,6 +49,8 @@ public struct RunSettings: Hashable, Codable, Sendable {
   /// The external command that fine-tunes the student on one worker; nil: built-in data-parallel
   /// training.
   public var fineTuningCommand: String?
+  /// Nil in runs of 1.0, which always ask the teacher.
+  public var answers: AnswerSource?
   /// This many jobs of a phase may always be quarantined, however small the phase is.
   static let badRecordsMin = 10
 
@@ -82,7 +84,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
     case run, method, prompts, teacherTemplate, studentTemplate, judgeFormat, augmentorFormat
     case teacherPrecision, studentPrecision, teacher, student, judge, augmentor, pretrain
     case kernelSet, reuse, timing, limits, badRecordShare, scores, protocolVersion
-    case dependsOnKernels, verification
+    case dependsOnKernels, verification, answers
     case finetune = "tune"
     case hasExternalEngine = "hasOutsideAnswers"
     case fineTuningCommand = "tuningCommand"
@@ -297,6 +299,19 @@ public struct EvaluationQuestion: Hashable, Codable, Sendable {
   public var text: String
   /// The answer is the most likely of these; nil: free-form generation.
   public var choices: [String]?
+  /// The prompt, unless it is a single user message with `image` before `text`.
+  public var explicitMessages: [Message<Digest>]?
+
+  public var messages: [Message<Digest>] {
+    explicitMessages ?? [.user(text, images: image.map { [$0] } ?? [])]
+  }
+
+  /// The question with an instruction's prompt.
+  public init(_ instruction: Instruction) {
+    self.init(image: instruction.images.first, text: instruction.text)
+    if instruction.messages != messages { explicitMessages = instruction.messages }
+  }
+
   public init(image: Digest?, text: String, choices: [String]? = nil) {
     self.image = image
     self.text = text

@@ -69,10 +69,12 @@ struct RunState: Sendable {
   /// The current phase's training is finished, or there is nothing to train.
   var trainingDone = false
   let seeds: Seeds
+  private let usesReferences: Bool
 
   init(settings: RunSettings, restored: RestoredRun) {
     phase = restored.phase
     seeds = Seeds(run: settings.method.seed)
+    usesReferences = settings.answers == .references
     pools = Pools(
       restoring: restored.instructions, tuningIteration: restored.tuningIteration,
       iteration: iterationOfPool(in: restored.phase))
@@ -81,11 +83,21 @@ struct RunState: Sendable {
       begun[training.plan.training] = training
       if let export = training.export { exports[export.training.iteration] = export }
     }
+    keepReferences()
   }
 
   mutating func importPool(_ pool: [Instruction]) {
     pools = Pools(
       restoring: pool, tuningIteration: Array(repeating: 1, count: pool.count), iteration: 1)
+    keepReferences()
+  }
+
+  /// A reference takes the place of the teacher's answer, for training and for the judge.
+  private mutating func keepReferences() {
+    guard usesReferences else { return }
+    for instruction in pools.cache {
+      if let reference = instruction.reference { keep(.text(reference), to: instruction.id) }
+    }
   }
 
   /// The student after projector pretraining (0) or after the fine-tuning of `iteration`.

@@ -1,0 +1,125 @@
+import Distillation
+import Domain
+import Executors
+import Foundation
+import Settings
+
+/// Why `filters.command` cannot be used.
+struct FilterCommandError: Error, CustomStringConvertible {
+  var what: String
+  var description: String {
+    "filters.command: \(what). It must read JSON Lines from standard input and print one line such "
+      + #"as {"id": 7, "keep": true} for each. Fix it and rerun the command to resume"#
+  }
+}
+
+/// The user's filter: a process that reads answers and prints verdicts, both as JSON Lines.
+struct FilterCommand {
+  /// A line of input.
+  private struct Answer: Encodable {
+    var id: Int64
+    var messages: [ChatRecord.Entry]
+    var question: String
+    var images: [String]
+    var answer: String
+    var truncated: Bool
+    var logprobs: [Float]
+    var reference: String?
+  }
+
+  /// A line of output.
+  struct Verdict: Decodable {
+    var id: Int64
+    var keep: Bool
+    var reason: String?
+  }
+
+  private static let lineBytesMax = 1 << 20
+
+  private let command: String
+  private let folder: String
+  private let keys: Set<String>
+
+  /// Nil if the settings have no command.
+  init?(_ settings: ClusterSettings) {
+    guard let command = settings.filters.command else { return nil }
+    (self.command, folder, keys) = (command, settings.filters.commandFolder, settings.keyVariables)
+  }
+
+  /// Runs the command once. It may print its verdicts in any order, and its errors appear in the
+  /// coordinator's output.
+  ///
+  /// - Parameter path: the path of an image's file.
+  /// - Returns: one verdict for each answer, in the same order.
+  /// - Throws: `FilterCommandError` unless the command succeeds with exactly these verdicts.
+  func verdicts(on answers: [AnsweredInstruction], path: (Digest) -> String) throws -> [Verdict] {
+    // From a file, the command can read at any pace, or not at all, without blocking this process.
+    let input = FileManager.default.temporaryDirectory.path + "/comd-filter-" + UUID().uuidString
+    defer { try? FileManager.default.removeItem(atPath: input) }
+    try write(answers, to: input, path: path)
+    let output = Pipe()
+    let process = try ChildProcess(
+      program: "/bin/sh",
+      [
+        "-c", #"exec <"$1"; rm -f "$1"; cd "$2" && exec /bin/sh -c "$3""#, "sh", input, folder,
+        command,
+      ],
+      environment: childEnvironment(running: [command], keys: keys), output: output)
+    defer { process.end() }
+    let ids = Set(answers.map(\.instruction.id.number))
+    var found: [Int64: Verdict] = [:]
+    try forEachLine(of: output.fileHandleForReading) { line in
+      let place = "line \(found.count + 1) of its output"
+      guard let verdict = try? JSONDecoder().decode(Verdict.self, from: line) else {
+        throw FilterCommandError(
+          what: "\(place) is invalid: \(String(decoding: line.prefix(80), as: UTF8.self))")
+      }
+      guard ids.contains(verdict.id), found.updateValue(verdict, forKey: verdict.id) == nil else {
+        throw FilterCommandError(what: "\(place) has the unknown or repeated id \(verdict.id)")
+      }
+    }
+    let exit = process.waitBlocking()
+    guard exit.status == 0 else { throw FilterCommandError(what: "it ended with \(exit)") }
+    guard found.count == answers.count else {
+      throw FilterCommandError(what: "it printed \(found.count) lines for \(answers.count) answers")
+    }
+    return answers.compactMap { found[$0.instruction.id.number] }
+  }
+
+  private func write(
+    _ answers: [AnsweredInstruction], to file: String, path: (Digest) -> String
+  ) throws {
+    _ = FileManager.default.createFile(
+      atPath: file, contents: nil, attributes: [.posixPermissions: 0o600])
+    let handle = try FileHandle(forWritingTo: URL(filePath: file))
+    defer { try? handle.close() }
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    for item in answers {
+      let instruction = item.instruction
+      let answer = Answer(
+        id: instruction.id.number,
+        messages: instruction.messages.map { ChatRecord.Entry($0.mapImages(path)) },
+        question: instruction.text, images: instruction.images.map(path),
+        answer: trimmed(item.answer), truncated: item.isTruncated, logprobs: item.logprobs,
+        reference: instruction.reference)
+      try handle.write(contentsOf: encoder.encode(answer) + [UInt8(ascii: "\n")])
+    }
+  }
+
+  /// Skips blank lines.
+  private func forEachLine(of output: FileHandle, _ body: (Data) throws -> Void) throws {
+    var (unread, isAtEnd) = (Data(), false)
+    while !isAtEnd {
+      let more = output.availableData
+      isAtEnd = more.isEmpty
+      var lines = (unread + more).split(
+        separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+      unread = isAtEnd ? Data() : Data(lines.removeLast())
+      for line in lines where line.contains(where: { $0 > 0x20 }) { try body(Data(line)) }
+      guard unread.count <= Self.lineBytesMax else {
+        throw FilterCommandError(what: "a line of its output exceeds \(Self.lineBytesMax) bytes")
+      }
+    }
+  }
+}

@@ -1,0 +1,54 @@
+import Datasets
+import Distillation
+import Domain
+import Evaluation
+import Store
+
+/// Scores the answers to the validation set against the references in the instruction file. The
+/// validation set itself measures agreement with the teacher; this needs no further request.
+struct ValidationReferences {
+  /// The name of these scores in reports, beside those of the evaluation sets.
+  static let title = "validation-references"
+  private static let fact = "validation references"
+
+  let store: RunStore
+
+  /// - Parameter questions: the validation set, in order.
+  func keep(_ questions: [Instruction]) throws {
+    guard questions.contains(where: { $0.reference != nil }) else { return }
+    try store.setLargeValue(Self.fact, questions.map(\.reference))
+  }
+
+  /// The score against the references for each of `evaluations` that is on the validation set.
+  ///
+  /// A short reference is graded as correct or incorrect, a long one by its ROUGE-L with the
+  /// answer. Questions without a reference do not count.
+  ///
+  /// - Parameter set: the index of the validation set, whose questions are `questions`.
+  func scores(
+    beside evaluations: [RunReport.Evaluation], set: Int, questions: [String], iteration: Int
+  ) throws -> [RunReport.Evaluation] {
+    let scored = evaluations.filter { $0.set == Preparation.validationTitle }
+    guard !scored.isEmpty, let references: [String?] = try store.largeValue(Self.fact) else {
+      return []
+    }
+    let expected = zip(references, questions).map { reference, question in
+      reference.map { expectedAnswer($0, to: question) ?? .like($0) }
+    }
+    return try scored.compactMap { agreement in
+      guard let subject = EvaluationSubject(rawValue: agreement.subject ?? "student") else {
+        return nil
+      }
+      let answers = try store.answers(of: subject, set: set, iteration: iteration)
+      let credits = expected.enumerated().compactMap { item, expected in
+        expected.map {
+          if case .credit(let credit) = grade(answers[item] ?? "", for: $0) { credit } else { 0.0 }
+        }
+      }
+      var score = agreement
+      (score.set, score.items) = (Self.title, credits.count)
+      score.accuracy = credits.reduce(0, +) / Double(max(1, credits.count))
+      return score
+    }
+  }
+}
