@@ -93,13 +93,14 @@ let package = Package(
     module("Common", "ModelTypes"),
     module("Common", "Domain", ["ModelTypes"]),
     module("Common", "Locks"),
+    module("Common", "Locations"),
     module("Common", "Executors", ["Locks"]),
     module("Common", "JSON", settings: strict + optimized),
     module("Common", "BlobStore", ["Domain", "Locks", "COpenSSL"]),
 
     // Reads and validates `cluster.yaml`.
     module(
-      "Settings", ["Domain", "ChatTemplates", "Distillation", yams],
+      "Settings", ["Domain", "ChatTemplates", "Distillation", "Locations", yams],
       settings: strict + unoptimized),
 
     // The paper as pure functions, readers of users' datasets, the scorers.
@@ -115,7 +116,7 @@ let package = Package(
       "Protocol", "Transport", ["Locks", "CZeroMQ", "COpenFiles", "COpenSSL"],
       settings: unsafeModule),
     module("Protocol", "HTTP", ["COpenFiles", "Executors", "Locks"], settings: unsafeModule),
-    module("Protocol", "HTTPClient", ["CCurl", "Locks"], settings: unsafeModule),
+    module("Protocol", "HTTPClient", ["CCurl", "Locations", "Locks"], settings: unsafeModule),
 
     // Models, from file to logits to gradients.
     cModule("Engine", "CKernels"),
@@ -132,10 +133,12 @@ let package = Package(
     module("Engine", "ChatTemplates", ["Domain"]),
     module("Engine", "PromptEncoding", ["Domain", "ChatTemplates", "Formats", "Transformer"]),
     module(
-      "Engine", "Hub", ["Domain", "BlobStore", "Formats", "HTTPClient", "COpenSSL"],
+      "Engine", "Hub",
+      ["Domain", "BlobStore", "Formats", "HTTPClient", "Locations", "Locks", "COpenSSL"],
       settings: strict + unoptimized),
     module(
-      "Engine", "Endpoints", ["Domain", "Formats", "Executors", "HTTPClient", "Locks"],
+      "Engine", "Endpoints",
+      ["Domain", "Formats", "Executors", "HTTPClient", "Locations", "Locks"],
       settings: unsafeModule),
     module(
       "Engine", "ChatServer",
@@ -159,7 +162,7 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "WireFormat", "Journal",
         "Transport", "Store",
         "Settings", "BlobStore", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "Formats", "Endpoints", "Locks", logging,
+        "PromptEncoding", "Formats", "Endpoints", "Locations", "Locks", logging,
       ]),
 
     // The dashboard's files are built into the program.
@@ -180,7 +183,7 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "WorkerCore", "ExchangePlan", "WireFormat",
         "Transport",
         "Settings", "BlobStore", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
-        "PromptEncoding", "Endpoints", "Locks", logging,
+        "PromptEncoding", "Endpoints", "Locations", "Locks", logging,
       ]),
 
     // The built-in example world.
@@ -202,7 +205,7 @@ let package = Package(
         "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
         "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
         "PromptEncoding",
-        "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locks",
+        "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locations", "Locks",
         "COpenFiles", arguments,
         logging,
       ],
@@ -270,6 +273,7 @@ let package = Package(
     tests("Support", "TestSupport"),
 
     tests("Common", "Domain", ["TestSupport"]),
+    tests("Common", "Locations", ["TestSupport"]),
     tests("Common", "BlobStore", ["TestSupport", "Domain"]),
     .testTarget(
       name: "SettingsTests",

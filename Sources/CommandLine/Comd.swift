@@ -51,6 +51,7 @@ package func runProgram(_ root: any ParsableCommand.Type) async {
   leaveNoMemoryBehind()
   endAtOnceWhenAborted()
   co_raise_open_files()
+  ArgumentSecrets.hideFromProcessList()
   exit(await execute(Array(CommandLine.arguments.dropFirst()), root: root).rawValue)
 }
 
@@ -60,7 +61,7 @@ func execute(_ arguments: [String], root: any ParsableCommand.Type = Comd.self) 
   let arguments = root == Comd.self ? Aliases.resolve(arguments) : arguments
   do {
     if let problem = unknownCommand(in: arguments, root: root) { throw problem }
-    var command = try root.parseAsRoot(arguments)
+    var command = try root.parseAsRoot(withPathsResolved(arguments))
     if var command = command as? any AsyncParsableCommand {
       try await command.run()
     } else {
@@ -68,6 +69,6 @@ func execute(_ arguments: [String], root: any ParsableCommand.Type = Comd.self) 
     }
     return .done
   } catch {
-    return report(error, of: root)
+    return report(error, of: root, hiding: ArgumentSecrets(arguments))
   }
 }

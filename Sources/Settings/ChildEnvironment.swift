@@ -1,4 +1,5 @@
 public import Foundation
+import Locations
 
 /// The environment for a child process, with API keys removed so that code shipped with a
 /// third-party model cannot read them.
@@ -16,8 +17,8 @@ public func childEnvironment(
 ) -> [String: String] {
   own.filter { name, _ in
     if keys.contains(name) { return false }
-    if commands.isEmpty { return isSystemVariable(name) && !hasKey(name) }
-    return !hasKey(name)
+    if commands.isEmpty { return isSystemVariable(name) && !suggestsSecret(name) }
+    return !suggestsSecret(name)
       || commands.contains { $0.contains("$\(name)") || $0.contains("${\(name)") }
   }
 }
@@ -31,13 +32,4 @@ private func isSystemVariable(_ name: String) -> Bool {
     {
       name.hasPrefix($0)
     }
-}
-
-/// As in `OPENAI_API_KEY`, `HF_TOKEN` and `PGPASSWORD`, but not in `TOKENIZERS_PARALLELISM`.
-private func hasKey(_ name: String) -> Bool {
-  name.uppercased().split(separator: "_").contains { part in
-    ["KEY", "KEYS", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "CREDENTIALS"].contains {
-      part.hasSuffix($0)
-    }
-  }
 }

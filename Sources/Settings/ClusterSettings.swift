@@ -75,7 +75,7 @@ public struct ClusterSettings: Hashable, Sendable {
 
   /// The path of a role's model, or its name and endpoint.
   public func name(of role: ModelRole) -> String {
-    if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.url)" }
+    if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.shownURL)" }
     return model(of: role)?.path ?? name(of: .teacher)
   }
 

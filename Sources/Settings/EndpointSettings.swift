@@ -1,8 +1,10 @@
 import Foundation
+import Locations
 
 /// A model served by an OpenAI-compatible endpoint.
 public struct EndpointSettings: Hashable, Sendable {
-  /// Like `http://gpu-box:8000/v1`.
+  /// Like `http://gpu-box:8000/v1`, or `env:NAME` or `file:PATH` for a URL that is a secret.
+  /// Messages and reports use `shownURL`.
   public var url: String
   /// The model name that the endpoint expects.
   public var model: String
@@ -12,10 +14,47 @@ public struct EndpointSettings: Hashable, Sendable {
   public var price: TokenPrice?
   /// The maximum number of concurrent requests.
   public var requestsMax = 512
+
+  /// The URL without secrets, or its source if that cannot be read.
+  public var shownURL: String {
+    let whole = try? Self.readURL(url)
+    return whole.map { RedactedURL($0).description } ?? KeySource(written: url)?.description ?? ""
+  }
+
+  /// The URL and the API key for requests.
+  ///
+  /// - Throws: `KeyError` if one cannot be read, or if both authenticate the request.
+  public func readCredentials() throws(KeyError) -> (url: String, key: String?) {
+    let whole = try Self.readURL(url)
+    if key != nil, RedactedURL(whole).login != nil {
+      throw KeyError(
+        description: "the URL has a user name, and an API key is set too: remove one of the two")
+    }
+    return (whole, try key?.read())
+  }
+
+  /// The URL that a value of `endpoint` stands for.
+  ///
+  /// - Throws: `KeyError` if it cannot be read or is invalid.
+  public static func readURL(_ written: String) throws(KeyError) -> String {
+    let source = KeySource(written: written)
+    let url = try source?.read("URL") ?? written
+    guard isHTTP(url) else {
+      throw KeyError(
+        description: "\(source?.description ?? RedactedURL(url).description): expected a URL like "
+          + "http://HOST:8000/v1, with special characters in a password percent-encoded")
+    }
+    return url
+  }
+
+  static func isHTTP(_ text: String) -> Bool {
+    let url = URL(string: text)
+    return ["http", "https"].contains(url?.scheme) && url?.host?.isEmpty == false
+  }
 }
 
 /// Where an API key is read from when a run starts. The settings never contain the key itself.
-public enum KeySource: Hashable, Sendable {
+public enum KeySource: Hashable, Sendable, CustomStringConvertible {
   case environment(String)
   case file(String)
 
@@ -26,42 +65,46 @@ public enum KeySource: Hashable, Sendable {
     self = kind == "env" ? .environment(String(name)) : .file(String(name))
   }
 
-  /// - Throws: `KeyError` if the API key is missing or invalid.
-  public func read() throws(KeyError) -> String {
+  /// For messages. An unconventional name may be the key itself, as in `env:$NAME`.
+  public var description: String {
+    switch self {
+    case .environment(let name) where name.wholeMatch(of: /[A-Z_][A-Z0-9_]*|[a-z_]+/) != nil:
+      "the environment variable \(name)"
+    case .environment: "the environment variable that is named after `env:`"
+    case .file(let path): path
+    }
+  }
+
+  /// - Parameter what: the secret's name in messages.
+  /// - Throws: `KeyError` if the secret is missing or invalid.
+  public func read(_ what: String = "API key") throws(KeyError) -> String {
     let found: String?
     switch self {
     case .environment(let name): found = ProcessInfo.processInfo.environment[name]
     case .file(let path): found = try? String(contentsOfFile: path, encoding: .utf8)
     }
     let key = found?.trimmingCharacters(in: .whitespacesAndNewlines) ?? ""
-    if key.isEmpty { throw KeyError(source: self, what: "has no API key") }
+    if key.isEmpty { throw KeyError(description: "\(self) has no \(what)") }
     // The key goes into an HTTP header.
     guard key.utf8.allSatisfy({ (0x20..<0x7f).contains($0) }) else {
-      throw KeyError(source: self, what: "must contain only the API key, on one line in ASCII")
+      throw KeyError(description: "\(self) must contain only the \(what), on one line in ASCII")
     }
     return key
   }
 }
 
 extension ClusterSettings {
-  /// The environment variables that hold API keys.
+  /// The environment variables that hold API keys and secret URLs.
   public var keyVariables: Set<String> {
     Set(
-      endpoints.values.compactMap { endpoint in
-        if case .environment(let name) = endpoint.key { name } else { nil }
+      endpoints.values.flatMap { [$0.key, KeySource(written: $0.url)] }.compactMap { source in
+        if case .environment(let name) = source { name } else { nil }
       })
   }
 }
 
 public struct KeyError: Error, CustomStringConvertible {
-  var source: KeySource
-  var what: String
-  public var description: String {
-    switch source {
-    case .environment(let name): "the environment variable \(name) \(what)"
-    case .file(let path): "\(path) \(what)"
-    }
-  }
+  public var description: String
 }
 
 /// The price per million tokens, in any currency.

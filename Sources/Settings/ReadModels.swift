@@ -2,6 +2,7 @@ import ChatTemplates
 import Distillation
 import Domain
 import Foundation
+import Locations
 import Yams
 
 /// The models of a run, as configured.
@@ -60,6 +61,9 @@ private func readEndpoint(_ section: Section, _ places: PathResolver) -> Endpoin
   let name = section.required("model", .text)
   guard let url, let name else { return nil }
   var endpoint = EndpointSettings(url: url, model: name)
+  if case .file(let path) = KeySource(written: url) {
+    endpoint.url = "file:" + places.resolved(path)
+  }
   if let key = section.value("api_key", .keySource) {
     endpoint.key = key
     if case .file(let path) = key { endpoint.key = .file(places.resolved(path)) }
@@ -78,19 +82,19 @@ private func readEndpoint(_ section: Section, _ places: PathResolver) -> Endpoin
 
 extension ValueParser<String> {
   fileprivate static let serverURL = ValueParser(
-    allowed: "the address before /chat/completions, like http://HOST:8000/v1, without a password"
+    allowed: "the address before /chat/completions, like http://HOST:8000/v1; for one with a "
+      + "password, env:NAME or file:PATH"
   ) { text in
-    let url = URL(string: text)
-    let isAddress = ["http", "https"].contains(url?.scheme) && url?.host?.isEmpty == false
-    return isAddress && url?.user == nil && url?.password == nil ? text : nil
-  }
+    let isPlain = EndpointSettings.isHTTP(text) && RedactedURL(text).login == nil
+    return isPlain || KeySource(written: text) != nil ? text : nil
+  }.redacting { RedactedURL($0).description }
 }
 
 extension ValueParser<KeySource> {
   /// An API key written into the config would end up in the run's manifest.
   fileprivate static let keySource = ValueParser(
     allowed: "env:NAME or file:PATH; do not put the API key itself in the config"
-  ) { KeySource(written: $0) }
+  ) { KeySource(written: $0) }.redacting { _ in "…" }
 }
 
 extension Section {

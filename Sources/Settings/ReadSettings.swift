@@ -1,4 +1,5 @@
 import Foundation
+import Locations
 import Yams
 
 extension ClusterSettings {
@@ -43,7 +44,7 @@ extension ClusterSettings {
     _ text: String, file: String, inputs: Inputs = .unchecked
   ) throws(SettingsError) -> ClusterSettings {
     let log = ProblemLog(file: file)
-    let folder = URL(fileURLWithPath: file).deletingLastPathComponent()
+    let folder = URL(fileURLWithPath: absolutePath(file)).deletingLastPathComponent().path
     guard let root = compose(text, log: log) else { throw SettingsError(problems: log.problems) }
     let places = PathResolver(folder: folder, inputs: inputs)
     let settings = readCluster(root, places)
@@ -78,7 +79,11 @@ extension ProblemLog {
       for key in Set(duplicates).sorted() {
         note(.duplicateKey, line: context.mark.line, key: key)
       }
-    case .no, .memory, .reader, .writer, .emitter, .representer, .dataCouldNotBeDecoded:
+    // The error's own description quotes the line, which may contain a secret.
+    case .reader(let problem, let offset, _, let yaml):
+      let before = yaml.prefix(max(offset ?? 0, 0))
+      note(.syntax(problem), line: before.count(where: \.isNewline) + 1, key: "")
+    case .no, .memory, .writer, .emitter, .representer, .dataCouldNotBeDecoded:
       note(.syntax("\(error)"), line: 0, key: "")
     }
   }
@@ -86,7 +91,7 @@ extension ProblemLog {
 
 /// Resolves relative paths and, with `mustExist`, reports those that do not exist.
 struct PathResolver {
-  let folder: URL
+  let folder: String
   let inputs: ClusterSettings.Inputs
 
   /// The absolute path that a key names; nil when the key is absent or its value invalid.
@@ -100,13 +105,14 @@ struct PathResolver {
     section.texts(key).map { checked($0, section, key) }
   }
 
-  func resolved(_ written: String) -> String {
-    URL(fileURLWithPath: written, relativeTo: folder).standardizedFileURL.path
-  }
+  func resolved(_ written: String) -> String { absolutePath(written, from: folder) }
 
   private func checked(_ written: String, _ section: Section, _ key: String) -> String {
     let path = resolved(written)
-    if inputs == .mustExist, !FileManager.default.fileExists(atPath: path) {
+    if written.prefixMatch(of: /https?:\/\//) != nil {
+      let given = RedactedURL(written).description
+      section.note(.badValue(given: given, allowed: "a path"), key, line: section.line(of: key))
+    } else if inputs == .mustExist, !FileManager.default.fileExists(atPath: path) {
       section.note(.notFound(path: path), key, line: section.line(of: key))
     }
     return path

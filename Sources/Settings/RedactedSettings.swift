@@ -2,6 +2,7 @@ import ChatTemplates
 import Distillation
 import Domain
 import Foundation
+import Locations
 
 extension ClusterSettings {
   /// These settings as a config file that is safe to share.
@@ -65,7 +66,8 @@ extension ClusterSettings {
       }
     }
     let place = "models.\(role.rawValue)"
-    let url = endpoint.urlWithoutKeys
+    let isReference = KeySource(written: endpoint.url) != nil
+    let url = isReference ? endpoint.url : RedactedURL(endpoint.url).description
     if url != endpoint.url { omitted.append("\(place).endpoint, in part") }
     let options = withoutTexts(endpoint.options)
     if options != endpoint.options { omitted.append("\(place).extra_body, its strings") }
@@ -115,17 +117,6 @@ extension ClusterSettings {
       ("gone_after", timing.goneAfter.written), ("lease", timing.lease.written),
       ("first_step", timing.firstStep.written),
     ])
-  }
-}
-
-extension EndpointSettings {
-  /// The URL without its query and long path components, where some services put the API key.
-  fileprivate var urlWithoutKeys: String {
-    guard var parts = URLComponents(string: url) else { return "" }
-    (parts.query, parts.fragment) = (nil, nil)
-    parts.path = parts.path.split(separator: "/", omittingEmptySubsequences: false)
-      .map { $0.count < 16 ? $0 : "KEY" }.joined(separator: "/")
-    return parts.string ?? ""
   }
 }
 

@@ -1,4 +1,5 @@
 import ChatTemplates
+import Locations
 import Yams
 
 /// Collects problems while a file is read, so that all of them are reported at once.
@@ -160,7 +161,9 @@ final class Section {
     for (key, entry) in entries where !asked.contains(key) {
       let kind = SettingsProblem.Kind.unknownKey(
         nearest: nearest(to: key, among: asked), allowed: asked)
-      note(kind, key, line: entry.line)
+      // Without a space after the colon, the value, perhaps a secret, is part of the key.
+      let name = String(key.prefix { $0 != ":" })
+      note(kind, name == key ? key : name + ":…", line: entry.line)
     }
   }
 
@@ -194,7 +197,8 @@ final class Section {
     if let text = node.scalar?.string, let value = parser.read(Aliases.values[key]?[text] ?? text) {
       return value
     }
-    log.note(.badValue(given: node.shortText, allowed: parser.allowed), line: line, key: key)
+    let given = node.scalar.flatMap { parser.redacted?($0.string) } ?? node.shortText
+    log.note(.badValue(given: given, allowed: parser.allowed), line: line, key: key)
     return nil
   }
 }
@@ -207,10 +211,11 @@ extension Node {
   var shortText: String {
     switch self {
     case .scalar(let scalar):
-      scalar.string.count > 60 ? scalar.string.prefix(60) + "…" : scalar.string
-    case .mapping: "a mapping"
-    case .sequence: "a list"
-    case .alias(let alias): "*" + alias.anchor.rawValue
+      let text = RedactedCommand(String(scalar.string.prefix(4_096))).description
+      return text.count > 60 ? text.prefix(60) + "…" : text
+    case .mapping: return "a mapping"
+    case .sequence: return "a list"
+    case .alias(let alias): return "*" + alias.anchor.rawValue
     }
   }
 }

@@ -5,6 +5,18 @@ import Foundation
 struct ValueParser<Value>: Sendable {
   var allowed: String
   var read: @Sendable (String) -> Value?
+  /// What an error message shows of an invalid value that may contain a secret.
+  private(set) var redacted: (@Sendable (String) -> String)?
+
+  init(allowed: String, read: @escaping @Sendable (String) -> Value?) {
+    (self.allowed, self.read) = (allowed, read)
+  }
+
+  func redacting(_ redacted: @escaping @Sendable (String) -> String) -> ValueParser {
+    var parser = self
+    parser.redacted = redacted
+    return parser
+  }
 }
 
 extension ValueParser<String> {

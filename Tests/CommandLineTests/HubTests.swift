@@ -11,13 +11,16 @@ import Transformer
 @testable import Hub
 
 /// A mock Hub on loopback with one model, `owner/tiny`: a small random SmolVLM.
-private final class TinyHub: Sendable {
+final class TinyHub: Sendable {
   static let commit = String(repeating: "c", count: 40)
   static let source = fixture("Transformer/smolvlm")
   static let weights = "\(commit)/model.safetensors"
 
   let home: TemporaryFolder
   let server: ScriptedServer
+  private let noticed = Mutex("")
+  /// The client's warnings so far.
+  var notices: String { noticed.withLock { $0 } }
 
   /// - Parameter fault: receives each request and the correct body, and may override the reply.
   init(_ fault: @escaping @Sendable (String, [UInt8]) -> ScriptedServer.Response? = { _, _ in nil })
@@ -39,6 +42,7 @@ private final class TinyHub: Sendable {
     }
     bodies["tiny/tree/\(Self.commit)"] = Array(try JSONEncoder().encode(listed))
     bodies["tiny/revision/main"] = Array(#"{"sha": "\#(Self.commit)"}"#.utf8)
+    bodies["tiny/revision/\(Self.commit)"] = bodies["tiny/revision/main"]
     bodies["models/owner/tiny "] = Array("{}".utf8)
     bodies["?author=owner"] = Array(#"[{"id": "owner/tiny"}]"#.utf8)
     server = try ScriptedServer { [bodies] _, head in
@@ -64,8 +68,9 @@ private final class TinyHub: Sendable {
     _ name: String = "owner/tiny", onWait: (String) -> Void = { _ in },
     onBytes: @escaping (Int) -> Void = { _ in }
   ) throws -> String {
-    var hub = ModelHub(environment: variables)
-    hub.pause = .zero
+    let hub = ModelHub(environment: variables, pause: .zero) { notice in
+      self.noticed.withLock { $0 += notice + "\n" }
+    }
     let snapshot = try hub.snapshot(of: #require(HubName(name, exists: { _ in false })))
     try snapshot.fetch(onWait: onWait, onBytes: onBytes)
     return snapshot.folder
@@ -245,7 +250,8 @@ struct HubTests {
 
   private static func real(_ home: String) -> HubSnapshot? {
     let hub = ModelHub(
-      environment: ProcessInfo.processInfo.environment.merging(["HF_HUB_CACHE": home]) { $1 })
+      environment: ProcessInfo.processInfo.environment.merging(["HF_HUB_CACHE": home]) { $1 },
+      pause: .zero)
     return try? HubName("facebook/dinov2-small") { _ in false }.map { try hub.snapshot(of: $0) }
   }
 

@@ -152,6 +152,21 @@ struct ProblemTests {
     #expect(found.map(\.key) == [key].compactMap(\.self))
   }
 
+  @Test(
+    "a secret in the wrong place is not quoted",
+    arguments: [
+      #"{ endpoint: "https://me:SECRET@h/v1", model: m }"#, #""https://h/v1?key=SECRET""#,
+      #"{ endpoint: "h/v1?key=SECRET", model: m }"#, #"{ path: "https://me:SECRET@h/v1" }"#,
+      #"{ endpoint: "https://h/v1", model: m, api_key: SECRET }"#,
+      #"{ endpoint: "https://h/v1", model: m, api_key:SECRET }"#, "{ api_key: SECRET\u{1} }",
+    ])
+  func quotedSecrets(teacher: String) {
+    let found = problems(
+      "models:\n  teacher: \(teacher)\n  student: { path: s }\ndata: { instructions: i, images: p }"
+    )
+    #expect(!found.isEmpty && !"\(found)".contains("SECRET"), "\(found)")
+  }
+
   @Test("two conflicting values are reported at the second")
   func conflicts() {
     let ports = problems(

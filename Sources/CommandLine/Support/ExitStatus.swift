@@ -43,7 +43,12 @@ package struct CommandError: Error, CustomStringConvertible {
 }
 
 /// Reports a command's outcome on the appropriate stream, and returns its exit code.
-func report(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus {
+func report(
+  _ error: any Error, of root: any ParsableCommand.Type, hiding secrets: ArgumentSecrets
+) -> ExitStatus {
+  func log(_ line: String, _ level: Logger.Level = .info) {
+    CommandLineTool.log(secrets.cleaned(line), level)
+  }
   switch error {
   case let error as CommandError:
     log("comd: \(error.description)", error.status == .stopped ? .info : .error)
@@ -64,12 +69,9 @@ func report(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus
     log("comd: stopped")
     return .stopped
   default:
-    return reportParsing(error, of: root)
+    break
   }
-}
-
-/// Help and version go to standard output; everything else is a usage error or a failure.
-private func reportParsing(_ error: any Error, of root: any ParsableCommand.Type) -> ExitStatus {
+  // Help and version go to standard output; everything else is a usage error or a failure.
   let text = root.fullMessage(for: error)
   switch root.exitCode(for: error) {
   case .success:

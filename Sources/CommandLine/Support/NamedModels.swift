@@ -9,7 +9,9 @@ import Transformer
 
 // A model can be given as a folder, a GGUF file or a Hugging Face Hub ID.
 
-private let hub = ModelHub(environment: ProcessInfo.processInfo.environment)
+private let hub = ModelHub(environment: ProcessInfo.processInfo.environment) {
+  log("comd: \($0)", .warning)
+}
 
 func hubName(_ model: String) -> HubName? {
   HubName(model) { FileManager.default.fileExists(atPath: $0) }

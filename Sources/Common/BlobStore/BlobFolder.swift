@@ -158,8 +158,7 @@ public struct BlobFolder: Sendable {
 
   /// How the files of a model's folder refer to the blobs.
   public enum Layout: Sendable {
-    /// Independent files, which remain when the blobs are deleted: hard links if the file system
-    /// supports them, otherwise copies.
+    /// Copies, which the user may edit. Never hard links: an edit would change the blob too.
     case files
     /// Symbolic links, which break when the blobs are deleted.
     case references
@@ -188,8 +187,7 @@ public struct BlobFolder: Sendable {
         case .references:
           try files.createSymbolicLink(
             atPath: target, withDestinationPath: URL(filePath: blob).standardizedFileURL.path)
-        case .files:
-          if link(blob, target) != 0 { try files.copyItem(atPath: blob, toPath: target) }
+        case .files: try copy(file.sha256, to: target)
         }
       }
       if files.fileExists(atPath: folder) { try files.removeItem(atPath: folder) }
@@ -203,30 +201,33 @@ public struct BlobFolder: Sendable {
       let target = folder + "/" + file.path
       if !isThere(target) { return true }
       guard try isCopy(target, of: file) else { throw BlobError.taken(path: target) }
-      return false
+      // comd 1.0 made hard links.
+      return isHardLink(target, to: file.sha256)
     }
     for file in missing {
       guard has(file.sha256) else { throw BlobError.missing(file.sha256) }
       let target = folder + "/" + file.path
       try makeFolder((target as NSString).deletingLastPathComponent)
-      if link(path(file.sha256), target) == 0 { continue }
-      // Copy to a temporary name first: an interrupted copy would look like a user's file.
-      let copy = "\(target).\(UUID().uuidString)"
-      try FileManager.default.copyItem(atPath: path(file.sha256), toPath: copy)
-      guard rename(copy, target) == 0 else { throw posixError(target) }
+      try copy(file.sha256, to: target)
     }
   }
 
+  /// Uses a temporary name: an interrupted copy would look like a user's file.
+  private func copy(_ blob: Digest, to target: String) throws {
+    let temporary = "\(target).\(UUID().uuidString)"
+    defer { unlink(temporary) }
+    let file = try TemporaryFile(path: temporary)
+    try file.copy(from: path(blob))
+    try file.publish(as: target, isReadSoon: false)
+  }
+
   private func isCopy(_ file: String, of original: ModelManifest.File) throws -> Bool {
-    var (status, blob) = (stat(), stat())
-    guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-      Int64(status.st_size) == original.size
-    else { return false }
-    if stat(path(original.sha256), &blob) == 0, blob.st_ino == status.st_ino,
-      blob.st_dev == status.st_dev
-    {
-      return true
-    }
-    return try Digest(ofFile: file) == original.sha256
+    try fileSize(file) == original.size && Digest(ofFile: file) == original.sha256
+  }
+
+  private func isHardLink(_ file: String, to blob: Digest) -> Bool {
+    var (one, other) = (stat(), stat())
+    return lstat(file, &one) == 0 && stat(path(blob), &other) == 0
+      && (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
   }
 }

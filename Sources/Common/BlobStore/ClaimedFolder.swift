@@ -1,5 +1,11 @@
 import Foundation
 
+/// The umask that the process started with; nil until `claim` has replaced it.
+private nonisolated(unsafe) var userUmask: mode_t?
+/// Guards `userUmask` and the process's umask.
+private let umaskLock = NSLock()
+private let privateUmask: mode_t = 0o077
+
 /// Reserves fixed file names in a folder, so that the program may later overwrite and delete them.
 ///
 /// The folder may also contain the user's files, which are never touched. The marker is created
@@ -7,7 +13,7 @@ import Foundation
 /// created the reserved files, even if it was killed partway.
 ///
 /// After this call, every file that the process creates is readable only by its owner, even in a
-/// shared folder.
+/// shared folder, except within `withUserUmask`.
 ///
 /// - Parameters:
 ///   - folder: created if it does not exist, readable only by its owner.
@@ -16,7 +22,10 @@ import Foundation
 ///     empty folders, such as mount points.
 /// - Throws: `BlobError.taken` if one of the names is already in use.
 public func claim(_ folder: String, marker: String, names: [String]) throws(BlobError) {
-  umask(0o077)
+  umaskLock.withLock {
+    let before = umask(privateUmask)
+    userUmask = userUmask ?? before
+  }
   try naming(folder) {
     try makeFolder(folder)
     let path = folder + "/" + marker
@@ -35,6 +44,19 @@ public func claim(_ folder: String, marker: String, names: [String]) throws(Blob
     if descriptor >= 0 { close(descriptor) }
     try synchronizeFolder(folder)
   }
+}
+
+/// Creates files that do not belong to a claimed folder, with the permissions that the user has
+/// chosen for other programs.
+///
+/// The umask applies to all threads, so `body` must only create the files, not fill them.
+public func withUserUmask<Value>(_ body: () throws -> Value) throws -> Value {
+  umaskLock.lock()
+  defer { umaskLock.unlock() }
+  guard let user = userUmask else { return try body() }
+  umask(user)
+  defer { umask(privateUmask) }
+  return try body()
 }
 
 /// - Throws: `BlobError.taken` if one of the names exists and is not an empty folder.

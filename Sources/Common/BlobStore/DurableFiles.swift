@@ -34,6 +34,18 @@ struct TemporaryFile: ~Copyable {
     if isDone == nil { try handle.write(contentsOf: Data(bytes)) }
   }
 
+  /// Fills the empty file with another file's bytes. On file systems with reflinks, such as XFS and
+  /// Btrfs, the two share their blocks until one is changed.
+  func copy(from source: String) throws {
+    let original = try FileHandle(forReadingFrom: URL(fileURLWithPath: source))
+    defer { try? original.close() }
+    let cloneRequest: UInt = 0x4004_9409  // FICLONE
+    if ioctl(handle.fileDescriptor, cloneRequest, original.fileDescriptor) == 0 { return }
+    while let chunk = try original.read(upToCount: chunkBytes), !chunk.isEmpty {
+      try handle.write(contentsOf: chunk)
+    }
+  }
+
   /// Makes the bytes durable, then renames the file and makes its name durable.
   ///
   /// - Parameter isReadSoon: whether the system should keep the bytes in its page cache. If not,

@@ -48,6 +48,7 @@ actor BackgroundTasks {
 
   func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
     let cluster = options.settings
+    let wasFinished = try store.phase() == .finished
     try await services.check(cluster, log)
     let images = ImageFolder(cluster.data.images, roots: cluster.reading.imageRoots)
     let reader = RecordReader(fileDigests: fileDigests, folder: images, progress: progress)
@@ -89,7 +90,8 @@ actor BackgroundTasks {
       case .finish(let completion):
         log.info("the run is over: \(completion)")
         tellOfChangedFiles(.warning)
-        try saveStudents(best: store.savedStudent(validation: prepared.input.validation))
+        try saveStudents(
+          best: store.savedStudent(validation: prepared.input.validation), keepsEdits: wasFinished)
         return .finished(report: folder.report)
       case .fail(let failure):
         try report.write()
@@ -127,8 +129,17 @@ actor BackgroundTasks {
   /// Writes every iteration's student to its own folder, and the best one, or the last, also to
   /// `student`.
   ///
-  /// - Throws: `BlobError.taken` if a target folder contains the user's files.
-  private func saveStudents(best: TrainingExport?) throws {
+  /// - Parameter keepsEdits: the run had finished before, so the user may have edited its students.
+  /// - Throws: `BlobError.taken` if a target folder of a first save contains the user's files.
+  private func saveStudents(best: TrainingExport?, keepsEdits: Bool) throws {
+    func save(_ manifest: ModelManifest, at place: String) throws {
+      do {
+        try store.blobs.materialize(manifest, at: place)
+      } catch BlobError.taken(let path) where keepsEdits {
+        log.warning(
+          "\(path) has been changed and is kept; to restore it, move it away and rerun the command")
+      }
+    }
     let template = try store.chatTemplate().map { text in
       ModelManifest.File(
         path: "chat_template.jinja", size: Int64(text.utf8.count),
@@ -141,9 +152,8 @@ actor BackgroundTasks {
         manifest = try ModelManifest(
           files: manifest.files.filter { $0.path != template.path } + [template])
       }
-      try store.blobs.materialize(
-        manifest, at: folder.student(iteration: training.plan.training.iteration))
-      if export == best { try store.blobs.materialize(manifest, at: folder.student) }
+      try save(manifest, at: folder.student(iteration: training.plan.training.iteration))
+      if export == best { try save(manifest, at: folder.student) }
     }
   }
 }

@@ -31,7 +31,7 @@ struct ModelServices: Sendable {
           Service(
             role: role, model: endpoint.digest, client: try endpoint.client(image: image)))
       } catch {
-        throw PreparationError.model(path: "models.\(role.rawValue).key", what: "\(error)")
+        throw PreparationError.model(path: "models.\(role.rawValue)", what: "\(error)")
       }
     }
   }
@@ -99,12 +99,13 @@ struct ModelServices: Sendable {
 
 extension EndpointSettings {
   /// - Parameter image: the content of an image's file.
-  /// - Throws: `KeyError` if the API key cannot be read.
+  /// - Throws: `KeyError` if the URL or the API key cannot be read.
   public func client(
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws -> ChatClient {
-    ChatClient(
-      ChatEndpoint(url: url, model: model, key: try key?.read(), options: options),
+    let (url, key) = try readCredentials()
+    return ChatClient(
+      ChatEndpoint(url: url, model: model, key: key, options: options),
       requestsMax: requestsMax, image: image)
   }
 

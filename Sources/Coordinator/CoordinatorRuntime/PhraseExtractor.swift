@@ -1,6 +1,7 @@
 import Executors
 import Distillation
 import Foundation
+import Locations
 import Settings
 
 /// Why the configured noun-phrase process cannot be used.
@@ -36,7 +37,8 @@ final class PhraseExtractor {
       environment: childEnvironment(running: [command], keys: keys),
       input: input, output: output)
     running = Running(
-      command: command, process: process, input: input.fileHandleForWriting,
+      command: RedactedCommand(command).description, process: process,
+      input: input.fileHandleForWriting,
       output: output.fileHandleForReading)
   }
 

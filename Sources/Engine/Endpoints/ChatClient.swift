@@ -2,6 +2,7 @@ import HTTPClient
 public import Domain
 import Executors
 import Foundation
+import Locations
 
 /// A client for one model at an OpenAI-compatible endpoint. It adapts its concurrency to the
 /// server's capacity, and retries each request until it succeeds or fails permanently.
@@ -52,8 +53,8 @@ public actor ChatClient {
     limit = ConcurrencyLimit(first: min(8, requestsMax), most: requestsMax)
   }
 
-  /// Where requests are sent.
-  public nonisolated var address: String { endpoint.url + "/chat/completions" }
+  /// Where requests are sent, without secrets.
+  public nonisolated var address: String { RedactedURL(endpoint.url).description }
 
   /// Why the endpoint is not responding; nil while it is healthy.
   public var trouble: String? {
@@ -244,7 +245,7 @@ public actor ChatClient {
       return .refused("\(error)", TokenUsage())
     }
     do {
-      let reply = try await post(address, key: endpoint.key, body.json, within: limit)
+      let reply = try await post(endpoint.url, key: endpoint.key, body.json, within: limit)
       return readReply(reply, to: request, maxTokens: body.maxTokens).from(reply.address)
     } catch let failure as HTTPFailure {
       return await read(failure).from(address)

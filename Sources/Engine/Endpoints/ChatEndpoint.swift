@@ -1,6 +1,8 @@
+import Locations
+
 /// A model served by an OpenAI-compatible endpoint.
 public struct ChatEndpoint: Hashable, Sendable {
-  /// Like `http://gpu-box:8000/v1`.
+  /// Like `http://gpu-box:8000/v1/chat/completions`. It may contain secrets; see `RedactedURL`.
   public var url: String
   /// The served model name.
   public var model: String
@@ -9,11 +11,9 @@ public struct ChatEndpoint: Hashable, Sendable {
   /// Extra fields of each request body, as a JSON object; null removes a default field.
   public var options: String
 
+  /// - Parameter url: with or without `/chat/completions`.
   public init(url: String, model: String, key: String? = nil, options: String = "{}") {
-    // Accept the full URL of the route, too.
-    let path = "/chat/completions"
-    let whole = String(url.reversed().drop { $0 == "/" }.reversed())
-    self.url = whole.hasSuffix(path) ? String(whole.dropLast(path.count)) : whole
+    self.url = appending(route: "/chat/completions", to: url)
     self.model = model
     self.key = key
     self.options = options

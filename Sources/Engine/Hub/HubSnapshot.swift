@@ -62,8 +62,8 @@ public struct HubSnapshot: Sendable {
   let isWhole: Bool
   var files: [HubFile]
 
-  /// The maximum number of download attempts that do not advance by another MiB.
-  private static let attemptsMax = 5
+  /// A download attempt that advances by fewer bytes counts as a failure.
+  private static let progressBytesMin = 1_000
 
   private var repository: String { "models--\(name.owner)--\(name.name)" }
   private var root: String { "\(hub.cache)/\(repository)" }
@@ -73,7 +73,58 @@ public struct HubSnapshot: Sendable {
   /// The file that records `files`: the cache itself does not show whether a model is complete.
   var list: String { "\(root)/.comd/\(commit)\(isWhole ? "-whole" : "").json" }
 
-  var missing: [HubFile] { files.filter { size(of: "\(folder)/\($0.path)") != $0.size } }
+  /// The files of this commit, if comd has downloaded it before.
+  var recordedFiles: [HubFile]? {
+    let files = try? JSONDecoder().decode(
+      [HubFile].self, from: Data(contentsOf: URL(filePath: list)))
+    return files?.isEmpty == false && files?.allSatisfy(\.isValid) == true ? files : nil
+  }
+
+  var missing: [HubFile] { files.filter(isMissing) }
+
+  /// Whether the cache has all weights, for example from another program.
+  var isUsable: Bool {
+    guard files.isEmpty else { return missing.isEmpty }
+    let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    let weights = names.filter { HubFile.isWeights($0) && size(of: "\(folder)/\($0)") != nil }
+    let shardCounts = weights.map { $0.firstMatch(of: /-of-([0-9]+)/).flatMap { Int($0.1) } }
+    return shardCounts.contains { $0 == nil || $0 == shardCounts.count }
+  }
+
+  /// A listed file that the cache has with other content, or that it knows the commit to lack.
+  var contradictedFile: String? {
+    files.first { file in
+      guard size(of: link(file)) != nil else {
+        return size(of: "\(root)/.no_exist/\(commit)/\(file.path)") != nil
+      }
+      if isLinkedToBlob(file) { return false }
+      return size(of: link(file)) != file.size || (try? file.hasContent(of: link(file))) != true
+    }?.path
+  }
+
+  /// Warns of cached files that the user has edited. They are used as they are.
+  func reportingEdits() -> HubSnapshot {
+    for file in files where !isMissing(file) && size(of: link(file)) != file.size {
+      hub.connection.onNotice(
+        "\(link(file)) has changed since it was downloaded, and is used as it is; to restore it, "
+          + "delete it")
+    }
+    return self
+  }
+
+  /// A file that exists is never replaced, except for a truncated blob: its name is the hash that
+  /// the new download must have.
+  private func isMissing(_ file: HubFile) -> Bool {
+    guard let bytes = size(of: link(file)) else { return true }
+    return bytes < file.size && (file.isWeights || bytes == 0) && isLinkedToBlob(file)
+  }
+
+  private func isLinkedToBlob(_ file: HubFile) -> Bool {
+    let target = try? FileManager.default.destinationOfSymbolicLink(atPath: link(file))
+    return target?.hasSuffix("/blobs/\(file.hash)") == true
+  }
+
+  private func link(_ file: HubFile) -> String { "\(folder)/\(file.path)" }
 
   /// The bytes that remain to be downloaded.
   public var missingBytes: Int {
@@ -102,69 +153,88 @@ public struct HubSnapshot: Sendable {
     // Other programs keep using the previous commit until this one is complete.
     guard !files.isEmpty, missing.isEmpty else { return }
     // A complete cache may be read-only.
-    try? write(JSONEncoder().encode(files), to: list)
-    if name.revision != commit { try? write(Data(commit.utf8), to: reference) }
+    if recordedFiles == nil { try? write(JSONEncoder().encode(files), to: list) }
+    if name.revision != commit, FileManager.default.contents(atPath: reference) != Data(commit.utf8)
+    {
+      try? write(Data(commit.utf8), to: reference)
+    }
   }
 
   private func fetch(
     _ file: HubFile, _ onWait: (String) -> Void, _ onBytes: @escaping (Int) -> Void
   ) throws {
     // The same lock as `huggingface_hub` takes.
-    let lock = try appending(to: "\(hub.cache)/.locks/\(repository)/\(file.hash).lock")
+    let lockPath = "\(hub.cache)/.locks/\(repository)/\(file.hash).lock"
+    // NFS locks only files that are open for writing, but another user's lock may be read-only.
+    let lock = try (try? openCacheFile(lockPath, O_RDWR)) ?? openCacheFile(lockPath, O_RDONLY)
     defer { try? lock.close() }
     if flock(lock.fileDescriptor, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
       onWait("\(file.path) of \(name)")
       flock(lock.fileDescriptor, LOCK_EX)
     }
-    let link = "\(folder)/\(file.path)"
-    if size(of: link) == file.size { return }
+    guard isMissing(file) else { return }
     if size(of: blob(file)) != file.size { try download(file, onBytes) }
-    try makeParent(of: link)
-    unlink(link)
+    // Another program may have created the file in the meantime.
+    guard size(of: link(file)) == nil else { return }
+    try makeParent(of: link(file))
+    unlink(link(file))
     try FileManager.default.createSymbolicLink(
-      atPath: link, withDestinationPath: "../../blobs/\(file.hash)")
+      atPath: link(file), withDestinationPath: "../../blobs/\(file.hash)")
   }
 
   private func download(_ file: HubFile, _ onBytes: @escaping (Int) -> Void) throws {
     let part = blob(file) + ".incomplete"
-    let target = try appending(to: part)
-    var furthest = Int(try target.seekToEnd())
+    // Another user's interrupted download cannot be continued.
+    if access(part, W_OK) != 0 { unlink(part) }
+    let target = try openCacheFile(part, O_WRONLY | O_APPEND)
+    var count = Int(try target.seekToEnd())
     let free = try FileManager.default.attributesOfFileSystem(forPath: part)[.systemFreeSize]
-    if let free = free as? NSNumber, free.intValue < file.size - furthest {
+    if let free = free as? NSNumber, free.intValue < file.size - count {
       throw POSIXError(.ENOSPC)
     }
     var failures = 0
+    var wasDamaged = false
     while true {
-      let trouble = try receive(file, into: target, onBytes)
-      let count = Int(try target.seekToEnd())
-      if count == file.size, try file.hasContent(of: part) { break }
-      if count >= file.size { try target.truncate(atOffset: 0) }
-      failures = count < furthest + 1 << 20 ? failures + 1 : 0
-      furthest = max(furthest, count)
-      guard failures < Self.attemptsMax else {
-        throw HubError(name, count >= file.size ? .damaged(file: file.path) : .unreachable(trouble))
+      while count < file.size {
+        let before = count
+        let result = try receive(file, into: target, onBytes)
+        count = Int(try target.seekToEnd())
+        if count >= file.size { break }
+        let status = (try? result.get())?.status
+        if status == 401 || status == 403 { throw HubError(name, hub.connection.denial) }
+        let isTruncated = status == 200 || status == 206
+        let trouble = "\(file.path): \(isTruncated ? "truncated" : result.summary)"
+        failures = count - before < Self.progressBytesMin ? failures + 1 : 0
+        guard isTruncated || result.isTransient, failures <= HubConnection.retriesMax else {
+          throw HubError(name, .unreachable(trouble))
+        }
+        hub.connection.wait(after: result, failures: failures, "\(name): \(trouble)")
       }
-      usleep(UInt32(hub.pause / .microseconds(2)) << failures)
+      if count == file.size, try file.hasContent(of: part) { break }
+      try target.truncate(atOffset: 0)
+      count = 0
+      // The first failure may be due to a damaged partial download.
+      if wasDamaged { throw HubError(name, .damaged(file: file.path)) }
+      wasDamaged = true
+      hub.connection.onNotice("\(name): \(file.path) has a wrong checksum; downloading it again")
     }
     try target.synchronize()
     guard rename(part, blob(file)) == 0 else { throw lastError() }
   }
 
   /// Makes one attempt to download the rest of a file.
-  /// - Returns: the error to report if the file is still incomplete.
+  ///
+  /// - Throws: if the file cannot be written.
   private func receive(_ file: HubFile, into target: FileHandle, _ onBytes: @escaping (Int) -> Void)
-    throws -> String
+    throws -> Result<HTTPReply, HTTPFailure>
   {
     var count = Int(try target.seekToEnd())
-    guard count < file.size else { return "" }
     // A server without range support sends the whole file again.
     var repeated = count
-    var status = 0
     var written = Result<Void, any Error> {}
-    let address = "\(hub.endpoint)/\(name.repository)/resolve/\(commit)/\(file.path)"
-    let ending = Result {
-      status = try httpGet(address, key: hub.token, from: count) { code, chunk in
-        status = code
+    let route = "/\(name.repository)/resolve/\(commit)/\(file.path)"
+    let result = hub.connection.attempt(route) { url, token throws(HTTPFailure) in
+      try httpGet(url, key: token, from: count, stalledFor: hub.timeouts.download) { code, chunk in
         guard code == 200 || code == 206 else { return false }
         let new = chunk.dropFirst(code == 200 ? repeated : 0)
         repeated -= chunk.count - new.count
@@ -175,34 +245,6 @@ public struct HubSnapshot: Sendable {
       }
     }
     try written.get()
-    if status == 401 || status == 403 { throw HubError(name, .gated(hasToken: hub.token != nil)) }
-    if status >= 300 { return "status \(status) for \(file.path)" }
-    if case .failure(let error) = ending { return "\(error)" }
-    return "\(file.path) is truncated"
+    return result
   }
 }
-
-/// Follows links; nil if there is no file.
-private func size(of path: String) -> Int? {
-  var status = stat()
-  return stat(path, &status) == 0 ? status.st_size : nil
-}
-
-private func makeParent(of path: String) throws {
-  try FileManager.default.createDirectory(
-    at: URL(filePath: path).deletingLastPathComponent(), withIntermediateDirectories: true)
-}
-
-private func write(_ data: Data, to path: String) throws {
-  try makeParent(of: path)
-  try data.write(to: URL(filePath: path), options: .atomic)
-}
-
-private func appending(to path: String) throws -> FileHandle {
-  try makeParent(of: path)
-  let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o666)
-  guard descriptor >= 0 else { throw lastError() }
-  return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
-}
-
-private func lastError() -> POSIXError { POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }

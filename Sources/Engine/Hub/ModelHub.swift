@@ -2,6 +2,7 @@ public import Domain
 import HTTPClient
 import Foundation
 import Formats
+import Locations
 
 /// The Hugging Face Hub, and its local cache in the layout of `huggingface_hub`:
 ///
@@ -9,59 +10,127 @@ import Formats
 ///                         blobs/HASH                the content of a file
 ///                         snapshots/COMMIT/FILE     a link to it
 public struct ModelHub: Sendable {
-  let endpoint: String
+  let connection: HubConnection
   let cache: String
-  let token: String?
   let isOffline: Bool
-  /// The delay before the first retry of a file; it doubles with each retry.
-  var pause = Duration.seconds(1)
+  /// The timeout of a metadata request, and how long a download may stall.
+  let timeouts: (metadata: Duration, download: Duration)
 
   /// Uses the same environment variables and token file as `huggingface_hub`.
-  public init(environment: [String: String]) {
+  ///
+  /// - Parameters:
+  ///   - pause: the delay before the first retry; it doubles with each retry.
+  ///   - onNotice: receives warnings, such as the reason for a retry.
+  public init(
+    environment: [String: String], pause: Duration = .seconds(1),
+    onNotice: @escaping @Sendable (String) -> Void = { _ in }
+  ) {
     let set = environment.filter { !$0.value.isEmpty }
-    let user = set["HOME"] ?? NSHomeDirectory()
-    func path(_ name: String) -> String? {
-      set[name].map {
-        URL(filePath: $0.hasPrefix("~/") ? user + $0.dropFirst() : $0).absoluteURL.path
+    func path(_ written: String) -> String {
+      let expanded = written.replacing(/\$(\w+)|\$\{(\w+)\}/) { match in
+        environment[String(match.1 ?? match.2 ?? "")] ?? String(match.0)
       }
+      return absolutePath(expanded, home: set["HOME"])
     }
-    let home = path("HF_HOME") ?? (path("XDG_CACHE_HOME") ?? user + "/.cache") + "/huggingface"
-    cache = path("HF_HUB_CACHE") ?? path("HUGGINGFACE_HUB_CACHE") ?? home + "/hub"
-    endpoint = (set["HF_ENDPOINT"] ?? "https://huggingface.co").trimmingCharacters(in: ["/"])
-    token = firstWord(set["HF_TOKEN"] ?? text(ofFile: path("HF_TOKEN_PATH") ?? home + "/token"))
-    isOffline = ["1", "true", "yes", "on"].contains(set["HF_HUB_OFFLINE"]?.lowercased())
+    func isOn(_ value: String?) -> Bool {
+      ["1", "true", "yes", "on"].contains(value?.lowercased())
+    }
+    func timeout(_ name: String) -> Duration {
+      .seconds(min(max(set[name].flatMap { Int($0) } ?? 0, 60), 3_600))
+    }
+    let home = set["HF_HOME"] ?? (set["XDG_CACHE_HOME"] ?? "~/.cache") + "/huggingface"
+    cache = path(set["HF_HUB_CACHE"] ?? set["HUGGINGFACE_HUB_CACHE"] ?? home + "/hub")
+    let file = path(set["HF_TOKEN_PATH"] ?? home + "/token")
+    let sources = ["HF_TOKEN", "HUGGING_FACE_HUB_TOKEN"].map { ($0, set[$0]) }
+    let tokens = (sources + [(file, text(ofFile: file))]).compactMap { source, text in
+      firstWord(text).map { HubConnection.Token(value: $0, source: source) }
+    }
+    connection = HubConnection(
+      endpoint: set["HF_ENDPOINT"] ?? "https://huggingface.co",
+      token: isOn(set["HF_HUB_DISABLE_IMPLICIT_TOKEN"]) ? nil : tokens.first, pause: pause,
+      onNotice: onNotice)
+    isOffline = isOn(set["HF_HUB_OFFLINE"] ?? set["TRANSFORMERS_OFFLINE"])
+    timeouts = (timeout("HF_HUB_ETAG_TIMEOUT"), timeout("HF_HUB_DOWNLOAD_TIMEOUT"))
   }
 
   /// Resolves the files that a model needs. A model that was downloaded before needs no request to
   /// the Hub; one that another program downloaded works even if the Hub is unreachable.
+  ///
+  /// A commit never changes, so its cached files take precedence over what the Hub says of it.
   ///
   /// - Parameter isWhole: also the files that only other programs read, such as the model's code.
   /// - Throws: `HubError`.
   public func snapshot(of name: HubName, isWhole: Bool = false) throws -> HubSnapshot {
     var known = HubSnapshot(
       hub: self, name: name, commit: name.revision, isWhole: isWhole, files: [])
-    known.commit = firstWord(text(ofFile: known.reference)) ?? name.revision
-    if let files = try? JSONDecoder().decode(
-      [HubFile].self, from: Data(contentsOf: URL(filePath: known.list)))
-    {
-      known.files = files
-      if known.missing.isEmpty { return known }
+    let isPinned = isHex(name.revision, digits: 40)
+    if !isPinned, let commit = firstWord(text(ofFile: known.reference)), HubName.isPlain(commit) {
+      known.commit = commit
     }
+    known.files = known.recordedFiles ?? []
+    if !known.files.isEmpty, known.missing.isEmpty { return known.reportingEdits() }
     do {
-      return try ask(for: name, isWhole: isWhole)
+      if isOffline { throw HubError(name, .offline) }
+      // Waiting is pointless if there is a copy to fall back on.
+      let retries = known.isUsable ? 0 : HubConnection.retriesMax
+      let commit = try self.commit(of: name, retries: retries)
+      guard !isPinned || commit == name.revision else { throw HubError(name, .notUnderstood) }
+      var found = HubSnapshot(hub: self, name: name, commit: commit, isWhole: isWhole, files: [])
+      if let files = found.recordedFiles {
+        found.files = files
+        return found.reportingEdits()
+      }
+      let listed = try ask(for: name, commit: commit, isWhole: isWhole, retries: retries)
+      guard let file = listed.contradictedFile else { return listed.reportingEdits() }
+      known = found
+      throw HubError(name, .contradictsCache(file: "\(found.folder)/\(file)"))
     } catch {
-      let present = (try? FileManager.default.contentsOfDirectory(atPath: known.folder)) ?? []
-      guard known.files.isEmpty, present.contains(where: HubFile.isWeights) else { throw error }
+      guard known.isUsable else { throw error }
+      if !isOffline { connection.onNotice("using the cached copy of \(name), because \(error)") }
       return known
     }
   }
 
-  private func ask(for name: HubName, isWhole: Bool) throws -> HubSnapshot {
+  private func commit(of name: HubName, retries: Int) throws -> String {
     struct Revision: Decodable { var sha: String }
     let revision = name.revision.replacing("/", with: "%2F")
-    let commit = try document(Revision.self, "revision/\(revision)", name).sha
-    guard isHex(commit, digits: 40) else { throw HubError(name, .notUnderstood) }
-    let all = try document([HubFile].self, "tree/\(commit)", name)
+    guard let found = try document(Revision.self, "revision/\(revision)", name, retries) else {
+      throw HubError(name, whyMissing(name))
+    }
+    guard isHex(found.sha, digits: 40) else { throw HubError(name, .notUnderstood) }
+    return found.sha
+  }
+
+  /// The files of a commit.
+  private func listing(of name: HubName, commit: String, retries: Int) throws -> [HubFile] {
+    struct Revision: Decodable {
+      struct Sibling: Decodable {
+        struct Large: Decodable { var sha256: String }
+        var rfilename: String
+        var size: Int
+        var blobId: String
+        var lfs: Large?
+      }
+      var siblings: [Sibling]
+    }
+    // Some mirrors do not have this route, and its first page ends after 1,000 entries.
+    if let tree = try document([HubFile].self, "tree/\(commit)", name, retries), tree.count < 1_000
+    {
+      return tree
+    }
+    guard let found = try document(Revision.self, "revision/\(commit)?blobs=true", name, retries)
+    else { throw HubError(name, connection.denial) }
+    return found.siblings.map {
+      HubFile(
+        path: $0.rfilename, size: $0.size, oid: $0.blobId, lfs: $0.lfs.map { .init(oid: $0.sha256) }
+      )
+    }
+  }
+
+  private func ask(for name: HubName, commit: String, isWhole: Bool, retries: Int) throws
+    -> HubSnapshot
+  {
+    let all = try listing(of: name, commit: commit, retries: retries)
     let hasOneFile = all.contains { $0.path == "model.safetensors" }
     let files = all.filter { file in
       if hasOneFile, file.isWeights || file.path.hasSuffix(".index.json") {
@@ -70,7 +139,7 @@ public struct ModelHub: Sendable {
       return file.isWeights || modelMetadataFiles.contains(file.path)
         || isWhole && file.isSupplement
     }
-    if files.contains(where: \.isHidden) { throw HubError(name, .gated(hasToken: token != nil)) }
+    if files.contains(where: \.isHidden) { throw HubError(name, connection.denial) }
     guard files.allSatisfy(\.isValid), Set(files.map(\.path)).count == files.count else {
       throw HubError(name, .notUnderstood)
     }
@@ -79,44 +148,40 @@ public struct ModelHub: Sendable {
     return HubSnapshot(hub: self, name: name, commit: commit, isWhole: isWhole, files: files)
   }
 
-  private func document<Value: Decodable>(_: Value.Type, _ path: String, _ name: HubName) throws
-    -> Value
-  {
-    if isOffline { throw HubError(name, .offline) }
-    let reply: (status: Int, data: Data)
-    do {
-      reply = try httpGet("\(endpoint)/api/models/\(name.repository)/\(path)", key: token)
-    } catch {
-      throw HubError(name, .unreachable("\(error)"))
-    }
+  /// - Parameter retries: 0 if there is a cached copy, which also shortens the timeout.
+  /// - Returns: nil if the document does not exist or access to it is denied.
+  private func document<Value: Decodable>(
+    _: Value.Type, _ path: String, _ name: HubName, _ retries: Int
+  ) throws -> Value? {
+    let limit = retries == 0 ? .seconds(10) : timeouts.metadata
+    let reply = try connection.get(
+      "/api/models/\(name.repository)/\(path)", for: name, within: limit, retries: retries)
     switch reply.status {
     case 200:
       guard let value = try? JSONDecoder().decode(Value.self, from: reply.data) else {
         throw HubError(name, .notUnderstood)
       }
       return value
-    case 401, 403, 404: throw HubError(name, whyMissing(name))
+    case 401, 403, 404: return nil
     case _: throw HubError(name, .unreachable("status \(reply.status)"))
     }
   }
 
   private func whyMissing(_ name: HubName) -> HubError.Reason {
     struct Entry: Decodable { var id: String }
-    let models = "\(endpoint)/api/models"
-    if name.revision != "main",
-      (try? httpGet("\(models)/\(name.repository)", key: token))?.status == 200
-    {
-      return .noRevision
+    func get(_ route: String) -> HTTPReply? {
+      try? connection.get("/api/models" + route, for: name, within: .seconds(60), retries: 0)
     }
+    if name.revision != "main", get("/\(name.repository)")?.status == 200 { return .noRevision }
     // The typo may be in the owner or in the name.
     for query in ["author=\(name.owner)", "search=\(name.name)"] {
-      let reply = try? httpGet("\(models)?\(query)&sort=downloads&limit=200", key: token)
+      let reply = get("?\(query)&sort=downloads&limit=200")
       let entries = (try? JSONDecoder().decode([Entry].self, from: reply?.data ?? Data())) ?? []
       let others = entries.prefix(200).compactMap { HubName($0.id) { _ in false }?.repository }
       let near = others.map { (edits: $0.difference(from: name.repository).count, name: $0) }
       if let best = near.min(by: <), (1...4).contains(best.edits) { return .misspelt(best.name) }
     }
-    return .missing
+    return connection.rejection ?? .missing
   }
 }
 
@@ -138,6 +203,8 @@ public struct HubError: Error, CustomStringConvertible {
     case missing, noRevision, noWeights, offline, notUnderstood
     case misspelt(String)
     case gated(hasToken: Bool)
+    case tokenRejected(source: String)
+    case contradictsCache(file: String)
     case unreachable(String)
     case damaged(file: String)
     case unwritable(cache: String, String)
@@ -159,6 +226,12 @@ public struct HubError: Error, CustomStringConvertible {
     case .gated(let hasToken):
       "\(name) is gated: accept its terms on its Hugging Face Hub page, "
         + (hasToken ? "with the account that owns your token" : "and set HF_TOKEN")
+    case .tokenRejected(let source):
+      "\(name) is not a public model, and the Hub rejected the token in \(source), which may have "
+        + "expired; check the name, and run `hf auth login` or set HF_TOKEN"
+    case .contradictsCache(let file):
+      "the Hub's file list for \(name) disagrees with the cache about \(file); check HF_ENDPOINT, "
+        + "or delete that snapshot if the cache is wrong"
     case .noWeights:
       "\(name) has no config.json with safetensors weights; download a GGUF file manually "
         + "and pass its path"

@@ -1,15 +1,18 @@
 import CCurl
 package import Foundation
+import Locations
 import Locks
 
 /// A server's reply to a request.
 package struct HTTPReply: Sendable {
-  /// The final URL, after redirects.
+  /// The final URL, after redirects, without secrets.
   package var address: String
   package var status: Int
   /// The header `Retry-After`.
   package var retryAfter: String?
-  /// The target of a redirect that was not followed.
+  /// The header `RateLimit`.
+  package var rateLimit: String?
+  /// The target of a redirect that was not followed, without secrets.
   package var location: String?
   package var data: Data
 
@@ -40,21 +43,63 @@ private let trustedAuthorities: Data = {
   return Data(files.compactMap { FileManager.default.contents(atPath: $0) }.joined(separator: [10]))
 }()
 
+/// libcurl quotes a proxy's URL in some errors, and a proxy may quote its password.
+private let proxySecrets = ProcessInfo.processInfo.environment
+  .filter { ["http_proxy", "https_proxy", "all_proxy"].contains($0.key.lowercased()) }
+  .values.map { (url: $0, redacted: RedactedURL($0)) }.filter { !$0.redacted.secrets.isEmpty }
+
+/// A request's URL and credentials. A login in the URL becomes basic authentication, and takes the
+/// place of the key.
+private struct Destination {
+  var url: String
+  let key: String?
+  private let redacted: RedactedURL
+
+  init(_ address: String, key: String?) {
+    redacted = RedactedURL(address)
+    url = redacted.withoutLogin
+    self.key = redacted.login.map { "Basic " + Data($0.utf8).base64EncodedString() } ?? key
+  }
+
+  /// The filter for a reply's body. What only might be a secret is not removed from a successful
+  /// reply: that would alter answers.
+  func filter(status: Int) -> KeyFilter {
+    let urls = [redacted] + proxySecrets.map(\.redacted)
+    return KeyFilter(key, others: urls.flatMap { status == 200 ? $0.credentials : $0.secrets })
+  }
+
+  func shown(_ url: String) -> String { KeyFilter(key).cleaned(RedactedURL(url).description) }
+
+  func failure(_ ending: comd_http_end, _ message: String) -> HTTPFailure {
+    let kind: HTTPFailure.Kind =
+      switch ending {
+      case COMD_HTTP_CUT: .cut
+      case COMD_HTTP_LATE: .late
+      case COMD_HTTP_UNREADABLE: .unreadable
+      case COMD_HTTP_WRONG: .wrong
+      default: .away
+      }
+    let text = proxySecrets.reduce(message) { $0.replacing($1.url, with: $1.redacted.description) }
+    return HTTPFailure(kind: kind, description: filter(status: 0).cleaned(text))
+  }
+}
+
 /// Posts JSON to a server. Each request has its own thread and connection: their cost is negligible
 /// next to a model's latency.
 ///
 /// - Parameters:
-///   - key: the API key, sent as a bearer token. It is redacted from the reply; see `KeyFilter`.
+///   - key: the API key, sent as a bearer token. It and the URL's secrets are redacted from the
+///     reply; see `KeyFilter`.
 ///   - limit: the timeout for the whole reply.
 /// - Throws: `HTTPFailure`, or `CancellationError` as soon as the task is cancelled.
 package func post(
   _ address: String, key: String?, _ body: Data, within limit: Duration
 ) async throws -> HTTPReply {
-  var address = address
+  var destination = Destination(address, key: key)
   var redirections = 0
   while true {
-    let exchange = Exchange(address, key: key, body, within: limit)
-    let reply = try await withTaskCancellationHandler {
+    let exchange = Exchange(destination, body, within: limit)
+    var reply = try await withTaskCancellationHandler {
       try await withCheckedThrowingContinuation { continuation in
         exchange.begin(continuation)
         Thread.detachNewThread { exchange.perform() }
@@ -62,10 +107,15 @@ package func post(
     } onCancel: {
       exchange.cancel()
     }
-    guard let next = reply.location, mayFollow(next, from: address),
+    guard let next = reply.location, mayFollow(next, from: destination.url),
       redirections < redirectionsMax
-    else { return reply }
-    address = next
+    else {
+      reply.location = reply.location.map {
+        destination.filter(status: 0).cleaned(destination.shown($0))
+      }
+      return reply
+    }
+    destination.url = next
     redirections += 1
   }
 }
@@ -80,16 +130,15 @@ package func mayFollow(_ next: String, from address: String) -> Bool {
 }
 
 @safe private final class Exchange: Sendable {
-  private let address: String
-  private let key: String?
+  private let destination: Destination
   private let body: Data
   private let limit: Duration
   private let continuation = Mutex<CheckedContinuation<HTTPReply, any Error>?>(nil)
   /// Polled by libcurl.
   private nonisolated(unsafe) let isCancelled: UnsafeMutablePointer<Int32>
 
-  init(_ address: String, key: String?, _ body: Data, within limit: Duration) {
-    (self.address, self.key, self.body, self.limit) = (address, key, body, limit)
+  init(_ destination: Destination, _ body: Data, within limit: Duration) {
+    (self.destination, self.body, self.limit) = (destination, body, limit)
     unsafe isCancelled = .allocate(capacity: 1)
     unsafe isCancelled.initialize(to: 0)
   }
@@ -117,42 +166,42 @@ package func mayFollow(_ next: String, from address: String) -> Bool {
   /// Blocks until there is a reply.
   func perform() {
     var reply = unsafe comd_http_reply()
-    let ending = unsafe withRequest(address, key: key, body, within: limit) {
+    let ending = unsafe withRequest(destination, body, within: limit) {
       unsafe comd_http_post(&$0, isCancelled, &reply)
     }
     defer { unsafe comd_http_free(&reply) }
-    // The only place where text from a server enters the program.
-    let filter = KeyFilter(key)
-    let words = filter.cleaned(unsafe text(&reply.error))
-    switch ending {
-    case COMD_HTTP_REPLY:
-      let data = unsafe reply.data.map { unsafe Data(bytes: $0, count: reply.count) } ?? Data()
-      let retryAfter = unsafe text(&reply.retry_after)
-      let location = filter.cleaned(unsafe text(&reply.location))
-      end(
-        .success(
-          HTTPReply(
-            address: filter.cleaned(address), status: unsafe reply.status,
-            retryAfter: retryAfter.isEmpty ? nil : retryAfter,
-            location: location.isEmpty ? nil : location, data: filter.cleaned(data))))
-    case COMD_HTTP_CUT: end(.failure(HTTPFailure(kind: .cut, description: words)))
-    case COMD_HTTP_LATE: end(.failure(HTTPFailure(kind: .late, description: words)))
-    case COMD_HTTP_UNREADABLE:
-      end(.failure(HTTPFailure(kind: .unreadable, description: words)))
-    case COMD_HTTP_WRONG: end(.failure(HTTPFailure(kind: .wrong, description: words)))
-    default: end(.failure(HTTPFailure(kind: .away, description: words)))
+    guard ending == COMD_HTTP_REPLY else {
+      return end(.failure(destination.failure(ending, unsafe text(&reply.error))))
     }
+    var result = unsafe head(of: &reply, from: destination)
+    let location = unsafe text(&reply.location)
+    result.location = location.isEmpty ? nil : location
+    // The only place where text from an endpoint enters the program.
+    let data = unsafe reply.data.map { unsafe Data(bytes: $0, count: reply.count) } ?? Data()
+    result.data = destination.filter(status: result.status).cleaned(data)
+    end(.success(result))
   }
+}
+
+/// The reply without its body.
+private func head(of reply: inout comd_http_reply, from destination: Destination) -> HTTPReply {
+  var result = HTTPReply(
+    address: destination.shown(destination.url), status: unsafe reply.status, data: Data())
+  let retryAfter = unsafe text(&reply.retry_after)
+  let rateLimit = unsafe text(&reply.rate_limit)
+  result.retryAfter = retryAfter.isEmpty ? nil : retryAfter
+  result.rateLimit = rateLimit.isEmpty ? nil : rateLimit
+  return result
 }
 
 /// - Parameter limit: the timeout; zero for none.
 private func withRequest(
-  _ address: String, key: String?, _ body: Data, within limit: Duration,
+  _ destination: Destination, _ body: Data, within limit: Duration,
   _ send: (inout comd_http_request) -> comd_http_end
 ) -> comd_http_end {
   let authorization =
-    key.map { "Authorization: " + ($0.hasPrefix("Basic ") ? $0 : "Bearer \($0)") } ?? ""
-  return unsafe address.withCString { url in
+    destination.key.map { "Authorization: " + ($0.hasPrefix("Basic ") ? $0 : "Bearer \($0)") } ?? ""
+  return unsafe destination.url.withCString { url in
     unsafe authorization.withCString { authorization in
       unsafe body.withUnsafeBytes { bytes in
         unsafe trustedAuthorities.withUnsafeBytes { trusted in
@@ -167,26 +216,32 @@ private func withRequest(
   }
 }
 
-/// Downloads a small document; blocks for at most a minute. The key is redacted; see `KeyFilter`.
-package func httpGet(_ address: String, key: String?) throws -> (status: Int, data: Data) {
+/// Downloads a small document; blocks. Secrets are redacted; see `KeyFilter`.
+package func httpGet(
+  _ address: String, key: String?, within limit: Duration = .seconds(60)
+) throws(HTTPFailure) -> HTTPReply {
   var data = Data()
-  let status = try httpGet(address, key: key, from: 0, within: .seconds(60)) { _, chunk in
+  var reply = try httpGet(address, key: key, from: 0, within: limit, stalledFor: limit) {
+    _, chunk in
     data += chunk
     return data.count <= replyBytesMax
   }
-  return (status, KeyFilter(key).cleaned(data))
+  reply.data = Destination(address, key: key).filter(status: reply.status).cleaned(data)
+  return reply
 }
 
 /// Downloads a file in chunks; blocks as long as bytes keep arriving.
 ///
 /// - Parameters:
 ///   - offset: the first byte to download. The server has honored it if the status is 206.
-///   - receive: return false to abort the request with an error.
-/// - Returns: the status.
+///   - stall: how long the rate may stay below one kilobyte per second.
+///   - receive: return false to abort the request, which is an error if the status is below 400.
+/// - Returns: the reply without its body.
 package func httpGet(
   _ address: String, key: String?, from offset: Int, within limit: Duration = .zero,
-  receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
-) throws -> Int {
+  stalledFor stall: Duration, receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
+) throws(HTTPFailure) -> HTTPReply {
+  let destination = Destination(address, key: key)
   var reply = unsafe comd_http_reply()
   var receive = receive
   let sink: comd_http_sink = { context, status, bytes, count in
@@ -195,12 +250,13 @@ package func httpGet(
       status, Data(bytes: bytes, count: count))
   }
   let ending = unsafe withUnsafeMutablePointer(to: &receive) { context in
-    unsafe withRequest(address, key: key, Data(), within: limit) {
-      unsafe comd_http_get(&$0, offset, sink, context, &reply)
+    unsafe withRequest(destination, Data(), within: limit) {
+      unsafe comd_http_get(&$0, offset, Int(stall.components.seconds), sink, context, &reply)
     }
   }
-  if ending == COMD_HTTP_REPLY { return unsafe reply.status }
-  throw HTTPFailure(kind: .away, description: KeyFilter(key).cleaned(unsafe text(&reply.error)))
+  let result = unsafe head(of: &reply, from: destination)
+  if ending == COMD_HTTP_REPLY || result.status >= 400 { return result }
+  throw destination.failure(ending, unsafe text(&reply.error))
 }
 
 /// The string in a NUL-terminated character array.

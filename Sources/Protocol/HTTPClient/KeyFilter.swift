@@ -9,14 +9,15 @@ package struct KeyFilter {
   /// The fragments to search for, by length in bytes, each packed into one integer.
   private var fragments: [Int: Set<UInt128>] = [:]
 
-  package init(_ key: String?) {
+  /// - Parameter others: more secrets, such as those in the request's URL.
+  package init(_ key: String?, others: [String] = []) {
     var secrets = [key ?? ""]
     if let basic = key, basic.hasPrefix("Basic ") {
       let encoded = String(basic.dropFirst(6))
       let plain = Data(base64Encoded: encoded).map { String(decoding: $0, as: UTF8.self) } ?? ""
       secrets = [encoded, plain, String(plain.drop { $0 != ":" }.dropFirst())]
     }
-    for secret in secrets where Self.isSecret(secret) {
+    for secret in secrets + others where Self.isSecret(secret) {
       let percents = secret.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? secret
       for form in [secret, percents, percents.lowercased()] + base64(secret) { add(form) }
     }

@@ -51,19 +51,11 @@ static size_t take_body(char *bytes, size_t size, size_t number, void *context) 
   return count;
 }
 
-static size_t take_header(char *line, size_t size, size_t number, void *context) {
-  static const char name[] = "retry-after:";
-  exchange *its = context;
-  size_t count = size * number;
-  if (count > sizeof name && strncasecmp(line, name, sizeof name - 1) == 0) {
-    const char *value = line + sizeof name - 1;
-    const char *end = line + count;
-    while (value < end && *value == ' ') value += 1;
-    while (end > value && (end[-1] == '\r' || end[-1] == '\n')) end -= 1;
-    snprintf(
-        its->reply->retry_after, sizeof its->reply->retry_after, "%.*s", (int)(end - value), value);
-  }
-  return count;
+// Copies a header of the last response, if it has one.
+static void copy_header(CURL *curl, const char *name, char *value, size_t room) {
+  struct curl_header *header = NULL;
+  if (curl_easy_header(curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
+    snprintf(value, room, "%s", header->value);
 }
 
 // libcurl calls it at least once a second.
@@ -151,6 +143,8 @@ static comd_http_end perform(CURL *curl, const comd_http_request *request, comd_
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &reply->status);
   curl_easy_getinfo(curl, CURLINFO_REDIRECT_URL, &location);
   if (location != NULL) snprintf(reply->location, sizeof reply->location, "%s", location);
+  copy_header(curl, "Retry-After", reply->retry_after, sizeof reply->retry_after);
+  copy_header(curl, "RateLimit", reply->rate_limit, sizeof reply->rate_limit);
   if (code != CURLE_OK && reply->error[0] == 0) {
     snprintf(
         reply->error, sizeof reply->error, "%s",
@@ -171,8 +165,6 @@ comd_http_end comd_http_post(
   curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->count);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_body);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &its);
-  curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, take_header);
-  curl_easy_setopt(curl, CURLOPT_HEADERDATA, &its);
   curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, watch);
   curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &its);
   curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
@@ -193,8 +185,8 @@ static size_t pass_on(char *bytes, size_t size, size_t number, void *context) {
 }
 
 comd_http_end comd_http_get(
-    const comd_http_request *request, size_t offset, comd_http_sink sink, void *context,
-    comd_http_reply *reply) {
+    const comd_http_request *request, size_t offset, long stall_seconds, comd_http_sink sink,
+    void *context, comd_http_reply *reply) {
   CURL *curl = new_handle();
   download its = {curl, sink, context};
   char range[32];
@@ -204,9 +196,8 @@ comd_http_end comd_http_get(
   curl_easy_setopt(curl, CURLOPT_MAXREDIRS, 5L);
   if (strncasecmp(request->url, "https:", 6) == 0)
     curl_easy_setopt(curl, CURLOPT_REDIR_PROTOCOLS_STR, "https");
-  // Abort after a minute below one kilobyte per second.
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1000L);
-  curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, 60L);
+  curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, stall_seconds);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, pass_on);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &its);
   return perform(curl, request, reply);

@@ -1,5 +1,6 @@
 import Executors
 import Foundation
+import Locations
 import Settings
 import Locks
 
@@ -18,7 +19,7 @@ final class ExternalCommand: Sendable {
   }
 
   let logPath: String
-  private let command: String
+  private let command: RedactedCommand
   private let shell: ChildProcess
   /// The command keeps running as long as this handle is open.
   private let lifeline: Mutex<FileHandle?>
@@ -42,7 +43,7 @@ final class ExternalCommand: Sendable {
   ///   - command: a `/bin/sh` command line with `{name}` placeholders.
   ///   - logPath: the file that its output is appended to.
   init(_ command: String, _ values: [String: String], logPath: String) throws {
-    self.command = command
+    self.command = RedactedCommand(command)
     self.logPath = logPath
     // An unparsable command was already rejected when the settings were read.
     guard let shell = ShellCommand(command, names: values.keys) else {
@@ -71,7 +72,7 @@ final class ExternalCommand: Sendable {
   }
 
   func ending(_ status: Int32) -> Ending {
-    Ending(command: command, status: status, lastLines: lastLines(4))
+    Ending(command: command.description, status: status, lastLines: lastLines(4))
   }
 
   /// The tail of its log, with `/` between the lines.
@@ -82,7 +83,7 @@ final class ExternalCommand: Sendable {
     try? log.seek(toOffset: size > 4096 ? size - 4096 : 0)
     let end = String(decoding: (try? log.readToEnd()) ?? Data(), as: UTF8.self)
     // Progress bars rewrite their line repeatedly.
-    return end.split(whereSeparator: \.isNewline).suffix(count)
+    return command.cleaned(end).split(whereSeparator: \.isNewline).suffix(count)
       .map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
       .joined(separator: " / ")
   }

@@ -2,6 +2,7 @@ import Executors
 import Domain
 import Endpoints
 import Foundation
+import Locations
 import Logging
 
 /// A local inference server for one model, started by the `engine.serve` command.
@@ -40,7 +41,8 @@ actor ExternalServer {
       { try await self.waitForAnswer(of: started) },
       {
         try await Task.sleep(for: Self.startMax)
-        throw Refused(reason: "`\(self.command)` does not respond: \(started.lastLines(2))")
+        throw Refused(
+          reason: "`\(RedactedCommand(self.command))` does not respond: \(started.lastLines(2))")
       })
   }
 
@@ -86,7 +88,7 @@ actor ExternalServer {
     let started = try ExternalCommand(
       command, values, logPath: folder + "/server.log")
     running = started
-    log.info("started `\(command)`; logging to \(started.logPath)")
+    log.info("started `\(RedactedCommand(command))`; logging to \(started.logPath)")
     return started
   }
 

@@ -4,6 +4,7 @@ import Domain
 import Formats
 import Foundation
 import BlobStore
+import Locations
 import Logging
 import WireFormat
 
@@ -40,7 +41,7 @@ struct ExternalTrainer: Sendable {
       "checkpoints": place + "/checkpoints",
     ]) { $1 }
     let running = try ExternalCommand(command, values, logPath: place + "/log.txt")
-    log.info("fine-tuning with `\(command)`; logging to \(running.logPath)")
+    log.info("fine-tuning with `\(RedactedCommand(command))`; logging to \(running.logPath)")
     let status = try await Executors.running(running.wait) { await tellProgress(of: running) }
     try Task.checkCancellation()
     if status != 0 { throw running.ending(status) }

@@ -145,6 +145,23 @@ struct ModelManifestTests {
     }
   }
 
+  @Test("is materialized as copies, which also replace the hard links of comd 1.0")
+  func copies() throws {
+    let model = try modelFolder()
+    try withFolder { folder in
+      let manifest = try ModelManifest(scanning: model.path)
+      for file in manifest.files { try folder.put(file: model.path(file.path)) }
+      let (file, out) = (manifest.files[0], try TemporaryFolder())
+      try makeFolder(out.path("old"))
+      try #require(link(folder.path(file.sha256), out.path("old/" + file.path)) == 0)
+      for place in [out.path("old"), out.path("new")] {
+        try folder.materialize(manifest, at: place)
+        try Data("edited".utf8).write(to: URL(filePath: place + "/" + file.path))
+        #expect(try Digest(ofFile: folder.path(file.sha256)) == file.sha256)
+      }
+    }
+  }
+
   @Test("is materialized beside the user's files and never overwrites one")
   func besideOthers() throws {
     let model = try modelFolder()

@@ -2,7 +2,7 @@ import ArgumentParser
 import Domain
 import Formats
 import Foundation
-import HTTPClient
+import Locations
 import Settings
 
 /// Options for a run without a config file: models and images are given on the command line.
@@ -33,7 +33,9 @@ struct SettingsFromOptions: ParsableArguments {
 
   var isUsed: Bool { teacher != nil || student != nil || images != nil }
 
-  private var isServer: Bool { teacher?.contains("://") == true }
+  private var isServer: Bool {
+    teacher.map { $0.contains("://") || KeySource(written: $0) != nil } == true
+  }
 
   func validate() throws {
     try require("--instructions-per-image", instructionsPerImage, in: 1...100)
@@ -46,25 +48,6 @@ struct SettingsFromOptions: ParsableArguments {
     }
   }
 
-  /// The name of the only model that the teacher's endpoint serves.
-  private func servedModel(at address: String) throws -> String {
-    struct Listing: Decodable {
-      struct Model: Decodable { var id: String }
-      var data: [Model]
-    }
-    let key = try teacherApiKey.flatMap(KeySource.init(written:))?.read()
-    let reply = try? httpGet(address.trimmingCharacters(in: ["/"]) + "/models", key: key)
-    let names =
-      (try? JSONDecoder().decode(Listing.self, from: reply?.data ?? Data()))?.data.map(\.id) ?? []
-    if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
-    let found =
-      reply == nil
-      ? "does not answer"
-      : names.isEmpty ? "lists none" : "has " + names.joined(separator: ", ").prefix(300)
-    throw CommandError.usage(
-      "choose a model with --teacher-model: the teacher's endpoint \(found)")
-  }
-
   /// Writes a config file equivalent to the options into the run's folder.
   ///
   /// - Returns: the path of the config file.
@@ -73,11 +56,17 @@ struct SettingsFromOptions: ParsableArguments {
       throw CommandError.usage("pass either --config, or --teacher, --student and --images")
     }
     let path = folder + "/cluster.yaml"
-    let questions = "\(folder)/questions.json"
     // A resumed run does not wait for the teacher's endpoint here.
-    let before = try? ClusterSettings.load(file: path).endpoints[.teacher]?.model
-    let served = isServer ? try teacherModel ?? before ?? servedModel(at: teacher) : ""
-    let text = try settings(teacher, student, images, questions: questions, served: served)
+    let before = try? ClusterSettings.load(file: path).endpoints[.teacher]
+    var server: String?
+    if isServer {
+      let endpoint = try TeacherEndpoint(url: teacher, key: teacherApiKey, savedURL: before?.url)
+      let served = try teacherModel ?? before?.model ?? endpoint.servedModel()
+      server = try [("endpoint", endpoint.url), ("model", served), ("api_key", endpoint.key)]
+        .compactMap { key, value in try value.map { "\(key): \(try yamlString($0))" } }
+        .joined(separator: ", ")
+    }
+    let text = try settings(teacher, student, images, in: folder, server: server)
     if FileManager.default.fileExists(atPath: path) {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
       guard try ClusterSettings.load(file: path) == ClusterSettings.parse(text, file: path) else {
@@ -96,37 +85,22 @@ struct SettingsFromOptions: ParsableArguments {
     return path
   }
 
+  /// - Parameter server: the teacher's settings, if it is an endpoint.
   private func settings(
-    _ teacher: String, _ student: String, _ images: String, questions: String, served: String
+    _ teacher: String, _ student: String, _ images: String, in folder: String, server: String?
   ) throws -> String {
-    func quoted(_ path: String) throws -> String {
-      let whole = path.contains("://") ? path : URL(fileURLWithPath: path).standardizedFileURL.path
-      return try text(whole)
-    }
-    func text(_ value: String) throws -> String {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = .withoutEscapingSlashes
-      return String(decoding: try encoder.encode(value), as: UTF8.self)
-    }
+    func quoted(_ path: String) throws -> String { try yamlString(absolutePath(path)) }
     func model(_ name: String) throws -> String {
-      try hubName(name) == nil ? quoted(name) : text(name)
+      try hubName(name) == nil ? quoted(name) : yamlString(name)
     }
-    let key = try teacherApiKey.map { key in
-      // Relative paths in a config file are resolved against its folder.
-      let file = key.hasPrefix("file:") ? String(key.dropFirst("file:".count)) : nil
-      let whole = file.map { "file:" + URL(fileURLWithPath: $0).standardizedFileURL.path }
-      return ", api_key: \(try text(whole ?? key))"
-    }
-    let teacherLine =
-      isServer
-      ? "endpoint: \(try quoted(teacher)), model: \(try text(served))\(key ?? "")"
-      : "path: \(try model(teacher))"
+    let questions = "\(folder)/questions.json"
+    let teacherLine = try server ?? "path: \(model(teacher))"
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
     let questionsLine =
       instructions == nil ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
     return """
       # Written by `comd run` from its options. \"comd init\" writes a file with all settings.
-      run: \(URL(fileURLWithPath: questions).deletingLastPathComponent().lastPathComponent)
+      run: \(try yamlString(runName(ofFolder: folder)))
       models:
         teacher: { \(teacherLine) }
         student: { path: \(try model(student)) }
@@ -136,4 +110,22 @@ struct SettingsFromOptions: ParsableArguments {
 
       """
   }
+}
+
+/// A valid run name for a folder of any name: `Ubung-2` for `Übung 2`.
+func runName(ofFolder folder: String) -> String {
+  let name = URL(filePath: absolutePath(folder)).lastPathComponent
+  let unaccented = name.decomposedStringWithCanonicalMapping.unicodeScalars.filter {
+    !$0.properties.isGraphemeExtend
+  }
+  let words = String(unaccented).matches(of: /[A-Za-z0-9._-]+/).map(\.output)
+  let valid = words.joined(separator: "-").drop { $0 == "." }.prefix(64)
+  return valid.isEmpty ? "run" : String(valid)
+}
+
+/// A JSON string is also valid YAML.
+private func yamlString(_ value: String) throws -> String {
+  let encoder = JSONEncoder()
+  encoder.outputFormatting = .withoutEscapingSlashes
+  return String(decoding: try encoder.encode(value), as: UTF8.self)
 }

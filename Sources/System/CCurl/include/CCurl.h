@@ -40,6 +40,8 @@ typedef struct {
   long status;
   // The header `Retry-After`; empty if there is none.
   char retry_after[64];
+  // The header `RateLimit`; empty if there is none.
+  char rate_limit[128];
   // Where a redirection leads; empty if there is none.
   char location[2048];
   // `comd_http_free` frees it.
@@ -59,10 +61,11 @@ comd_http_end comd_http_post(
 typedef bool (*comd_http_sink)(void *context, long status, const void *bytes, size_t count);
 
 // Sends a GET for the bytes from `offset` on, in this thread; the body and `bytes_max` are not
-// used. Redirects are followed, but the authorization header is not sent to other hosts.
+// used. Redirects are followed, but the authorization header is not sent to other hosts. The
+// request fails after `stall_seconds` below one kilobyte per second.
 comd_http_end comd_http_get(
-    const comd_http_request *request, size_t offset, comd_http_sink sink, void *context,
-    comd_http_reply *reply);
+    const comd_http_request *request, size_t offset, long stall_seconds, comd_http_sink sink,
+    void *context, comd_http_reply *reply);
 
 // May be called in any thread.
 void comd_http_cancel(int *cancelled);

@@ -1,0 +1,68 @@
+import Foundation
+import HTTPClient
+import Locations
+import Settings
+
+/// The teacher's endpoint from the command line, in the form in which a config file may have it.
+///
+/// A secret that is given literally moves into an environment variable of this process, and the
+/// config file names that variable. Child processes do not inherit it; see `childEnvironment`.
+struct TeacherEndpoint {
+  /// A URL without secrets, `env:NAME` or `file:PATH`.
+  let url: String
+  /// `env:NAME` or `file:PATH`.
+  let key: String?
+
+  /// - Parameter savedURL: the URL in the config file of a run that is resumed. comd 1.0 saved it
+  ///   with its secrets.
+  /// - Throws: `KeyError` if the URL is invalid or a variable is not set.
+  init(url: String, key: String?, savedURL: String?) throws {
+    let isPlain = KeySource(written: url) == nil && RedactedURL(url).secrets.isEmpty
+    self.url =
+      isPlain || url == savedURL
+      ? url : try Self.reference(to: url, of: "--teacher", as: "COMD_TEACHER_SECRET_URL")
+    self.key = try key.map {
+      try Self.reference(to: $0, of: "--teacher-api-key", as: "COMD_TEACHER_API_KEY")
+    }
+    _ = try EndpointSettings.readURL(self.url)
+  }
+
+  private static func reference(to value: String, of flag: String, as variable: String) throws
+    -> String
+  {
+    let source = KeySource(written: value)
+    switch source {
+    case .file(let path): return "file:" + absolutePath(path)
+    case .environment:
+      // In `env:$NAME`, the shell has put the secret itself in place of the name.
+      _ = try source?.read()
+      return value
+    case nil:
+      setenv(variable, value, 1)
+      log(
+        "comd: \(flag) may contain a secret and is not saved: to resume, pass it again or set "
+          + "\(variable). `env:NAME` keeps it out of your shell's history")
+      return "env:" + variable
+    }
+  }
+
+  /// The name of the only model that the endpoint serves.
+  func servedModel() throws -> String {
+    struct Listing: Decodable {
+      struct Model: Decodable { var id: String }
+      var data: [Model]
+    }
+    let key = try key.flatMap(KeySource.init(written:))?.read()
+    let address = appending(route: "/models", to: try EndpointSettings.readURL(url))
+    let reply = try? httpGet(address, key: key)
+    let names =
+      (try? JSONDecoder().decode(Listing.self, from: reply?.data ?? Data()))?.data.map(\.id) ?? []
+    if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
+    let found =
+      reply == nil
+      ? "does not answer"
+      : names.isEmpty ? "lists none" : "has " + names.joined(separator: ", ").prefix(300)
+    throw CommandError.usage(
+      "choose a model with --teacher-model: the teacher's endpoint \(found)")
+  }
+}

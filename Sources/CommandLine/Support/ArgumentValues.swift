@@ -1,0 +1,70 @@
+import Foundation
+import Locations
+
+// Rules for the values of all commands' arguments, so that no option has to repeat them.
+
+/// The flags whose values are text. Any other value may be a path.
+private let textFlags: Set = [
+  "--prompt", "--system", "--image-token", "--teacher-model", "--served-model-name",
+]
+
+/// The arguments with paths as the shell means them. Shells do not expand `~` in `--dir=~/run`, and
+/// service files and job scripts may not use a shell at all.
+func withPathsResolved(_ arguments: [String]) -> [String] {
+  zip(arguments, values(of: arguments)).map { argument, given in
+    let (flag, value) = given
+    if textFlags.contains(flag) || flag.hasSuffix("-key") || value.contains("://")
+      || value.hasPrefix("file:")
+    {
+      return argument
+    }
+    return String(argument.dropLast(value.count)) + unambiguousPath(value)
+  }
+}
+
+/// The API keys and the URLs with secrets on a command line.
+struct ArgumentSecrets {
+  /// `place` is the argument's index; `value` is the argument, or its part after `=`.
+  private let found: [(place: Int, value: String, shown: String)]
+
+  init(_ arguments: [String]) {
+    found = values(of: arguments).enumerated().compactMap { place, given in
+      let (flag, value) = given
+      if value.prefixMatch(of: /[A-Za-z]+:\/\/|[^\/\s]+:\S*@/) != nil {
+        let url = RedactedURL(value)
+        return url.secrets.isEmpty ? nil : (place, value, url.description)
+      }
+      // A placeholder such as `EMPTY` is no secret, and may occur in unrelated text.
+      let isKey =
+        flag.hasSuffix("-key") && value.count >= 6 && value.prefixMatch(of: /env:|file:/) == nil
+        || value.wholeMatch(of: /(sk-|hf_)[A-Za-z0-9_-]{20,}/) != nil
+      return isKey ? (place, value, "KEY") : nil
+    }
+  }
+
+  /// Removes the secrets from a message that may quote an argument.
+  func cleaned(_ text: String) -> String {
+    found.reduce(text) { $0.replacing($1.value, with: $1.shown) }
+  }
+
+  /// Overwrites the secrets in this process's command line, which `ps` shows to every user.
+  static func hideFromProcessList() {
+    for (place, value, _) in ArgumentSecrets(CommandLine.arguments).found {
+      guard let argument = CommandLine.unsafeArgv[place] else { continue }
+      let length = Int(strlen(argument))
+      let count = min(value.utf8.count, length)
+      (argument + length - count).update(repeating: CChar(UInt8(ascii: "*")), count: count)
+    }
+  }
+}
+
+/// For each argument, the value in it and the flag that precedes the value. Either may be empty.
+private func values(of arguments: [String]) -> [(flag: String, value: String)] {
+  zip([""] + arguments, arguments).map { before, argument in
+    guard argument.hasPrefix("--") else {
+      return (before.hasPrefix("--") && !before.contains("=") ? before : "", argument)
+    }
+    let flag = argument.prefix { $0 != "=" }
+    return (String(flag), String(argument.dropFirst(flag.count + 1)))
+  }
+}
