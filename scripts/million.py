@@ -37,7 +37,7 @@ INSERT INTO jobs
     NULL, NULL, NULL, NULL, NULL, x'00', x'00' FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
 INSERT INTO results
   SELECT :result + 2 * i + who, randomblob(32), :job + 2 * i + who, 1, 1, 0, 0, 10,
-    'A made-up answer with some words, number ' || i, x''
+    'A made-up answer with some words, number ' || i, x'', NULL
   FROM number JOIN (SELECT 0 AS who UNION SELECT 1);
 INSERT INTO job_states
   SELECT :job + 2 * i + who, 2, 1, NULL, 1, :result + 2 * i + who

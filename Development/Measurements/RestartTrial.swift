@@ -48,7 +48,7 @@ public struct RestartTrial: Sendable {
           sampling: Sampling(temperature: 0, maxTokens: 64, seed: UInt64(number)))
         let job = Job(
           id: JobID(Int64(number + 1)), purpose: .teacherAnswer(instruction.id),
-          address: Digest(of: request), request: request)
+          address: Digest(of: request), request: .generation(request))
         changes += [.jobsCreated([job]), .leased(job.id, attempt: 1, to: lost)]
         guard number < jobs * 9 / 10 else { continue }
         let result = GenerationResult(

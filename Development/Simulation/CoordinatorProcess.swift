@@ -303,8 +303,8 @@ private func acceptingTwins(_ effect: Effect) -> Effect {
 }
 
 /// The planted bug `coarseAddress`: the text of the prompt is not part of the address.
-private func coarseAddress(_ request: GenerationRequest) -> Digest {
-  var bytes = request.model.bytes + (request.prompt.image?.bytes ?? [])
-  bytes.append(UInt8(truncatingIfNeeded: request.sampling.maxTokens))
+private func coarseAddress(_ request: JobRequest) -> Digest {
+  var bytes = request.model.bytes + (request.image?.bytes ?? [])
+  bytes.append(UInt8(truncatingIfNeeded: request.maxTokens))
   return simulatedDigest(bytes)
 }

@@ -102,7 +102,7 @@ public struct DecisionTrial {
               job: job.job, attempt: job.attempt, address: job.address,
               outcome: .success(
                 GenerationResult(
-                  text: job.request.sampling.maxTokens == Self.judgementTokens
+                  text: job.request.maxTokens == Self.judgementTokens
                     ? "8 6" : "A cup of coffee, because it is cold there. (\(job.job))",
                   tokens: Array(repeating: isWrong ? 18 : 17, count: 12), stop: .stopToken,
                   promptTokens: 600)))

@@ -47,7 +47,7 @@ extension World {
   }
 
   /// Why no worker can do a job.
-  func failure(of request: GenerationRequest) -> JobFailure? { failure(with: request.model) }
+  func failure(of request: JobRequest) -> JobFailure? { failure(with: request.model) }
 
   /// Whether a training run has ended because no worker can use its model. Normally jobs end the
   /// run earlier, unless a lying worker has completed them.

@@ -108,7 +108,7 @@ extension Simulator {
         .promptTooLong(tokens: ClosedRange.tokens.upperBound, limit: 0), .requestRefused(""),
       ]
       outcome = .failure(hostile.one(of: failures))
-    } else if let request = stored?.job.request {
+    } else if let request = stored?.job.request.generation {
       // An instruction that crashes every worker has no result.
       let hasNone = request.prompt.parts.contains {
         if case .text(let text) = $0 { text.contains(deadly) } else { false }

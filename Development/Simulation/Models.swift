@@ -49,10 +49,12 @@ func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: In
     return .failure(.blobUnavailable(simulatedDigest("picture"), "connection lost"))
   }
   let text: String
+  var scores: JudgeScores?
   switch SimulatedRole(rawValue: request.sampling.maxTokens) {
   case .teacher, .student, .evaluation, nil: text = "answer \(random.below(1000))"
   case .judge where request.form != .text:
-    text = "\(1 + random.below(9)).\(10 + random.below(90)) 7.00"
+    let computed = JudgeScores(hundredths: 110 + 100 * random.below(9) + random.below(90), 700)
+    (text, scores) = (computed.description, computed)
   case .judge:
     text =
       random.below(8) == 0
@@ -62,7 +64,8 @@ func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: In
   return .success(
     GenerationResult(
       text: text, tokens: [Int32(random.below(1 << 20))], stop: .stopToken,
-      promptTokens: request.prompt.parts.count))
+      promptTokens: request.prompt.parts.count, logprobs: [-Float(1 + random.below(100)) / 8],
+      scores: scores))
 }
 
 /// Corrupts the text of about one result in `every`, sampled independently for each attempt.

@@ -247,7 +247,10 @@ extension Simulator {
       workOn(worker)
       return
     }
-    for case .text(let text) in assignment.request.prompt.parts where text.contains(deadly) {
+    guard let request = assignment.request.generation else {
+      preconditionFailure("external trainers are not simulated")
+    }
+    for case .text(let text) in request.prompt.parts where text.contains(deadly) {
       counts.deaths += 1
       end(worker)
       queue.schedule(
@@ -257,8 +260,7 @@ extension Simulator {
     var outcome =
       (world.failure(of: assignment.request) ?? worker.fail()).map { .failure($0) }
       ?? simulatedOutcome(
-        assignment.request, address: simulatedDigest(assignment.request.canonicalBytes),
-        attempt: assignment.attempt)
+        request, address: simulatedDigest(request.canonicalBytes), attempt: assignment.attempt)
     if bug == .moodyModels, case .success(var result) = outcome {
       result.text += " \(assignment.attempt)"
       outcome = .success(result)

@@ -135,7 +135,7 @@ struct StoreModel {
       guard case .done(let result) = stored.state else { return nil }
       return EndedJob(
         id: stored.job.id, purpose: stored.job.purpose, text: result.text,
-        isTruncated: result.stop.isTruncated)
+        isTruncated: result.stop.isTruncated, scores: result.scores)
     }
     return RestoredRun(
       phase: phase, instructions: instructions,

@@ -305,6 +305,7 @@ struct ModelCommandTests {
       var text: String
       var promptTokens: Int
       var tokens: [Int32]
+      var logprobs: [Float]
       var stop: String
     }
     let sight = try Sight(4, in: folder)
@@ -320,6 +321,7 @@ struct ModelCommandTests {
       await comd(words + ["--max-new-tokens", "1", "--json"], in: folder.path), Answer.self)
     #expect(cut.stop == "maxTokens" && cut.tokens == Array(answer.tokens.prefix(1)))
     #expect(cut.promptTokens == answer.promptTokens)
+    #expect(answer.logprobs.count == answer.tokens.count && cut.logprobs == [answer.logprobs[0]])
   }
 
   @Test("convert turns a GGUF file into a folder, in the requested precision")

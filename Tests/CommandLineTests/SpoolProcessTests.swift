@@ -97,7 +97,8 @@ struct SpoolProcessTests {
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 1))
     let assignments = [(7, 3), (9, 1)].map { job, attempt in
       Assignment(
-        job: JobID(job), attempt: attempt, address: Digest(of: request), request: request)
+        job: JobID(job), attempt: attempt, address: Digest(of: request),
+        request: .generation(request))
     }
 
     let first = try worker()

@@ -150,6 +150,7 @@ struct FirstInstructions {
         case .success(let result) where result.stop.isTruncated:
           try told(number, .failure(.server("truncated: raise max_new_tokens.instruction")))
         case .success(let result): try told(number, .success(result.text))
+        case .fineTuned: preconditionFailure("an endpoint does not fine-tune")
         case .failure(let failure): try told(number, .failure(.server("\(failure)")))
         }
       }

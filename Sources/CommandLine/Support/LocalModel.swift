@@ -16,9 +16,10 @@ struct LocalRequest {
   /// Whether a truncated answer counts as no answer.
   var needsEnd = false
 
+  var sampling: Sampling { Sampling(temperature: temperature, maxTokens: maxTokens, seed: seed) }
+
   func request(to model: Digest) -> GenerationRequest {
-    let sampling = Sampling(temperature: temperature, maxTokens: maxTokens, seed: seed)
-    return GenerationRequest(model: model, prompt: prompt, sampling: sampling, form: form)
+    GenerationRequest(model: model, prompt: prompt, sampling: sampling, form: form)
   }
 }
 
@@ -70,14 +71,22 @@ final class LocalModel {
 
   var seesImages: Bool { model.imageToken != nil && model.imageProcessor != nil }
 
+  /// Like `generate`, for callers that need only the text of each result.
+  func ask(
+    _ questions: [LocalRequest], image: @escaping @Sendable (Digest) throws -> LocalImage,
+    told: (_ place: Int, _ answer: Result<String, Unanswered>) throws -> Void
+  ) throws {
+    try generate(questions, image: image) { try told($0, $1.map(\.text)) }
+  }
+
   /// Runs all requests, in batches as large as memory allows.
   ///
   /// - Parameters:
   ///   - image: loads an image that a prompt references.
   ///   - told: receives each answer as it arrives, with the index of its request.
-  func ask(
+  func generate(
     _ questions: [LocalRequest], image: @escaping @Sendable (Digest) throws -> LocalImage,
-    told: (_ place: Int, _ answer: Result<String, Unanswered>) throws -> Void
+    told: (_ place: Int, _ answer: Result<GenerationResult, Unanswered>) throws -> Void
   ) throws {
     defer { generator.cancelAll() }
     var next = 0
@@ -94,15 +103,11 @@ final class LocalModel {
       }
       for (place, result, _) in generator.step() {
         let answer = try result.get()
-        let form = questions[place].form
         if questions[place].needsEnd, answer.stop.isTruncated {
           try told(place, .failure(.truncated))
           continue
         }
-        try told(
-          place,
-          .success(
-            form == .text ? encoder.answer(of: answer.tokens) : form.reply(answer.probabilities)))
+        try told(place, .success(encoder.result(of: answer, form: questions[place].form)))
       }
     }
   }
@@ -110,8 +115,10 @@ final class LocalModel {
   private func input(
     _ question: LocalRequest, _ image: @escaping @Sendable (Digest) throws -> LocalImage
   ) throws -> GenerationInput {
-    let (segments, digests) = try encoder.read(question.prompt)
-    let images = try digests.map { digest in
+    try encoder.input(
+      question.prompt, question.sampling, form: question.form,
+      endTokens: model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
+    ) { digest in
       guard let processor = model.imageProcessor else { throw PromptEncoder.Mismatch.noVision }
       return ModelImage(key: digest.hex) {
         do {
@@ -122,14 +129,5 @@ final class LocalModel {
         }
       }
     }
-    let input = ModelInput(segments: segments, images: images)
-    if let allowed = try encoder.read(question.form) {
-      return GenerationInput(input, allowed: allowed, temperature: question.temperature)
-    }
-    return GenerationInput(
-      input,
-      sampling: SamplingParameters(temperature: question.temperature, seed: question.seed),
-      maxTokens: question.maxTokens,
-      stops: model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken))
   }
 }

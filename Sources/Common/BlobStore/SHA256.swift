@@ -18,6 +18,7 @@ extension Digest {
 
   /// The content address of a request: SHA-256 of its canonical bytes.
   public init(of request: GenerationRequest) { self.init(hashing: request.canonicalBytes) }
+  public init(of request: JobRequest) { self.init(hashing: request.canonicalBytes) }
 }
 
 /// A streaming SHA-256.

@@ -182,11 +182,16 @@ public struct EndedJob: Hashable, Sendable {
   public var text: String
   /// The output was truncated at the token limit.
   public var isTruncated: Bool
-  public init(id: JobID, purpose: JobKind, text: String, isTruncated: Bool = false) {
+  /// The scores of a judgement, unless the judge wrote free text.
+  public var scores: JudgeScores?
+  public init(
+    id: JobID, purpose: JobKind, text: String, isTruncated: Bool = false, scores: JudgeScores? = nil
+  ) {
     self.id = id
     self.purpose = purpose
     self.text = text
     self.isTruncated = isTruncated
+    self.scores = scores
   }
 }
 

@@ -41,7 +41,7 @@ public struct Sampling: Hashable, Sendable {
   public var topP: Double
   public var maxTokens: Int
   public var seed: UInt64
-  /// Special tokens that stop generation, in addition to the model's EOS token.
+  /// The special tokens that stop generation.
   public var stops: [String]
 
   public init(
@@ -85,19 +85,4 @@ public struct GenerationRequest: Hashable, Sendable {
   }
 
   public var served: ServedModel { ServedModel(model, precision) }
-}
-
-/// The output of a generation request.
-public struct GenerationResult: Hashable, Sendable {
-  public var text: String
-  public var tokens: [Int32]
-  public var stop: StopReason
-  public var promptTokens: Int
-
-  public init(text: String, tokens: [Int32], stop: StopReason, promptTokens: Int) {
-    self.text = text
-    self.tokens = tokens
-    self.stop = stop
-    self.promptTokens = promptTokens
-  }
 }

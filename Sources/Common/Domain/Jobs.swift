@@ -59,9 +59,9 @@ public struct Job: Hashable, Sendable {
   public var purpose: JobKind
   /// SHA-256 of `request.canonicalBytes`.
   public var address: Digest
-  public var request: GenerationRequest
+  public var request: JobRequest
 
-  public init(id: JobID, purpose: JobKind, address: Digest, request: GenerationRequest) {
+  public init(id: JobID, purpose: JobKind, address: Digest, request: JobRequest) {
     self.id = id
     self.purpose = purpose
     self.address = address
@@ -75,9 +75,9 @@ public struct Assignment: Hashable, Sendable {
   /// Starts at 1 and increases whenever a lease expires and the job is reassigned.
   public var attempt: Int
   public var address: Digest
-  public var request: GenerationRequest
+  public var request: JobRequest
 
-  public init(job: JobID, attempt: Int, address: Digest, request: GenerationRequest) {
+  public init(job: JobID, attempt: Int, address: Digest, request: JobRequest) {
     self.job = job
     self.attempt = attempt
     self.address = address
@@ -123,7 +123,19 @@ public enum JobFailure: Hashable, Sendable, CustomStringConvertible {
 /// How a job ended on a worker.
 public enum JobOutcome: Hashable, Sendable {
   case success(GenerationResult)
+  /// An external trainer has produced this student, and the worker has uploaded it.
+  case fineTuned(student: Digest)
   case failure(JobFailure)
+
+  /// The new student, if this is the outcome of a fine-tuning job. The spools and journals of 1.0
+  /// have it as the text of a result.
+  public var student: Digest? {
+    switch self {
+    case .fineTuned(let student): student
+    case .success(let result): Digest(hex: result.text)
+    case .failure: nil
+    }
+  }
 }
 
 /// A worker's report of a finished job. It stays in the worker's spool until acknowledged.
@@ -137,7 +149,7 @@ public struct JobReport: Hashable, Sendable {
 
   /// Identifies this report in the coordinator's acknowledgement.
   public var jobAttempt: JobAttempt { JobAttempt(job, attempt: attempt) }
-  public var isSuccess: Bool { if case .success = outcome { true } else { false } }
+  public var isSuccess: Bool { if case .failure = outcome { false } else { true } }
 
   public init(job: JobID, attempt: Int, address: Digest, outcome: JobOutcome, cost: WorkCost? = nil)
   {

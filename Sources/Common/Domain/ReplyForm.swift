@@ -5,12 +5,11 @@ public enum ReplyForm: Hashable, Sendable {
   /// Free text, sampled token by token.
   case text
   /// Two integer scores within `scoreScale`, separated by a space, as a judge writes them. The
-  /// reply contains the expected value of each at the request's temperature, with two decimals:
-  /// `7.43 2.08`.
+  /// reply is the expected value of each at the request's temperature: `JudgeScores`.
   ///
   /// `lead` is the text directly before the scores: the chat template's answer prefix.
   case scores(lead: String)
-  /// `1` or `2`, for the better of two answers. The reply has the format of `scores`, so that it
+  /// `1` or `2`, for the better of two answers. The reply is `JudgeScores` too, so that it
   /// can be used in the same places: an answer's score is 1 + 9p, where p is the probability that
   /// it is the better one.
   case preference(lead: String)
@@ -41,37 +40,40 @@ extension ReplyForm {
     }
   }
 
+  /// The number of `allowedTexts`; 0 for free text.
+  public var allowedCount: Int {
+    switch self {
+    case .text: 0
+    case .scores: scoreScale.count * scoreScale.count
+    case .preference: 2
+    case .choice(let texts, _): texts.count
+    }
+  }
+
   /// Computes the reply from the probabilities of the allowed strings.
   ///
   /// - Parameter probabilities: in the order of `allowedTexts`; they sum to 1.
-  public func reply(_ probabilities: [Double]) -> String {
+  /// - Returns: the reply's printed form, and its scores unless the format is `choice`.
+  public func reply(_ probabilities: [Double]) -> (text: String, scores: JudgeScores?) {
+    precondition(probabilities.count == allowedCount, "\(allowedCount) probabilities expected")
+    let scores: JudgeScores
     switch self {
     case .text: preconditionFailure("free text has no candidate probabilities")
     case .scores:
-      precondition(probabilities.count == scoreScale.count * scoreScale.count)
       var (first, second) = (0.0, 0.0)
       for (index, probability) in probabilities.enumerated() {
         first += probability * Double(scoreScale.lowerBound + index / scoreScale.count)
         second += probability * Double(scoreScale.lowerBound + index % scoreScale.count)
       }
-      return "\(twoDecimals(first)) \(twoDecimals(second))"
+      scores = JudgeScores(first, second)
     case .preference:
-      precondition(probabilities.count == 2)
       let (worst, best) = (scoreRange.lowerBound, scoreRange.upperBound)
       let first = worst + (best - worst) * probabilities[0]
-      return "\(twoDecimals(first)) \(twoDecimals(worst + best - first))"
+      scores = JudgeScores(first, worst + best - first)
     case .choice(let texts, _):
-      precondition(probabilities.count == texts.count)
       let best = probabilities.indices.reduce(0) { probabilities[$1] > probabilities[$0] ? $1 : $0 }
-      return texts[best]
+      return (texts[best], nil)
     }
+    return (scores.description, scores)
   }
-}
-
-/// Formats a score within `scoreScale`, like `7.43`.
-private func twoDecimals(_ value: Double) -> String {
-  let hundredths = Int(
-    (100 * min(max(value, scoreRange.lowerBound), scoreRange.upperBound)).rounded())
-  let fraction = "\(hundredths % 100)"
-  return "\(hundredths / 100)." + (fraction.count == 1 ? "0" : "") + fraction
 }

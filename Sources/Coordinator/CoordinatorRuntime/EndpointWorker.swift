@@ -28,6 +28,7 @@ actor EndpointWorker {
   /// Set when the budget is spent and jobs remain: in-flight requests finish, then the run ends.
   private var budgetEnd: TokenLedger.BudgetEnd?
   private var trouble: String?
+  private var hasLoggedLogprobs = false
 
   /// - Parameter name: of the worker, in logs and reports.
   init(
@@ -83,7 +84,9 @@ actor EndpointWorker {
   }
 
   private func ask(_ assignment: Assignment, as role: ModelRole) async {
-    guard let (outcome, usage) = try? await client.answer(assignment.request) else { return }
+    guard let request = assignment.request.generation,
+      let (outcome, usage) = try? await client.answer(request)
+    else { return }
     guard questions.removeValue(forKey: assignment.job) != nil else { return }
     ended.append((JobReport(assignment, outcome), role, usage))
     endings.raise()
@@ -131,6 +134,10 @@ actor EndpointWorker {
       let now = await client.trouble
       if now != trouble { await loop.setTrouble(now, of: id.name) }
       trouble = now
+      if !hasLoggedLogprobs, let reason = await client.logprobsRefusal {
+        hasLoggedLogprobs = true
+        log.warning("\(id.name) is asked without logprobs from now on: \(reason)")
+      }
       try await Task.sleep(for: heartbeatEvery)
     }
   }

@@ -44,7 +44,7 @@ struct ModelServices: Sendable {
     for service in services {
       let name = "the \(service.role.rawValue)'s endpoint"
       switch await firstReply(of: service, log) {
-      case .answer(_, let usage, _), .unusable(_, let usage):
+      case .answer(_, let usage), .unusable(_, let usage):
         guard usage.uncounted > 0, settings.endpoints[service.role]?.price != nil else { continue }
         let unknown = TokenLedger.BudgetEnd.uncounted(service.role)
         if settings.budget != nil { throw unknown }

@@ -10,7 +10,7 @@ extension ChangeWriter {
     }
     let reporter = try row(of: worker)
     try db.run(
-      "INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, 2, ?, ?, ?, ?, ?)",
+      "INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, 2, ?, ?, ?, ?, ?, ?)",
       [report.job.number, report.attempt, reporter, now] + result.columns)
     try end(report, reporter: reporter)
     try db.run(
@@ -18,7 +18,7 @@ extension ChangeWriter {
       [report.job.number, report.attempt])
   }
 
-  /// Marks which of the unconfirmed results equal the accepted one.
+  /// Marks which of the unconfirmed results agree with the accepted one.
   ///
   /// - Parameters:
   ///   - result: the accepted result's row ID; nil if the results differ and none is accepted.
@@ -31,7 +31,8 @@ extension ChangeWriter {
       UPDATE duplicates SET equal = EXISTS (
         SELECT 1 FROM results r WHERE r.id = ?2 AND r.stop = duplicates.stop
         AND r.prompt_tokens = duplicates.prompt_tokens AND r.text = duplicates.text
-        AND r.tokens = duplicates.tokens)
+        AND r.tokens = duplicates.tokens
+        AND coalesce(r.probabilities = duplicates.probabilities, 1))
       WHERE job = ?1 AND equal = 2
       """, [job.number, result])
   }
@@ -98,7 +99,8 @@ extension Database {
     var results: [Int64: [UnconfirmedResult]] = [:]
     _ = try rows(
       """
-      SELECT d.job, d.attempt, w.name, w.incarnation, d.stop, d.prompt_tokens, d.text, d.tokens
+      SELECT d.job, d.attempt, w.name, w.incarnation, d.stop, d.prompt_tokens, d.text, d.tokens,
+        d.probabilities
       FROM duplicates d JOIN workers w ON w.id = d.worker WHERE d.equal = 2
       ORDER BY d.job, d.attempt, d.worker
       """

@@ -162,13 +162,13 @@ struct ChangeWriter {
   }
 
   private mutating func accept(_ report: JobReport, from worker: WorkerID) throws {
-    guard case .success(let result) = report.outcome else {
+    guard let columns = report.outcome.columns else {
       preconditionFailure("an accepted report has a result: \(report.job)")
     }
     let reporter = try row(of: worker)
     let added = try db.run(
-      "INSERT OR IGNORE INTO results VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      [report.address, report.job.number, report.attempt, reporter, now] + result.columns)
+      "INSERT OR IGNORE INTO results VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+      [report.address, report.job.number, report.attempt, reporter, now] + columns)
     let id = added > 0 ? db.lastInsertedRowID : try self.result(report.address)
     try db.run(
       """
@@ -236,9 +236,9 @@ struct ChangeWriter {
     if !equal, case .success(let result) = report.outcome {
       arguments += result.columns
     } else {
-      arguments += [nil, nil, nil, nil]
+      arguments += [nil, nil, nil, nil, nil]
     }
-    try db.run("INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", arguments)
+    try db.run("INSERT OR IGNORE INTO duplicates VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", arguments)
   }
 
   private func assess(

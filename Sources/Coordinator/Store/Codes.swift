@@ -135,13 +135,6 @@ extension [Int32] {
   }
 }
 
-extension GenerationResult {
-  /// `stop, prompt_tokens, text, tokens`. An endpoint may report any token count.
-  var columns: SQLValues {
-    [stop.rawValue, UInt64(UInt32(clamping: promptTokens)), text, tokens.littleEndian]
-  }
-}
-
 extension Date {
   /// Milliseconds since 1970.
   var milliseconds: Int64 { Int64((timeIntervalSince1970 * 1000).rounded()) }

@@ -133,7 +133,8 @@ extension Database {
     try rows(
       """
       SELECT j.id, j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt,
-        j.subject, j.eval_set, j.item, r.text, r.stop
+        j.subject, j.eval_set, j.item, r.text, r.stop,
+        CASE WHEN j.presentation IS NOT NULL THEN r.probabilities END
       FROM job_states s JOIN jobs j ON j.id = s.job JOIN results r ON r.id = s.result
       WHERE s.state = 2 AND (j.iteration IS NULL OR j.iteration >= ?)
       ORDER BY s.job
@@ -141,7 +142,7 @@ extension Database {
     ) { fields in
       EndedJob(
         id: JobID(try fields.ordinal(0)), purpose: try purpose(fields), text: try fields.text(9),
-        isTruncated: try fields.stop(10).isTruncated)
+        isTruncated: try fields.stop(10).isTruncated, scores: try fields.probabilities(11).scores)
     }
   }
 

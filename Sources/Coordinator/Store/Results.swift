@@ -6,6 +6,8 @@ public struct StoredAnswer: Hashable, Sendable {
   public var answer: String
   /// Whether generation stopped at the token limit.
   public var isTruncated: Bool
+  /// See `GenerationResult.logprobs`.
+  public var logprobs: [Float] = []
 }
 
 /// Both models' answers to one instruction, and the judge's scores.
@@ -35,7 +37,7 @@ extension RunStore {
       return try db.rows(
         """
         SELECT j.address, coalesce(s.accepted_attempt, 0), r.stop, r.prompt_tokens, r.text,
-          r.tokens
+          r.tokens, r.probabilities
         FROM job_states s JOIN jobs j ON j.id = s.job JOIN results r ON r.id = s.result
         WHERE s.job = ? AND s.state IN (2, ?)
         """, [job.number, evenDiscarded ? 4 : 2]
@@ -64,7 +66,7 @@ extension RunStore {
     try read { db in
       try db.rows(
         """
-        SELECT \(Database.instructionColumns), r.text, r.stop
+        SELECT \(Database.instructionColumns), r.text, r.stop, r.probabilities
         FROM \(Database.instructionTables) JOIN jobs j ON j.instruction = i.id
         JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
         WHERE j.iteration IS NULL AND j.purpose = ? AND i.tuning = ? AND s.state = 2
@@ -73,7 +75,8 @@ extension RunStore {
       ) { fields in
         StoredAnswer(
           instruction: try db.instruction(fields), answer: try fields.text(10),
-          isTruncated: try fields.stop(11).isTruncated)
+          isTruncated: try fields.stop(11).isTruncated,
+          logprobs: try fields.probabilities(12).logprobs)
       }
     }
   }
@@ -142,7 +145,7 @@ extension RunStore {
     for addresses: [Digest]
   ) throws(StoreError) -> [Digest: GenerationResult] {
     try read { db in
-      let sql = "SELECT stop, prompt_tokens, text, tokens FROM results WHERE address = ?"
+      let sql = "SELECT \(resultColumns) FROM results WHERE address = ?"
       var found: [Digest: GenerationResult] = [:]
       for address in addresses {
         found[address] = try db.rows(sql, [address]) { try $0.result(from: 0) }.first

@@ -115,13 +115,6 @@ struct Fields {
     return stop
   }
 
-  /// Reads the columns `stop, prompt_tokens, text, tokens`, starting at `first`.
-  func result(from first: Int) throws(StoreError) -> GenerationResult {
-    GenerationResult(
-      text: try text(first + 2), tokens: [Int32](littleEndian: try data(first + 3)),
-      stop: try stop(first), promptTokens: try integer(first + 1, in: .tokens))
-  }
-
   func damaged(_ index: Int) -> StoreError {
     let name = unsafe String(cString: sqlite3_column_name(statement, CInt(index)))
     return .corrupt(path: "run.sqlite", reason: "invalid value in column \(name)")

@@ -70,6 +70,9 @@ public final class RunStore: Sendable {
       // not reused.
       let isOlder = try idle == nil && db.count("PRAGMA user_version") < schemaVersion
       for table in addedTables where isOlder { try db.execute("CREATE TEMP TABLE \(table)") }
+      for (table, name) in addedColumns where isOlder {
+        try db.execute("CREATE TEMP VIEW \(table) AS SELECT *, NULL AS \(name) FROM main.\(table)")
+      }
       defer { if !isOlder { readers.withLock { $0?.append(db) } } }
       return try db.transaction("BEGIN") { try body(db) }
     }
@@ -169,10 +172,12 @@ public final class RunStore: Sendable {
           }
           try db.setFact(kernelSetFact, theirs)
         }
+        let isOlder = try !db.hasColumn("probabilities", of: "results", in: "other")
         return try db.run(
           """
-          INSERT OR IGNORE INTO results (address, at, stop, prompt_tokens, text, tokens)
-          SELECT address, at, stop, prompt_tokens, text, tokens FROM other.results
+          INSERT OR IGNORE INTO results (address, at, \(resultColumns))
+          SELECT address, at, stop, prompt_tokens, text, tokens,
+            \(isOlder ? "NULL" : "probabilities") FROM other.results
           WHERE length(address) = 32 AND prompt_tokens BETWEEN 0 AND \(UInt32.max)
           """)
       }
@@ -189,8 +194,8 @@ public final class RunStore: Sendable {
           try new
             + db.run(
               """
-              INSERT OR IGNORE INTO results (address, at, stop, prompt_tokens, text, tokens)
-              VALUES (?, ?, ?, ?, ?, ?)
+              INSERT OR IGNORE INTO results (address, at, \(resultColumns))
+              VALUES (?, ?, ?, ?, ?, ?, ?)
               """, [entry.key, Date.now.milliseconds] + entry.value.columns)
         }
       }
@@ -306,6 +311,9 @@ private func openForWriting(_ path: String, folder: String) throws(StoreError) -
       try db.transaction {
         if isNew { try db.execute(tables) }
         for table in addedTables { try db.execute("CREATE TABLE IF NOT EXISTS \(table)") }
+        for (table, name) in addedColumns where try !db.hasColumn(name, of: table) {
+          try db.execute("ALTER TABLE \(table) ADD COLUMN \(name) BLOB")
+        }
         try db.execute("PRAGMA user_version = \(schemaVersion)")
       }
     }
@@ -324,6 +332,14 @@ extension Database {
     guard names.contains("facts") else { throw BlobError.taken(path: path) }
     if oldestSchemaVersion...schemaVersion ~= (try count("PRAGMA user_version")) { return true }
     throw StoreError.otherVersion(folder: folder)
+  }
+
+  /// - Parameter schema: SQLite's name for the database: `main`, or that of an attached one.
+  fileprivate func hasColumn(
+    _ name: String, of table: String, in schema: String = "main"
+  ) throws -> Bool {
+    try count("SELECT count(*) FROM pragma_table_info(?, ?) WHERE name = ?", [table, schema, name])
+      > 0
   }
 
   fileprivate func fact(_ key: String) throws -> String? {

@@ -11,6 +11,13 @@ let addedTables = [
   "instruction_details (instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT)"
 ]
 
+/// The columns that 1.0 did not have, all of them blobs. A coordinator appends them to the tables
+/// of an older database; a reader sees them as NULL.
+let addedColumns = [
+  // See `StoredProbabilities`.
+  (table: "results", name: "probabilities"), (table: "duplicates", name: "probabilities"),
+]
+
 /// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"
 

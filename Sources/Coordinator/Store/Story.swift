@@ -9,6 +9,12 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   public struct Iteration: Hashable, Codable, Sendable {
     public var iteration: Int
     public var judged: JudgedExample
+    /// The log probability of each token of the student's answer; empty if they are unknown.
+    public var studentLogprobs: [Float] = []
+    /// The judge's `GenerationResult.choiceLogprobs` when it read the teacher's answer first.
+    public var teacherFirstLogprobs: [Float] = []
+    /// The same when it read the student's answer first.
+    public var studentFirstLogprobs: [Float] = []
   }
 
   public var id: Int64
@@ -22,6 +28,8 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   /// The instruction that it was generated from, that one's parent, and so on.
   public var ancestors: [Ancestor]
   public var teacher: String?
+  /// The log probability of each token of the teacher's answer; empty if they are unknown.
+  public var teacherLogprobs: [Float] = []
   /// The answer in the instruction file.
   public var reference: String?
   /// The whole prompt, if it is more than the images followed by `question`.
@@ -32,6 +40,7 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case id, question, task, record, written, ancestors, teacher, reference, prompt, iterations
+    case teacherLogprobs
     case images = "pictures"
   }
 }
@@ -73,7 +82,34 @@ extension Database {
         InstructionHistory.Iteration(iteration: iteration, judged: $0)
       }
     }
+    try addProbabilities(to: &story)
     return story
+  }
+
+  /// Of a judgement that was retried, the last attempt counts.
+  private func addProbabilities(to story: inout InstructionHistory) throws {
+    let results = try rows(
+      """
+      SELECT r.probabilities, j.purpose, j.iteration, j.instruction, j.presentation,
+        j.judge_attempt, j.subject, j.eval_set, j.item
+      FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
+      WHERE j.instruction = ? AND s.state = 2 ORDER BY j.id
+      """, [story.id]
+    ) { (try purpose($0), try $0.probabilities(0)) }
+    for (purpose, stored) in results {
+      if case .teacherAnswer = purpose { story.teacherLogprobs = stored.logprobs }
+      for (place, judged) in story.iterations.enumerated() {
+        switch purpose {
+        case .studentAnswer(_, judged.iteration):
+          story.iterations[place].studentLogprobs = stored.logprobs
+        case .judgement(_, judged.iteration, .teacherFirst, _):
+          story.iterations[place].teacherFirstLogprobs = stored.choiceLogprobs
+        case .judgement(_, judged.iteration, .studentFirst, _):
+          story.iterations[place].studentFirstLogprobs = stored.choiceLogprobs
+        default: break
+        }
+      }
+    }
   }
 
   private func instruction(_ id: Int64) throws -> Instruction? {

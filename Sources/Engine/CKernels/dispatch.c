@@ -318,7 +318,10 @@ double ck_cross_entropy_run(ck_pool *pool, const ck_cross_entropy *work) {
   for (tasks.first = 0; tasks.first < work->rows; tasks.first += BLOCKS) {
     const size_t rows = smaller(BLOCKS, work->rows - tasks.first);
     ck_pool_run(pool, rows, entropy_task, &tasks);
-    for (size_t i = 0; i < rows; i++) total += tasks.losses[i];
+    for (size_t i = 0; i < rows; i++) {
+      total += tasks.losses[i];
+      if (work->losses) work->losses[tasks.first + i] = tasks.losses[i];
+    }
   }
   return total;
 }

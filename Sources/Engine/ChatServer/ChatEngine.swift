@@ -150,27 +150,24 @@ actor ChatEngine {
 
   private func input(_ question: ChatRequest) throws -> GenerationInput {
     let (prompt, files) = try question.prompt(in: template)
-    let read: (segments: [Segment], images: [Digest])
+    let sampling = Sampling(
+      temperature: question.temperature ?? 1, topP: question.topP ?? 1,
+      maxTokens: question.answerTokens(atMost: generator.contextMax),
+      seed: question.seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max))
+    let endTokens = model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
+    var input: GenerationInput
     do {
-      read = try encoder.read(prompt)
-    } catch {
+      input = try encoder.input(prompt, sampling, endTokens: endTokens) { digest in
+        guard let processor = model.imageProcessor, let bytes = files[digest] else {
+          throw ChatProblem("this model does not support images")
+        }
+        return ModelImage(key: digest.hex) {
+          try processor.pixelValues(bytes, name: "the image")
+        }
+      }
+    } catch let error as PromptEncoder.Mismatch {
       throw ChatProblem("\(error)")
     }
-    let images = try read.images.map { digest in
-      guard let processor = model.imageProcessor, let bytes = files[digest] else {
-        throw ChatProblem("this model does not support images")
-      }
-      return ModelImage(key: digest.hex) {
-        try processor.pixelValues(bytes, name: "the image")
-      }
-    }
-    var input = GenerationInput(
-      ModelInput(segments: read.segments, images: images),
-      sampling: SamplingParameters(
-        temperature: question.temperature ?? 1, topP: question.topP ?? 1,
-        seed: question.seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max)),
-      maxTokens: question.answerTokens(atMost: generator.contextMax),
-      stops: model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken))
     if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }

@@ -18,7 +18,7 @@ public struct BatchLines {
   public mutating func line(
     _ request: GenerationRequest, address: Digest, image: (Digest) throws -> [UInt8]
   ) throws -> Data {
-    let body = try chatBody(request, to: endpoint, .plain) { try images.url(of: $0, image) }
+    let body = try chatBody(request, to: endpoint, .probabilities) { try images.url(of: $0, image) }
     let line: [String: Any] = [
       "custom_id": address.hex, "method": "POST", "url": "/v1/chat/completions",
       "body": try JSONSerialization.jsonObject(with: body.json),
@@ -46,10 +46,12 @@ public struct BatchLines {
     let status = response?["status_code"] as? Int ?? (response == nil ? 500 : 200)
     let reply = HTTPReply(address: "/v1/chat/completions", status: status, data: body)
     switch readReply(reply, to: asked, maxTokens: nil) {
-    case .answer(let result, _, _): return (address, .success(result))
+    case .answer(let result, _): return (address, .success(result))
     case .refused(let reason, _), .unusable(let reason, _), .busy(let reason, _),
       .trouble(let reason), .away(let reason), .denied(let reason):
-      return (address, .failure(Refusal(description: reason)))
+      let remedy =
+        reason.contains("logprobs") ? "; set `logprobs: null` in `extra_body` and export again" : ""
+      return (address, .failure(Refusal(description: reason + remedy)))
     }
   }
 

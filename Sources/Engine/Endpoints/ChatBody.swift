@@ -17,7 +17,7 @@ extension Message<String> {
   }
 }
 
-/// How scores are requested, depending on the features that the server supports.
+/// How scores and logprobs are requested, depending on the features that the server supports.
 enum ScoreRequest: Int, Comparable {
   /// With top logprobs, from which expected scores are computed.
   case probabilities
@@ -37,7 +37,7 @@ enum ScoreRequest: Int, Comparable {
     switch form {
     case .scores: ScoreRequest(rawValue: rawValue + 1)
     case .preference, .choice: hasProbabilities ? .schema : nil
-    case .text: nil
+    case .text: hasProbabilities ? .plain : nil
     }
   }
 }
@@ -57,16 +57,18 @@ func chatBody(
     // Several servers accept only 31-bit seeds.
     "seed": Int(sampling.seed & 0x7fff_ffff), "stream": false,
   ]
-  if request.form != .text {
-    if scores.hasProbabilities { (body["logprobs"], body["top_logprobs"]) = (true, 20) }
-    if case .scores = request.form, scores.hasSchema {
-      body["response_format"] = scoresFormat
-      // The JSON is longer than two numbers.
-      body["max_tokens"] = max(sampling.maxTokens, 64)
-    }
+  let options =
+    try JSONSerialization.jsonObject(with: Data(endpoint.options.utf8)) as? [String: Any] ?? [:]
+  if scores.hasProbabilities, options["logprobs"].map({ $0 as? Bool == true }) ?? true {
+    // Free text needs no alternatives, but llama.cpp returns 20 by default and no logprobs for 0.
+    (body["logprobs"], body["top_logprobs"]) = (true, request.form == .text ? 1 : 20)
   }
-  let options = try JSONSerialization.jsonObject(with: Data(endpoint.options.utf8))
-  for (name, value) in options as? [String: Any] ?? [:] {
+  if case .scores = request.form, scores.hasSchema {
+    body["response_format"] = scoresFormat
+    // The JSON is longer than two numbers.
+    body["max_tokens"] = max(sampling.maxTokens, 64)
+  }
+  for (name, value) in options {
     body[name] = value is NSNull ? nil : value
   }
   let json = try JSONSerialization.data(

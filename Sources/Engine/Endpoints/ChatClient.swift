@@ -30,6 +30,11 @@ public actor ChatClient {
   private var sentAgain = 0
   /// How scores are requested from this server, after any fallbacks that proved necessary.
   private var scores = ScoreRequest.probabilities
+  /// Whether the server has answered a free-text request that asked for logprobs.
+  private var acceptsLogprobs = false
+  /// Why free text is requested without logprobs: the error of a request that then succeeded
+  /// without them. Nil while they are requested.
+  public private(set) var logprobsRefusal: String?
   /// A request has failed, and none has succeeded since.
   private var isDoubted = false
   private var isBeingChecked = false
@@ -85,7 +90,9 @@ public actor ChatClient {
     var usage = TokenUsage()
     var failures = RequestFailures()
     var refusals = RequestRefusals()
-    var scores = scores
+    let isText = request.form == .text
+    var scores = ScoreRequest.probabilities
+    var lastError = ""
     while true {
       try await takeRoom()
       if let reason = failures.verdict(outages: outages) {
@@ -93,7 +100,12 @@ public actor ChatClient {
         return (.failure(.requestRefused(reason)), usage)
       }
       // Other requests may have discovered the server's capabilities in the meantime.
-      scores = max(scores, self.scores)
+      if !isText {
+        scores = max(scores, self.scores)
+      } else if logprobsRefusal != nil || failures.isLastAttempt && !acceptsLogprobs {
+        // Some servers fail on logprobs instead of rejecting them.
+        scores = .plain
+      }
       let sent = now
       let (reply, second) = await sendUntilLate(
         request, scores, isFirst: failures.count == 0)
@@ -102,12 +114,18 @@ public actor ChatClient {
       heardAt = now
       try Task.checkCancellation()
       switch reply {
-      case .answer(let result, let counted, let hasProbabilities):
+      case .answer(let result, let counted):
         served()
         patience.answered(after: now - sent)
         usage += counted
-        if request.form != .text { self.scores = max(self.scores, scores) }
-        if case .scores = request.form, scores == .probabilities, !hasProbabilities {
+        if !isText {
+          self.scores = max(self.scores, scores)
+        } else if scores.hasProbabilities {
+          acceptsLogprobs = true
+        } else if !acceptsLogprobs {
+          logprobsRefusal = logprobsRefusal ?? lastError
+        }
+        if case .scores = request.form, scores == .probabilities, result.scores == nil {
           self.scores = max(self.scores, .schemaAndProbabilities)
           let numbers = result.text.split { !$0.isNumber }
           if numbers.count < 2 { continue }
@@ -116,8 +134,8 @@ public actor ChatClient {
       case .refused(let reason, let counted):
         served()
         usage += counted
-        if let simpler = scores.simpler(for: request.form) {
-          scores = simpler
+        if let simpler = scores.simpler(for: request.form), !(isText && acceptsLogprobs) {
+          (scores, lastError) = (simpler, reason)
           continue
         }
         return (.failure(.requestRefused(reason)), usage)
@@ -144,6 +162,7 @@ public actor ChatClient {
           if case .trouble = reply { patience.shortest.map { time >= $0 } ?? false } else { false }
         usage += TokenUsage(requests: 1, uncounted: mayCost ? 1 : 0)
         failures.add(reason, outages: outages)
+        lastError = reason
         isDoubted = true
         try await Task.sleep(for: .seconds(failures.count))
       }

@@ -4,8 +4,7 @@ import Foundation
 
 /// The outcome of one request. Each error reason begins with the request's URL.
 public enum ChatReply: Hashable, Sendable {
-  /// `hasProbabilities`: the expected reply was computed from logprobs.
-  case answer(GenerationResult, TokenUsage, hasProbabilities: Bool)
+  case answer(GenerationResult, TokenUsage)
   /// The server rejected this request; it may accept others.
   case refused(String, TokenUsage = TokenUsage(requests: 1))
   /// The model responded, but the response is unusable.
@@ -59,6 +58,9 @@ func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?)
   case 300..<400:
     let place = reply.location.map { " to \($0)" } ?? ""
     return .denied("the server has moved\(place) (\(status)): update `endpoint`")
+  // OpenAI answers so for models whose logprobs it withholds.
+  case 403 where text.contains("logprobs"):
+    return .refused("the server rejected the request (\(status)): \(reason(data))")
   case 401, 403, 407: return .denied("the API key was rejected (\(status)): \(reason(data))")
   case 404, 405: return .denied("not found (\(status)): \(reason(data))\(remedy)")
   case 429 where text.contains("too large"):
@@ -111,21 +113,31 @@ private func readAnswer(
   if choice.finishReason == "content_filter" {
     return .unusable("the server's content filter blocked the answer", usage)
   }
-  let expected = expectedReply(choice.logprobs?.content ?? [], to: asked)
-  let result = GenerationResult(
-    text: expected ?? writtenPreference(text, asked.form) ?? text, tokens: [],
-    stop: isTruncated ? .maxTokens : .stopToken,
+  var result = GenerationResult(
+    text: text, tokens: [], stop: isTruncated ? .maxTokens : .stopToken,
     promptTokens: usage.promptTokens)
-  return .answer(result, usage, hasProbabilities: expected != nil)
+  let (tokens, form) = (choice.logprobs?.content ?? [], asked.form)
+  let temperature = asked.sampling.temperature
+  if let probabilities = replyProbabilities(tokens, form, temperature: temperature) {
+    (result.text, result.scores) = form.reply(probabilities)
+    let reported =
+      temperature > 0 ? probabilities : replyProbabilities(tokens, form, temperature: 1)
+    result.choiceLogprobs = (reported ?? []).map { Float(logprob: log($0)) }
+  } else if let written = writtenPreference(text, form) {
+    (result.text, result.scores) = form.reply(written)
+  } else if tokens.allSatisfy({ $0.logprob != nil }) {
+    result.logprobs = tokens.compactMap(\.logprob)
+  }
+  return .answer(result, usage)
 }
 
-/// The preference as the model wrote it, for servers without logprobs; nil if the text contains any
-/// other number, or a different format was requested.
-private func writtenPreference(_ text: String, _ form: ReplyForm) -> String? {
+/// The preference as the model wrote it, as probabilities 0 and 1, for servers without logprobs;
+/// nil if the text contains any other number, or a different format was requested.
+private func writtenPreference(_ text: String, _ form: ReplyForm) -> [Double]? {
   guard case .preference = form else { return nil }
   switch Set(text.split { !$0.isNumber }) {
-  case ["1"]: return form.reply([1, 0])
-  case ["2"]: return form.reply([0, 1])
+  case ["1"]: return [1, 0]
+  case ["2"]: return [0, 1]
   default: return nil
   }
 }
@@ -166,11 +178,23 @@ struct ChatToken: Decodable {
     }
   }
   var token: String
+  /// Nil if it is missing, or is no log probability.
+  var logprob: Float?
   var alternatives: [Alternative]?
 
   enum CodingKeys: String, CodingKey {
-    case token
+    case token, logprob
     case alternatives = "top_logprobs"
+  }
+
+  init(from decoder: any Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    token = try fields.decode(String.self, forKey: .token)
+    alternatives = try fields.decodeIfPresent([Alternative].self, forKey: .alternatives)
+    // Rounding may give a certain token a small positive value.
+    if let value = try? fields.decode(Double.self, forKey: .logprob), value < 0.001 {
+      logprob = Float(logprob: value)
+    }
   }
 }
 

@@ -1,28 +1,30 @@
 import Domain
 import Foundation
 
-/// Computes a reply in the requested format from an endpoint's logprobs, as the native engine does;
-/// nil if there are no logprobs or the reply does not match the format. The scores are at the start
-/// of the reply, or are the two values of a JSON object.
+/// Estimates the distribution of a constrained reply from an endpoint's logprobs, in the order of
+/// `ReplyForm.allowedTexts`; nil if there are no logprobs or the reply does not match the format.
+/// The scores are at the start of the reply, or are the two values of a JSON object.
 ///
-/// An endpoint returns only the top logprobs at each position of the sampled reply. The expectation
-/// of the second score is therefore conditioned on the sampled first score, and a candidate that is
-/// not in the top-k has probability 0.
-func expectedReply(_ tokens: [ChatToken], to asked: GenerationRequest) -> String? {
+/// An endpoint returns only the top logprobs at each position of the sampled reply. The second
+/// score is therefore conditioned on the sampled first score, and a candidate that is not in the
+/// top-k has probability 0.
+func replyProbabilities(_ tokens: [ChatToken], _ form: ReplyForm, temperature: Double) -> [Double]?
+{
   let start = tokens.firstIndex { !$0.token.allSatisfy(\.isWhitespace) }
   guard let start else { return nil }
-  let temperature = asked.sampling.temperature
-  switch asked.form {
+  func pairs(_ first: [Double], _ second: [Double]) -> [Double] {
+    first.flatMap { one in second.map { one * $0 } }
+  }
+  switch form {
   case .text: return nil
-  case .preference: return weighed(["1", "2"], tokens[start], temperature).map(asked.form.reply)
-  case .choice(let texts, _):
-    return weighed(texts, tokens[start], temperature).map(asked.form.reply)
+  case .preference: return weighed(["1", "2"], tokens[start], temperature)
+  case .choice(let texts, _): return weighed(texts, tokens[start], temperature)
   case .scores:
     let values = jsonValues(tokens)
     if values.count == 2, let first = score(tokens[values[0]...], temperature),
       let second = score(tokens[values[1]...], temperature)
     {
-      return String(format: "%.2f %.2f", first.expected, second.expected)
+      return pairs(first.probabilities, second.probabilities)
     }
     guard let first = score(tokens[start...], temperature) else { return nil }
     // Any separator other than a comma, as in `8/10`, is left to the free-text parser.
@@ -30,7 +32,7 @@ func expectedReply(_ tokens: [ChatToken], to asked: GenerationRequest) -> String
     guard between.allSatisfy({ ["", ","].contains(trimmed($0.token)) }),
       let second = score(first.rest.dropFirst(between.count), temperature)
     else { return nil }
-    return String(format: "%.2f %.2f", first.expected, second.expected)
+    return pairs(first.probabilities, second.probabilities)
   }
 }
 
@@ -65,14 +67,13 @@ private func weighed(
   return weights.map { $0 / sum }
 }
 
-/// The expected value of the score with which these tokens begin, and what follows it.
+/// The distribution of the score with which these tokens begin, and what follows it.
 private func score(
   _ tokens: ArraySlice<ChatToken>, _ temperature: Double
-) -> (expected: Double, rest: ArraySlice<ChatToken>)? {
+) -> (probabilities: [Double], rest: ArraySlice<ChatToken>)? {
   guard let first = tokens.first, isNumber(first.token),
-    let weights = weighed(scoreScale.map(String.init), first, temperature)
+    var weights = weighed(scoreScale.map(String.init), first, temperature)
   else { return nil }
-  var expected = zip(scoreScale, weights).reduce(0) { $0 + Double($1.0) * $1.1 }
   var rest = tokens.dropFirst()
   if let next = rest.first?.token.first, next == "." || next.isNumber {
     // `10` may be the tokens `1` and `0`; any other second digit or decimal is not a valid score.
@@ -82,11 +83,13 @@ private func score(
     let ten = (second.alternatives ?? []).filter { $0.token == "0" }.reduce(0) {
       $0 + exp($1.logprob)
     }
-    expected += 9 * weights[0] * ten
+    let moved = weights[0] * min(ten, 1)
+    weights[0] -= moved
+    weights[weights.count - 1] += moved
     rest = rest.dropFirst()
     if let next = rest.first?.token.first, next == "." || next.isNumber { return nil }
   }
-  return (expected, rest)
+  return (weights, rest)
 }
 
 private func isNumber(_ token: String) -> Bool {

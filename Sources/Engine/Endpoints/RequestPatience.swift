@@ -56,6 +56,9 @@ struct RequestFailures: Sendable {
 
   var count: Int { own + outages + (last == nil ? 0 : 1) }
 
+  /// Whether the request is not retried if it fails once more.
+  var isLastAttempt: Bool { own == Self.ownMax - 1 || outages == Self.outagesMax - 1 }
+
   /// - Parameter outages: the number of outages so far.
   mutating func add(_ reason: String, outages: Int) { last = (reason, outages) }
 

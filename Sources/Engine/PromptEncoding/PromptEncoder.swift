@@ -12,6 +12,8 @@ public struct PromptEncoder: Sendable {
     case unknownControl(String)
     /// The tokenizer's vocabulary is larger than the model's.
     case otherTokenizer(tokens: Int, model: Int)
+    /// This sampling parameter is out of range.
+    case sampling(String)
 
     public var description: String {
       switch self {
@@ -23,6 +25,7 @@ public struct PromptEncoder: Sendable {
       case .otherTokenizer(let tokens, let model):
         "tokenizer.json belongs to another model: it has token ids up to \(tokens - 1), but the "
           + "model's vocabulary size is \(model); download the matching tokenizer"
+      case .sampling(let name): "the request's \(name) is out of range"
       }
     }
   }

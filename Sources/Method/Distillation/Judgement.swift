@@ -32,11 +32,13 @@ public struct JudgementProgress: Hashable, Sendable {
   /// Handles a reply. `nil`, for a job that failed permanently, counts as an unparsable reply.
   ///
   /// Replies that arrive after the outcome is known change nothing.
+  ///
+  /// - Parameter computed: the scores of a constrained reply, which is then not parsed.
   public mutating func receive(
-    _ reply: String?, order: PresentationOrder, attempt: Int
+    _ reply: String?, scores computed: JudgeScores? = nil, order: PresentationOrder, attempt: Int
   ) -> Step {
     if let assessment { return .done(assessment) }
-    if let reply, let pair = try? parseJudgement(reply, order: order) {
+    if let reply, let pair = judgedScores(computed, text: reply, order: order) {
       scores[order] = pair
       guard let teacherFirst = scores[.teacherFirst], let studentFirst = scores[.studentFirst]
       else { return .wait }
@@ -52,6 +54,17 @@ public struct JudgementProgress: Hashable, Sendable {
     assessment = outcome
     return .done(outcome)
   }
+}
+
+/// The scores of a judge's reply; nil if it has none.
+///
+/// - Parameters:
+///   - scores: those computed from the distribution of a constrained reply.
+///   - text: parsed only without `scores`: the judge wrote free text, or 1.0 stored the reply.
+public func judgedScores(
+  _ scores: JudgeScores?, text: String, order: PresentationOrder
+) -> ScorePair? {
+  scores?.pair(in: order) ?? (try? parseJudgement(text, order: order))
 }
 
 extension ChatTemplate {

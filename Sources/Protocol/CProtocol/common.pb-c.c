@@ -277,6 +277,51 @@ void   comd__generation_result__free_unpacked
   assert(message->base.descriptor == &comd__generation_result__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   comd__judge_scores__init
+                     (Comd__JudgeScores         *message)
+{
+  static const Comd__JudgeScores init_value = COMD__JUDGE_SCORES__INIT;
+  *message = init_value;
+}
+size_t comd__judge_scores__get_packed_size
+                     (const Comd__JudgeScores *message)
+{
+  assert(message->base.descriptor == &comd__judge_scores__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t comd__judge_scores__pack
+                     (const Comd__JudgeScores *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &comd__judge_scores__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t comd__judge_scores__pack_to_buffer
+                     (const Comd__JudgeScores *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &comd__judge_scores__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Comd__JudgeScores *
+       comd__judge_scores__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Comd__JudgeScores *)
+     protobuf_c_message_unpack (&comd__judge_scores__descriptor,
+                                allocator, len, data);
+}
+void   comd__judge_scores__free_unpacked
+                     (Comd__JudgeScores *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &comd__judge_scores__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   comd__training_checkpoint__init
                      (Comd__TrainingCheckpoint         *message)
 {
@@ -987,7 +1032,7 @@ const ProtobufCMessageDescriptor comd__generation_request__descriptor =
   (ProtobufCMessageInit) comd__generation_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__generation_result__field_descriptors[4] =
+static const ProtobufCFieldDescriptor comd__generation_result__field_descriptors[7] =
 {
   {
     "text",
@@ -1037,9 +1082,48 @@ static const ProtobufCFieldDescriptor comd__generation_result__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "logprobs",
+    5,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_FLOAT,
+    offsetof(Comd__GenerationResult, n_logprobs),
+    offsetof(Comd__GenerationResult, logprobs),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "choice_logprobs",
+    6,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_FLOAT,
+    offsetof(Comd__GenerationResult, n_choice_logprobs),
+    offsetof(Comd__GenerationResult, choice_logprobs),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "scores",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__GenerationResult, scores),
+    &comd__judge_scores__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__generation_result__field_indices_by_name[] = {
+  5,   /* field[5] = choice_logprobs */
+  4,   /* field[4] = logprobs */
   3,   /* field[3] = prompt_tokens */
+  6,   /* field[6] = scores */
   2,   /* field[2] = stop */
   0,   /* field[0] = text */
   1,   /* field[1] = tokens */
@@ -1047,7 +1131,7 @@ static const unsigned comd__generation_result__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__generation_result__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor comd__generation_result__descriptor =
 {
@@ -1057,11 +1141,62 @@ const ProtobufCMessageDescriptor comd__generation_result__descriptor =
   "Comd__GenerationResult",
   "comd",
   sizeof(Comd__GenerationResult),
-  4,
+  7,
   comd__generation_result__field_descriptors,
   comd__generation_result__field_indices_by_name,
   1,  comd__generation_result__number_ranges,
   (ProtobufCMessageInit) comd__generation_result__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor comd__judge_scores__field_descriptors[2] =
+{
+  {
+    "first",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__JudgeScores, first),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "second",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__JudgeScores, second),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned comd__judge_scores__field_indices_by_name[] = {
+  0,   /* field[0] = first */
+  1,   /* field[1] = second */
+};
+static const ProtobufCIntRange comd__judge_scores__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor comd__judge_scores__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "comd.JudgeScores",
+  "JudgeScores",
+  "Comd__JudgeScores",
+  "comd",
+  sizeof(Comd__JudgeScores),
+  2,
+  comd__judge_scores__field_descriptors,
+  comd__judge_scores__field_indices_by_name,
+  1,  comd__judge_scores__number_ranges,
+  (ProtobufCMessageInit) comd__judge_scores__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor comd__training_checkpoint__field_descriptors[2] =

@@ -166,6 +166,51 @@ void   comd__hello_wanted__free_unpacked
   assert(message->base.descriptor == &comd__hello_wanted__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   comd__external_fine_tuning__init
+                     (Comd__ExternalFineTuning         *message)
+{
+  static const Comd__ExternalFineTuning init_value = COMD__EXTERNAL_FINE_TUNING__INIT;
+  *message = init_value;
+}
+size_t comd__external_fine_tuning__get_packed_size
+                     (const Comd__ExternalFineTuning *message)
+{
+  assert(message->base.descriptor == &comd__external_fine_tuning__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t comd__external_fine_tuning__pack
+                     (const Comd__ExternalFineTuning *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &comd__external_fine_tuning__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t comd__external_fine_tuning__pack_to_buffer
+                     (const Comd__ExternalFineTuning *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &comd__external_fine_tuning__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Comd__ExternalFineTuning *
+       comd__external_fine_tuning__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Comd__ExternalFineTuning *)
+     protobuf_c_message_unpack (&comd__external_fine_tuning__descriptor,
+                                allocator, len, data);
+}
+void   comd__external_fine_tuning__free_unpacked
+                     (Comd__ExternalFineTuning *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &comd__external_fine_tuning__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   comd__assignment__init
                      (Comd__Assignment         *message)
 {
@@ -1164,7 +1209,123 @@ const ProtobufCMessageDescriptor comd__hello_wanted__descriptor =
   (ProtobufCMessageInit) comd__hello_wanted__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__assignment__field_descriptors[4] =
+static const ProtobufCFieldDescriptor comd__external_fine_tuning__field_descriptors[7] =
+{
+  {
+    "student",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, student),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "samples",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, samples),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "command",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, command),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "batch",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, batch),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "epochs",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, epochs),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "learning_rate",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, learning_rate),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "seed",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExternalFineTuning, seed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned comd__external_fine_tuning__field_indices_by_name[] = {
+  3,   /* field[3] = batch */
+  2,   /* field[2] = command */
+  4,   /* field[4] = epochs */
+  5,   /* field[5] = learning_rate */
+  1,   /* field[1] = samples */
+  6,   /* field[6] = seed */
+  0,   /* field[0] = student */
+};
+static const ProtobufCIntRange comd__external_fine_tuning__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 7 }
+};
+const ProtobufCMessageDescriptor comd__external_fine_tuning__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "comd.ExternalFineTuning",
+  "ExternalFineTuning",
+  "Comd__ExternalFineTuning",
+  "comd",
+  sizeof(Comd__ExternalFineTuning),
+  7,
+  comd__external_fine_tuning__field_descriptors,
+  comd__external_fine_tuning__field_indices_by_name,
+  1,  comd__external_fine_tuning__number_ranges,
+  (ProtobufCMessageInit) comd__external_fine_tuning__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor comd__assignment__field_descriptors[5] =
 {
   {
     "job",
@@ -1203,28 +1364,41 @@ static const ProtobufCFieldDescriptor comd__assignment__field_descriptors[4] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "request",
+    "generation",
     4,
     PROTOBUF_C_LABEL_NONE,
     PROTOBUF_C_TYPE_MESSAGE,
-    0,   /* quantifier_offset */
-    offsetof(Comd__Assignment, request),
+    offsetof(Comd__Assignment, request_case),
+    offsetof(Comd__Assignment, generation),
     &comd__generation_request__descriptor,
     NULL,
-    0,             /* flags */
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "fine_tuning",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Comd__Assignment, request_case),
+    offsetof(Comd__Assignment, fine_tuning),
+    &comd__external_fine_tuning__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
 };
 static const unsigned comd__assignment__field_indices_by_name[] = {
   2,   /* field[2] = address */
   1,   /* field[1] = attempt */
+  4,   /* field[4] = fine_tuning */
+  3,   /* field[3] = generation */
   0,   /* field[0] = job */
-  3,   /* field[3] = request */
 };
 static const ProtobufCIntRange comd__assignment__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor comd__assignment__descriptor =
 {
@@ -1234,7 +1408,7 @@ const ProtobufCMessageDescriptor comd__assignment__descriptor =
   "Comd__Assignment",
   "comd",
   sizeof(Comd__Assignment),
-  4,
+  5,
   comd__assignment__field_descriptors,
   comd__assignment__field_indices_by_name,
   1,  comd__assignment__number_ranges,

@@ -1139,7 +1139,7 @@ const ProtobufCMessageDescriptor comd__work_cost__descriptor =
   (ProtobufCMessageInit) comd__work_cost__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__job_report__field_descriptors[6] =
+static const ProtobufCFieldDescriptor comd__job_report__field_descriptors[7] =
 {
   {
     "job",
@@ -1213,19 +1213,32 @@ static const ProtobufCFieldDescriptor comd__job_report__field_descriptors[6] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "fine_tuned",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Comd__JobReport, outcome_case),
+    offsetof(Comd__JobReport, fine_tuned),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__job_report__field_indices_by_name[] = {
   2,   /* field[2] = address */
   1,   /* field[1] = attempt */
   5,   /* field[5] = cost */
   4,   /* field[4] = failure */
+  6,   /* field[6] = fine_tuned */
   0,   /* field[0] = job */
   3,   /* field[3] = success */
 };
 static const ProtobufCIntRange comd__job_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor comd__job_report__descriptor =
 {
@@ -1235,7 +1248,7 @@ const ProtobufCMessageDescriptor comd__job_report__descriptor =
   "Comd__JobReport",
   "comd",
   sizeof(Comd__JobReport),
-  6,
+  7,
   comd__job_report__field_descriptors,
   comd__job_report__field_indices_by_name,
   1,  comd__job_report__number_ranges,

@@ -35,6 +35,9 @@ extension Wire {
   /// May be infinite or NaN.
   static let anyReal = word.map(Double.init(bitPattern:), \.bitPattern)
   static let tokenID = word.map(Int32.init(truncatingIfNeeded:)) { UInt64(UInt32(bitPattern: $0)) }
+  static let logprob = FieldCoding<Float>(write: { $1.bits = UInt64($0.bitPattern) }) {
+    try $0.check(Float(bitPattern: UInt32(truncatingIfNeeded: $0.bits)), in: .logprobs)
+  }
   /// A counter that its sender increments.
   static let counter: FieldCoding<UInt64> = integer(.counters)
   static let jobID = integer(.ordinals).map(JobID.init, \.number)

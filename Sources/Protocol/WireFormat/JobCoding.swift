@@ -6,10 +6,32 @@ extension Wire {
       job: field("job", \.job, jobID),
       attempt: field("attempt", \.attempt, integer(.attempts)),
       address: field("address", \.address, digest),
-      request: field("request", \.request, required(request)))
+      request: field(\.request, request))
   }
 
-  private static let request = message(GenerationRequest.self) { field in
+  private static let request = oneOf(JobRequest.self) { kind in
+    let generation = kind("generation", JobRequest.generation, required(Wire.generation))
+    let fineTuning = kind("fine_tuning", JobRequest.fineTuning, required(Wire.fineTuning))
+    return {
+      switch $0 {
+      case .generation(let value): generation(value)
+      case .fineTuning(let value): fineTuning(value)
+      }
+    }
+  }
+
+  private static let fineTuning = message(ExternalFineTuning.self) { field in
+    try ExternalFineTuning(
+      student: field("student", \.student, digest),
+      samples: field("samples", \.samples, digest),
+      command: field("command", \.command, text),
+      batch: field("batch", \.batch, integer(.batches)),
+      epochs: field("epochs", \.epochs, integer(.epochs)),
+      learningRate: field("learning_rate", \.learningRate, real(0...1e6)),
+      seed: field("seed", \.seed, integer(ExternalFineTuning.seeds)))
+  }
+
+  private static let generation = message(GenerationRequest.self) { field in
     try GenerationRequest(
       model: field("model", \.model, digest),
       prompt: Prompt(
@@ -80,21 +102,40 @@ extension Wire {
 
   static let outcome = oneOf(JobOutcome.self) { kind in
     let success = kind("success", JobOutcome.success, required(result))
+    let fineTuned = kind("fine_tuned", JobOutcome.fineTuned, digest)
     let failure = kind("failure", JobOutcome.failure, required(jobFailure))
     return {
       switch $0 {
       case .success(let value): success(value)
+      case .fineTuned(let value): fineTuned(value)
       case .failure(let value): failure(value)
       }
     }
   }
 
-  static let result = message(GenerationResult.self) { field in
+  static let result = MessageCoding(write: resultFields.write) { message in
+    let result = try resultFields.read(message)
+    if result.hasMatchingCounts { return result }
+    throw message["logprobs"].refusal(
+      "\(result.logprobs.count) entries", allowed: "none, or one per token")
+  }
+
+  private static let resultFields = message(GenerationResult.self) { field in
     try GenerationResult(
       text: field("text", \.text, text),
       tokens: field("tokens", \.tokens, list(tokenID, max: WireLimits.maxTokens)),
       stop: field("stop", \.stop, enumeration(from: 1)),
-      promptTokens: field("prompt_tokens", \.promptTokens, integer(.tokens)))
+      promptTokens: field("prompt_tokens", \.promptTokens, integer(.tokens)),
+      logprobs: field("logprobs", \.logprobs, list(logprob, max: WireLimits.maxTokens)),
+      choiceLogprobs: field(
+        "choice_logprobs", \.choiceLogprobs, list(logprob, max: WireLimits.choicesMax)),
+      scores: field("scores", \.scores, optional(scores)))
+  }
+
+  private static let scores = message(JudgeScores.self) { field in
+    try JudgeScores(
+      hundredths: field("first", \.firstHundredths, integer(JudgeScores.hundredthsRange)),
+      field("second", \.secondHundredths, integer(JudgeScores.hundredthsRange)))
   }
 
   static let jobFailure = oneOf(JobFailure.self) { kind in

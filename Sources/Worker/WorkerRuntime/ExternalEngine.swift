@@ -95,16 +95,16 @@ actor ExternalEngine: JobEngine {
       return taken.map { JobReport($0, .failure(.machineFault("the server has exited"))) }
     case .own: return await own.take(taken)
     case .server(let server, let model):
-      await library.fetchImages(taken.flatMap(\.request.prompt.images))
+      await library.fetchImages(taken.flatMap(\.request.images))
       // The server may have been abandoned in the meantime.
       guard case .server(_, model) = using else {
         return taken.map { JobReport($0, .failure(.machineFault("the server has exited"))) }
       }
       for assignment in taken {
         begin(assignment) {
-          guard let (outcome, _) = try? await server.client.answer(assignment.request) else {
-            return
-          }
+          guard let request = assignment.request.generation,
+            let (outcome, _) = try? await server.client.answer(request)
+          else { return }
           await self.finish(assignment, outcome)
         }
       }
@@ -172,12 +172,11 @@ actor ExternalEngine: JobEngine {
   private func finetune(_ assignment: Assignment) async {
     let outcome: JobOutcome
     do {
-      guard let trainer, let fineTuning = ExternalFineTuning(assignment.request.prompt) else {
-        throw ExternalTrainer.Failure(description: "unsupported fine-tuning job format")
+      guard let trainer, case .fineTuning(let fineTuning) = assignment.request else {
+        throw ExternalTrainer.Failure(description: "the job is not a fine-tuning request")
       }
       let student = try await trainer.finetune(fineTuning, address: assignment.address)
-      outcome = .success(
-        GenerationResult(text: student.hex, tokens: [], stop: .stopToken, promptTokens: 0))
+      outcome = .fineTuned(student: student)
     } catch is CancellationError {
       return
     } catch {

@@ -34,8 +34,7 @@ struct ExternalTrainer: Sendable {
     }
     let student = try await library.path(of: fineTuning.student)
     try await writeSamples(fineTuning.samples, to: place)
-    var values = fineTuning.options
-    values["command"] = nil
+    var values = fineTuning.hyperparameters
     values.merge([
       "model": student, "data": place + "/data.jsonl", "out": out,
       "checkpoints": place + "/checkpoints",

@@ -74,7 +74,7 @@ actor GenerationEngine: JobEngine {
       failed.append(
         JobReport(assignment, .failure(JobFailure(error, model: assignment.request.model))))
     }
-    await library.fetchImages(taken.flatMap(\.request.prompt.images))
+    await library.fetchImages(taken.flatMap(\.request.images))
     for assignment in taken {
       do {
         read.append((assignment, try await input(assignment.request)))
@@ -106,15 +106,9 @@ actor GenerationEngine: JobEngine {
       guard let assignment = assignments.removeValue(forKey: id) else { return nil }
       switch result {
       case .success(let answer):
+        let form = assignment.request.generation?.form ?? .text
         return JobReport(
-          assignment,
-          .success(
-            GenerationResult(
-              text: assignment.request.form == .text
-                ? current.encoder.answer(of: answer.tokens)
-                : assignment.request.form.reply(answer.probabilities),
-              tokens: answer.tokens, stop: answer.stop,
-              promptTokens: answer.promptTokens)),
+          assignment, .success(current.encoder.result(of: answer, form: form)),
           cost: cost.withPeak(current.served.precision, threads: compute.threads))
       case .failure(let error):
         return JobReport(
@@ -133,29 +127,18 @@ actor GenerationEngine: JobEngine {
     }
   }
 
-  private func input(_ request: GenerationRequest) async throws -> GenerationInput {
-    guard let (encoder, model) = current.map({ ($0.encoder, $0.model) }) else {
-      preconditionFailure("a model must be loaded before its assignments are read")
+  private func input(_ request: JobRequest) async throws -> GenerationInput {
+    guard let (encoder, model) = current.map({ ($0.encoder, $0.model) }),
+      let request = request.generation
+    else { preconditionFailure("a model must be loaded before its assignments are read") }
+    var shown: [Digest: ModelImage] = [:]
+    for digest in request.prompt.images where shown[digest] == nil {
+      shown[digest] = try await image(digest, of: model)
     }
-    let (segments, images) = try encoder.read(request.prompt)
-    let sampling = request.sampling
-    let stops = try sampling.stops.map { name in
-      guard let token = encoder.tokenizer.specialToken(name) else {
-        throw PromptEncoder.Mismatch.unknownControl(name)
-      }
-      return token
+    return try encoder.input(request.prompt, request.sampling, form: request.form) { digest in
+      guard let image = shown[digest] else { preconditionFailure("not in the prompt: \(digest)") }
+      return image
     }
-    var shown: [ModelImage] = []
-    for image in images { shown.append(try await self.image(image, of: model)) }
-    let input = ModelInput(segments: segments, images: shown)
-    if let allowed = try encoder.read(request.form) {
-      return GenerationInput(input, allowed: allowed, temperature: sampling.temperature)
-    }
-    return GenerationInput(
-      input,
-      sampling: SamplingParameters(
-        temperature: sampling.temperature, topP: sampling.topP, seed: sampling.seed),
-      maxTokens: sampling.maxTokens, stops: stops)
   }
 
   /// An image that is decoded only if its features are not cached.

@@ -111,7 +111,7 @@ private struct StoredResults {
 }
 
 /// A stand-in for SHA-256 that depends on every field of the request.
-let testAddress: @Sendable (GenerationRequest) -> Digest = { request in
+let testAddress: @Sendable (JobRequest) -> Digest = { request in
   var random = SeededRandom(
     seed: request.canonicalBytes.reduce(14_695_981_039_346_656_037) { hash, byte in
       (hash ^ UInt64(byte)) &* 1_099_511_628_211

@@ -46,7 +46,7 @@ struct ExternalFineTuningTests {
       let back = driver.beat(alice, holding: [job.job])
       #expect(!back.messages(to: alice).contains(.cancel([job.job])))
     }
-    let effects = driver.report(job, digest(9).hex, from: alice)
+    let effects = driver.say(.reports([JobReport(job, .fineTuned(student: digest(9)))]), alice)
     #expect(
       effects.persisted.contains { change in
         if case .trainingFinished(let export) = change { export.model == digest(9) } else { false }

@@ -15,7 +15,7 @@ struct JobTests {
     let assignment = try #require(effects.assignments(to: alice).first)
     #expect(assignment.attempt == 1)
     #expect(assignment.address == testAddress(assignment.request))
-    #expect(assignment.request.prompt.image == digest(0))
+    #expect(assignment.request.image == digest(0))
     #expect(effects.persisted == [.leased(assignment.job, attempt: 1, to: alice)])
     // Nothing about the job is sent before this turn, whose changes the process commits first.
     #expect(effects.messages(to: alice) == [.assign([assignment])])
@@ -271,7 +271,7 @@ struct PlacementTests {
     while queues.contains(where: { !$0.isEmpty }) {
       for (place, worker) in [alice, bob].enumerated() where !queues[place].isEmpty {
         let next = queues[place].removeFirst()
-        shown[place].append(next.request.prompt.image)
+        shown[place].append(next.request.image)
         queues[place] += driver.report(next, "a", from: worker).assignments(to: worker)
       }
     }
@@ -289,7 +289,7 @@ struct PlacementTests {
     _ = driver.join(bob)
     let stolen = driver.beat(bob, credit: 2).assignments(to: bob)
     #expect(stolen.count == 2)
-    #expect(stolen.allSatisfy { $0.request.prompt.image == digest(0) })
+    #expect(stolen.allSatisfy { $0.request.image == digest(0) })
   }
 
   @Test("never exceeds the worker's capacity or the configured limit")

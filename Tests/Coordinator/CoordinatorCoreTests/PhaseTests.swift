@@ -97,7 +97,7 @@ struct PhaseTests {
   }
 
   @Test("fine-tunes the student with an external command, if configured, and uses the result")
-  func fineTunedExternally() throws {
+  func fineTunedExternally() {
     let run = Conductor(
       instructions: 2,
       change: {
@@ -109,10 +109,12 @@ struct PhaseTests {
       return digest(UInt64(60 + iteration)).hex
     }
     let fineTunings = run.jobs.filter { if case .fineTuning = $0.purpose { true } else { false } }
-    let fineTuning = try #require(
-      fineTunings.first.flatMap { ExternalFineTuning($0.request.prompt) })
+    guard case .fineTuning(let fineTuning) = fineTunings.first?.request else {
+      Issue.record("no fine-tuning request")
+      return
+    }
     #expect(fineTuning.student == testInput().student && fineTuning.samples == digest(5))
-    #expect(fineTuning.options["epochs"] == "3" && fineTuning.options["command"] == "train.sh")
+    #expect(fineTuning.epochs == 3 && fineTuning.command == "train.sh")
     let answering = run.jobs.first { if case .studentAnswer = $0.purpose { true } else { false } }
     #expect(answering?.request.model == digest(61))
     #expect(run.isFinished)
@@ -129,7 +131,7 @@ struct PhaseTests {
     }
     var shown: [PresentationOrder: GenerationRequest] = [:]
     for job in run.jobs {
-      if case .judgement(_, _, let order, _) = job.purpose { shown[order] = job.request }
+      if case .judgement(_, _, let order, _) = job.purpose { shown[order] = job.request.generation }
     }
     for order in PresentationOrder.allCases {
       let request = try #require(shown[order])
@@ -353,8 +355,8 @@ struct PhaseTests {
     #expect(jobs(of: .teacher).count == 1)
     #expect(jobs(of: .student).count == 2)
     #expect(jobs(of: .studentBlind).count == 2)
-    #expect(jobs(of: .studentBlind).allSatisfy { $0.request.prompt.image == nil })
-    #expect(jobs(of: .student).allSatisfy { $0.request.prompt.image == digest(3) })
+    #expect(jobs(of: .studentBlind).allSatisfy { $0.request.image == nil })
+    #expect(jobs(of: .student).allSatisfy { $0.request.image == digest(3) })
     #expect(run.driver.machine.state.evaluations.count == 5)
   }
 
@@ -367,7 +369,7 @@ struct PhaseTests {
       }, reply: replies)
     #expect(run.isFinished)
     let expected: [Precision] = run.jobs.map { $0.purpose.role == .student ? .bf16 : .int8 }
-    #expect(run.jobs.map(\.request.precision) == expected)
+    #expect(run.jobs.map(\.request.served.precision) == expected)
     #expect(Set(expected).count == 2)
     for role in [ModelRole.teacher, .judge, .student] {
       #expect(run.count { $0.role == role } > 0, "\(role)")

@@ -12,8 +12,9 @@ struct RestartTests {
     let request = GenerationRequest(
       model: digest(100), prompt: prompt, sampling: Sampling(temperature: 0, maxTokens: 1, seed: 1))
     let job = Job(
-      id: JobID(1), purpose: .teacherAnswer(InstructionID(1)), address: testAddress(request),
-      request: request)
+      id: JobID(1), purpose: .teacherAnswer(InstructionID(1)),
+      address: testAddress(.generation(request)),
+      request: .generation(request))
     return RestoredRun(
       phase: .answering(iteration: 1), instructions: testPool(1, 1), tuningIteration: [1],
       jobs: [RestoredJob(job: job, givenTo: ["carol", "alice"], failedOn: [], state: state)],
@@ -103,7 +104,7 @@ struct RestartTests {
     var asked: [Prompt] = []
     var queue = (driver.join(alice) + driver.beat(alice, credit: 3)).assignments(to: alice)
     while let next = queue.popLast() {
-      asked.append(next.request.prompt)
+      asked.append(next.request.generation?.prompt ?? Prompt([]))
       queue += driver.report(next, "a", from: alice).assignments(to: alice)
     }
     let missing = [0, 1, 3, 4, 5, 6, 7, 8].map { place in

@@ -162,7 +162,7 @@ extension RunStore {
       sampling: Sampling(temperature: 0, maxTokens: 8, seed: 0))
     let job = Job(
       id: JobID(Int64(number)), purpose: .teacherAnswer(id), address: Digest(of: request),
-      request: request)
+      request: .generation(request))
     let result = GenerationResult(text: text, tokens: [], stop: stop, promptTokens: 3)
     let instruction = Instruction(
       id: id, images: images, text: "how many", task: .conversation,

@@ -26,9 +26,12 @@ struct RandomRun: RandomValues {
   }
 
   mutating func result() -> GenerationResult {
-    GenerationResult(
-      text: text(), tokens: (0..<random.below(9)).map { _ in Int32(random.below(1000)) - 500 },
-      stop: pick([.stopToken, .maxTokens, .contextFull]), promptTokens: random.below(99))
+    let tokens = (0..<random.below(9)).map { _ in Int32(random.below(1000)) - 500 }
+    return GenerationResult(
+      text: text(), tokens: tokens, stop: pick([.stopToken, .maxTokens, .contextFull]),
+      promptTokens: random.below(99),
+      logprobs: tokens.count % 2 == 0 ? [] : tokens.map { -abs(Float($0)) / 7 },
+      choiceLogprobs: tokens.count % 3 == 0 ? [-0.25, -9999] : [])
   }
 
   mutating func worker() -> WorkerID {
@@ -96,7 +99,7 @@ struct RandomRun: RandomValues {
         .jobsCreated([
           Job(
             id: JobID(Int64(model.jobs.count + 1)), purpose: purpose(),
-            address: Digest(of: request), request: request)
+            address: Digest(of: request), request: .generation(request))
         ])
       ]
     }

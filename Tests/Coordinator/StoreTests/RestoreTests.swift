@@ -121,7 +121,9 @@ func job(_ number: Int64, _ purpose: JobKind) -> Job {
   let request = GenerationRequest(
     model: Digest(hashing: [1]), prompt: Prompt([.text("question \(number)")]),
     sampling: Sampling(temperature: 0, maxTokens: 8, seed: 1))
-  return Job(id: JobID(number), purpose: purpose, address: Digest(of: request), request: request)
+  return Job(
+    id: JobID(number), purpose: purpose, address: Digest(of: request), request: .generation(request)
+  )
 }
 
 let workerA = WorkerID(name: "a", incarnation: 1)

@@ -73,6 +73,7 @@ struct ChatServerTests {
             continue
           }
           #expect(result.text == expected[place])
+          #expect(result.text.isEmpty || !result.logprobs.isEmpty)
         }
       }
     }

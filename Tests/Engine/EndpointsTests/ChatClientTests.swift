@@ -252,12 +252,13 @@ struct ChatClientTests {
     }
     defer { server.close() }
     let asked = client(server)
+    _ = try await asked.answer(question())
     let (outcome, _) = try await asked.answer(question("a long one"))
     guard case .failure(.requestRefused(let reason)) = outcome else {
       Issue.record("\(outcome)")
       return
     }
-    #expect(reason.contains("maximum context length is 9") && server.requests.count == 1)
+    #expect(reason.contains("maximum context length is 9") && server.requests.count == 2)
     guard case .success = try await asked.answer(question()).outcome else {
       Issue.record("no answer")
       return

@@ -56,7 +56,7 @@ struct ChatReplyTests {
     ]
     for (body, text) in cases {
       switch read(body) {
-      case .answer(let result, _, _): #expect(result.text == text, "\(body)")
+      case .answer(let result, _): #expect(result.text == text, "\(body)")
       case .unusable(let reason, _):
         #expect(text == nil && reason.contains("reasoning used all tokens"), "\(body)")
       case let other: Issue.record("\(other)")
@@ -66,7 +66,7 @@ struct ChatReplyTests {
 
   @Test("is marked as truncated at the token limit")
   func truncated() {
-    guard case .answer(let result, _, _) = read(completion("A dog and", finish: "length")) else {
+    guard case .answer(let result, _) = read(completion("A dog and", finish: "length")) else {
       Issue.record("no answer")
       return
     }
@@ -77,7 +77,7 @@ struct ChatReplyTests {
   func truncatedByCount() {
     for (tokens, stop) in [(15, StopReason.stopToken), (16, .maxTokens)] {
       let body = usage(#"{"prompt_tokens": 7, "completion_tokens": \#(tokens)}"#)
-      guard case .answer(let result, _, _) = read(body) else {
+      guard case .answer(let result, _) = read(body) else {
         Issue.record("no answer")
         return
       }
@@ -96,7 +96,7 @@ struct ChatReplyTests {
       #"{"prompt_tokens": 0, "completion_tokens": 0}"#,
     ])
   func uncounted(text: String) {
-    guard case .answer(let result, let tokens, _) = read(usage(text)) else {
+    guard case .answer(let result, let tokens) = read(usage(text)) else {
       Issue.record("no answer")
       return
     }
@@ -158,12 +158,15 @@ struct ChatReplyTests {
   @Test("with logprobs gives expected scores, as the native engine does")
   func expectedScores() {
     let body = completion("8 10", further: #", "logprobs": {"content": \#(Self.scores)}"#)
-    guard case .answer(let result, _, true) = read(body, .scores(lead: "")) else {
+    guard case .answer(let result, _) = read(body, .scores(lead: "")) else {
       Issue.record("no expected scores")
       return
     }
     // 8 · 3/4 + 7 · 1/4, and 1 or 10 with equal probability.
-    #expect(result.text == "7.75 5.50")
+    #expect(result.text == "7.75 5.50" && result.scores == JudgeScores(7.75, 5.5))
+    // Of `8 10`, and of `9 1`, which is not among the top logprobs.
+    #expect(abs(exp(result.choiceLogprobs[79]) - 0.375) < 1e-6)
+    #expect(result.choiceLogprobs[80] == -9999)
   }
 
   @Test("in JSON also gives expected scores, regardless of other top-k tokens")
@@ -180,7 +183,7 @@ struct ChatReplyTests {
     ]
     let body = completion(
       "{}", further: #", "logprobs": {"content": [\#(tokens.joined(separator: ", "))]}"#)
-    guard case .answer(let result, _, true) = read(body, .scores(lead: "")) else {
+    guard case .answer(let result, _) = read(body, .scores(lead: "")) else {
       Issue.record("no expected scores")
       return
     }
@@ -197,7 +200,7 @@ struct ChatReplyTests {
       (.preference(lead: ""), "3.25 7.75"), (.choice(["1", "2", "3"], lead: ""), "2"),
     ]
     for (form, text) in expected {
-      guard case .answer(let result, _, true) = read(completion(" 2", further: tokens), form) else {
+      guard case .answer(let result, _) = read(completion(" 2", further: tokens), form) else {
         Issue.record("\(form)")
         continue
       }
@@ -214,7 +217,7 @@ struct ChatReplyTests {
       {"token": "2", "logprob": \(logprob)}, {"token": "1", "logprob": \(logprob)}]}]}
       """
     for form in [ReplyForm.preference(lead: ""), .choice(["1", "2"], lead: "")] {
-      guard case .answer(let result, _, _) = read(completion("2", further: tokens), form) else {
+      guard case .answer(let result, _) = read(completion("2", further: tokens), form) else {
         Issue.record("\(form)")
         continue
       }
@@ -228,11 +231,12 @@ struct ChatReplyTests {
       ("2", "1.00 10.00"), ("**Answer 1** is better.", "10.00 1.00"), ("1 or 2", "1 or 2"),
     ])
   func writtenPreference(text: String, scores: String) {
-    guard case .answer(let result, _, false) = read(completion(text), .preference(lead: "")) else {
+    guard case .answer(let result, _) = read(completion(text), .preference(lead: "")) else {
       Issue.record("no answer")
       return
     }
-    #expect(result.text == scores)
+    #expect(result.text == scores && result.choiceLogprobs.isEmpty)
+    #expect((result.scores == nil) == (scores == text))
   }
 
   @Test(
@@ -244,10 +248,26 @@ struct ChatReplyTests {
     }
     let body = completion(
       text, further: #", "logprobs": {"content": [\#(tokens.joined(separator: ", "))]}"#)
-    guard case .answer(let result, _, false) = read(body, .scores(lead: "")) else {
+    guard case .answer(let result, _) = read(body, .scores(lead: "")) else {
       Issue.record("read as scores")
       return
     }
-    #expect(result.text == text)
+    #expect(result.text == text && result.scores == nil)
+  }
+
+  @Test(
+    "has the logprob of each token, or none if one of them is invalid",
+    arguments: [
+      ("-2", [-0.5, -2]), ("1e-7", [-0.5, 0]), ("-Infinity", [-0.5, -9999]), ("NaN", []),
+      ("7", []), ("null", []), (#""-1""#, []),
+    ] as [(String, [Float])])
+  func tokenLogprobs(second: String, expected: [Float]) {
+    let tokens = #"[{"token": "A", "logprob": -0.5}, {"token": " dog", "logprob": \#(second)}]"#
+    let body = completion("A dog", further: #", "logprobs": {"content": \#(tokens)}"#)
+    guard case .answer(let result, _) = read(body) else {
+      Issue.record("no answer")
+      return
+    }
+    #expect(result.text == "A dog" && result.logprobs == expected)
   }
 }

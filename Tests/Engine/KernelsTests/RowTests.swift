@@ -116,6 +116,21 @@ struct RowTests {
     }
   }
 
+  @Test("log-softmax matches the reference, bit-identically on every CPU", arguments: oddSizes)
+  func logSoftmaxOfRows(columns: Int) throws {
+    var values = Values(UInt64(columns) + 5)
+    let logits = values.floats(5 * columns, scale: 20)
+    let targets = (0..<5).map { Int32(($0 * 37) % columns) }
+    let found = try everyCompute().map { logSoftmax(logits, at: targets, on: $0) }
+    #expect(Set(found).count == 1)
+    for (row, target) in targets.enumerated() {
+      let loss = softmaxCrossEntropyReference(
+        dLogits: nil, logits[row * columns..<(row + 1) * columns], targets: [target],
+        counted: [true])
+      #expect(abs(found[0][row] + loss) < 1e-5)
+    }
+  }
+
   @Test("RoPE matches the reference and is invertible", arguments: [2, 16, 20, 64, 128])
   func rotary(size: Int) throws {
     var values = Values(UInt64(size))

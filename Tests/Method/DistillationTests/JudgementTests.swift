@@ -107,4 +107,23 @@ struct JudgementProgressTests {
       return
     }
   }
+
+  @Test("takes computed scores without parsing, with the values that their printed form has")
+  func computed() throws {
+    var progress = fresh()
+    let computed = JudgeScores(7.4312, 2.0777)
+    _ = progress.receive("1 1", scores: computed, order: .teacherFirst, attempt: 1)
+    guard
+      case .done(.judged(let first, let second, _, _)) = progress.receive(
+        "", scores: computed, order: .studentFirst, attempt: 1)
+    else {
+      Issue.record("not judged")
+      return
+    }
+    #expect(first == scores(7.43, 2.08) && second == scores(2.08, 7.43))
+    for hundredths in JudgeScores.hundredthsRange {
+      let typed = JudgeScores(hundredths: hundredths, 1100 - hundredths)
+      #expect(try parseJudgement("\(typed)", order: .studentFirst) == typed.pair(in: .studentFirst))
+    }
+  }
 }

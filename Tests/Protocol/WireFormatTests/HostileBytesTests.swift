@@ -282,4 +282,23 @@ struct DiskBytesTests {
       if let decoded = try? decodeTrainingSamples(turned) { #expect(encode(decoded) == turned) }
     }
   }
+
+  @Test("of a result are rejected if its logprobs are out of range or not one per token")
+  func logprobs() throws {
+    func decode(_ logprobs: [Float], choices: [Float] = []) throws {
+      let result = GenerationResult(
+        text: "", tokens: [1, 2], stop: .stopToken, promptTokens: 1, logprobs: logprobs,
+        choiceLogprobs: choices)
+      _ = try decodeGenerationResult(encode(result))
+    }
+    try decode([0, -9999], choices: [-1])
+    for value in [Float.nan, .infinity, -.infinity, 0.5, -10_000] {
+      #expect(throws: ProtocolError.self) { try decode([0, value]) }
+      #expect(throws: ProtocolError.self) { try decode([], choices: [value]) }
+    }
+    #expect(throws: ProtocolError.self) { try decode([-1]) }
+    #expect(throws: ProtocolError.self) {
+      try decode([], choices: Array(repeating: -1, count: WireLimits.choicesMax + 1))
+    }
+  }
 }

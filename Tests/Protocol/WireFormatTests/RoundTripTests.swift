@@ -66,6 +66,8 @@ struct RoundTripTests {
     #expect(throws: MalformedBytes.self) {
       try GenerationRequest(canonicalBytes: request.canonicalBytes + [9])
     }
+    let job = messages.jobRequest()
+    #expect(try JobRequest(canonicalBytes: job.canonicalBytes) == job)
     #expect(try decodeJobReport(encode(report)) == report)
     #expect(try decodeGenerationResult(encode(result)) == result)
     #expect(try decodeTrainingSamples(encode(samples)) == samples)
@@ -111,7 +113,8 @@ struct BatchTests {
     var request = messages.request()
     request.prompt = Prompt([.text(String(repeating: "long ", count: 200_000))])
     let assignments = (1...10).map {
-      Assignment(job: JobID($0), attempt: 1, address: messages.digest(), request: request)
+      Assignment(
+        job: JobID($0), attempt: 1, address: messages.digest(), request: .generation(request))
     }
     let split = CoordinatorMessage.assign(assignments).parts
     #expect(split.count == 5)

@@ -34,9 +34,24 @@ package struct RandomMessages: RandomValues {
   }
 
   package mutating func result() -> GenerationResult {
-    GenerationResult(
-      text: text(), tokens: several(40) { $0.pick([0, 1, -1, .max, .min, 151_000]) },
-      stop: pick([.stopToken, .maxTokens, .contextFull]), promptTokens: count())
+    let tokens: [Int32] = several(40) { $0.pick([0, 1, -1, .max, .min, 151_000]) }
+    let logprobs = tokens.map { _ in logprob() }
+    return GenerationResult(
+      text: text(), tokens: tokens, stop: pick([.stopToken, .maxTokens, .contextFull]),
+      promptTokens: count(), logprobs: pick([[], logprobs]),
+      choiceLogprobs: several(3) { $0.logprob() },
+      scores: pick([nil, JudgeScores(1, 10), JudgeScores(7.43, 2.08)]))
+  }
+
+  private mutating func logprob() -> Float { pick([0, -1e-30, -0.3, -9999]) }
+
+  package mutating func jobRequest() -> JobRequest {
+    if upTo(3) > 0 { return .generation(request()) }
+    return .fineTuning(
+      ExternalFineTuning(
+        student: digest(), samples: digest(), command: text(), batch: number(.batches),
+        epochs: number(.epochs), learningRate: pick([0, 2e-5, 1e6]),
+        seed: number(ExternalFineTuning.seeds)))
   }
 
   package mutating func failure(_ index: Int) -> JobFailure {
@@ -52,10 +67,15 @@ package struct RandomMessages: RandomValues {
   }
 
   package mutating func report() -> JobReport {
-    let index = upTo(7)
+    let index = upTo(8)
+    let outcome: JobOutcome =
+      switch index {
+      case 7: .success(result())
+      case 8: .fineTuned(student: digest())
+      default: .failure(failure(index))
+      }
     return JobReport(
-      job: job(), attempt: attempt(), address: digest(),
-      outcome: index == 7 ? .success(result()) : .failure(failure(index)), cost: cost())
+      job: job(), attempt: attempt(), address: digest(), outcome: outcome, cost: cost())
   }
 
   package mutating func cost() -> WorkCost? {
@@ -217,7 +237,7 @@ package struct RandomMessages: RandomValues {
       .assign(
         several(4) {
           Assignment(
-            job: $0.job(), attempt: $0.pick([1, 9]), address: $0.digest(), request: $0.request())
+            job: $0.job(), attempt: $0.pick([1, 9]), address: $0.digest(), request: $0.jobRequest())
         })
     case 5: .acknowledge(several(20) { JobAttempt($0.job(), attempt: $0.attempt()) })
     case 6: .cancel(several(20) { $0.job() })

@@ -10,10 +10,11 @@ struct WorkerDeskTests {
   ) -> Assignment {
     Assignment(
       job: JobID(job), attempt: attempt, address: digest(UInt64(job)),
-      request: GenerationRequest(
-        model: digest(model), prompt: Prompt([.text("job \(job)")]),
-        sampling: Sampling(temperature: 0, topP: 1, maxTokens: 1, seed: 1, stops: []),
-        precision: precision))
+      request: .generation(
+        GenerationRequest(
+          model: digest(model), prompt: Prompt([.text("job \(job)")]),
+          sampling: Sampling(temperature: 0, topP: 1, maxTokens: 1, seed: 1, stops: []),
+          precision: precision)))
   }
 
   private func failure(_ assignment: Assignment) -> JobReport {

@@ -58,7 +58,8 @@ private struct Workshop {
   }
 
   func assignment(_ job: Int64, _ request: GenerationRequest) -> Assignment {
-    Assignment(job: JobID(job), attempt: 2, address: Digest(of: request), request: request)
+    Assignment(
+      job: JobID(job), attempt: 2, address: Digest(of: request), request: .generation(request))
   }
 
   /// The outcomes of these requests when they run as one batch.
@@ -109,6 +110,7 @@ struct GenerationEngineTests {
         continue
       }
       #expect((1...5).contains(result.tokens.count))
+      #expect(result.logprobs.count == result.tokens.count && result.logprobs[0] < 0)
       #expect(try await workshop.outcomes([request]) == [outcomes[place]])
     }
     guard case .failure(.imageUnreadable(workshop.noImage, _)) = outcomes[1] else {
@@ -123,6 +125,25 @@ struct GenerationEngineTests {
       }
       #expect(reason.contains("<nowhere>"))
     }
+  }
+
+  @Test("return a judge's scores with their distribution, and fail on invalid sampling parameters")
+  func typed() async throws {
+    let workshop = try Workshop()
+    defer { workshop.cluster.remove() }
+    var requests = Array(repeating: workshop.request([.text("red")]), count: 3)
+    requests[0].form = .preference(lead: "")
+    (requests[1].sampling.topP, requests[2].sampling.maxTokens) = (0, 0)
+    let outcomes = try await workshop.outcomes(requests)
+    guard case .success(let result) = outcomes[0], case .failure = outcomes[1],
+      case .failure = outcomes[2]
+    else {
+      Issue.record("\(outcomes)")
+      return
+    }
+    try #require(result.choiceLogprobs.count == 2)
+    let first = 1 + 9 * exp(Double(result.choiceLogprobs[0]))
+    #expect(result.scores == JudgeScores(first, 11 - first))
   }
 
   @Test("that are submitted together start together, even if steps run meanwhile")

@@ -115,7 +115,7 @@ struct CheckJudge: ParsableCommand {
   private func ask(
     _ judge: LocalModel, _ tried: [(pair: JudgePair, folder: String)], _ prompts: PromptSet,
     _ temperature: Double, _ name: String
-  ) throws -> [(source: ScoreSource, replies: [[String?]])] {
+  ) throws -> [(source: ScoreSource, replies: [[GenerationResult?]])] {
     let images = Mutex<[Digest: (name: String, folder: String)]>([:])
     let (orders, sources) = (PresentationOrder.allCases, scores.sources)
     let asked = tried.flatMap { pair, folder in
@@ -134,10 +134,10 @@ struct CheckJudge: ParsableCommand {
         }
       }
     }
-    var replies = [String?](repeating: nil, count: asked.count)
+    var replies = [GenerationResult?](repeating: nil, count: asked.count)
     let progress = Progress("\(name) judges", unit: "replies", total: asked.count)
     var done = 0
-    try judge.ask(asked) { digest in
+    try judge.generate(asked) { digest in
       let known = images.withLock { $0[digest] }
       return try localImage(known?.name ?? "", in: ImageFolder(known?.folder ?? ""))
     } told: { place, reply in
@@ -168,13 +168,14 @@ struct CheckJudge: ParsableCommand {
     var canJudge: Bool
   }
 
-  private func tell(_ source: ScoreSource, _ replies: [[String?]], _ name: String) throws {
+  private func tell(_ source: ScoreSource, _ replies: [[GenerationResult?]], _ name: String) throws
+  {
     var found = JudgeCheck()
     var unread: [String] = []
     for pair in replies {
       let scores = zip(pair, PresentationOrder.allCases).map { reply, order -> ScorePair? in
-        let scores = reply.flatMap { try? parseJudgement($0, order: order) }
-        if scores == nil { unread.append(reply ?? "") }
+        let scores = reply.flatMap { judgedScores($0.scores, text: $0.text, order: order) }
+        if scores == nil { unread.append(reply?.text ?? "") }
         return scores
       }
       found.add(teacherFirst: scores[0], studentFirst: scores[1])

@@ -3,6 +3,7 @@ import ArgumentParser
 import Domain
 import Formats
 import Kernels
+import PromptEncoding
 import Transformer
 
 struct Generate: ParsableCommand {
@@ -58,15 +59,24 @@ struct Generate: ParsableCommand {
       raw
       ? (shown.map { [.image($0.digest)] } ?? []) + [.text(prompt)]
       : template.prompt([.user(prompt, images: shown.map { [$0.digest] } ?? [])]).parts
-    var input = ModelInput(segments: [], images: shown.map { [$0.image] } ?? [])
-    if raw { input.segments = tokenizer.prefixTokens.map { .token($0) } }
-    for (place, part) in parts.enumerated() {
-      input.segments += try segments(of: part, isFirst: place == 0, tokenizer)
-    }
     let stops = raw ? [] : template.stops.compactMap { tokenizer.specialToken($0) }
-    let request = GenerationInput(
-      input, sampling: SamplingParameters(temperature: temperature, topP: topP, seed: seed),
-      maxTokens: maxTokens, stops: loaded.endTokens + stops)
+    let encoder = try PromptEncoder(loaded)
+    var request: GenerationInput
+    do {
+      request = try encoder.input(
+        Prompt(parts),
+        Sampling(temperature: temperature, topP: topP, maxTokens: maxTokens, seed: seed),
+        endTokens: loaded.endTokens + stops
+      ) { _ in
+        guard let shown else { preconditionFailure("the prompt has no image") }
+        return shown.image
+      }
+    } catch PromptEncoder.Mismatch.unknownControl(let name) {
+      throw missingSpecialToken(name)
+    }
+    if raw {
+      request.input.segments.insert(contentsOf: tokenizer.prefixTokens.map { .token($0) }, at: 0)
+    }
     let generator = Generator(
       model: loaded, compute: compute, limits: limits)
     guard let answer = try generator.run([request]).first else { return }
@@ -75,7 +85,7 @@ struct Generate: ParsableCommand {
       try printJSON(
         Answer(
           text: text, promptTokens: answer.promptTokens, tokens: answer.tokens,
-          stop: "\(answer.stop)"))
+          logprobs: encoder.result(of: answer).logprobs, stop: "\(answer.stop)"))
     } else {
       printAnswer(text)
     }
@@ -85,6 +95,7 @@ struct Generate: ParsableCommand {
     var text: String
     var promptTokens: Int
     var tokens: [Int32]
+    var logprobs: [Float]
     var stop: String
   }
 }

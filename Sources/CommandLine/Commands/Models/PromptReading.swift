@@ -67,11 +67,12 @@ package func segments(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer
   case .text(let text):
     return tokenizer.encode(text, continuesText: !isFirst).map { .token($0) }
   case .special(let name):
-    guard let token = tokenizer.specialToken(name) else {
-      throw CommandError.usage(
-        "--chat-template: the model's vocabulary has no \(name); choose another template")
-    }
+    guard let token = tokenizer.specialToken(name) else { throw missingSpecialToken(name) }
     return [.token(token)]
   case .image: return [.image(0)]
   }
+}
+
+func missingSpecialToken(_ name: String) -> CommandError {
+  .usage("--chat-template: the model's vocabulary has no \(name); choose another template")
 }

@@ -1,16 +1,30 @@
 import Domain
 
-/// A job that has ended. `text` is its result; nil if it was quarantined.
+/// A job that has ended. One that was quarantined has neither `text` nor `student`.
 struct SettledJob: Hashable, Sendable {
   var purpose: JobKind
   var text: String?
   /// The text was truncated at the token limit.
   var isTruncated = false
+  var scores: JudgeScores?
+  /// The result of a fine-tuning job.
+  var student: Digest?
 }
 
 extension SettledJob {
-  init(_ purpose: JobKind, _ result: GenerationResult) {
-    self.init(purpose: purpose, text: result.text, isTruncated: result.stop.isTruncated)
+  init(_ purpose: JobKind, _ outcome: JobOutcome) {
+    self.init(purpose: purpose)
+    if purpose.isFineTuning {
+      student = outcome.student
+    } else if case .success(let result) = outcome {
+      (text, isTruncated, scores) = (result.text, result.stop.isTruncated, result.scores)
+    }
+  }
+
+  init(_ job: EndedJob) {
+    self.init(
+      purpose: job.purpose, text: job.text, isTruncated: job.isTruncated, scores: job.scores,
+      student: job.purpose.isFineTuning ? Digest(hex: job.text) : nil)
   }
 }
 

@@ -76,9 +76,9 @@ extension JobBoard {
   ) -> Bool {
     guard var entry = entries[report.job] else { return false }
     let known = entry.unconfirmed
-    let agreeing = known.filter { $0.result == result && $0.worker.name != worker.name }
+    let agreeing = known.filter { $0.result.agrees(with: result) && $0.worker.name != worker.name }
     if !agreeing.isEmpty {
-      let faulty = known.filter { $0.result != result }
+      let faulty = known.filter { !$0.result.agrees(with: result) }
       counts.duplicatesCompared += known.count
       counts.duplicatesDiffering += faulty.count
       for name in Set(faulty.map(\.worker.name)).sorted() {
@@ -135,11 +135,11 @@ extension JobBoard {
   /// - Returns: false if there is no result, or if the workers' results differ.
   mutating func acceptUnconfirmed(_ id: JobID, _ effects: inout Effects) -> Bool {
     guard let entry = entries[id], let first = entry.unconfirmed.first,
-      entry.unconfirmed.allSatisfy({ $0.result == first.result })
+      entry.unconfirmed.allSatisfy({ $0.result.agrees(with: first.result) })
     else { return false }
     let report = JobReport(
       job: id, attempt: first.attempt, address: entry.job.address, outcome: .success(first.result))
-    accept(first.result, report, from: first.worker, &effects)
+    accept(report, from: first.worker, &effects)
     return true
   }
 
@@ -172,7 +172,7 @@ extension JobBoard {
   private var confirmationPatience: Duration {
     let times = entries.values.filter { !$0.unconfirmed.isEmpty }.map { entry in
       (paces[PaceKey(worker: nil, model: entry.job.request.model)]?.usualPerToken ?? .zero)
-        * max(entry.job.request.sampling.maxTokens, 1)
+        * max(entry.job.request.maxTokens, 1)
     }
     return max(timing.stuckAfter, times.max() ?? .zero) * 8
   }

@@ -20,15 +20,19 @@ extension JobBoard {
       return
     }
     guard wasGiven(report, to: worker, entry.givenTo, &effects) else { return }
+    guard entry.job.request.admits(report.outcome) else {
+      effects.note(.invalidMessage(worker, .otherResultType(report.job)))
+      return
+    }
     switch report.outcome {
-    case .success(let result): succeeded(entry, result, report, from: worker, at: now, &effects)
+    case .success, .fineTuned: succeeded(entry, report, from: worker, at: now, &effects)
     case .failure(let failure): failed(entry, failure, report, from: worker, at: now, &effects)
     }
   }
 
   private mutating func succeeded(
-    _ entry: Entry, _ result: GenerationResult, _ report: JobReport, from worker: WorkerID,
-    at now: Moment, _ effects: inout Effects
+    _ entry: Entry, _ report: JobReport, from worker: WorkerID, at now: Moment,
+    _ effects: inout Effects
   ) {
     switch entry.state {
     case .quarantined: return
@@ -39,18 +43,17 @@ extension JobBoard {
         took(now - lease.since, entry.job, on: worker)
       }
       if entry.job.purpose.isFineTuning { trainersLost.remove(worker.name) }
-      if mustBeConfirmed(entry), !confirm(result, report, from: worker, at: now, &effects) {
+      if mustBeConfirmed(entry), case .success(let result) = report.outcome,
+        !confirm(result, report, from: worker, at: now, &effects)
+      {
         return
       }
-      accept(result, report, from: worker, &effects)
+      accept(report, from: worker, &effects)
     }
   }
 
   /// Ends a job and all that have the same request.
-  mutating func accept(
-    _ result: GenerationResult, _ report: JobReport, from worker: WorkerID,
-    _ effects: inout Effects
-  ) {
+  mutating func accept(_ report: JobReport, from worker: WorkerID, _ effects: inout Effects) {
     guard let entry = entries[report.job] else { return }
     effects.persist(.accepted(report, from: worker))
     counts.accepted += 1
@@ -58,8 +61,8 @@ extension JobBoard {
       effects.send(lease.worker, .cancel([report.job]))
     }
     finish(report.job)
-    effects.settled.append(SettledJob(entry.job.purpose, result))
-    for follower in entry.followers { reuse(follower, result, &effects) }
+    effects.settled.append(SettledJob(entry.job.purpose, report.outcome))
+    for follower in entry.followers { reuse(follower, report.outcome, &effects) }
   }
 
   /// Compares a result that was reported after the job had ended with the stored one. If it is from
@@ -75,7 +78,7 @@ extension JobBoard {
     guard case .success(let result) = report.outcome, report.attempt != accepted.attempt else {
       return
     }
-    let equal = accepted.result == result
+    let equal = accepted.result.agrees(with: result)
     counts.duplicatesCompared += 1
     effects.persist(.duplicate(report, from: worker, equal: equal))
     if !equal {
@@ -176,13 +179,13 @@ extension JobBoard {
     return Array(found.sorted { $0.job.id < $1.job.id }.prefix(most))
   }
 
-  mutating func reuse(_ id: JobID, _ result: GenerationResult, _ effects: inout Effects) {
+  mutating func reuse(_ id: JobID, _ outcome: JobOutcome, _ effects: inout Effects) {
     guard let entry = entries[id] else { return }
     effects.persist(.reused(id, address: entry.job.address))
     counts.reused += 1
     finish(id)
-    effects.settled.append(SettledJob(entry.job.purpose, result))
-    for follower in entry.followers { reuse(follower, result, &effects) }
+    effects.settled.append(SettledJob(entry.job.purpose, outcome))
+    for follower in entry.followers { reuse(follower, outcome, &effects) }
   }
 
   /// A job that has a result is not quarantined merely because no other worker can confirm it.

@@ -5,7 +5,7 @@ import Domain
 extension JobBoard {
   /// Records how long a job took on this worker.
   mutating func took(_ time: Duration, _ job: Job, on worker: WorkerID) {
-    let tokens = job.request.sampling.maxTokens
+    let tokens = job.request.maxTokens
     for name in [worker.name, nil] {
       paces[PaceKey(worker: name, model: job.request.model), default: LatencyEstimator()]
         .add(time, tokens: tokens)
@@ -22,7 +22,7 @@ extension JobBoard {
     // Each fine-tuning job has different samples.
     if hasExternalEngine || job.purpose.isFineTuning { return nil }
     return usualPerToken(of: job.request.model, on: worker.name)
-      .map { $0 * max(job.request.sampling.maxTokens, 1) }
+      .map { $0 * max(job.request.maxTokens, 1) }
   }
 
   /// Leased jobs that a second worker may finish sooner, the most overdue first.
@@ -46,7 +46,7 @@ extension JobBoard {
         let time =
           isEnding
           ? usual[entry.job.request.model].map {
-            $0 * max(entry.job.request.sampling.maxTokens, 1)
+            $0 * max(entry.job.request.maxTokens, 1)
           } : nil
         let by = now - lease.since - max(min(time ?? aloneMax, aloneMax), timing.speculateAfter)
         if by > .zero { late.append((id, by)) }

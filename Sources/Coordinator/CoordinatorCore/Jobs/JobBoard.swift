@@ -192,7 +192,7 @@ struct JobBoard: Sendable {
     for job in asked.sorted() {
       guard let entry = entries[job], entry.state == .awaitingLookUp else { continue }
       if let result = results[job] {
-        reuse(job, result, &effects)
+        reuse(job, .success(result), &effects)
       } else {
         putBack(job)
       }

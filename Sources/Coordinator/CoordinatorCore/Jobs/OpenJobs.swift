@@ -97,7 +97,7 @@ struct OpenJobs: Sendable {
         model: job.request.model, failedOn: failedOn, attempts: attempts)
       return
     }
-    let image = job.request.prompt.image
+    let image = job.request.image
     let home = image.flatMap { groups[$0]?.home }
     if let image { groups[image, default: Group()].waiting.insert(job.id) }
     enter(job.id, Lane(home: home, model: job.request.model), image)

@@ -181,6 +181,8 @@ public enum InvalidMessage: Hashable, Sendable, CustomStringConvertible {
   case unknownJob(JobID)
   /// The report does not have the address of the job's request.
   case addressMismatch(JobID)
+  /// The result does not have the type that the job's request asks for.
+  case otherResultType(JobID)
   case attemptNeverMade(JobID, attempt: Int)
   /// The attempt was given to another worker.
   case notGiven(JobID, attempt: Int)
@@ -193,6 +195,7 @@ public enum InvalidMessage: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .unknownJob(let job): "a report for \(job), which does not exist"
     case .addressMismatch(let job): "a report for \(job) with another request's address"
+    case .otherResultType(let job): "a report for \(job) with a result of another type"
     case .attemptNeverMade(let job, let attempt):
       "a report for attempt \(attempt) of \(job), which was never made"
     case .notGiven(let job, let attempt):

@@ -6,7 +6,14 @@ public import Domain
 
 extension RunMachine {
   /// Nil if an instruction or answer that the request needs is missing.
-  func request(for purpose: JobKind, of input: RunInput) -> GenerationRequest? {
+  func request(for purpose: JobKind, of input: RunInput) -> JobRequest? {
+    guard case .fineTuning(let iteration) = purpose else {
+      return generationRequest(for: purpose, of: input).map { .generation($0) }
+    }
+    return state.begun[TrainingID(iteration: iteration)].map { fineTuningRequest($0.plan) }
+  }
+
+  private func generationRequest(for purpose: JobKind, of input: RunInput) -> GenerationRequest? {
     switch purpose {
     case .teacherAnswer(let id):
       return state.pools[id].map { teacherAnswerRequest($0, of: input) }
@@ -26,24 +33,18 @@ extension RunMachine {
     case .evaluation(let subject, let set, let item, let iteration):
       return evaluationRequest(
         EvaluationRun(subject: subject, set: set), item: item, iteration: iteration, of: input)
-    case .fineTuning(let iteration):
-      return state.begun[TrainingID(iteration: iteration)].map { fineTuningRequest($0.plan) }
+    case .fineTuning: return nil
     }
   }
 
   /// The command is part of the request, so a different command does not reuse these results.
-  private func fineTuningRequest(_ plan: TrainingPlan) -> GenerationRequest {
+  private func fineTuningRequest(_ plan: TrainingPlan) -> JobRequest {
     let recipe = plan.recipe
-    let fineTuning = ExternalFineTuning(
-      student: plan.model, samples: plan.dataset,
-      options: [
-        "command": settings.fineTuningCommand ?? "", "batch": "\(recipe.batch)",
-        "epochs": "\(recipe.epochs)", "learning_rate": "\(recipe.learningRate)",
-        "seed": "\(recipe.seed & 0x7fff_ffff)",
-      ])
-    return GenerationRequest(
-      model: ExternalFineTuning.model, prompt: fineTuning.prompt,
-      sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
+    return .fineTuning(
+      ExternalFineTuning(
+        student: plan.model, samples: plan.dataset, command: settings.fineTuningCommand ?? "",
+        batch: recipe.batch, epochs: recipe.epochs, learningRate: recipe.learningRate,
+        seed: Int(recipe.seed & 0x7fff_ffff)))
   }
 
   /// The instructions of the tuning pool that the teacher has not answered yet.
@@ -51,7 +52,7 @@ extension RunMachine {
     guard let input else { return [] }
     return state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }.map {
       let request = teacherAnswerRequest($0, of: input)
-      return (address(request), request)
+      return (address(.generation(request)), request)
     }
   }
 

@@ -130,14 +130,14 @@ extension RunMachine {
         state.studentAnswers[id] = answer(job.text)
         beginJudging(id, iteration: iteration, &effects)
       case .judgement(let id, let iteration, let order, let attempt):
-        judged(id, iteration, order, attempt: attempt, reply: job.text, &effects)
+        judged(id, iteration, order, attempt: attempt, reply: job, &effects)
       case .newInstruction(let from, _):
         state.proposals[from] = Proposal(
           from: from, images: state.freshImages[from].map { [$0] }, reply: job.text,
           isTruncated: job.isTruncated)
       case .evaluation(let subject, let set, _, let iteration):
         answered(EvaluationRun(subject: subject, set: set), iteration: iteration, &effects)
-      case .fineTuning(let iteration): fineTuned(iteration, reply: job.text, &effects)
+      case .fineTuning(let iteration): fineTuned(iteration, student: job.student, &effects)
       }
     }
   }
@@ -167,11 +167,12 @@ extension RunMachine {
 
   private mutating func judged(
     _ id: InstructionID, _ iteration: Int, _ order: PresentationOrder, attempt: Int,
-    reply: String?, _ effects: inout Effects
+    reply: SettledJob, _ effects: inout Effects
   ) {
-    guard let step = state.judgements[id]?.receive(reply, order: order, attempt: attempt) else {
-      return
-    }
+    guard
+      let step = state.judgements[id]?
+        .receive(reply.text, scores: reply.scores, order: order, attempt: attempt)
+    else { return }
     switch step {
     case .wait: break
     case .ask(let order, let attempt):
@@ -296,9 +297,7 @@ extension RunMachine {
       present, ended: count, lookUp: looksUpResults, at: now, &effects)
     effects.note(.phase(state.phase))
     open(state.phase, at: now, &effects)
-    effects.settled =
-      ended.map { SettledJob(purpose: $0.purpose, text: $0.text, isTruncated: $0.isTruncated) }
-      + quarantined + effects.settled
+    effects.settled = ended.map { SettledJob($0) } + quarantined + effects.settled
   }
 }
 

@@ -57,8 +57,8 @@ extension RunMachine {
   }
 
   /// Handles the result of an external fine-tuning job, or its failure.
-  mutating func fineTuned(_ iteration: Int, reply: String?, _ effects: inout Effects) {
-    guard let student = reply.flatMap({ Digest(hex: $0) }) else { return }
+  mutating func fineTuned(_ iteration: Int, student: Digest?, _ effects: inout Effects) {
+    guard let student else { return }
     finish(
       TrainingExport(
         training: TrainingID(iteration: iteration), model: student, weights: student), &effects)

@@ -13,7 +13,7 @@ public import Domain
 /// training run).
 public struct RunMachine: Sendable {
   let settings: RunSettings
-  let address: @Sendable (GenerationRequest) -> Digest
+  let address: @Sendable (JobRequest) -> Digest
   var clock: StallCompensatedClock
   var registry: WorkerRegistry
   var board: JobBoard
@@ -54,7 +54,7 @@ public struct RunMachine: Sendable {
   ///   - address: SHA-256 of a request's canonical bytes.
   public init(
     settings: RunSettings, restored: RestoredRun, revoked: Set<String> = [],
-    address: @escaping @Sendable (GenerationRequest) -> Digest, at now: Moment
+    address: @escaping @Sendable (JobRequest) -> Digest, at now: Moment
   ) {
     self.settings = settings
     self.address = address

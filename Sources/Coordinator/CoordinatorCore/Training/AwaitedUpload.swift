@@ -42,9 +42,8 @@ extension RunMachine {
     guard case .reports(let reports) = message else {
       return training?.awaitedUpload(with: message, from: worker)
     }
-    // The result of an external fine-tuning job is the digest of a student.
     for report in reports where board.entries[report.job]?.job.purpose.isFineTuning == true {
-      guard case .success(let result) = report.outcome, let student = Digest(hex: result.text),
+      guard let student = report.outcome.student,
         board.leases(of: report.job).contains(where: { $0.worker == worker })
       else { continue }
       return .student(student)

@@ -235,6 +235,7 @@ typedef struct {
   float *gradient;
   const int32_t *targets;
   const bool *counted;
+  double *losses;  // receives each row's loss; may be NULL
 } ck_cross_entropy;
 
 /// The sum of the counted rows' losses, added in row order.

@@ -1,3 +1,4 @@
+import Foundation
 import ModelTypes
 
 /// Requests with constrained decoding. Each is split into one request per reachable branch of its
@@ -17,6 +18,9 @@ struct ConstrainedRequests {
     fileprivate var asked: [Int: Int] = [:]
     /// The cost of the finished branches.
     fileprivate var cost = WorkCost()
+
+    /// The temperature of `GeneratedAnswer.choiceLogprobs`.
+    fileprivate var reportedTemperature: Double { temperature > 0 ? temperature : 1 }
 
     init(
       tree: TokenTree, temperature: Double, promptTokens: Int, priority: Int,
@@ -73,8 +77,13 @@ struct ConstrainedRequests {
     guard let entry = entries[id] else { return nil }
     if !entry.asked.isEmpty { return .continues(further, priority: entry.priority) }
     var whole = GeneratedAnswer(tokens: [], stop: .stopToken, promptTokens: entry.promptTokens)
-    whole.probabilities = entry.tree.probabilities(
-      entry.tree.branches.indices.map { entry.known[$0] ?? nil }, temperature: entry.temperature)
+    let known = entry.tree.branches.indices.map { entry.known[$0] ?? nil }
+    whole.probabilities = entry.tree.probabilities(known, temperature: entry.temperature)
+    let reported =
+      entry.temperature > 0
+      ? whole.probabilities
+      : entry.tree.probabilities(known, temperature: entry.reportedTemperature)
+    whole.choiceLogprobs = reported.map { log($0) }
     return .ended((id, .success(whole), entry.cost))
   }
 
@@ -85,10 +94,10 @@ struct ConstrainedRequests {
     let underWay = Set(entry.asked.values)
     for (index, branch) in entry.tree.branches.enumerated()
     where entry.known[index] == nil && !underWay.contains(index) {
-      guard let chance = entry.tree.chance(of: index, entry.known, entry.temperature) else {
-        continue
-      }
-      guard chance >= TokenTree.chanceMin else {
+      guard let chance = entry.tree.chance(of: index, entry.known, entry.temperature),
+        let reported = entry.tree.chance(of: index, entry.known, entry.reportedTemperature)
+      else { continue }
+      guard max(chance, reported) >= TokenTree.chanceMin else {
         entry.known[index] = .some(nil)
         continue
       }

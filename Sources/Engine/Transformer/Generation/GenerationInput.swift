@@ -10,7 +10,7 @@ public struct GenerationInput: Sendable {
   public var stops: [Int32]
   /// The allowed replies; nil: unconstrained. The result is their probabilities, not a sample.
   public var allowed: TokenTree?
-  /// The number of top logprobs to return at each generated position; 0: no logprobs.
+  /// The number of top logprobs to return at each generated position.
   public var topLogprobsCount = 0
 
   /// - Precondition: `maxTokens > 0`.
@@ -42,6 +42,11 @@ public struct GeneratedAnswer: Hashable, Sendable {
   public var promptTokens: Int
   /// One for each allowed reply, in order, if the request had any; `tokens` is then empty.
   public var probabilities: [Double] = []
+  /// The logarithms of `probabilities`. For a greedy request, whose `probabilities` are 0 or 1,
+  /// those of temperature 1.
+  public var choiceLogprobs: [Double] = []
+  /// The log probability of each token, before temperature and top-p.
+  public var logprobs: [Double] = []
   /// One per token, if the request asked for top logprobs.
   public var choices: [TokenChoice] = []
 }

@@ -105,7 +105,7 @@ extension Generator {
     let request = requests[place]
     return GeneratedAnswer(
       tokens: request.tokens, stop: stop, promptTokens: request.prompt.rows,
-      choices: request.choices)
+      logprobs: request.logprobs, choices: request.choices)
   }
 
   /// Runs all layers over the parts' tokens, then samples a token for each complete prompt.
@@ -185,10 +185,11 @@ extension Generator {
     decoder.head(last, into: logits, rows: predicted.count)
     var best = [Int32](repeating: 0, count: predicted.count)
     argmaxRows(into: &best, logits, columns: vocabulary, on: compute)
+    let bestLogprobs = logSoftmax(logits, at: best, on: compute)
     var ended: [Outcome] = []
     for (index, (place, _)) in predicted.enumerated() {
-      // A NaN in any layer makes all logits of the position NaN, so checking one is enough.
-      guard logits[index * vocabulary + Int(best[index])].isFinite else {
+      let largest = Double(logits[index * vocabulary + Int(best[index])])
+      guard largest.isFinite, bestLogprobs[index].isFinite else {
         ended.append((requests[place].id, .failure(NotFinite())))
         continue
       }
@@ -208,7 +209,8 @@ extension Generator {
         requests[place].choices.append(
           tokenChoice(token, in: row, best: best[index], count: count))
       }
-      if let stop = requests[place].accept(token, contextMax: contextMax) {
+      let logprob = bestLogprobs[index] + (Double(row[Int(token)]) - largest)
+      if let stop = requests[place].accept(token, logprob: logprob, contextMax: contextMax) {
         ended.append((requests[place].id, .success(answer(at: place, stop))))
       }
     }

@@ -19,6 +19,8 @@ struct RunningRequest {
   /// Positions whose keys and values are in the pages.
   var length = 0
   var tokens: [Int32] = []
+  /// One for each of `tokens`.
+  var logprobs: [Double] = []
   var choices: [TokenChoice] = []
   /// Tokens whose probabilities are requested instead of an answer.
   var candidates: [Int32] = []
@@ -58,10 +60,11 @@ struct RunningRequest {
 
   /// Adds the next token to the answer.
   /// - Returns: the finish reason; nil if generation continues.
-  mutating func accept(_ token: Int32, contextMax: Int) -> StopReason? {
+  mutating func accept(_ token: Int32, logprob: Double, contextMax: Int) -> StopReason? {
     cost.tokensWritten += 1
     if request.stops.contains(token) { return .stopToken }
     tokens.append(token)
+    logprobs.append(logprob)
     if tokens.count == request.maxTokens { return .maxTokens }
     return length == contextMax ? .contextFull : nil
   }

@@ -21,6 +21,7 @@ typedef struct Comd__Sampling Comd__Sampling;
 typedef struct Comd__ReplyForm Comd__ReplyForm;
 typedef struct Comd__GenerationRequest Comd__GenerationRequest;
 typedef struct Comd__GenerationResult Comd__GenerationResult;
+typedef struct Comd__JudgeScores Comd__JudgeScores;
 typedef struct Comd__TrainingCheckpoint Comd__TrainingCheckpoint;
 typedef struct Comd__TrainingExport Comd__TrainingExport;
 typedef struct Comd__LowRankAdapters Comd__LowRankAdapters;
@@ -183,10 +184,38 @@ struct  Comd__GenerationResult
   int32_t *tokens;
   Comd__StopReason stop;
   uint32_t prompt_tokens;
+  /*
+   * Log probabilities are within -9999 to 0. One per token, or none if they are unknown.
+   */
+  size_t n_logprobs;
+  float *logprobs;
+  /*
+   * One per allowed reply of a constrained request, or none.
+   */
+  size_t n_choice_logprobs;
+  float *choice_logprobs;
+  /*
+   * Absent unless the reply is two scores or a preference.
+   */
+  Comd__JudgeScores *scores;
 };
 #define COMD__GENERATION_RESULT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__generation_result__descriptor) \
-    , {0,NULL}, 0,NULL, COMD__STOP_REASON__STOP_UNSPECIFIED, 0 }
+    , {0,NULL}, 0,NULL, COMD__STOP_REASON__STOP_UNSPECIFIED, 0, 0,NULL, 0,NULL, NULL }
+
+
+/*
+ * In hundredths.
+ */
+struct  Comd__JudgeScores
+{
+  ProtobufCMessage base;
+  uint32_t first;
+  uint32_t second;
+};
+#define COMD__JUDGE_SCORES__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&comd__judge_scores__descriptor) \
+    , 0, 0 }
 
 
 struct  Comd__TrainingCheckpoint
@@ -533,6 +562,25 @@ Comd__GenerationResult *
 void   comd__generation_result__free_unpacked
                      (Comd__GenerationResult *message,
                       ProtobufCAllocator *allocator);
+/* Comd__JudgeScores methods */
+void   comd__judge_scores__init
+                     (Comd__JudgeScores         *message);
+size_t comd__judge_scores__get_packed_size
+                     (const Comd__JudgeScores   *message);
+size_t comd__judge_scores__pack
+                     (const Comd__JudgeScores   *message,
+                      uint8_t             *out);
+size_t comd__judge_scores__pack_to_buffer
+                     (const Comd__JudgeScores   *message,
+                      ProtobufCBuffer     *buffer);
+Comd__JudgeScores *
+       comd__judge_scores__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   comd__judge_scores__free_unpacked
+                     (Comd__JudgeScores *message,
+                      ProtobufCAllocator *allocator);
 /* Comd__TrainingCheckpoint methods */
 void   comd__training_checkpoint__init
                      (Comd__TrainingCheckpoint         *message);
@@ -704,6 +752,9 @@ typedef void (*Comd__GenerationRequest_Closure)
 typedef void (*Comd__GenerationResult_Closure)
                  (const Comd__GenerationResult *message,
                   void *closure_data);
+typedef void (*Comd__JudgeScores_Closure)
+                 (const Comd__JudgeScores *message,
+                  void *closure_data);
 typedef void (*Comd__TrainingCheckpoint_Closure)
                  (const Comd__TrainingCheckpoint *message,
                   void *closure_data);
@@ -760,6 +811,7 @@ extern const ProtobufCMessageDescriptor comd__sampling__descriptor;
 extern const ProtobufCMessageDescriptor comd__reply_form__descriptor;
 extern const ProtobufCMessageDescriptor comd__generation_request__descriptor;
 extern const ProtobufCMessageDescriptor comd__generation_result__descriptor;
+extern const ProtobufCMessageDescriptor comd__judge_scores__descriptor;
 extern const ProtobufCMessageDescriptor comd__training_checkpoint__descriptor;
 extern const ProtobufCMessageDescriptor comd__training_export__descriptor;
 extern const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor;

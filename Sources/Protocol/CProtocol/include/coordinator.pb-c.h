@@ -23,6 +23,7 @@ typedef struct Comd__Refusal__KernelSet Comd__Refusal__KernelSet;
 typedef struct Comd__Refusal__Revoked Comd__Refusal__Revoked;
 typedef struct Comd__Refusal__NameInUse Comd__Refusal__NameInUse;
 typedef struct Comd__HelloWanted Comd__HelloWanted;
+typedef struct Comd__ExternalFineTuning Comd__ExternalFineTuning;
 typedef struct Comd__Assignment Comd__Assignment;
 typedef struct Comd__Assignments Comd__Assignments;
 typedef struct Comd__JobIds Comd__JobIds;
@@ -136,17 +137,44 @@ struct  Comd__HelloWanted
      }
 
 
+struct  Comd__ExternalFineTuning
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData student;
+  ProtobufCBinaryData samples;
+  ProtobufCBinaryData command;
+  uint32_t batch;
+  uint32_t epochs;
+  double learning_rate;
+  uint32_t seed;
+};
+#define COMD__EXTERNAL_FINE_TUNING__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&comd__external_fine_tuning__descriptor) \
+    , {0,NULL}, {0,NULL}, {0,NULL}, 0, 0, 0, 0 }
+
+
+typedef enum {
+  COMD__ASSIGNMENT__REQUEST__NOT_SET = 0,
+  COMD__ASSIGNMENT__REQUEST_GENERATION = 4,
+  COMD__ASSIGNMENT__REQUEST_FINE_TUNING = 5
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__ASSIGNMENT__REQUEST__CASE)
+} Comd__Assignment__RequestCase;
+
 struct  Comd__Assignment
 {
   ProtobufCMessage base;
   uint64_t job;
   uint32_t attempt;
   ProtobufCBinaryData address;
-  Comd__GenerationRequest *request;
+  Comd__Assignment__RequestCase request_case;
+  union {
+    Comd__GenerationRequest *generation;
+    Comd__ExternalFineTuning *fine_tuning;
+  };
 };
 #define COMD__ASSIGNMENT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__assignment__descriptor) \
-    , 0, 0, {0,NULL}, NULL }
+    , 0, 0, {0,NULL}, COMD__ASSIGNMENT__REQUEST__NOT_SET, {0} }
 
 
 struct  Comd__Assignments
@@ -442,6 +470,25 @@ Comd__HelloWanted *
                       const uint8_t       *data);
 void   comd__hello_wanted__free_unpacked
                      (Comd__HelloWanted *message,
+                      ProtobufCAllocator *allocator);
+/* Comd__ExternalFineTuning methods */
+void   comd__external_fine_tuning__init
+                     (Comd__ExternalFineTuning         *message);
+size_t comd__external_fine_tuning__get_packed_size
+                     (const Comd__ExternalFineTuning   *message);
+size_t comd__external_fine_tuning__pack
+                     (const Comd__ExternalFineTuning   *message,
+                      uint8_t             *out);
+size_t comd__external_fine_tuning__pack_to_buffer
+                     (const Comd__ExternalFineTuning   *message,
+                      ProtobufCBuffer     *buffer);
+Comd__ExternalFineTuning *
+       comd__external_fine_tuning__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   comd__external_fine_tuning__free_unpacked
+                     (Comd__ExternalFineTuning *message,
                       ProtobufCAllocator *allocator);
 /* Comd__Assignment methods */
 void   comd__assignment__init
@@ -754,6 +801,9 @@ typedef void (*Comd__Refusal_Closure)
 typedef void (*Comd__HelloWanted_Closure)
                  (const Comd__HelloWanted *message,
                   void *closure_data);
+typedef void (*Comd__ExternalFineTuning_Closure)
+                 (const Comd__ExternalFineTuning *message,
+                  void *closure_data);
 typedef void (*Comd__Assignment_Closure)
                  (const Comd__Assignment *message,
                   void *closure_data);
@@ -815,6 +865,7 @@ extern const ProtobufCMessageDescriptor comd__refusal__kernel_set__descriptor;
 extern const ProtobufCMessageDescriptor comd__refusal__revoked__descriptor;
 extern const ProtobufCMessageDescriptor comd__refusal__name_in_use__descriptor;
 extern const ProtobufCMessageDescriptor comd__hello_wanted__descriptor;
+extern const ProtobufCMessageDescriptor comd__external_fine_tuning__descriptor;
 extern const ProtobufCMessageDescriptor comd__assignment__descriptor;
 extern const ProtobufCMessageDescriptor comd__assignments__descriptor;
 extern const ProtobufCMessageDescriptor comd__job_ids__descriptor;

@@ -120,7 +120,8 @@ struct  Comd__WorkCost
 typedef enum {
   COMD__JOB_REPORT__OUTCOME__NOT_SET = 0,
   COMD__JOB_REPORT__OUTCOME_SUCCESS = 4,
-  COMD__JOB_REPORT__OUTCOME_FAILURE = 5
+  COMD__JOB_REPORT__OUTCOME_FAILURE = 5,
+  COMD__JOB_REPORT__OUTCOME_FINE_TUNED = 7
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__JOB_REPORT__OUTCOME__CASE)
 } Comd__JobReport__OutcomeCase;
 
@@ -141,6 +142,10 @@ struct  Comd__JobReport
   union {
     Comd__GenerationResult *success;
     Comd__JobFailure *failure;
+    /*
+     * the digest of the new student
+     */
+    ProtobufCBinaryData fine_tuned;
   };
 };
 #define COMD__JOB_REPORT__INIT \

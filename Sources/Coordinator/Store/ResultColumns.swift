@@ -1,0 +1,85 @@
+import Domain
+
+/// The columns of a result, in `results` and in `duplicates`.
+let resultColumns = "stop, prompt_tokens, text, tokens, probabilities"
+
+extension GenerationResult {
+  /// The values of `resultColumns`. An endpoint may report any token count.
+  var columns: SQLValues {
+    [
+      stop.rawValue, UInt64(UInt32(clamping: promptTokens)), text, tokens.littleEndian,
+      StoredProbabilities(logprobs: logprobs, choiceLogprobs: choiceLogprobs, scores: scores).bytes,
+    ]
+  }
+}
+
+extension JobOutcome {
+  /// The values of `resultColumns`; nil for a failure. A student's digest is in `text`, in hex.
+  var columns: SQLValues? {
+    switch self {
+    case .success(let result): result.columns
+    case .fineTuned(let student):
+      GenerationResult(text: student.hex, tokens: [], stop: .stopToken, promptTokens: 0).columns
+    case .failure: nil
+    }
+  }
+}
+
+/// The column `probabilities`: two lists of big-endian f32, each after its count, then the two
+/// scores in hundredths if there are any. It is NULL if all are unknown, as in the results of 1.0.
+struct StoredProbabilities {
+  var logprobs: [Float] = []
+  var choiceLogprobs: [Float] = []
+  var scores: JudgeScores?
+
+  var bytes: [UInt8]? {
+    if logprobs.isEmpty, choiceLogprobs.isEmpty, scores == nil { return nil }
+    var writer = ByteWriter()
+    for list in [logprobs, choiceLogprobs] {
+      writer.count(list.count)
+      for value in list { writer.bigEndian(UInt64(value.bitPattern), 4) }
+    }
+    if let scores {
+      writer.count(scores.firstHundredths)
+      writer.count(scores.secondHundredths)
+    }
+    return writer.bytes
+  }
+}
+
+extension StoredProbabilities {
+  /// - Throws: `MalformedBytes`
+  init(_ bytes: [UInt8]) throws {
+    func logprob(_ reader: inout ByteReader) throws -> Float {
+      let value = Float(bitPattern: UInt32(try reader.bigEndian(4)))
+      guard ClosedRange.logprobs.contains(value) else { throw MalformedBytes("invalid logprob") }
+      return value
+    }
+    var reader = ByteReader(bytes)
+    let (logprobs, choices) = (try reader.list(logprob), try reader.list(logprob))
+    self.init(logprobs: logprobs, choiceLogprobs: choices)
+    if reader.isAtEnd { return }
+    let range = JudgeScores.hundredthsRange
+    scores = try JudgeScores(hundredths: reader.count(in: range), reader.count(in: range))
+    guard reader.isAtEnd else { throw MalformedBytes("the data does not end") }
+  }
+}
+
+extension Fields {
+  func probabilities(_ index: Int) throws(StoreError) -> StoredProbabilities {
+    if isNull(index) { return StoredProbabilities() }
+    guard let stored = try? StoredProbabilities(data(index)) else { throw damaged(index) }
+    return stored
+  }
+
+  /// Reads `resultColumns`, starting at `first`.
+  func result(from first: Int) throws(StoreError) -> GenerationResult {
+    let stored = try probabilities(first + 4)
+    let result = GenerationResult(
+      text: try text(first + 2), tokens: [Int32](littleEndian: try data(first + 3)),
+      stop: try stop(first), promptTokens: try integer(first + 1, in: .tokens),
+      logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs, scores: stored.scores)
+    guard result.hasMatchingCounts else { throw damaged(first + 4) }
+    return result
+  }
+}
