@@ -124,8 +124,8 @@ noun_phrases: builtin             # or a spaCy process:
 # noun_phrases: { spacy: "python3 noun_phrases.py" }
 
 # A folder of files that override the built-in prompts: judge.txt, preference.txt,
-# augmentor.txt, system.txt, captions.txt, tasks.txt. In the first three, {image} marks the
-# image's position. Put static text first: it is served from the prefix cache.
+# augmentor.txt, bootstrap.txt, system.txt, captions.txt, tasks.txt. In the first four, {image}
+# marks the image's position. Put static text first: it is served from the prefix cache.
 # prompts: prompts
 
 # External commands that workers run for inference or fine-tuning, instead of the built-in

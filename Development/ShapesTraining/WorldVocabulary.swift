@@ -2,8 +2,8 @@ public import Distillation
 public import Formats
 import Shapes
 
-/// The prompts that the models are trained on; the preference prompt is not among them.
-public let worldPromptRoles = PromptRole.allCases.filter { $0 != .preference }
+/// The prompts that the models are trained on.
+public let worldPromptRoles = PromptRole.allCases.filter { $0 != .preference && $0 != .bootstrap }
 
 /// Special tokens, with the lowest ids in this order.
 private let specialTokens = ["<pad>", "<unk>", "<s>", "</s>", "<image>"]

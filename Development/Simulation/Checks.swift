@@ -85,7 +85,7 @@ extension Simulator {
   /// The iteration whose tuning pool a phase works on; nil where no pool matters.
   private func iterationOfPools(in phase: RunPhase) -> Int? {
     switch phase {
-    case .preparing, .finished: nil
+    case .preparing, .bootstrapping, .finished: nil
     case .pretraining, .evaluating(iteration: 0): 1
     case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
       .assessing(let iteration), .augmenting(let iteration):
@@ -160,7 +160,7 @@ extension Simulator {
       case .judgement(let id, let iteration, let order, _):
         if (try? parseJudgement(result.text, order: order)) == nil { continue }
         orders[Judged(id: id, iteration: iteration), default: []].insert(order)
-      case .newInstruction, .evaluation, .fineTuning: continue
+      case .firstInstruction, .newInstruction, .evaluation, .fineTuning: continue
       }
     }
     for assessed in store.assessments {

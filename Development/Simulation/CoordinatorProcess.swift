@@ -53,7 +53,7 @@ extension Simulator {
 
   func prepared() {
     let phase = store.phase
-    handle(.prepared(world.input, pool: world.pool))
+    handle(preparedEvent)
     checkPools(after: phase)
   }
 
@@ -194,6 +194,9 @@ extension Simulator {
     case .recall(let report, let worker):
       guard let accepted = store.acceptedResult(of: report.job) else { return }
       event = .recalled(report, from: worker, accepted)
+    case .importInstructions(let decisions):
+      saveInstructions(decisions)
+      event = preparedEvent
     case .buildDataset(let id):
       let (digest, samples) = dataset(of: id)
       event = .datasetBuilt(id, dataset: digest, samples: samples)

@@ -223,7 +223,7 @@ struct FaultPlan: Sendable {
       failing.allSatisfy { isBroken($0.worker) || isHostile($0.worker) }
         // Other faults may have kept all honest workers away.
         && (actions.count > 2 || failing.contains { isBroken($0.worker) })
-    case .notFinite, .badRecords, .noUsableResults, .noSamples: false
+    case .notFinite, .badRecords, .noUsableResults, .noInstructions, .noSamples: false
     }
   }
 }

@@ -79,6 +79,7 @@ extension RunFailure {
     case .model(let model, _, _): "model \(model)"
     case .badRecords(let phase, _, _, _, _): "too much was quarantined while \(phase)"
     case .noUsableResults(let phase, _, _, _): "no usable results from \(phase)"
+    case .noInstructions: "no first instructions"
     case .noSamples(let training): "\(training) has no samples"
     }
   }

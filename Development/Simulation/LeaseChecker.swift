@@ -73,7 +73,7 @@ struct LeaseChecker {
     case .accepted(let report, _): leases[report.job] = nil
     case .unconfirmed(let report, let worker):
       leases[report.job]?.removeAll { $0.worker.name == worker.name }
-    case .quarantined(let job), .reused(let job, _): leases[job] = nil
+    case .quarantined(let job), .reused(let job, _), .discarded(let job): leases[job] = nil
     case .workerLeft(let worker, _):
       members[worker] = nil
       for job in leases.keys { leases[job]?.removeAll { $0.worker == worker } }

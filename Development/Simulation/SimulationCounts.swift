@@ -3,6 +3,8 @@ import CoordinatorCore
 /// Counts of events in a history. A check proves nothing if the situation it targets never occurs.
 public struct SimulationCounts: Hashable, Sendable {
   public var coordinatorCrashes = 0
+  /// Those of them that happened while the first instructions were generated.
+  public var bootstrappingCrashes = 0
   public var workerCrashes = 0
   /// Coordinator stalls that the coordinator detected.
   public var stalls = 0
@@ -67,6 +69,7 @@ public struct SimulationCounts: Hashable, Sendable {
 
   public static func += (a: inout SimulationCounts, b: SimulationCounts) {
     a.coordinatorCrashes += b.coordinatorCrashes
+    a.bootstrappingCrashes += b.bootstrappingCrashes
     a.membersFailed += b.membersFailed
     a.trainingFailures += b.trainingFailures
     a.aborted += b.aborted

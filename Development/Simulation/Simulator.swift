@@ -53,6 +53,8 @@ final class Simulator {
   var queue = EventQueue<SimulatedEvent>()
   var network: Network
   var store: StoreModel
+  /// The first instructions, once the coordinator has saved them; they survive a crash.
+  var instructionsFile: [Instruction]?
   var coordinator: CoordinatorProcess?
   var coordinatorStalledUntil = Moment.zero
   var diskSlowUntil = Moment.zero
@@ -235,6 +237,7 @@ final class Simulator {
       guard coordinator != nil else { return }
       coordinator = nil
       counts.coordinatorCrashes += 1
+      if store.phase == .bootstrapping { counts.bootstrappingCrashes += 1 }
       queue.schedule(.restart(.coordinator), at: now + restartAfter)
     case .crash(.worker(let number), let restartAfter):
       guard workers[number].isRunning else { return }

@@ -16,7 +16,8 @@ extension StoreModel {
   /// run.
   mutating func distrust(_ name: String) {
     distrusted.insert(name)
-    mayBeCorrupted = trainings.values.contains { $0.export != nil }
+    let isBootstrapped = phase.hasPool && jobs.contains { $0.job.purpose.isFirstInstruction }
+    mayBeCorrupted = isBootstrapped || trainings.values.contains { $0.export != nil }
     var discarded: Set<JobID> = []
     for place in jobs.indices {
       jobs[place].unconfirmed.removeAll { $0.worker.name == name }
@@ -43,6 +44,8 @@ extension StoreModel {
       let isOver =
         if case .teacherAnswer(let id) = job.purpose {
           addresses.contains(job.address) || gone.contains(id)
+        } else if case .firstInstruction = job.purpose {
+          before == .bootstrapping
         } else {
           (job.purpose.iteration ?? 0) >= iteration
         }
@@ -66,9 +69,13 @@ extension StoreModel {
 }
 
 extension JobKind {
+  fileprivate var isFirstInstruction: Bool {
+    if case .firstInstruction = self { true } else { false }
+  }
+
   fileprivate var iteration: Int? {
     switch self {
-    case .teacherAnswer: nil
+    case .firstInstruction, .teacherAnswer: nil
     case .studentAnswer(_, let iteration), .judgement(_, let iteration, _, _),
       .newInstruction(_, let iteration), .evaluation(_, _, _, let iteration),
       .fineTuning(let iteration):

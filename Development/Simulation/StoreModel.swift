@@ -47,7 +47,8 @@ struct StoreModel {
   var twins = 0
   /// Names of the faulty workers.
   var distrusted: Set<String> = []
-  /// Whether a student was trained before a faulty worker was detected, or none was detected.
+  /// Whether a student was trained or the first instructions were imported before a faulty worker
+  /// was detected, or none was detected.
   var mayBeCorrupted = true
   private(set) var violations: [Violation] = []
   let bug: PlantedBug?
@@ -72,6 +73,7 @@ struct StoreModel {
       if !equal { violations.append(.duplicateResultMismatch(report.job)) }
       if self[report.job]?.acceptedAttempt != report.attempt { twins += 1 }
     case .quarantined(let id): update(id) { $0.state = .quarantined }
+    case .discarded(let id): update(id) { $0.state = .discarded }
     case .assessed(let id, let iteration, let verdict):
       let assessment = bug == .loseVerdicts ? Assessment.unjudged(lastText: "") : verdict
       assessments.append(
@@ -176,6 +178,7 @@ struct StoreModel {
   private func isUsedAgain(_ purpose: JobKind) -> Bool {
     switch (purpose, phase) {
     case (.teacherAnswer, _): true
+    case (.firstInstruction, _): phase == .bootstrapping
     case (.studentAnswer(_, let own), .assessing(let present)),
       (.judgement(_, let own, _, _), .assessing(let present)),
       (.newInstruction(_, let own), .augmenting(let present)),

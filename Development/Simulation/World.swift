@@ -58,6 +58,7 @@ struct World: Sendable {
       input.freshImages = (1...3).map { simulatedDigest("fresh picture", UInt64($0)) }
     }
     if faults.contains(.repeatedFailures) { becomeHopeless(seed: seed) }
+    dropPool(seed: seed)
   }
 
   private static func settings(seed: UInt64, random: inout SeededRandom) -> RunSettings {
@@ -110,6 +111,7 @@ struct World: Sendable {
       return try PromptSet(replacing: [
         .system: "s", .judge: "{question} 1: {answer_1} 2: {answer_2}",
         .augmentor: "{question} {task}", .captions: "caption", .tasks: "conversation: c",
+        .bootstrap: "{task}",
       ])
     } catch {
       preconditionFailure("the simulation's own prompts are sound: \(error)")

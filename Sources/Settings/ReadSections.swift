@@ -14,8 +14,9 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     section.take("max_invalid_fraction", .number(0...1), into: &reading.badRecords)
     section.take("encoding", .oneOf, into: &reading.encoding)
     reading.imageRoots = places.paths(section, "image_roots")
-    reading.instructionsPerImage = section.value("instructions_per_image", .integer(1...100))
-    return readData(section, places)
+    reading.instructionsPerImage = section.value(
+      "instructions_per_image", .integer(BootstrapPlan.perImageRange))
+    return readData(section, places, generates: reading.instructionsPerImage != nil)
   }
   var scores = ScoreSource.expected
   var trainOn = TrainingScope.all
@@ -99,8 +100,11 @@ private func readCoordinator(_ section: Section) -> CoordinatorSettings {
   return coordinator
 }
 
-private func readData(_ section: Section, _ places: PathResolver) -> DataSettings? {
-  let instructions = places.path(section, "instructions", required: true)
+/// - Parameter generates: whether the teacher generates the instructions if their file is missing.
+private func readData(_ section: Section, _ places: PathResolver, generates: Bool) -> DataSettings?
+{
+  let resolver = generates ? PathResolver(folder: places.folder, inputs: .unchecked) : places
+  let instructions = resolver.path(section, "instructions", required: true)
   let images = places.path(section, "images", required: true)
   let captions = places.path(section, "captions")
   let conversations = places.path(section, "conversations")

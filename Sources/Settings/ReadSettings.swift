@@ -6,6 +6,12 @@ extension ClusterSettings {
   /// Whether the files and folders that the settings name must exist.
   public enum Inputs: Hashable, Sendable { case mustExist, unchecked }
 
+  /// The number of instructions per image that the teacher has to generate; nil if the
+  /// instructions file exists.
+  public var instructionsToGenerate: Int? {
+    FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.instructionsPerImage
+  }
+
   /// The maximum size of a config file.
   static let fileBytesMax = 1 << 20
 

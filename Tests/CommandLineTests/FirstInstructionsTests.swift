@@ -1,124 +1,183 @@
 import ArgumentParser
 import ClusterFixtures
+import CoordinatorRuntime
 import Domain
 import Foundation
+import Locks
 import Settings
+import Store
 import TestSupport
 import Testing
 
 @testable import CommandLineTool
 
 @Suite("Instructions that the teacher generates", .timeLimit(.minutes(5)))
-struct FirstInstructionsTests {
-  private struct Record: Decodable {
-    struct Message: Decodable { var value: String }
-    var image: String
-    var type: String
-    var conversations: [Message]
-  }
+final class FirstInstructionsTests: Sendable {
+  /// Its folder has 8 images.
+  private let trial: Trial
+  private var file: String { trial.folder + "/written.json" }
 
-  private func settings(_ cluster: TinyCluster, _ server: ScriptedServer) throws -> ClusterSettings
-  {
-    let path = cluster.folder + "/served.yaml"
+  init() throws { trial = try Trial(instructions: 4) }
+  deinit { trial.cluster.remove() }
+
+  /// - Parameter server: the teacher, whose requests cost 1 each; nil for the local one.
+  private func configure(_ server: ScriptedServer?, data: String = "", extra: String = "") throws {
+    let teacher = server.map {
+      "endpoint: \"\($0.url)\", model: m, max_concurrency: 1, price: { input: 0, output: 5e5 }"
+    }
     let text = """
+      coordinator:
+        control: "tcp://127.0.0.1:0"
+        bulk: "tcp://127.0.0.1:0"
+        dashboard: none
       models:
-        teacher: { endpoint: "\(server.url)", model: m, max_concurrency: 1 }
+        teacher: { \(teacher ?? "path: teacher, chat_template: plain") }
         student: { path: student, chat_template: plain }
-      data: { instructions: written.json, images: images }
-      method: { max_rouge_l: 0.85 }
+      data: { \(data) instructions: written.json, images: images, instructions_per_image: 2 }
+      method: { iterations: 1, scores: agreement }
+      max_new_tokens: { answer: 4, instruction: 4 }
+      finetune: { epochs: 1 }
+      \(extra)
       """
-    try Data(text.utf8).write(to: URL(filePath: path))
-    return try ClusterSettings.load(file: path)
+    try Data(text.utf8).write(to: URL(filePath: trial.cluster.config))
   }
 
-  private func records(_ settings: ClusterSettings) throws -> [Record] {
-    let data = try Data(contentsOf: URL(filePath: settings.data.instructions))
-    return try JSONDecoder().decode([Record].self, from: data)
+  private func run() async throws -> (status: Int32, log: String) {
+    let process = try trial.wholeRun(workers: 1)
+    let log = await process.said().filter { !$0.contains(" trace ") }.joined(separator: "\n")
+    return (await process.end().status, log)
   }
 
-  @Test("are of several kinds, differ from each other, and are requested once")
-  func written() async throws {
+  private func written() throws -> String { try String(contentsOfFile: file, encoding: .utf8) }
+
+  @Test("are the same, and no stored one is requested again, if the coordinator is killed")
+  func killed() async throws {
+    let coordinator = Mutex<Int32?>(nil)
     let server = try ScriptedServer { number, body in
-      // The first request only probes the endpoint. The fifth reply, the second for its image,
-      // paraphrases the previous one.
-      .json(completion(number == 5 ? "What is written on sign 4?" : "What is on sign \(number)?"))
+      // Two probes and six replies have been sent.
+      guard number == 9, let victim = coordinator.withLock({ $0 }) else { return reply(body) }
+      Thread.sleep(forTimeInterval: 0.5)
+      kill(victim, SIGKILL)
+      return .cut
     }
     defer { server.close() }
-    let cluster = try TinyCluster(instructions: 4)
-    defer { cluster.remove() }
-    let settings = try settings(cluster, server)
-    let images = try FileManager.default.contentsOfDirectory(atPath: settings.data.images).count
-    try await FirstInstructions(settings, perImage: 2).write()
+    try configure(server)
+    _ = try await trial.makeKeys()
+    let first = try trial.coordinator()
+    coordinator.withLock { $0 = first.pid }
+    let stored = RunHistory(await first.said()).accepted.count
+    #expect(await first.end().status == -SIGKILL)
+    #expect((1..<16).contains(stored))
+    let before = server.firstRequests.count
 
-    #expect(server.requests.count == 1 + 2 * images)
-    #expect(server.requests.dropFirst().allSatisfy { $0.contains("data:image/png;base64,") })
-    let records = try records(settings)
-    #expect(records.count == 2 * images - 1)
-    #expect(Set(records.map(\.type)).count == 2)
-    #expect(records.first?.conversations.map(\.value) == ["What is on sign 2?"])
+    let (status, log) = try await run()
+    try #require(status == 0, "\(log)")
+    #expect(server.firstRequests.count - before == 16 - stored)
+    #expect(try await trial.replayed().differs == nil)
+    let resumed = try written()
+    try FileManager.default.removeItem(atPath: file)
+    #expect(try await trial.undisturbed() == Student(of: trial.run))
+    #expect(try written() == resumed)
   }
 
-  @Test("stay with their images if more images are added after an interruption")
-  func interrupted() async throws {
-    let server = try ScriptedServer { number, _ in
-      number == 4
-        ? .late(.seconds(60), .cut)
-        : .json(completion("Is \(String(repeating: "\(number)", count: 9)) to be seen?"))
+  @Test("stop at the budget, resume with the images that are there, and are in the report")
+  func budget() async throws {
+    let server = try ScriptedServer { number, body in
+      number == 4 ? .json(completion("Why?\\nBecause.")) : reply(body)
     }
     defer { server.close() }
-    let cluster = try TinyCluster(instructions: 4)
-    defer { cluster.remove() }
-    let settings = try settings(cluster, server)
-    let names = try FileManager.default.contentsOfDirectory(atPath: settings.data.images).sorted()
-    let interrupted = Task { try await FirstInstructions(settings, perImage: 2).write() }
-    while server.requests.count < 4 { try await Task.sleep(for: .milliseconds(5)) }
-    interrupted.cancel()
-    await #expect(throws: CancellationError.self) { try await interrupted.value }
-    try FileManager.default.copyItem(
-      atPath: cluster.image, toPath: settings.data.images + "/0 \(names[0])")
+    try configure(server, extra: "budget: 5")
+    let stopped = try await run()
+    #expect(stopped.status == 1 && stopped.log.contains("raise `budget`"), "\(stopped.log)")
+    #expect((5...7).contains(server.firstRequests.count))
 
-    try await FirstInstructions(settings, perImage: 2).write()
-    let first = try records(settings).filter { $0.image == names[0] }
+    let images = trial.folder + "/images/"
+    try FileManager.default.removeItem(atPath: images + "run-00001.png")
+    try FileManager.default.copyItem(atPath: trial.cluster.image, toPath: images + "z-copy.png")
+    try Data("no image".utf8).write(to: URL(filePath: images + "broken.png"))
+    try configure(server, data: "validation_size: 2,")
+    let (status, log) = try await run()
+    try #require(status == 0, "\(log)")
+    #expect(server.firstRequests.count == 14)
+    #expect(!log.contains("have changed"))
+    let report = try RunReport(runFolder: trial.run)
     #expect(
-      first.map { $0.conversations[0].value }
-        == ["Is 222222222 to be seen?", "Is 333333333 to be seen?"])
+      firstInstructionsText(report)
+        == "13 of 14 accepted, about 7 images; rejected: 1 more than one line; 14 requests, "
+        + "cost 14.00")
+    #expect(
+      report.skipped?.first { $0.phase == "image-folder" }?.reasons
+        == ["duplicate image": 1, "the picture cannot be read": 1])
+    #expect(report.evaluationRuns.map(\.name) == [RunReport.validationSet])
+    #expect(report.jobs?.lost == 0)
+    #expect(try await trial.replayed().differs == nil)
+  }
+
+  @Test("can be written by the user instead, if no reply of a local teacher is usable")
+  func unusable() async throws {
+    try configure(nil)
+    let failed = try await run()
+    #expect(failed.status == 1, "\(failed.log)")
+    #expect(failed.log.contains("none of the teacher's 16 replies is a usable instruction"))
+    try FileManager.default.copyItem(atPath: trial.folder + "/instructions.json", toPath: file)
+    let (status, log) = try await run()
+    #expect(status == 0, "\(log)")
+  }
+
+  @Test("are counted by `comd data check`, and exported by `comd batch` before their answers")
+  func withoutCoordinator() async throws {
+    let server = try ScriptedServer { _, body in reply(body) }
+    defer { server.close() }
+    try configure(server)
+    let (config, folder) = (trial.cluster.config, trial.run)
+    let check = await
+      (try trial.start(
+        "data", "check", "--config", config, "--dir", folder, "--trial", "0")).end()
+    #expect(check.status == 0 && check.output.contains("will generate 16 instructions"))
+    #expect(check.output.contains(/teacher .* 32\s/), "\(check.output)")
+
+    for (name, isFirst) in [("first", true), ("answers", false)] {
+      let path = "\(trial.folder)/\(name).jsonl"
+      let export = try trial.start(
+        "batch", "export", "--config", config, "--dir", folder, "--out", path)
+      try #require(await export.end().status == 0)
+      let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
+      #expect(lines.count == 16 && lines.allSatisfy { $0.contains(firstPrompt) == isFirst })
+      let replies = try lines.enumerated().map { number, line in
+        let id = try #require(line.firstMatch(of: /"custom_id":"\w+"/)).output
+        return "{\(id), \"response\": {\"body\": \(completion("q\(number)"))}}"
+      }
+      try Data(replies.joined(separator: "\n").utf8).write(to: URL(filePath: path))
+      let imported = try trial.start("batch", "import", "--config", config, "--dir", folder, path)
+      try #require(await imported.end().status == 0)
+    }
+    let (status, log) = try await run()
+    #expect(status == 0 && server.questions.isEmpty, "\(log)")
   }
 
   @Test("are in the config that a run generates from flags, with the key file's absolute path")
   func fromOptions() throws {
-    let cluster = try TinyCluster(instructions: 2)
-    defer { cluster.remove() }
     let options = try SettingsFromOptions.parse([
       "--teacher", "http://localhost:1/v1", "--teacher-model", "m",
       "--teacher-api-key", "file:keys/t",
-      "--student", cluster.folder + "/student", "--images", cluster.folder + "/images",
+      "--student", trial.folder + "/student", "--images", trial.folder + "/images",
       "--instructions-per-image", "2",
     ])
-    let file = try options.write(into: cluster.folder + "/run")
-    let settings = try ClusterSettings.load(file: file)
+    let settings = try ClusterSettings.load(file: try options.write(into: trial.run))
     #expect(settings.reading.instructionsPerImage == 2)
     let key = FileManager.default.currentDirectoryPath + "/keys/t"
     #expect(settings.endpoints[.teacher]?.key == .file(key))
   }
+}
 
-  @Test("fail fast, with the reason, if the API key is rejected or no reply is usable")
-  func refused() async throws {
-    let server = try ScriptedServer { number, _ in
-      number == 1
-        ? .json(#"{"error": {"message": "bad key"}}"#, status: 401)
-        : .json(completion("<think>so", finish: "length"))
-    }
-    defer { server.close() }
-    let cluster = try TinyCluster(instructions: 4)
-    defer { cluster.remove() }
-    let settings = try settings(cluster, server)
-    for reason in ["bad key", "reasoning used all tokens"] {
-      let error = await #expect(throws: CommandError.self) {
-        try await FirstInstructions(settings, perImage: 1).write()
-      }
-      #expect(error?.description.contains(reason) == true, "\(error.debugDescription)")
-    }
-    // The next attempt sends the requests again.
-    #expect(!FileManager.default.fileExists(atPath: settings.data.instructions + ".replies"))
-  }
+/// A reply that follows from the request's seed.
+private func reply(_ request: String) -> ScriptedServer.Response {
+  .json(completion("q\(request.firstMatch(of: /"seed": ?(\d+)/)?.1 ?? "")"))
+}
+
+private let firstPrompt = "Write one question"
+
+extension ScriptedServer {
+  /// The requests for first instructions, with the built-in prompt.
+  var firstRequests: [String] { requests.filter { $0.contains(firstPrompt) } }
 }

@@ -66,6 +66,14 @@ extension EarlierRunTests {
     let (log, end) = (await process.said(), await process.end())
     try #require(end.status == 0, "\(log.suffix(10).joined(separator: "\n"))")
 
+    if scenario == "first-instructions", archive.hasPrefix("1.0-") {
+      // Their seeds now follow from `method.seed`, so only the three stored replies are the same.
+      #expect(server.firstRequests.count == 8 - 3)
+      let written = try String(contentsOfFile: run + "/questions.json", encoding: .utf8)
+      #expect(written.matches(of: /"value" : "(.*)"/).prefix(3).map(\.1) == ["1 1", "2 2", "3 3"])
+      #expect(!FileManager.default.fileExists(atPath: run + "/questions.json.replies"))
+      return withExtendedLifetime(place) {}
+    }
     #expect(try Student(of: run).digest == recording.student)
     #expect(try jobAddresses(of: run) == recording.addresses)
     #expect(RunHistory(log).accepted.count == recording.jobs)

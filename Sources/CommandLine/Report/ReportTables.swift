@@ -11,6 +11,7 @@ func reportText(_ report: RunReport) -> String {
   func add(_ table: Table) {
     if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
   }
+  if let first = firstInstructionsText(report) { parts.append("first instructions: " + first) }
   if let stage = pretrainingText(report) { parts.append("projector pretraining: " + stage) }
   add(iterationTable(report))
   if let truncated = truncatedText(report) { parts.append(truncated) }
@@ -42,6 +43,18 @@ func reportText(_ report: RunReport) -> String {
 
 /// A table for both the text and the HTML report.
 typealias Table = (header: [String], rows: [[String]])
+
+/// Nil unless the teacher generated the first instructions.
+func firstInstructionsText(_ report: RunReport) -> String? {
+  guard let first = report.firstInstructions else { return nil }
+  var parts = ["\(first.accepted) of \(first.asked) accepted, about \(first.images) images"]
+  if !first.rejected.isEmpty { parts.append("rejected: " + reasonsText(first.rejected)) }
+  if let tokens = first.tokens {
+    parts.append(
+      "\(tokens.requests) requests" + (tokens.cost.map { String(format: ", cost %.2f", $0) } ?? ""))
+  }
+  return parts.joined(separator: "; ")
+}
 
 func pretrainingText(_ report: RunReport) -> String? {
   guard let stage = report.pretraining, stage.steps > 0 else { return nil }

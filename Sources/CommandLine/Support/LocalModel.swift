@@ -13,8 +13,6 @@ struct LocalRequest {
   var maxTokens = 1
   var temperature = 0.0
   var seed: UInt64 = 0
-  /// Whether a truncated answer counts as no answer.
-  var needsEnd = false
 
   var sampling: Sampling { Sampling(temperature: temperature, maxTokens: maxTokens, seed: seed) }
 
@@ -33,8 +31,6 @@ struct LocalImage {
 /// Why a request got no answer; other requests are unaffected.
 enum Unanswered: Error, CustomStringConvertible {
   case tooLong
-  /// The output reached the token limit.
-  case truncated
   /// The image's file name and the error.
   case image(String)
   /// An error message from the model's endpoint.
@@ -43,7 +39,6 @@ enum Unanswered: Error, CustomStringConvertible {
   var description: String {
     switch self {
     case .tooLong: "the prompt is longer than the model's context"
-    case .truncated: "the answer is longer than `max_new_tokens` allows"
     case .image(let problem), .server(let problem): problem
     }
   }
@@ -103,10 +98,6 @@ final class LocalModel {
       }
       for (place, result, _) in generator.step() {
         let answer = try result.get()
-        if questions[place].needsEnd, answer.stop.isTruncated {
-          try told(place, .failure(.truncated))
-          continue
-        }
         try told(place, .success(encoder.result(of: answer, form: questions[place].form)))
       }
     }

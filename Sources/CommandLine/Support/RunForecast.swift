@@ -1,3 +1,4 @@
+import CoordinatorRuntime
 import Distillation
 import Domain
 import Executors
@@ -13,9 +14,8 @@ import WorkerRuntime
 /// - Returns: sentences for the user.
 func runForecast(_ settings: ClusterSettings) throws -> [String] {
   let each = settings.reading.instructionsPerImage ?? 3
-  let images =
-    settings.questionsToWrite == nil
-    ? 1_000 : try FirstInstructions(settings, perImage: each).imageNames().count
+  let generates = settings.instructionsToGenerate != nil
+  let images = generates ? max(1, settings.imageNames.count) : 1_000
   let student = ModelCost(try ModelOutline(settings.models.student.path))
   let teacher =
     settings.endpoints[.teacher] == nil
@@ -23,6 +23,7 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
   let (turn, judgement) = (20 + min(40, settings.maxTokens.answer), 300)
   let counts = settings.method.instructionsByIteration(first: images * each)
   var operations = 0.0
+  if generates { operations += teacher?.operations(images, tokens: images * each * 2 * turn) ?? 0 }
   for questions in counts {
     // With the backward pass, a decoder takes three times as long; with LoRA, twice.
     let epoch = student.operations(
@@ -40,7 +41,7 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
     (memory.training.values.max() ?? 0) + memory.student.least + (memory.teacher?.least ?? 0)
   var lines = [
     "each worker will need up to \(short(Double(bytes) / 0x1p30)) GiB of memory",
-    (settings.questionsToWrite == nil ? "for example, " : "")
+    (generates ? "" : "for example, ")
       + "\(counts.count) iterations on \(images) images with \(each) instructions each take "
       + "roughly \(short(hours)) hours on this machine; `comd data check` measures it",
   ]

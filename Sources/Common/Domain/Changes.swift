@@ -2,6 +2,8 @@
 public enum RunPhase: Hashable, Sendable {
   /// Models and data are loaded into the store.
   case preparing
+  /// The teacher generates the first instructions, in a run that has only images.
+  case bootstrapping
   /// The projector is pretrained on filtered captions.
   case pretraining
   /// The teacher answers the tuning pool.
@@ -41,6 +43,8 @@ public enum Change: Hashable, Sendable {
   case duplicate(JobReport, from: WorkerID, equal: Bool)
   /// The job failed on too many workers and is quarantined.
   case quarantined(JobID)
+  /// The job has no result and is no longer needed.
+  case discarded(JobID)
   case assessed(InstructionID, iteration: Int, Assessment)
   case proposed(from: InstructionID, iteration: Int, ProposalOutcome)
   case trainingPlanned(TrainingPlan)
@@ -79,6 +83,7 @@ extension RunPhase {
   public var name: String {
     switch self {
     case .preparing: "preparing"
+    case .bootstrapping: "bootstrapping"
     case .pretraining: "pretraining"
     case .answering(let iteration): "answering \(iteration)"
     case .fineTuning(let iteration): "tuning \(iteration)"
@@ -89,10 +94,14 @@ extension RunPhase {
     }
   }
 
+  /// Whether the first instructions are in the pools.
+  public var hasPool: Bool { self != .preparing && self != .bootstrapping }
+
   /// The first phase after the last finished training run; nil if no answer has been used since.
   public var afterLastTraining: RunPhase? {
     switch self {
     case .preparing, .pretraining, .finished: nil
+    case .bootstrapping: .bootstrapping
     case .answering(let iteration), .fineTuning(let iteration):
       .evaluating(iteration: iteration - 1)
     case .evaluating(let iteration), .assessing(let iteration), .augmenting(let iteration):
@@ -324,6 +333,7 @@ extension RunPhase {
     case .assessing(let iteration): (5, iteration)
     case .augmenting(let iteration): (6, iteration)
     case .finished: (7, 0)
+    case .bootstrapping: (8, 0)
     }
   }
 
@@ -338,6 +348,7 @@ extension RunPhase {
     case 5: self = .assessing(iteration: iteration)
     case 6: self = .augmenting(iteration: iteration)
     case 7: self = .finished
+    case 8: self = .bootstrapping
     default: return nil
     }
   }

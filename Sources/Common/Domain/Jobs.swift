@@ -5,6 +5,8 @@ public enum PresentationOrder: Int, Hashable, Sendable, CaseIterable {
 
 /// The purpose of a job. All but the last are generation jobs, differing only in model and prompt.
 public enum JobKind: Hashable, Sendable {
+  /// Generates instruction `turn` (from 0) about an image, in a run that has only images.
+  case firstInstruction(image: Digest, turn: Int)
   case teacherAnswer(InstructionID)
   case studentAnswer(InstructionID, iteration: Int)
   /// `attempt` starts at 1 and increases whenever the judge's reply cannot be parsed.
@@ -19,19 +21,19 @@ public enum JobKind: Hashable, Sendable {
   /// Whether the job runs an external trainer, which may take hours.
   public var isFineTuning: Bool { if case .fineTuning = self { true } else { false } }
 
-  /// The job's instruction; nil for evaluation and fine-tuning.
+  /// The job's instruction; nil if it is not about one of the pools.
   public var question: InstructionID? {
     switch self {
     case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
       .newInstruction(let id, _):
       id
-    case .evaluation, .fineTuning: nil
+    case .firstInstruction, .evaluation, .fineTuning: nil
     }
   }
 
   public var role: ModelRole {
     switch self {
-    case .teacherAnswer, .evaluation(.teacher, _, _, _): .teacher
+    case .firstInstruction, .teacherAnswer, .evaluation(.teacher, _, _, _): .teacher
     case .judgement: .judge
     case .newInstruction: .augmentor
     case .studentAnswer, .evaluation(.student, _, _, _), .evaluation(.studentBlind, _, _, _),

@@ -46,17 +46,17 @@ actor BackgroundTasks {
     self.log = log
   }
 
-  func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
+  /// Reads the inputs and passes them to the state machine.
+  private func prepare() async throws -> (PreparedRun, RequestHandler, ReportWriter) {
     let cluster = options.settings
-    let wasFinished = try store.phase() == .finished
-    try await services.check(cluster, log)
     let images = ImageFolder(cluster.data.images, roots: cluster.reading.imageRoots)
     let reader = RecordReader(fileDigests: fileDigests, folder: images, progress: progress)
     let prepared = try Preparation(
       settings: cluster, run: settings, store: store, reader: reader, folder: folder,
       progress: progress, log: log
-    ).read(begun: try store.phase() != .preparing && fileDigests.isWhole)
-    if let image = prepared.pool.lazy.flatMap(\.images).first {
+    ).read()
+    let image = prepared.first?.plan.images.first ?? prepared.pool.lazy.flatMap(\.images).first
+    if let image, self.report == nil {
       try await services.check(showing: image)
     }
     let report = ReportWriter(
@@ -76,9 +76,21 @@ actor BackgroundTasks {
     }
     try await loop.handle(.prepared(prepared.input, pool: prepared.pool))
     try report.write()
+    return (prepared, inputs, report)
+  }
+
+  func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
+    let cluster = options.settings
+    let wasFinished = try store.phase() == .finished
+    try await services.check(cluster, log)
+    var (prepared, inputs, report) = try await prepare()
     for await request in requests {
       switch request {
       case .lookUp, .recall, .startAgain: preconditionFailure("ClusterLoop handles these requests")
+      case .importInstructions(let decisions):
+        try prepared.first?.save(decisions, in: store, folder, log)
+        try store.pin(cluster, in: folder, fileDigests)
+        (prepared, inputs, report) = try await prepare()
       case .buildDataset(let training):
         try report.write()
         try await loop.handle(inputs.dataset(training))

@@ -20,6 +20,7 @@ extension Change {
     case .duplicate(let report, let worker, let equal):
       "\(report.jobAttempt) from \(worker) \(equal ? "equals" : "differs from") the accepted one"
     case .quarantined(let job): "\(job) quarantined"
+    case .discarded(let job): "\(job) discarded"
     case .assessed(let id, let iteration, _): "\(id) assessed in iteration \(iteration)"
     case .proposed(let id, let iteration, _): "\(id) proposed one in iteration \(iteration)"
     case .trainingPlanned(let plan): "\(plan.training) planned, \(plan.stepsTotal) steps"

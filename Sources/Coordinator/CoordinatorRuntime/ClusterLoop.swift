@@ -33,7 +33,6 @@ package actor ClusterLoop {
   private var hasToldJournalEnd = false
   /// Rebuilds the state machine from the store, as at coordinator startup.
   private let restore: (@Sendable () throws -> (RunMachine, EventRecorder))?
-  private var input: RunInput?
   private var mustStartAgain = false
   /// Progress of input preparation, before there are jobs.
   private let progress: PreparationProgress
@@ -123,7 +122,6 @@ package actor ClusterLoop {
 
   /// Handles the result of a request, or an operator's command.
   package func handle(_ event: Event) throws {
-    if case .prepared(let input, _) = event { self.input = input }
     try perform(decide(event))
   }
 
@@ -292,7 +290,7 @@ package actor ClusterLoop {
   /// Resumes from the store's state, as after a restart. Workers keep their current work.
   private func startAgain() throws {
     mustStartAgain = false
-    guard let restore, let input else { return }
+    guard let restore, let input = machine.input else { return }
     try storeFingerprint()
     (machine, recorder) = try restore()
     (start, lastHeard, noted) = (.now, [:], nil)
@@ -350,12 +348,7 @@ package actor ClusterLoop {
         try store.record([HistoryEvent(kind: SkippedRecords.event, subject: phase, words: words)])
       }
       return []
-    case .request(.lookUp(let queries)):
-      let known = try store.results(for: queries.map(\.address))
-      let found = queries.compactMap { query in
-        known[query.address].map { KnownResult(job: query.job, result: $0) }
-      }
-      return decide(.lookedUp(asked: queries.map(\.job), found: found))
+    case .request(.lookUp(let queries)): return decide(try store.lookUp(queries))
     case .request(.recall(let report, let worker)):
       guard let accepted = try store.acceptedResult(of: report.job) else { return [] }
       return decide(.recalled(report, from: worker, accepted))

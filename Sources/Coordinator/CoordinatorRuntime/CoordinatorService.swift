@@ -292,6 +292,8 @@ enum Fact {
   static let verificationSeed = "verification_seed"
   /// Token usage reported by endpoints, by role.
   static let tokens = "tokens"
+  /// The report's counts of the instructions that the teacher generated.
+  static let firstInstructions = "first_instructions"
   /// Number of pretraining samples.
   static let pairs = "pretraining_pairs"
   /// Number of truncated teacher answers in the student's training data.

@@ -266,6 +266,15 @@ final class FileDigestCache: Sendable {
     }.keys.sorted().map(\.text)
   }
 
+  /// Forgets the files that have been changed or removed, before a run depends on them.
+  func forgetChangedFiles() {
+    let changed = changedFiles()
+    state.withLock { state in
+      for file in changed { state.byPath[FileName(file)] = nil }
+      state.unsaved = state.unsaved || !changed.isEmpty
+    }
+  }
+
   /// Whether the file's content is unchanged; rehashes it if only its modification time differs.
   private func isUnchanged(_ file: String, _ entry: Entry) -> Bool {
     guard let status = try? FileStatus(file), status.size == entry.size else { return false }

@@ -110,10 +110,24 @@ public final class InputCheck: Sendable {
   ) -> [Instruction] {
     let file = settings.data.instructions
     do {
-      let pool = try preparation.readPool(for: models)
+      let pool: Preparation.ImportedPool
+      if let first = try preparation.readImageFolder(for: models) {
+        report.sources.append(
+          InputReport.Source(
+            first.skipped.phase, settings.data.images, records: first.files, first.skipped))
+        report.firstInstructions = first.plan.jobs.count - first.plan.stored.count
+        var placeholders = preparation
+        let path = NSTemporaryDirectory() + "comd-placeholders-\(UUID().uuidString).json"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try first.writePlaceholders(to: path)
+        placeholders.settings.data.instructions = path
+        pool = try placeholders.readPool(for: models)
+      } else {
+        pool = try preparation.readPool(for: models)
+        report.sources.append(
+          InputReport.Source("instructions", file, records: pool.total, pool.skipped))
+      }
       let questions = pool.instructions
-      report.sources.append(
-        InputReport.Source("instructions", file, records: pool.total, pool.skipped))
       report.questions = questions.count
       report.validation = pool.validation.count
       report.questionsWithImage = questions.count { !$0.images.isEmpty }

@@ -38,6 +38,9 @@ public struct InputReport: Encodable, Sendable {
   /// Problems that prevent the run from starting.
   public var problems: [String] = []
   public var sources: [Source] = []
+  /// The number of first instructions that the teacher will be asked for; nil if the run has
+  /// instructions. The figures below then describe placeholders.
+  public var firstInstructions: Int?
   public var questions = 0
   /// Size of the validation set, which is not part of `questions`.
   public var validation = 0
@@ -60,7 +63,7 @@ public struct InputReport: Encodable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case problems, sources, questions, repeatedQuestions, questionTokens, sampleTokens
-    case contextLength, trainings
+    case contextLength, trainings, firstInstructions
     case validation = "heldOut"
     case questionsWithImage = "questionsWithPicture"
     case images = "pictures"

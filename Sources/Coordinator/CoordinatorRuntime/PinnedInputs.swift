@@ -11,7 +11,7 @@ import Store
 
 extension RunStore {
   /// Pins these settings and the contents of their instruction, caption and prompt files. All of
-  /// them may change until the run starts.
+  /// them may change until the run starts, and the data and training settings until it has a pool.
   ///
   /// - Throws: `PreparationError.otherInputs` if the run was started with different inputs.
   func pin(
@@ -22,7 +22,11 @@ extension RunStore {
     for input in files { now[input.key] = try input.digest(fileDigests) }
     let before: [String: String] = try value(Fact.method) ?? [:]
     // Missing files have no key, nor do settings that the run's version lacked.
-    let keys = before.keys.filter { now[$0] != nil && before[$0] != now[$0] }.sorted()
+    var keys = before.keys.filter { now[$0] != nil && before[$0] != now[$0] }.sorted()
+    if try phase() == .bootstrapping {
+      let unused = ["data", "evaluate", "pretrain", "tune"].flatMap { [$0, "content of \($0)"] }
+      keys.removeAll { key in unused.contains { key.hasPrefix($0) } }
+    }
     let names = Dictionary(files.map { ($0.key, "other \($0.name)") }) { $1 }
     let sections = Set(keys.filter { names[$0] == nil }.map { $0.prefix { $0 != "/" } })
     let other = sections.map { Aliases.path(String($0)) }.sorted().joined(separator: ", ")

@@ -89,7 +89,7 @@ extension Preparation {
     _ questions: [InstructionDraft]
   ) throws -> (asked: EvaluationQuestions, scored: Datasets.EvaluationSet)? {
     let asked: EvaluationQuestions
-    if try store.phase() != .preparing {
+    if try store.phase().hasPool {
       guard let kept: EvaluationQuestions = try store.largeValue(Fact.validation) else {
         return nil
       }
@@ -114,6 +114,6 @@ extension Preparation {
 
   /// Nil until the run has begun.
   private func keptQuestions(_ title: String) throws -> KeptQuestions? {
-    try store.phase() == .preparing ? nil : store.largeValue(Fact.evaluation(title))
+    try store.phase().hasPool ? store.largeValue(Fact.evaluation(title)) : nil
   }
 }

@@ -16,7 +16,7 @@ extension Preparation {
   ///
   /// - Parameter evaluationSets: their images must not appear in the training data.
   func freshImages(without evaluationSets: [EvaluationQuestions]) throws -> [Digest]? {
-    if try store.phase() != .preparing { return try store.largeValue(Fact.freshImages) }
+    if try store.phase().hasPool { return try store.largeValue(Fact.freshImages) }
     guard settings.images == .fresh, settings.data.hasPretraining, settings.method.iterations > 1
     else { return nil }
     var random = SeededRandom(seed: settings.method.seed, "fresh pictures")

@@ -20,12 +20,14 @@ struct PreparedRun: Sendable {
   var evaluationSets: [Datasets.EvaluationSet]
   /// Nil if only external engines and trainers load the student.
   var student: CheckedModel?
+  /// Set, and `pool` empty, if the teacher has to generate the first instructions.
+  var first: FirstInstructions?
 }
 
 /// Reads models, pool and evaluation sets completely, reports problems before anything is computed,
 /// and hashes the files that workers will fetch.
 struct Preparation {
-  let settings: ClusterSettings
+  var settings: ClusterSettings
   let run: RunSettings
   let store: RunStore
   let reader: RecordReader
@@ -35,9 +37,10 @@ struct Preparation {
 
   var fileDigests: FileDigestCache { reader.fileDigests }
 
-  /// - Parameter begun: whether the pool and its image digests are already stored; if so, neither
-  ///   is read again.
-  func read(begun: Bool) throws -> PreparedRun {
+  /// If the pool and its image digests are already stored, neither is read again.
+  func read() throws -> PreparedRun {
+    let begun = try store.phase().hasPool && fileDigests.isWhole
+    if try !store.phase().hasPool { fileDigests.forgetChangedFiles() }
     var models: [(CheckedModel, ChatTemplate)] = []
     var student: CheckedModel?
     var digests: [ModelRole: Digest] = [:]
@@ -55,11 +58,12 @@ struct Preparation {
       preconditionFailure("every run has a teacher and a student")
     }
     log.info("teacher \(teacher), student \(studentDigest)")
-    let imported = begun ? nil : try readPool(for: models)
+    let first = try readImageFolder(for: models)
+    let imported = begun || first != nil ? nil : try readPool(for: models)
     let pool = imported?.instructions ?? []
     let validation = try validationSet(imported?.validation ?? [])
     try KnownAnswers(store: store).keep(referencesOf: pool)
-    if begun { try checkImages() } else { tell(of: pool) }
+    if begun { try checkImages() } else if first == nil { tell(of: pool) }
     let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
       try readEvaluationSet($0, titled: $1, for: models)
     }
@@ -79,9 +83,10 @@ struct Preparation {
     (input.judge, input.augmentor) = (digests[.judge], digests[.augmentor])
     let served = Set(settings.endpoints.values.map(\.digest)).sorted()
     input.served = served.isEmpty ? nil : served
+    input.bootstrap = first?.plan
     return PreparedRun(
       input: input, pool: pool, evaluationSets: scored,
-      student: student)
+      student: student, first: first)
   }
 
   private func tell(of pool: [Instruction]) {

@@ -7,6 +7,9 @@ enum PreparationError: Error, CustomStringConvertible {
   case model(path: String, what: String)
   case data(DataProblem)
   case noInstructions(file: String, first: SkippedRecords.Record?)
+  /// The teacher has to generate the first instructions, but the folder has no usable image.
+  case noImages(folder: String, first: SkippedRecords.Record?)
+  case instructionsNotSaved(file: String, reason: String)
   /// `data.validation_size` leaves too little training data.
   case validationSetTooLarge(Int, of: Int)
   /// More records than allowed cannot be used.
@@ -23,6 +26,13 @@ enum PreparationError: Error, CustomStringConvertible {
     case .data(let problem): return "\(problem)"
     case .noInstructions(let file, let first):
       return "\(file): no valid instructions" + (first.map { "; \($0)" } ?? "")
+    case .noImages(let folder, let first):
+      return "\(folder) has no usable image to generate instructions about"
+        + (first.map { "; \($0.reason)" } ?? ": check `data.images`")
+    case .instructionsNotSaved(let file, let reason):
+      return
+        "\(file): the generated instructions cannot be saved (\(reason)). The run has stored the "
+        + "teacher's replies: make `data.instructions` writable and rerun the command to resume"
     case .validationSetTooLarge(let count, let questions):
       return
         "data.validation_size: \(count) of \(questions) instructions leaves less than half for "

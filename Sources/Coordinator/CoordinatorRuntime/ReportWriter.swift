@@ -49,6 +49,7 @@ struct ReportWriter {
       student: store.savedStudent(validation: input.validation).map { (folder.student, $0) })
     (report.version, report.kernelSet) = (comdVersion, kernelSet)
     report.configSha256 = Digest(hashing: configText.utf8).hex
+    report.firstInstructions = try store.value(Fact.firstInstructions)
     report.pretraining?.pairs = try store.fact(Fact.pairs).flatMap { Int($0) } ?? 0
     report.firstEvaluations = try withReferenceScores(report.firstEvaluations, iteration: 0)
     var trainedOn = 0

@@ -55,3 +55,14 @@ struct RequestHandler: Sendable {
       Evaluation.score(answers, to: items, subject: subject, set: set, iteration: iteration))
   }
 }
+
+extension RunStore {
+  /// The answer to `Request.lookUp`.
+  func lookUp(_ queries: [AddressQuery]) throws -> Event {
+    let known = try results(for: queries.map(\.address))
+    let found = queries.compactMap { query in
+      known[query.address].map { KnownResult(job: query.job, result: $0) }
+    }
+    return .lookedUp(asked: queries.map(\.job), found: found)
+  }
+}

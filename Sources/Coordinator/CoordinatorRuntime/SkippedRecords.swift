@@ -22,9 +22,14 @@ extension SkippedRecords {
 
   /// Adds a quarantined job of this phase; `words` are its number and the reason.
   mutating func addJob(_ words: String) {
+    add(file: phase, topic: "given up by the workers", reason: words)
+  }
+
+  /// - Parameter topic: the category under which it is counted.
+  mutating func add(file: String, topic: String, reason: String) {
     count += 1
-    reasons["given up by the workers", default: 0] += 1
-    if records.count < Self.listedMax { records.append(Record(file: phase, reason: words)) }
+    reasons[topic, default: 0] += 1
+    if records.count < Self.listedMax { records.append(Record(file: file, reason: reason)) }
   }
 
   /// Writes the list into the run's folder, and logs the first records.

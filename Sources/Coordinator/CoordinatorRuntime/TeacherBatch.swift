@@ -1,5 +1,6 @@
 import CoordinatorCore
 import Datasets
+import Distillation
 import Domain
 import Endpoints
 import Foundation
@@ -34,24 +35,43 @@ public final class TeacherBatch: Sendable {
 
   public func close() throws { store.close() }
 
-  /// Writes the current iteration's unanswered requests, one per line.
-  ///
-  /// - Returns: how many there are.
-  public func export(to path: String) throws -> Int {
+  /// The teacher's requests in the run's current state. Once it has replied to all requests for
+  /// first instructions, these are saved, and the requests are for their answers.
+  private func requests(
+    _ digests: FileDigestCache
+  ) throws -> [(address: Digest, request: GenerationRequest)] {
     let run = try RunSettings(settings, kernelSet: try store.kernelSet())
-    let digests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     let progress = PreparationProgress()
     let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
     let prepared = try Preparation(
       settings: settings, run: run, store: store,
       reader: RecordReader(fileDigests: digests, folder: images, progress: progress),
       folder: folder, progress: progress, log: log
-    ).read(begun: try store.phase() != .preparing && digests.isWhole)
+    ).read()
     var machine = RunMachine(
       settings: run, restored: try store.restore(), address: { Digest(of: $0) }, at: .zero)
-    // The state machine's effects are not performed: only its requests are needed.
-    _ = machine.handle(.prepared(prepared.input, pool: prepared.pool), at: .zero)
-    let asked = machine.teacherRequests
+    // The state machine's changes are not stored: only its requests are needed.
+    var effects = machine.handle(.prepared(prepared.input, pool: prepared.pool), at: .zero)
+    while let first = prepared.first, let effect = effects.popLast() {
+      if case .request(.lookUp(let queries)) = effect {
+        effects += machine.handle(try store.lookUp(queries), at: .zero)
+      } else if case .request(.importInstructions(let decisions)) = effect {
+        try first.save(decisions, in: store, folder, log)
+        return try requests(digests)
+      } else if case .request(.fail(let failure)) = effect {
+        throw failure
+      }
+    }
+    return machine.teacherRequests
+  }
+
+  /// Writes the unanswered requests for the first instructions, or else for the current
+  /// iteration's answers, one per line.
+  ///
+  /// - Returns: how many there are.
+  public func export(to path: String) throws -> Int {
+    let digests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
+    let asked = try requests(digests)
     let known = try store.results(for: asked.map(\.address))
     // With greedy decoding, identical prompts are the same request.
     var written: Set<Digest> = []

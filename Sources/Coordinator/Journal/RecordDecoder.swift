@@ -82,6 +82,7 @@ public struct RecordDecoder {
       return .recalled(report, from: worker, try result(of: try reader.job(), &reader))
     case .prepared:
       let input = try json(RunInput.self, &reader)
+      guard input.isSound else { throw JournalError.malformed("a number is out of range") }
       let count = try reader.count(in: .counts)
       if count == 0 { return .prepared(input, pool: []) }
       guard let pool = try stored.pool(count) else { throw JournalError.poolMissing(count) }

@@ -66,16 +66,18 @@ extension ChangeWriter {
   /// addresses.
   private func goBack(to phase: RunPhase) throws {
     let (code, iteration) = phase.numbers
-    // Teacher answers stay, unless they were discarded or their instruction is removed.
+    // Teacher answers stay, unless they were discarded or their instruction is removed. The first
+    // instructions stay once they are in the pools.
     try db.run(
       """
       UPDATE job_states SET state = 4, holder = NULL
-      WHERE state IN (0, 1) OR job IN (SELECT id FROM jobs WHERE iteration >= ?1)
+      WHERE state IN (0, 1) OR job IN (SELECT id FROM jobs WHERE iteration >= ?1
+          AND (?2 OR purpose <> \(PurposeColumns.firstInstruction)))
         OR (job IN (SELECT id FROM jobs WHERE purpose = \(PurposeColumns.teacherAnswer))
           AND result IN (SELECT id FROM results WHERE length(address) < 32))
         OR job IN (SELECT j.id FROM jobs j JOIN instructions i ON i.id = j.instruction
           WHERE j.purpose = \(PurposeColumns.teacherAnswer) AND i.written >= ?1)
-      """, [iteration])
+      """, [iteration, phase == .bootstrapping])
     for (table, column) in [
       ("instructions", "written"), ("assessments", "iteration"), ("proposals", "iteration"),
       ("evaluations", "iteration"), ("evaluation_categories", "iteration"),

@@ -32,6 +32,10 @@ struct ChangeWriter {
         "UPDATE job_states SET state = 3, holder = NULL WHERE job = ? AND state IN (0, 1)",
         [job.number])
       try compareUnconfirmed(job, result: nil)
+    case .discarded(let job):
+      try db.run(
+        "UPDATE job_states SET state = 4, holder = NULL WHERE job = ? AND state IN (0, 1)",
+        [job.number])
     case .assessed(let instruction, let iteration, let assessment):
       try assess(instruction, iteration, assessment)
     case .proposed(let source, let iteration, let outcome):

@@ -7,7 +7,7 @@ import Foundation
 enum JobStateCode: Int {
   case open = 0
   case leased, done, quarantined
-  /// The job's work is redone, because a worker was faulty.
+  /// The job is no longer needed, or its work is redone because a worker was faulty.
   case discarded
 }
 
@@ -28,6 +28,8 @@ extension PurposeColumns {
   static let studentAnswer = 1
   /// Requests for new instructions.
   static let newInstruction = 3
+  /// `subject` is the image's digest in hex, and `item` the turn.
+  static let firstInstruction = 6
 
   init(_ purpose: JobKind) {
     switch purpose {
@@ -48,6 +50,9 @@ extension PurposeColumns {
       self.init(
         purpose: 4, iteration: iteration, subject: subject.rawValue, set: set, item: item)
     case .fineTuning(let iteration): self.init(purpose: 5, iteration: iteration)
+    case .firstInstruction(let image, let turn):
+      self.init(
+        purpose: PurposeColumns.firstInstruction, iteration: 0, subject: image.hex, item: turn)
     }
   }
 
@@ -72,6 +77,9 @@ extension PurposeColumns {
       else { return nil }
       return .evaluation(subject, set: set, item: item, iteration: iteration)
     case 5: return iteration.map { .fineTuning(iteration: $0) }
+    case PurposeColumns.firstInstruction:
+      guard let image = subject.flatMap({ Digest(hex: $0) }), let item else { return nil }
+      return .firstInstruction(image: image, turn: item)
     default: return nil
     }
   }

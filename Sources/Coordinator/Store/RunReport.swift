@@ -6,6 +6,22 @@ package import Foundation
 /// snake case; fractions are from 0 to 1. Fields for phases not yet reached are absent. Make a new
 /// field optional, and add it to `Tests/Fixtures/Coordinator/report.json`.
 package struct RunReport: Codable, Equatable, Sendable {
+  /// The instructions that the teacher generated for a run that had only images.
+  package struct FirstInstructions: Codable, Equatable, Sendable {
+    package var images: Int
+    package var asked: Int
+    package var accepted: Int
+    /// The number of rejected replies, by reason.
+    package var rejected: [String: Int] = [:]
+    /// The part of the teacher's usage that was spent on them; absent without an endpoint.
+    package var tokens: ServerTokens?
+
+    /// Counts every reply as accepted.
+    package init(images: Int, asked: Int, tokens: ServerTokens?) {
+      (self.images, self.asked, self.accepted, self.tokens) = (images, asked, asked, tokens)
+    }
+  }
+
   package struct Pretraining: Codable, Equatable, Sendable {
     package var pairs: Int
     package var steps: Int
@@ -149,6 +165,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var kernelSet: String?
   package var version: String?
   package var finished: Bool?
+  package var firstInstructions: FirstInstructions?
   package var pretraining: Pretraining?
   /// Before the first iteration: the student, the student without images, and the teacher.
   package var firstEvaluations: [Evaluation]?
@@ -185,7 +202,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
-    case iterations, jobs, workers, student, tokens, phases, costs, skipped
+    case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions
     case faultyWorkers = "wrongWorkers"
   }
 }

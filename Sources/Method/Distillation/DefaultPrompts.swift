@@ -55,6 +55,12 @@ public func defaultPrompt(_ role: PromptRole) -> String {
 
     Do not answer it, but write the new one.
     """
+  case .bootstrap:
+    """
+    Write one question or instruction about this picture, of this kind: {task}. It must be \
+    possible to answer it from the picture. Reply with the question or instruction alone, on one \
+    line, without an answer.
+    """
   case .captions:
     """
     Describe this picture in one sentence.

@@ -17,8 +17,9 @@ extension RunPhase {
   /// The next phase of a run that does not stop early.
   public func next(iterations: Int) -> RunPhase {
     switch self {
-    // Loads the models, and fills D_T and D_C with the user's instructions (eq. 4).
-    case .preparing: .pretraining
+    // Loads the models, and fills D_T and D_C with the user's instructions (eq. 4). Without
+    // any (not in the paper): images → the teacher's instructions → `admitFirstInstructions`.
+    case .preparing, .bootstrapping: .pretraining
 
     // Section 3.2. Filtered captions (`CaptionFilter`) → a student with a trained projector.
     case .pretraining: .evaluating(iteration: 0)
@@ -64,6 +65,7 @@ extension Method {
   public func phase(
     after phase: RunPhase, pools: Pools, scores: [EvaluationScore], validationSet: Int?
   ) -> RunPhase {
+    if phase == .preparing, pools.cache.isEmpty { return .bootstrapping }
     // No new instruction passed the filter.
     if case .augmenting = phase, pools.tuning.isEmpty { return .finished }
     // Agreement with the teacher has stopped rising.

@@ -10,9 +10,11 @@ public struct PromptSet: Hashable, Codable, Sendable {
   public var judge: PromptTemplate
   public var preference: PromptTemplate
   public var augmentor: PromptTemplate
+  /// Nil only in journals of comd 1.0.
+  public var bootstrap: PromptTemplate?
   /// Captioning instructions; never empty.
   public var captions: [String]
-  /// Descriptions of task types for the augmentor; a type without one is described by its name.
+  /// Descriptions of task types; a type without one is described by its name.
   public var tasks: [TaskType: String]
 
   /// Uses the default texts, except for those given.
@@ -25,6 +27,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
     try checkScale(text(.judge))
     preference = try PromptTemplate(text(.preference), role: .preference)
     augmentor = try PromptTemplate(text(.augmentor), role: .augmentor)
+    bootstrap = try PromptTemplate(text(.bootstrap), role: .bootstrap)
     captions = lines(of: text(.captions)).map(\.text)
     guard !captions.isEmpty else { throw .empty(.captions) }
     tasks = [:]
@@ -86,6 +89,22 @@ extension PromptSet {
       .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
     ])
     return prompt(preamble, instruction.images, rest, in: template)
+  }
+
+  /// The task type of an image's first instruction `turn`: the types take turns, sorted by name.
+  public func task(ofTurn turn: Int) -> TaskType {
+    tasks.isEmpty ? .conversation : tasks.keys.sorted()[turn % tasks.count]
+  }
+
+  /// Builds the teacher's prompt for first instruction `turn` (from 0) about an image.
+  public func firstInstruction(
+    about image: Digest, turn: Int, in template: ChatTemplate
+  ) -> Prompt? {
+    let type = task(ofTurn: turn)
+    guard let (preamble, rest) = bootstrap?.filled([.task: tasks[type] ?? type.name]) else {
+      return nil
+    }
+    return prompt(preamble, [image], rest, in: template)
   }
 
   /// Turns an image-caption pair into a single-turn conversation for projector pretraining: a

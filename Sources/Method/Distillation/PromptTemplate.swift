@@ -10,9 +10,11 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
   case preference
   /// The augmentor's prompt for one new instruction.
   case augmentor
+  /// The teacher's prompt for one of the first instructions, in a run that has only images.
+  case bootstrap
   /// Captioning instructions for projector pretraining, one per line; each pair gets a random one.
   case captions
-  /// Descriptions of the task types for the augmentor: lines of `name: description`.
+  /// Descriptions of the task types, for `{task}`: lines of `name: description`.
   case tasks
 
   /// The file name of this text in a folder of prompts.
@@ -23,12 +25,15 @@ public enum PromptRole: String, Hashable, Codable, Sendable, CaseIterable {
     switch self {
     case .judge, .preference: [.question, .firstAnswer, .secondAnswer]
     case .augmentor: [.question, .task]
-    case .system, .captions, .tasks: []
+    case .system, .bootstrap, .captions, .tasks: []
     }
   }
 
   /// The required and the optional placeholders.
-  var allowedPlaceholders: [Placeholder] { placeholders.isEmpty ? [] : placeholders + [.image] }
+  var allowedPlaceholders: [Placeholder] {
+    if self == .bootstrap { return [.task, .image] }
+    return placeholders.isEmpty ? [] : placeholders + [.image]
+  }
 }
 
 /// A variable in a prompt template, written `{name}`.
@@ -142,7 +147,7 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
 
   /// Fills in the placeholders. Values are inserted unchanged: braces in them are plain text.
   ///
-  /// - Parameter values: one for each placeholder that the role requires.
+  /// - Parameter values: one for each placeholder that the role allows, except the image.
   /// - Returns: the text before and the text after the images, without the adjacent whitespace.
   func filled(_ values: [Placeholder: String]) -> (preamble: String, rest: String) {
     func text(_ segments: ArraySlice<Segment>) -> String {

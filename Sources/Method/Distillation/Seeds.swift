@@ -20,6 +20,9 @@ public struct Seeds: Hashable, Sendable {
   /// so a new seed. All models in an evaluation share their seeds.
   public func sampling(for purpose: JobKind) -> UInt64 {
     switch purpose {
+    case .firstInstruction(let image, let turn):
+      // By content, so that adding an image does not change the requests about the others.
+      return draw("first instruction", item: Int64(bitPattern: image.words.0), attempt: turn)
     case .teacherAnswer(let instruction):
       return draw("teacher answer", item: instruction.number)
     case .studentAnswer(let instruction, let iteration):

@@ -41,7 +41,7 @@ struct PinnedInputsTests {
       reader: RecordReader(
         fileDigests: fileDigests, folder: ImageFolder(settings.data.images), progress: progress),
       folder: folder, progress: progress, log: Logger(label: "test") { _ in said.handler })
-    let run = try preparation.read(begun: try store.phase() != .preparing)
+    let run = try preparation.read()
     if begins { try store.commit([.phase(.pretraining)]) }
     return (run, said.lines)
   }

@@ -1,6 +1,7 @@
 import ClusterFixtures
 import CoordinatorCore
 import Datasets
+import Domain
 import Foundation
 import Logging
 import Settings
@@ -28,7 +29,8 @@ struct PreparationTests {
         settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
         reader: reader, folder: folder, progress: progress,
         log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-      #expect(try preparation.read(begun: begun).pool.isEmpty == begun)
+      if begun { try store.commit([.phase(.pretraining)]) }
+      #expect(try preparation.read().pool.isEmpty == begun)
       #expect(progress.current == nil)
     }
   }

@@ -125,7 +125,7 @@ struct ModelRun {
     case .workerLeft(let worker, _):
       if present[worker.name] == worker { present[worker.name] = nil }
     // Compared with the simulation's store, by `FaultyWorkerTests`.
-    case .workerBusy, .stepCost, .distrusted: return
+    case .workerBusy, .stepCost, .distrusted, .discarded: return
     }
   }
 
@@ -159,7 +159,7 @@ struct ModelRun {
   var restored: RestoredRun {
     let iteration: Int =
       switch phase {
-      case .preparing, .pretraining: 0
+      case .preparing, .bootstrapping, .pretraining: 0
       case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
         .assessing(let iteration), .augmenting(let iteration):
         iteration
@@ -210,6 +210,7 @@ struct ModelRun {
     }
     switch job.job.purpose {
     case .teacherAnswer: return true
+    case .firstInstruction: return iteration == 0
     case .studentAnswer(_, let own), .judgement(_, let own, _, _), .newInstruction(_, let own),
       .evaluation(_, _, _, let own), .fineTuning(let own):
       return own >= iteration

@@ -69,10 +69,10 @@ FROM_OPTIONS = (
 
 @dataclass
 class Scenario:
-    """A run that is interrupted in `phase` (None: while it writes its first instructions)."""
+    """A run that is interrupted in `phase`."""
 
     name: str
-    phase: str | None
+    phase: str
     config: str | None = None
     # The endpoint answers this many requests, and then holds the others.
     requests: int | None = None
@@ -101,7 +101,7 @@ SCENARIOS = [
         requests=20,
     ),
     Scenario("images", "answering 1", requests=12),
-    Scenario("first-instructions", None, requests=3),
+    Scenario("first-instructions", "bootstrapping", requests=3),
 ]
 
 
@@ -222,8 +222,7 @@ def record(comd, scenario, endpoint):
         f"{scenario.name}: resuming took {work['jobs']} of {whole_work['jobs']} jobs,"
         f" {len(work['seeds'])} of {len(whole_work['seeds'])} requests"
     )
-    # The seeds of the first instructions depend on where their writing was interrupted.
-    assert resumed == whole or scenario.phase is None, f"{scenario.name}: resuming changed the run"
+    assert resumed == whole, f"{scenario.name}: resuming changed the run"
     expected = {"command": command, "folder": str(ROOT), "endpoint": endpoint.url, **resumed}
     expected |= {"jobs": work["jobs"], "seeds": sorted(work["seeds"])}
     (folder / "expected.json").write_text(json.dumps(expected))

@@ -28,7 +28,7 @@ struct Coordinate: AsyncParsableCommand {
   @OptionGroup var facts: FactOptions
 
   func run() async throws {
-    let settings = try await loadRunSettings(config, runFolder: folder)
+    let settings = try loadRunSettings(config, runFolder: folder)
     let besideConfig = URL(fileURLWithPath: config).deletingLastPathComponent()
       .appendingPathComponent("keys").path
     let service = CoordinatorService(
@@ -55,24 +55,11 @@ struct Coordinate: AsyncParsableCommand {
   }
 }
 
-/// Loads a run's settings, downloads its models and creates its folder. If the teacher has to
-/// generate the initial instructions, that happens here.
-func loadRunSettings(_ file: String, runFolder: String) async throws -> ClusterSettings {
-  let settings = try ClusterSettings.load(file: file)
+/// Loads a run's settings, downloads its models and creates its folder.
+func loadRunSettings(_ file: String, runFolder: String) throws -> ClusterSettings {
+  let settings = try ClusterSettings.load(file: file, inputs: .mustExist)
   try makeRunFolder(runFolder)
-  if let count = settings.questionsToWrite {
-    let settings = try settings.withModels(of: runFolder)
-    try await untilStopped { try await FirstInstructions(settings, perImage: count).write() }
-  }
-  return try ClusterSettings.load(file: file, inputs: .mustExist).withModels(of: runFolder)
-}
-
-extension ClusterSettings {
-  /// The number of instructions per image that the teacher must generate before the run; nil if an
-  /// instructions file exists.
-  var questionsToWrite: Int? {
-    FileManager.default.fileExists(atPath: data.instructions) ? nil : reading.instructionsPerImage
-  }
+  return try settings.withModels(of: runFolder)
 }
 
 /// Creates the run folder, or briefly opens an existing one, so that nothing is written to a folder

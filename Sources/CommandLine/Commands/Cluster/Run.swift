@@ -49,7 +49,7 @@ struct Run: AsyncParsableCommand {
 
   func run() async throws {
     let config = try config ?? inPlaceOfSettings.write(into: folder)
-    let settings = try await loadRunSettings(config, runFolder: folder)
+    let settings = try loadRunSettings(config, runFolder: folder)
     let cores = availableProcessors()
     let run = LocalRun(
       settings: settings, configText: try configText(config), folder: folder, workers: workers,

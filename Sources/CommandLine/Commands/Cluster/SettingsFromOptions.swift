@@ -1,4 +1,5 @@
 import ArgumentParser
+import Distillation
 import Domain
 import Formats
 import Foundation
@@ -38,7 +39,7 @@ struct SettingsFromOptions: ParsableArguments {
   }
 
   func validate() throws {
-    try require("--instructions-per-image", instructionsPerImage, in: 1...100)
+    try require("--instructions-per-image", instructionsPerImage, in: BootstrapPlan.perImageRange)
     if let teacher, !isServer { try requireModel("--teacher", teacher) }
     if let student { try requireModel("--student", student) }
     for (option, path) in [

@@ -24,6 +24,9 @@ struct BatchExport: AsyncParsableCommand {
     commandName: "export",
     abstract: "Export the current iteration's unanswered instructions, one request per line.",
     discussion: """
+      If the run has only images, the requests are for its first instructions. Import the replies, \
+      then export again for the answers.
+
       Example:
         comd batch export --config cluster.yaml --dir runs/first --out requests.jsonl
       """)

@@ -34,7 +34,7 @@ struct DataCheck: AsyncParsableCommand {
   func validate() throws { try require("--trial", trial, in: 0...1_000) }
 
   func run() async throws {
-    var settings = try ClusterSettings.load(file: config)
+    var settings = try ClusterSettings.load(file: config, inputs: .mustExist)
     let scratch = NSTemporaryDirectory() + "comd-check-\(UUID().uuidString)"
     do {
       try makeFolder(scratch)
@@ -43,13 +43,6 @@ struct DataCheck: AsyncParsableCommand {
         "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
     }
     defer { try? FileManager.default.removeItem(atPath: scratch) }
-    if let count = settings.questionsToWrite {
-      settings.data.instructions = scratch + "/instructions.json"
-      try FirstInstructions(settings, perImage: count).writeExamples()
-      log("the teacher will generate \(count) instructions per image; using placeholders for now")
-    } else {
-      settings = try ClusterSettings.load(file: config, inputs: .mustExist)
-    }
     settings = try settings.withModels(of: folder)
     let found = try await untilStopped { [settings] in try await check(settings, scratch: scratch) }
     if facts.json { try printJSON(found) }
@@ -130,6 +123,7 @@ struct DataCheck: AsyncParsableCommand {
     }
     return TimeEstimate(
       trials: trials.suffix(2), conversations: conversations, questions: inputs.questions,
-      method: settings.method, trainOn: settings.trainOn)
+      firstInstructions: inputs.firstInstructions, method: settings.method,
+      trainOn: settings.trainOn)
   }
 }

@@ -22,6 +22,10 @@ extension DataCheck {
 extension DataCheck.Found {
   var text: String {
     var parts = inputs.sources.map(text(of:))
+    if let count = inputs.firstInstructions {
+      parts.append(
+        "the teacher will generate \(count) instructions; the figures below use placeholders")
+    }
     var facts: [[String]] = []
     if let edges = inputs.imageEdges {
       facts.append(["\(inputs.images) images, longer edge in pixels"] + cells(edges))
@@ -99,6 +103,7 @@ extension DataCheck.Found {
       return clock(from) == clock(to) ? clock(to) : "\(clock(from)) to \(clock(to))"
     }
     var rows = [("pretraining", seconds.pretraining), ("iteration 1", seconds.firstIteration)]
+    if let first = seconds.bootstrapping { rows.insert(("first instructions", first), at: 0) }
     if iterations > 1 { rows.append(("all \(iterations) iterations and pretraining", seconds.all)) }
     let table = textTable(
       ["time by number of workers like this machine"] + Self.workerCounts.map { "\($0)" },

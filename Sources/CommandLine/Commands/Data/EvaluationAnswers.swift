@@ -59,7 +59,7 @@ extension ReplyFile<String, EvaluationAnswer> {
       switch (result, questions[index].form) {
       case (.success(let text), .text): answers[place].answer = text
       case (.success(let text), _): answers[place].choice = text
-      case (.failure(.tooLong), _), (.failure(.truncated), _), (.failure(.server), _): break
+      case (.failure(.tooLong), _), (.failure(.server), _): break
       case (.failure(.image(let problem)), let form):
         if form == .text { log("comd: question \(items[place].name): \(problem)", .warning) }
         return

@@ -31,18 +31,21 @@ struct ServerRequests: Encodable {
     let new =
       settings.method.minNewInstructions == 0
       ? inputs.questions * max(0, iterations - 1) : all - min(all, inputs.questions)
-    let asked: [(role: ModelRole, requests: Int, limit: Int)] = [
-      (.teacher, all + inputs.validation + evaluated, settings.maxTokens.answer),
-      (.judge, settings.scores == .agreement ? 0 : 2 * judged, settings.maxTokens.judge),
-      (.augmentor, new, settings.maxTokens.instruction),
+    let (answers, first) = (all + inputs.validation + evaluated, inputs.firstInstructions ?? 0)
+    let judgements = settings.scores == .agreement ? 0 : 2 * judged
+    let limits = settings.maxTokens
+    let asked: [(role: ModelRole, requests: Int, replyTokens: Int)] = [
+      (.teacher, first + answers, first * limits.instruction + answers * limits.answer),
+      (.judge, judgements, judgements * limits.judge),
+      (.augmentor, new, new * limits.instruction),
     ]
-    return asked.compactMap { role, requests, limit in
+    return asked.compactMap { role, requests, replyTokens in
       let named = settings.model(of: role) == nil ? .teacher : role
       guard let endpoint = settings.endpoints[named], requests > 0 else { return nil }
       var work = ServerRequests(
         role: role.rawValue, model: settings.name(of: role), requests: requests,
         promptTokens: requests * (inputs.questionTokens?.median ?? 0),
-        replyTokensMax: requests * limit)
+        replyTokensMax: replyTokens)
       work.costMax = endpoint.price?.cost(
         promptTokens: work.promptTokens, replyTokens: work.replyTokensMax)
       return work

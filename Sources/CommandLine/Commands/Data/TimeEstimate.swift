@@ -23,7 +23,8 @@ struct TimeEstimate: Encodable, Equatable {
     }
   }
 
-  /// Seconds with one worker.
+  /// Seconds with one worker. A first instruction is assumed to take as long as an answer.
+  var bootstrapping: Range?
   var pretraining: Range
   var firstIteration: Range
   /// All iterations. The lower bound assumes that each later iteration adds the minimum number of
@@ -33,7 +34,8 @@ struct TimeEstimate: Encodable, Equatable {
   /// - Parameters:
   ///   - trials: the smaller one first; a single one if it covered all inputs.
   init(
-    trials: [Trial], conversations: Int, questions: Int, method: Method, trainOn: TrainingScope
+    trials: [Trial], conversations: Int, questions: Int, firstInstructions: Int? = nil,
+    method: Method, trainOn: TrainingScope
   ) {
     func time(_ phase: String, _ count: Int, of size: (Trial) -> Int) -> Range {
       guard let last = trials.last, let seconds = last.seconds[phase], size(last) > 0 else {
@@ -48,6 +50,7 @@ struct TimeEstimate: Encodable, Equatable {
       let added = min(max(0, growth), mean) * Double(count - size(last))
       return Range(from: seconds + max(0, added), to: most)
     }
+    bootstrapping = firstInstructions.map { time("answering", $0, of: \.questions) }
     pretraining = time("pretraining", conversations, of: \.conversations)
     /// The duration of one iteration, given the total number of instructions in each.
     func duration(_ number: Int, of counts: [Int]) -> Range {
@@ -65,7 +68,7 @@ struct TimeEstimate: Encodable, Equatable {
     generous.minNewInstructions = max(method.minNewInstructions ?? 0, questions)
     let most = generous.instructionsByIteration(first: questions)
     firstIteration = least.isEmpty ? Range(from: 0, to: 0) : duration(0, of: least)
-    all = pretraining + firstIteration
+    all = pretraining + firstIteration + (bootstrapping ?? Range(from: 0, to: 0))
     for number in least.indices.dropFirst() {
       all.from += duration(number, of: least).from
       all.to += duration(number, of: most).to
@@ -74,7 +77,7 @@ struct TimeEstimate: Encodable, Equatable {
 
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
-    case firstIteration, all
+    case bootstrapping, firstIteration, all
     case pretraining = "stage1"
   }
 }

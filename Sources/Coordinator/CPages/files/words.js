@@ -50,6 +50,7 @@ export const phaseTitle = text => text?.replace(/(?<![\w-])tuning(?= \d)/g, "fin
 /** Phase descriptions, keyed by the first word of the phase name. */
 const descriptions = {
   preparing: "Loading models and data",
+  bootstrapping: "Generating the first instructions about the images",
   pretraining: "Pretraining the projector on captions",
   answering: "Generating the teacher's answers",
   tuning: "Fine-tuning the student on the teacher's answers",

@@ -10,7 +10,8 @@ public enum Event: Hashable, Sendable {
   /// is also sent after a restart.
   ///
   /// `pool` is the imported pool, with ids from 1 without gaps. It is ignored after a restart, when
-  /// the restored run already has its instructions.
+  /// the restored run already has its instructions. It is empty if `RunInput.bootstrap` is set;
+  /// then a second such event answers `Request.importInstructions`.
   case prepared(RunInput, pool: [Instruction])
   /// A message. The transport has verified that the key belongs to the sender's name.
   case received(WorkerMessage, from: WorkerID)
@@ -75,6 +76,9 @@ public enum Request: Hashable, Sendable {
   /// A worker reported a job that already has a result: read that result from the store. Answered
   /// by `.recalled`.
   case recall(JobReport, from: WorkerID)
+  /// Save the admitted first instructions as the instructions file, unless it exists, read the
+  /// inputs again, and answer with `.prepared`.
+  case importInstructions([FirstDecision])
   /// Build the training data from the store (`pretraining`: the filtered captions; fine-tuning `i`:
   /// the instructions of tuning pool `i` with their accepted teacher answers, in id order), store
   /// it as a blob, and answer with `.datasetBuilt`.

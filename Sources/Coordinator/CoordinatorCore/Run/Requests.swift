@@ -15,6 +15,11 @@ extension RunMachine {
 
   private func generationRequest(for purpose: JobKind, of input: RunInput) -> GenerationRequest? {
     switch purpose {
+    case .firstInstruction(let image, let turn):
+      // Sampled like the augmentor's instructions.
+      return settings.prompts.firstInstruction(
+        about: image, turn: turn, in: settings.teacherTemplate
+      ).map { request(purpose, model: input.teacher, prompt: $0, settings.augmentor) }
     case .teacherAnswer(let id):
       return state.pools[id].map { teacherAnswerRequest($0, of: input) }
     case .studentAnswer(let id, let iteration):
@@ -47,13 +52,16 @@ extension RunMachine {
         seed: Int(recipe.seed & 0x7fff_ffff)))
   }
 
-  /// The instructions of the tuning pool that the teacher has not answered yet.
+  /// The requests that the teacher has not answered yet: for the first instructions, or else for
+  /// answers to the tuning pool.
   public var teacherRequests: [(address: Digest, request: GenerationRequest)] {
     guard let input else { return [] }
-    return state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }.map {
-      let request = teacherAnswerRequest($0, of: input)
-      return (address(.generation(request)), request)
-    }
+    let unanswered: [JobKind] =
+      input.bootstrap?.jobs.filter { state.firstReplies[$0] == nil }
+      ?? state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }
+      .map { .teacherAnswer($0.id) }
+    return unanswered.compactMap { generationRequest(for: $0, of: input) }
+      .map { (address(.generation($0)), $0) }
   }
 
   /// Requests without sampling have seed 0, so judging the same two answers is the same request in

@@ -1,3 +1,4 @@
+public import Distillation
 public import Domain
 
 /// A worker that could not do its part, and why.
@@ -35,6 +36,8 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   case badRecords(RunPhase, count: Int, of: Int, allowed: Int, first: [QuarantinedJob])
   /// No job of a phase produced a usable result; `first`: some that were quarantined.
   case noUsableResults(RunPhase, jobs: Int, quarantined: Int, first: [QuarantinedJob])
+  /// Every reply to a request for a first instruction was rejected.
+  case noInstructions(replies: Int, example: FirstDecision?)
   /// A training run has no samples.
   case noSamples(TrainingID)
 
@@ -62,6 +65,12 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
             + "(test it with `comd judge check`), or with `method.scores: agreement`, which needs "
             + "no judge. ")
         + list(first, of: quarantined)
+    case .noInstructions(let replies, let example):
+      "none of the teacher's \(replies) replies is a usable instruction"
+        + (example.map { " (the first: \($0))" } ?? "")
+        + ". Start a new run with another teacher, a larger `max_new_tokens.instruction` or your "
+        + "own \(PromptRole.bootstrap.fileName) in the `prompts` folder, or write the file "
+        + "`data.instructions` yourself and rerun the command to resume"
     case .noSamples(let training):
       "\(training) has no samples to train on: all of its records were skipped (see the log)"
     }

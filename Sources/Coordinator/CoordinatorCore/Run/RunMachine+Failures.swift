@@ -48,6 +48,7 @@ extension RunMachine {
 
   /// Whether some of the phase's instructions were answered before it began, as after a rollback.
   private var hasEarlierAnswers: Bool {
+    if state.firstReplies.values.contains(where: { $0.text != nil }) { return true }
     guard case .answering = state.phase else { return false }
     return state.pools.tuning.contains { instruction in
       if case .text = state.teacherAnswers[instruction.id] { true } else { false }
@@ -78,6 +79,7 @@ extension RunMachine {
       id = its
     case .evaluation(_, let set, let item, _):
       return input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
+    case .firstInstruction(let image, _): return "\(image)"
     case .fineTuning: return nil
     }
     guard case .imported(let record, _) = state.pools[id]?.lineage else { return nil }

@@ -21,6 +21,10 @@ extension RunMachine {
     guard let input else { return }
     switch phase {
     case .preparing: break
+    case .bootstrapping:
+      guard let plan = input.bootstrap else { break }
+      let missing = openBootstrapping(plan)
+      enqueueBacklog(missing)
     case .pretraining:
       if input.hasCaptions {
         openTraining(.pretraining, at: now, &effects)
@@ -118,6 +122,10 @@ extension RunMachine {
     effects.settled = []
     for job in settled {
       switch job.purpose {
+      case .firstInstruction(let image, let turn):
+        state.firstReplies[job.purpose] = FirstReply(
+          image: image, turn: turn, task: settings.prompts.task(ofTurn: turn), text: job.text,
+          isTruncated: job.isTruncated)
       case .teacherAnswer(let id):
         state.keep(answer(job.text), to: id)
         if let note = state.truncatedAnswers.add(isTruncated: job.isTruncated) {
@@ -236,6 +244,10 @@ extension RunMachine {
     }
     switch state.phase {
     case .finished: return false
+    case .bootstrapping:
+      guard let plan = input?.bootstrap else { break }
+      endBootstrapping(plan, &effects)
+      return false
     case .pretraining, .fineTuning:
       guard state.trainingDone else { return false }
       training = nil
@@ -283,7 +295,9 @@ extension RunMachine {
       return switch state.phase {
       case .answering: pool.contains(id)
       case .assessing: state.teacherAnswers[id] == nil
-      case .preparing, .pretraining, .fineTuning, .evaluating, .augmenting, .finished: false
+      case .preparing, .bootstrapping, .pretraining, .fineTuning, .evaluating, .augmenting,
+        .finished:
+        false
       }
     }
     let present = restored.jobs.filter { belongs($0.job.purpose) }
@@ -304,7 +318,7 @@ extension RunMachine {
 extension RunState {
   var iteration: Int {
     switch phase {
-    case .preparing, .pretraining, .finished: 0
+    case .preparing, .bootstrapping, .pretraining, .finished: 0
     case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
       .assessing(let iteration), .augmenting(let iteration):
       iteration
@@ -333,6 +347,7 @@ private func answer(_ text: String?) -> Answer { text.map { .text($0) } ?? .unav
 /// Whether a job belongs to this phase.
 private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
   switch (purpose, phase) {
+  case (.firstInstruction, _): phase == .bootstrapping
   case (.studentAnswer(_, let own), .assessing(let present)),
     (.judgement(_, let own, _, _), .assessing(let present)),
     (.newInstruction(_, let own), .augmenting(let present)),

@@ -21,7 +21,8 @@ public struct RunMachine: Sendable {
   var training: TrainingMachine?
   /// Each worker's record from earlier training runs, by name.
   var memberRecords: [String: MemberRecord] = [:]
-  var input: RunInput?
+  /// Nil until the first `.prepared` event.
+  public internal(set) var input: RunInput?
   var isPaused = false
   /// Draining members that have not been told to leave yet, because training may still need them.
   var leaving: Set<WorkerID> = []
@@ -126,22 +127,30 @@ public struct RunMachine: Sendable {
   private mutating func prepared(
     _ input: RunInput, _ pool: [Instruction], at now: Moment, _ effects: inout Effects
   ) {
-    guard self.input == nil, let restored else { return }
+    if state.isAwaitingPool, input.bootstrap == nil {
+      (self.input, state.isAwaitingPool) = (input, false)
+      return importPool(pool, &effects)
+    }
+    guard self.input == nil, var restored else { return }
     self.input = input
     self.restored = nil
     board.servers.expect((input.served ?? []) + [ExternalFineTuning.model])
-    switch state.phase {
-    case .preparing:
-      state.importPool(pool)
-      effects.persist(.instructionsAdded(pool, iteration: 1))
-    case .pretraining, .answering, .fineTuning, .evaluating, .assessing, .augmenting, .finished:
-      resume(restored, at: now, &effects)
-      // Workers that have joined in the meantime report their state of these jobs.
-      for worker in registry.ids {
-        let assignments = board.assignments(of: worker)
-        if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
-      }
+    if !state.phase.hasPool, input.bootstrap == nil { importPool(pool, &effects) }
+    if state.phase == .preparing { return }
+    if state.phase == .bootstrapping {
+      discardJobs(of: &restored, outside: input.bootstrap, &effects)
     }
+    resume(restored, at: now, &effects)
+    // Workers that have joined in the meantime report their state of these jobs.
+    for worker in registry.ids {
+      let assignments = board.assignments(of: worker)
+      if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
+    }
+  }
+
+  private mutating func importPool(_ pool: [Instruction], _ effects: inout Effects) {
+    state.importPool(pool)
+    effects.persist(.instructionsAdded(pool, iteration: 1))
   }
 
   private mutating func tick(at now: Moment, _ effects: inout Effects) {

@@ -254,6 +254,11 @@ public struct RunInput: Hashable, Codable, Sendable {
   public var augmentor: Digest?
   /// Models that are served by endpoints; nil if there are none.
   public var served: [Digest]?
+  /// The first instructions that the teacher has to generate; nil once the run has instructions.
+  public var bootstrap: BootstrapPlan?
+
+  /// Whether the numbers are in a valid range; a journal is untrusted input.
+  public var isSound: Bool { BootstrapPlan.perImageRange.contains(bootstrap?.perImage ?? 1) }
 
   /// The model that has this role for the whole run; nil for the student.
   func fixedModel(_ role: ModelRole) -> Digest? {
@@ -276,7 +281,7 @@ public struct RunInput: Hashable, Codable, Sendable {
 
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
-    case teacher, student, hasCaptions, evaluationSets, judge, augmentor, served
+    case teacher, student, hasCaptions, evaluationSets, judge, augmentor, served, bootstrap
     case validation = "heldOut"
     case freshImages = "freshPictures"
   }

@@ -40,6 +40,10 @@ struct TruncatedAnswers: Sendable {
 struct RunState: Sendable {
   var phase: RunPhase
   var pools: Pools
+  /// The teacher's replies while bootstrapping.
+  var firstReplies: [JobKind: FirstReply] = [:]
+  /// `Request.importInstructions` has not been answered yet.
+  var isAwaitingPool = false
   /// Answers to the instructions of all tuning pools so far; `keep` adds one.
   var teacherAnswers: [InstructionID: Answer] = [:]
   var truncatedAnswers = TruncatedAnswers()
@@ -112,7 +116,7 @@ struct RunState: Sendable {
   func isOver(_ id: TrainingID) -> Bool {
     if begun[id]?.isVoid == true { return true }
     return switch phase {
-    case .preparing: false
+    case .preparing, .bootstrapping: false
     case .pretraining: id == .pretraining && trainingDone
     case .fineTuning(let present):
       id.iteration < present || (id.iteration == present && trainingDone)
@@ -147,7 +151,8 @@ struct RunState: Sendable {
     awaitingDataset = nil
     switch phase {
     case .augmenting: break
-    case .preparing, .pretraining, .answering, .fineTuning, .evaluating, .assessing, .finished:
+    case .preparing, .bootstrapping, .pretraining, .answering, .fineTuning, .evaluating, .assessing,
+      .finished:
       assessments = [:]
       assessmentCounts = AssessmentCounts()
     }
@@ -155,13 +160,14 @@ struct RunState: Sendable {
     studentAnswers = [:]
     judgements = [:]
     proposals = [:]
+    firstReplies = [:]
   }
 }
 
 /// The iteration whose tuning pool is used in a phase.
 private func iterationOfPool(in phase: RunPhase) -> Int {
   switch phase {
-  case .preparing, .pretraining, .finished: 1
+  case .preparing, .bootstrapping, .pretraining, .finished: 1
   case .answering(let iteration), .fineTuning(let iteration), .assessing(let iteration),
     .augmenting(let iteration):
     iteration

@@ -124,6 +124,7 @@ public struct EffectsHash: Hashable, Sendable {
     case .workerBusy(let worker, let time): combine(30, worker.incarnation, Int(time))
     case .unconfirmed(let report, let worker): combine(32, worker, report)
     case .distrusted: combine(33)
+    case .discarded(let job): combine(37, 0, Int(job.number))
     }
   }
 
@@ -157,6 +158,7 @@ public struct EffectsHash: Hashable, Sendable {
     case .finish: combine(64)
     case .fail: combine(66)
     case .startAgain: combine(67)
+    case .importInstructions(let decisions): combine(68, 0, decisions.count)
     }
   }
 }

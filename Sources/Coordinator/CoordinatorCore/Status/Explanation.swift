@@ -170,7 +170,7 @@ extension RunMachine {
 
   private var phaseReasons: [PhaseReason] {
     if let failure { return [.aborted(failure)] }
-    guard input != nil else { return [.inputNotRead] }
+    guard input != nil, !state.isAwaitingPool else { return [.inputNotRead] }
     if state.phase == .finished {
       return [
         .finished(

@@ -22,6 +22,7 @@ func text(of refusal: Refusal) -> String {
 
 func text(of kind: JobKind) -> String {
   switch kind {
+  case .firstInstruction(let image, let turn): "first instruction \(turn + 1) about image \(image)"
   case .teacherAnswer(let id): "the teacher's answer to instruction \(id.number)"
   case .studentAnswer(let id, _): "the student's answer to instruction \(id.number)"
   case .judgement(let id, _, _, _): "a judgment of the answers to instruction \(id.number)"

@@ -1,0 +1,40 @@
+import CoordinatorCore
+import Distillation
+import Domain
+
+// Worlds that begin with images alone.
+
+extension World {
+  /// Replaces the pool with images in two worlds of 16: one with an odd seed, one with an even.
+  mutating func dropPool(seed: UInt64) {
+    guard [11, 12].contains(seed % 16) else { return }
+    if case .questions = hopeless { return }
+    var random = SeededRandom(seed: seed, "bootstrapping")
+    let images = (0..<(3 + random.below(6))).map { simulatedDigest("image", UInt64($0)) }
+    let stored = FirstReply(image: images[1], turn: 0, task: .detail, text: "a stored reply")
+    pool = []
+    input.bootstrap = BootstrapPlan(
+      images: images, perImage: 2 + random.below(2), stored: random.below(2) == 0 ? [stored] : [])
+  }
+}
+
+extension Simulator {
+  /// The event for the inputs on the coordinator's disk.
+  var preparedEvent: Event {
+    guard let instructionsFile else { return .prepared(world.input, pool: world.pool) }
+    var input = world.input
+    input.bootstrap = nil
+    return .prepared(input, pool: instructionsFile)
+  }
+
+  func saveInstructions(_ decisions: [FirstDecision]) {
+    let drafts = decisions.compactMap { decision in
+      decision.instruction.map { text in
+        InstructionDraft(
+          images: [decision.reply.image], text: text, task: decision.reply.task,
+          lineage: .imported(record: decision.reply.image.hex, turn: decision.reply.turn))
+      }
+    }
+    instructionsFile = instructionsFile ?? Pools(imported: drafts).cache
+  }
+}

@@ -1,0 +1,41 @@
+import Distillation
+import Domain
+
+// The phase in which the teacher generates the first instructions. It ends in two steps: the
+// process saves them as the instructions file, then reads that file like one from the user and
+// sends `.prepared` again. A restart between the two steps finds the file.
+
+extension RunMachine {
+  /// The jobs of the phase that have no reply from before it began.
+  mutating func openBootstrapping(_ plan: BootstrapPlan) -> [JobKind] {
+    for reply in plan.stored { state.firstReplies[reply.job] = reply }
+    return plan.jobs.filter { state.firstReplies[$0] == nil }
+  }
+
+  /// Filters the replies and asks the process to import the instructions, once.
+  mutating func endBootstrapping(_ plan: BootstrapPlan, _ effects: inout Effects) {
+    guard !state.isAwaitingPool else { return }
+    let decisions = admitFirstInstructions(
+      plan.jobs.compactMap { state.firstReplies[$0] }, method: settings.method)
+    guard decisions.contains(where: { $0.instruction != nil }) else {
+      let example = decisions.first { $0.reply.text != nil }
+      return abortRun(.noInstructions(replies: decisions.count, example: example), &effects)
+    }
+    state.isAwaitingPool = true
+    effects.list.append(.request(.importInstructions(decisions)))
+  }
+
+  /// Discards the stored jobs that the plan no longer has: the user has removed their images, or
+  /// has supplied an instructions file, in which case `plan` is nil.
+  func discardJobs(
+    of restored: inout RestoredRun, outside plan: BootstrapPlan?, _ effects: inout Effects
+  ) {
+    let planned = Set(plan?.jobs ?? [])
+    for stored in restored.jobs
+    where stored.state != .quarantined && !planned.contains(stored.job.purpose) {
+      effects.persist(.discarded(stored.job.id))
+    }
+    restored.jobs.removeAll { !planned.contains($0.job.purpose) }
+    restored.ended.removeAll { !planned.contains($0.purpose) }
+  }
+}

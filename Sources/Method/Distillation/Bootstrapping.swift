@@ -1,0 +1,106 @@
+public import Domain
+
+/// The first instructions that the teacher generates for a run that has only images.
+///
+/// Not in the paper, which starts from a dataset of instructions.
+public struct BootstrapPlan: Hashable, Codable, Sendable {
+  /// The valid values of `perImage`.
+  public static let perImageRange = 1...100
+
+  /// Distinct images, in the order of the pool.
+  public var images: [Digest]
+  public var perImage: Int
+  /// Replies that were stored outside the run's database, by comd 1.0. They are not requested
+  /// again.
+  public var stored: [FirstReply]
+
+  public init(images: [Digest], perImage: Int, stored: [FirstReply] = []) {
+    self.images = images
+    self.perImage = perImage
+    self.stored = stored
+  }
+
+  /// One job for each instruction, in the order of the pool.
+  public var jobs: [JobKind] {
+    images.flatMap { image in (0..<perImage).map { .firstInstruction(image: image, turn: $0) } }
+  }
+}
+
+/// The teacher's reply to a request for a first instruction.
+public struct FirstReply: Hashable, Codable, Sendable {
+  public var image: Digest
+  /// The instruction's index among those about its image, from 0.
+  public var turn: Int
+  public var task: TaskType
+  /// The raw reply; nil if the job failed permanently.
+  public var text: String?
+  /// The reply was truncated at the token limit.
+  public var isTruncated: Bool
+
+  public init(image: Digest, turn: Int, task: TaskType, text: String?, isTruncated: Bool = false) {
+    self.image = image
+    self.turn = turn
+    self.task = task
+    self.text = text
+    self.isTruncated = isTruncated
+  }
+
+  public var job: JobKind { .firstInstruction(image: image, turn: turn) }
+}
+
+/// A reply, with the instruction that it yields or the reason why it yields none.
+public struct FirstDecision: Hashable, Sendable {
+  public var reply: FirstReply
+  public var outcome: Result<String, ProposalRejection>
+
+  public init(_ reply: FirstReply, _ outcome: Result<String, ProposalRejection>) {
+    self.reply = reply
+    self.outcome = outcome
+  }
+
+  /// Nil if the reply is rejected.
+  public var instruction: String? { try? outcome.get() }
+}
+
+/// Filters the teacher's replies as `admit` filters the augmentor's: each is cleaned, and of two
+/// near-duplicates about one image the first is kept.
+///
+/// - Returns: one decision for each reply, in the same order.
+public func admitFirstInstructions(_ replies: [FirstReply], method: Method) -> [FirstDecision] {
+  var index = SimilarityIndex(of: [], images: [], limit: method.rougeLMax)
+  return zip(replies, 1...).map { reply, number in
+    do throws(ProposalRejection) {
+      guard let raw = reply.text else { throw .failed }
+      if reply.isTruncated { throw .form("truncated at max_new_tokens.instruction") }
+      let text = try cleanProposal(raw, like: "", charactersMax: method.instructionCharactersMax)
+      try index.insert(text, of: [reply.image], as: InstructionID(Int64(number)))
+      return FirstDecision(reply, .success(text))
+    } catch {
+      return FirstDecision(reply, .failure(error))
+    }
+  }
+}
+
+extension ProposalRejection {
+  /// The category under which rejected first instructions are counted.
+  public var topic: String {
+    switch self {
+    case .empty: "empty"
+    case .form(let problem): problem
+    case .tooSimilar: "near-duplicate"
+    case .failed: "no reply"
+    }
+  }
+}
+
+extension FirstDecision: CustomStringConvertible {
+  /// The instruction, or the reason for the rejection and the beginning of the reply.
+  public var description: String {
+    switch outcome {
+    case .success(let instruction): return instruction
+    case .failure(let rejection):
+      guard let text = reply.text else { return rejection.topic }
+      return "\(rejection.topic): \(String(text.unicodeScalars.prefix(200)).debugDescription)"
+    }
+  }
+}
