@@ -7,7 +7,8 @@ import Settings
 import Store
 import Transformer
 
-// A model can be given as a folder, a GGUF file or a Hugging Face Hub ID.
+// A model can be given as a folder, a GGUF file or a Hugging Face Hub ID. A folder or an ID may
+// also be a PEFT adapter, which names its base model.
 
 private let hub = ModelHub(environment: ProcessInfo.processInfo.environment) {
   log("comd: \($0)", .warning)
@@ -25,22 +26,35 @@ package func requireModel(_ option: String, _ model: String) throws {
 /// The local path of a model. A Hub model is downloaded first, unless it is cached.
 /// - Parameter weights: false if only the config and the tokenizer are needed.
 package func modelPath(_ model: String, weights: Bool = true) throws -> String {
-  guard let name = hubName(model) else { return model }
-  let snapshot = try hub.snapshot(of: name)
-  try snapshot.fetch(weights: false, onWait: announceWait)
-  if weights {
-    // Avoid downloading gigabytes of weights for an unsupported architecture.
-    _ = try ModelConfig(folder: snapshot.folder)
-    try download(snapshot)
+  let source = try ModelSource(model)
+  if weights { try source.download() }
+  return try source.path()
+}
+
+extension ModelSource {
+  /// Fetches the small files of a model that an option names.
+  init(_ model: String) throws {
+    try self.init(model, hubName(model), followsAdapter: true) { try fetchMetadata(of: $0) }
   }
-  return snapshot.folder
+
+  /// Downloads the weights, unless the small files show that the model is not supported.
+  func download() throws {
+    if snapshots.contains(where: { $0.missingBytes > 0 }) { try checkSupport() }
+    for snapshot in snapshots { try downloadWeights(of: snapshot) }
+  }
+}
+
+private func fetchMetadata(of name: HubName, isWhole: Bool = false) throws -> HubSnapshot {
+  let snapshot = try hub.snapshot(of: name, isWhole: isWhole)
+  try snapshot.fetch(weights: false, onWait: announceWait)
+  return snapshot
 }
 
 private func announceWait(for file: String) {
   log("comd: another process is fetching \(file); waiting for it to finish")
 }
 
-private func download(_ snapshot: HubSnapshot) throws {
+private func downloadWeights(of snapshot: HubSnapshot) throws {
   let (bytes, megabyte) = (snapshot.missingBytes, 1_000_000)
   let total = (bytes + megabyte - 1) / megabyte
   let progress = Progress("fetching \(snapshot.name)", unit: "MB", total: total)
@@ -53,8 +67,8 @@ private func download(_ snapshot: HubSnapshot) throws {
 }
 
 extension ClusterSettings {
-  /// The settings with Hub IDs resolved to local folders and the models' chat templates filled in.
-  /// Logs the run's estimated cost before downloading weights.
+  /// The settings with Hub IDs and adapters resolved to local folders and the models' chat
+  /// templates filled in. Logs the run's estimated cost before downloading weights.
   ///
   /// - Parameter runFolder: a run stays pinned to the Hub commits that it started with.
   func withModels(of runFolder: String? = nil) throws -> ClusterSettings {
@@ -62,26 +76,40 @@ extension ClusterSettings {
     defer { store?.close() }
     var settings = self
     var snapshots: [(fact: String, snapshot: HubSnapshot)] = []
+    var sources: [ModelRole: ModelSource] = [:]
     try settings.updateLocalModels { model, role in
-      if var name = model.hubName {
+      let source = try ModelSource(model.path, model.hubName, followsAdapter: !isExternal(role)) {
+        named in
+        var name = named
         let fact = "commit_\(name)"
         name.revision = try store?.fact(fact) ?? name.revision
-        let snapshot = try hub.snapshot(of: name, isWhole: engine != nil)
-        try snapshot.fetch(weights: false, onWait: announceWait)
-        model.path = snapshot.folder
+        let snapshot = try fetchMetadata(of: name, isWhole: engine != nil)
         if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
+        return snapshot
       }
+      if source.adapter != nil, role == .student, engine != nil {
+        throw CommandError.failed(
+          "models.student is a PEFT adapter, which an external `engine:` may ignore; merge it with "
+            + "`comd model convert \(model.path) --out FOLDER`, and use that folder")
+      }
+      sources[role] = source
+      model.path = try source.path()
       // External programs can use chat templates that comd does not support.
       if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
     }
     let bytes = snapshots.reduce(0) { $0 + $1.snapshot.missingBytes }
     if bytes > 0 {
+      for role in ModelRole.allCases where !isExternal(role) { try sources[role]?.checkSupport() }
       log("comd: \(short(Double(bytes) / 1e9)) GB will be downloaded")
       if engine == nil { for line in try runForecast(settings) { log("comd: " + line) } }
     }
     for (fact, snapshot) in snapshots {
-      try download(snapshot)
+      try downloadWeights(of: snapshot)
       try store?.setFact(fact, snapshot.commit)
+    }
+    // The folder of an adapted model now includes the weights.
+    try settings.updateLocalModels { model, role in
+      model.path = try sources[role]?.path() ?? model.path
     }
     return settings
   }

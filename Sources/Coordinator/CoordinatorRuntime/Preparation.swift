@@ -295,7 +295,8 @@ extension CheckedModel {
       what: lacksImageProcessor
         ? "preprocessor_config.json is missing, so the model cannot process images; download it"
         : "the run has images, but this model has no vision tower; `comd model assemble` combines "
-          + "a vision tower with a language model")
+          + "a vision tower with a language model, and a GGUF file needs the mmproj.gguf that "
+          + "`comd model convert` wrote with it")
   }
 }
 

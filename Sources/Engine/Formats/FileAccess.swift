@@ -24,7 +24,7 @@ package func isThere(_ path: String) -> Bool {
 ///
 /// `finish()` makes the file visible; without it, nothing is left behind.
 struct FileWriter: ~Copyable {
-  private let path: String
+  let path: String
   private let partPath: String
   private let descriptor: Int32
 
@@ -70,5 +70,5 @@ func writeFile(_ path: String, _ bytes: [UInt8]) throws(FormatError) {
 public let modelMetadataFiles = [
   "config.json", "generation_config.json", "tokenizer.json", "tokenizer_config.json",
   "chat_template.jinja", "chat_template.json", "preprocessor_config.json",
-  "processor_config.json", "model.safetensors.index.json",
+  "processor_config.json", "model.safetensors.index.json", AdapterConfig.fileName,
 ]

@@ -1,6 +1,7 @@
 import COpenSSL
 public import Domain
 import HTTPClient
+import Formats
 import Foundation
 import BlobStore
 
@@ -19,7 +20,7 @@ struct HubFile: Codable, Sendable {
   var type: String?
 
   static func isWeights(_ path: String) -> Bool {
-    path == "model.safetensors"
+    path == "model.safetensors" || path == AdapterConfig.weightsName
       || path.hasPrefix("model") && path.contains("-of-") && path.hasSuffix(".safetensors")
         && !path.contains("/")
   }

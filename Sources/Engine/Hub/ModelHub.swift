@@ -130,7 +130,7 @@ public struct ModelHub: Sendable {
   private func ask(for name: HubName, commit: String, isWhole: Bool, retries: Int) throws
     -> HubSnapshot
   {
-    let all = try listing(of: name, commit: commit, retries: retries)
+    let all = HubFile.ofOneModel(try listing(of: name, commit: commit, retries: retries), isWhole)
     let hasOneFile = all.contains { $0.path == "model.safetensors" }
     let files = all.filter { file in
       if hasOneFile, file.isWeights || file.path.hasSuffix(".index.json") {
@@ -143,7 +143,8 @@ public struct ModelHub: Sendable {
     guard files.allSatisfy(\.isValid), Set(files.map(\.path)).count == files.count else {
       throw HubError(name, .notUnderstood)
     }
-    guard files.contains(where: \.isWeights), files.contains(where: { $0.path == "config.json" })
+    guard files.contains(where: \.isWeights),
+      files.contains(where: { ["config.json", AdapterConfig.fileName].contains($0.path) })
     else { throw HubError(name, .noWeights) }
     return HubSnapshot(hub: self, name: name, commit: commit, isWhole: isWhole, files: files)
   }
@@ -233,8 +234,8 @@ public struct HubError: Error, CustomStringConvertible {
       "the Hub's file list for \(name) disagrees with the cache about \(file); check HF_ENDPOINT, "
         + "or delete that snapshot if the cache is wrong"
     case .noWeights:
-      "\(name) has no config.json with safetensors weights; download a GGUF file manually "
-        + "and pass its path"
+      "\(name) has no config.json with safetensors weights, nor a PEFT adapter in safetensors; "
+        + "download a GGUF file manually and pass its path"
     case .offline: "\(name) is not in the cache, and HF_HUB_OFFLINE disables downloads"
     case .notUnderstood: "the Hub returned an invalid file list for \(name); check HF_ENDPOINT"
     case .unreachable(let why):

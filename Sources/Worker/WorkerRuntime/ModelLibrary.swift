@@ -80,7 +80,7 @@ actor ModelLibrary {
     )
   }
 
-  /// The path of a model: its folder or, for GGUF, its first file.
+  /// The path of a model: its folder or, for GGUF, the first file of its language model.
   func path(of digest: Digest) async throws -> String {
     let place = folder + "/" + digest.hex
     let manifest = try await manifest(digest)
@@ -90,7 +90,7 @@ actor ModelLibrary {
     for file in manifest.files { try await blobs.fetch(file.sha256) }
     try cache.folder.materialize(manifest, at: place, as: .references)
     if let first = manifest.files.first, manifest.files.allSatisfy({ $0.path.hasSuffix(".gguf") }) {
-      return place + "/" + first.path
+      return place + "/" + (manifest.files.first { !$0.path.hasPrefix("mmproj") } ?? first).path
     }
     return place
   }

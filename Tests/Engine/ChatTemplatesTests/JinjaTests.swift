@@ -39,6 +39,43 @@ struct JinjaTests {
     }
   }
 
+  @Test("pays for the bytes of every name that it looks up")
+  func longNames() {
+    let name = String(repeating: "a", count: 50_000)
+    let items = "{% set n = namespace(l=[{'a': 1}]) %}{% macro m(\(name)) %}{% endmacro %}"
+    for step in [
+      "{{ \(name) }}", "{% set \(name) = 1 %}", "{% set n.\(name) = 1 %}", "{{ m() }}",
+      "{% for \(name) in [1] %}{% endfor %}", "{% macro \(name)() %}{% endmacro %}",
+      "{% set x = namespace(\(name)=1) %}",
+    ] {
+      let source = items + "{% for i in range(100) %}\(step){% endfor %}"
+      #expect(failure(source).contains("evaluation limit"), "\(step.suffix(30))")
+    }
+    for term in ["range(100) | selectattr('a' * 50000)", "{'a' * 50000: 1} in range(100)"] {
+      #expect(failure("{% set x = \(term) %}").contains("evaluation limit"), "\(term)")
+    }
+  }
+
+  @Test("rejects runs of marks that take quadratic time, however they are made")
+  func marks() {
+    for source in [
+      #"{{ {'a' ~ '\u0301' * 70 ~ '\u0316': 1} | length }}"#,
+      #"{{ ('\U0001F1E9' * 100).rstrip() }}"#,
+      #"{% for i in range(100) %}{{ '\u0301' }}{% endfor %}"#,
+      "{{ a" + String(repeating: "\u{301}", count: 100) + " }}",
+    ] {
+      #expect(failure(source).contains("in a row"), "\(source)")
+    }
+  }
+
+  @Test("treats text as code points, as Python does")
+  func codePoints() throws {
+    let source =
+      #"{% set s = 'e\u0301' %}{{ s.startswith('e') }} {{ s.rstrip('\u0301') }} {{ 'e' in s }} "#
+      + #"{{ 'a\r\nb'.split('\n') | length }}"#
+    #expect(try JinjaTemplate(source).render([:]) == "True e True 2")
+  }
+
   @Test("is limited in time, memory and stack depth")
   func hostile() {
     func repeated(_ step: String) -> String {

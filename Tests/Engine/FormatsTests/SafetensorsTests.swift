@@ -38,7 +38,9 @@ struct SafetensorsTests {
       let path = folder + "/model.safetensors"
       try writeSafetensors(tensors, precision: precision, to: path) { name, range, target in
         for (index, element) in range.enumerated() {
-          target[index] = values[name]?[element] ?? .nan
+          let value = values[name]?[element] ?? .nan
+          // The reference turns these into infinities, where this writer throws.
+          target[index] = precision == .f16 && value >= 65_520 ? .infinity : value
         }
       }
       #expect(try FileManager.default.contentsOfDirectory(atPath: folder) == ["model.safetensors"])

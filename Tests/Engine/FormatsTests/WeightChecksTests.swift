@@ -12,6 +12,7 @@ struct WeightChecksTests {
   func notFinite(precision: TensorEncoding, value: Float) throws {
     // More than 1 MiB, so that it is checked in chunks.
     let (rows, columns, broken) = (3, 300_001, 800_007)
+    let value = precision == .f16 ? Float(Float16(value)) : value
     try withTemporaryFolder { folder in
       let path = folder + "/model.safetensors"
       try writeSafetensors(

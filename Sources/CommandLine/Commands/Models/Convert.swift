@@ -17,25 +17,30 @@ enum StoredAs: String, CaseIterable, ExpressibleByArgument {
 }
 
 struct Convert: ParsableCommand {
-  enum Target: String, CaseIterable, ExpressibleByArgument { case hf, gguf }
+  enum Target: String, CaseIterable, ExpressibleByArgument { case hf, gguf, peft }
 
   static let configuration = CommandConfiguration(
-    abstract: "Convert a model to a Hugging Face folder or to GGUF.",
+    abstract: "Convert a model to a Hugging Face folder, to GGUF or to a PEFT adapter.",
     discussion: """
-      With --gguf, writes model.gguf for llama.cpp and, for a VLM, mmproj.gguf.
+      With --gguf, writes model.gguf for llama.cpp and, for a VLM, mmproj.gguf. With --to peft, \
+      writes the LoRA adapter that turns the --base model into a student that was trained with \
+      LoRA. A PEFT adapter as the source is merged into its base model.
 
       Example:
         comd model convert smollm2.gguf --to hf --out models/smollm2
         comd model convert runs/first/student --gguf --precision f16 --out for-llama
+        comd model convert runs/first/student --to peft --base models/student --out adapter
         comd model convert HuggingFaceTB/SmolVLM-256M-Instruct --image-side 512 --out models/quick
       """)
 
-  @Argument(help: "A Hugging Face folder, a GGUF file, or a Hub model ID.")
+  @Argument(help: "A Hugging Face folder, a PEFT adapter, a GGUF file, or a Hub model ID.")
   var source: String
   @Option(help: "The format to write.")
   var to = Target.hf
   @Flag(help: "Short for --to gguf.")
   var gguf = false
+  @Option(help: "With --to peft: the model that the run started from.")
+  var base: String?
   @Option(help: "The folder to write.")
   var out: String
   @Option(help: "The dtype of the stored weights.")
@@ -46,7 +51,11 @@ struct Convert: ParsableCommand {
   mutating func validate() throws {
     if gguf { to = .gguf }
     try requireModel("model", source)
-    try requireNew("--out", folder: out) { to == .hf ? isModelFile($0) : $0.hasSuffix(".gguf") }
+    guard (to == .peft) == (base != nil) else {
+      throw ValidationError("--to peft and --base must be given together.")
+    }
+    if let base { try requireModel("--base", base) }
+    try requireNew("--out", folder: out) { to == .gguf ? $0.hasSuffix(".gguf") : isModelFile($0) }
     if let imageSide { try require("--image-side", imageSide, in: 1...16_384) }
   }
 
@@ -61,6 +70,10 @@ struct Convert: ParsableCommand {
     }
     switch to {
     case .hf: try model.save(folder: out, precision: precision.precision)
+    case .peft:
+      let base = try ModelSource(base ?? "")
+      try base.download()
+      try base.saveAdapter(of: model, to: out, precision: precision.precision)
     case .gguf:
       try FileManager.default.createDirectory(atPath: out, withIntermediateDirectories: true)
       try model.save(

@@ -2,6 +2,7 @@ import ChatTemplates
 import ArgumentParser
 import CoordinatorRuntime
 import Domain
+import Formats
 import Foundation
 import BlobStore
 import Store
@@ -10,13 +11,16 @@ import WorkerRuntime
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Export the student's latest checkpoint as a Hugging Face model folder.",
+    abstract: "Export the student's latest checkpoint as a Hugging Face folder or an adapter.",
     discussion: """
       Works while the run is in progress. Once a training run has finished, its student is saved \
-      in the run's folder and needs no export.
+      in the run's folder and needs no export. --model is the student that the run started from. \
+      With --peft, the student of a LoRA run, finished or not, is written as a PEFT adapter for \
+      that model.
 
       Example:
         comd export --dir runs/first --model models/student --iteration 2 --out student-so-far
+        comd export --dir runs/first --model models/student --peft --out adapter
       """)
 
   @Option(help: ArgumentHelp("The run's folder.", valueName: "run"))
@@ -26,6 +30,8 @@ struct Export: ParsableCommand {
   var iteration: Int?
   @Option(help: "The dtype of the saved weights.")
   var precision = StoredAs.f32
+  @Flag(help: "Write a PEFT adapter instead of merged weights.")
+  var peft = false
   @Option(help: "The output folder.")
   var out: String
   @OptionGroup var facts: FactOptions
@@ -47,28 +53,52 @@ struct Export: ParsableCommand {
       throw CommandError.failed("\(dir) has not started that training run; see `comd status`")
     }
     let plan = training.plan
-    if training.export != nil {
+    if training.export != nil, !peft {
       throw CommandError.failed(
         "\(plan.training) is over: its student is in \(dir)/students, or will be at the run's end")
     }
-    guard let checkpoint = plan.checkpoint else {
+    let blobs = view.blobs
+    let scratch = NSTemporaryDirectory() + "comd-export-\(UUID().uuidString)"
+    defer { try? FileManager.default.removeItem(atPath: scratch) }
+    func folder(ofStudent digest: Digest) throws -> String {
+      try blobs.materialize(
+        ModelManifest(parsing: blobs.read(digest)), at: scratch, as: .references)
+      return scratch
+    }
+    let student: Model
+    let step: Int
+    if let export = training.export {
+      student = try Model.load(folder(ofStudent: export.model))
+      step = plan.stepsTotal
+    } else if let checkpoint = plan.checkpoint {
+      // A checkpoint holds only the trained parts; the others are those of the previous student.
+      let hasPredecessor = trainings.contains { $0.export?.model == plan.model }
+      let base = try hasPredecessor ? folder(ofStudent: plan.model) : model.path
+      student = try WorkerRuntime.student(of: plan, at: checkpoint, base: base) {
+        try blobs.read($0)
+      }
+      step = checkpoint.step
+    } else {
       throw CommandError.failed(
         "\(plan.training) has no checkpoint yet; `save_steps` sets the checkpoint interval")
     }
-    let blobs = view.blobs
-    let student = try student(
-      of: plan, at: checkpoint, base: model.path, read: { try blobs.read($0) })
-    try student.save(folder: out, precision: precision.precision)
+    if peft {
+      let base = try ModelSource(model.model)
+      try base.download()
+      try base.saveAdapter(of: student, to: out, precision: precision.precision)
+    } else {
+      try student.save(folder: out, precision: precision.precision)
+    }
     if let template = try view.chatTemplate() {
       try write(Data(template.utf8), toFile: out + "/chat_template.jinja")
     }
     if facts.json {
       try printJSON(
         Written(
-          folder: out, iteration: plan.training.iteration, step: checkpoint.step,
+          folder: out, iteration: plan.training.iteration, step: step,
           stepsTotal: plan.stepsTotal))
     } else {
-      printFact("\(out): \(plan.training), step \(checkpoint.step) of \(plan.stepsTotal)")
+      printFact("\(out): \(plan.training), step \(step) of \(plan.stepsTotal)")
     }
   }
 }

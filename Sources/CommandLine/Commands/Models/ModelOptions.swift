@@ -46,7 +46,7 @@ extension Precision: ExpressibleByArgument {}
 
 /// Options for commands that take one model.
 package struct ModelOptions: ParsableArguments {
-  @Option(help: "A Hugging Face folder, a GGUF file, or a Hugging Face Hub ID.")
+  @Option(help: "A Hugging Face folder, a PEFT adapter, a GGUF file, or a Hugging Face Hub ID.")
   package var model: String
 
   /// The model's local path; downloads it from the Hub if necessary.

@@ -43,7 +43,9 @@ package func modelImage(_ file: String, for model: Model) throws -> (
   digest: Digest, image: ModelImage
 ) {
   guard let processor = model.imageProcessor, model.imageToken != nil else {
-    throw CommandError.usage("--image: this model does not support images")
+    throw CommandError.usage(
+      "--image: this model does not support images; a GGUF file needs the mmproj.gguf that "
+        + "`comd model convert` wrote with it")
   }
   let bytes = [UInt8](try Data(contentsOf: URL(fileURLWithPath: file)))
   let digest = Digest(hashing: bytes)

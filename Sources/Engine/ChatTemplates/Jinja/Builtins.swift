@@ -2,6 +2,7 @@
 
 extension Interpreter {
   func member(_ key: JinjaValue, of whole: JinjaValue) throws -> JinjaValue {
+    try spend(key.size)
     switch (whole, key) {
     case (.undefined, _): throw JinjaError("cannot read \(try key.text()) of an undefined value")
     case (.mapping(let members), .string(let name)): return members[name] ?? .undefined
@@ -42,7 +43,11 @@ extension Interpreter {
     case ("+", .list(let a), .list(let b)): return .list(a + b)
     case ("in", .string(let part), .string(let text)):
       return .bool(try part.isEmpty || split(text, at: part).count > 1)
-    case ("in", _, _): return .bool(try right.elements().contains(left))
+    case ("in", _, _):
+      let elements = try right.elements()
+      // Comparing two mappings hashes the keys of either.
+      try spend(elements.count * left.size)
+      return .bool(elements.contains(left))
     case ("*", .string(let text), .integer(let count)):
       try spend(left.size * max(0, count))
       return .string(String(repeating: text, count: max(0, count)))
@@ -136,16 +141,19 @@ extension Interpreter {
         throw JinjaError("\(name) is supported only with an attribute")
       }
       let pairs = try value.elements().map { (key: try member(key, of: $0), item: $0) }
-      for pair in pairs { try spend(key.size + pair.key.size) }
+      for pair in pairs { try spend(pair.key.size) }
       return .list(
         name == "map"
-          ? pairs.map(\.key) : try pairs.sorted { try $0.key.text() < $1.key.text() }.map(\.item))
+          ? pairs.map(\.key)
+          : try pairs.sorted { try $0.key.text().precedes($1.key.text()) }.map(\.item))
     case "select", "reject", "selectattr", "rejectattr":
       let first = name.hasSuffix("attr") ? 1 : 0
       return .list(
         try value.elements().filter { item in
           let tested = first == 0 ? item : try member(arguments[0] ?? .null, of: item)
-          let holds = try arguments[first].map { try test($0.text(), tested, arguments[first + 1]) }
+          let holds = try arguments[first].map {
+            try test(charged($0.text()), tested, arguments[first + 1])
+          }
           return (holds ?? tested.isTrue) == name.hasPrefix("select")
         })
     case _: return try textFilter(name, value, arguments)
@@ -163,22 +171,26 @@ extension Interpreter {
     case "upper": return .string(try text.uppercased())
     case "lower": return .string(try text.lowercased())
     case "capitalize":
-      return .string(try text.prefix(1).uppercased() + text.dropFirst().lowercased())
-    case "startswith": return .bool(try text.hasPrefix(argument(0)))
-    case "endswith": return .bool(try text.hasSuffix(argument(0)))
+      let scalars = try text.unicodeScalars
+      return .string(
+        Substring(scalars.prefix(1)).uppercased() + Substring(scalars.dropFirst()).lowercased())
+    case "startswith": return .bool(try text.utf8.starts(with: argument(0).utf8))
+    case "endswith":
+      return .bool(try text.utf8.reversed().starts(with: argument(0).utf8.reversed()))
     case "replace":
       return try join(split(text, at: argument(0), most: arguments[2]?.number()), argument(1))
     case "split" where arguments[0] == nil:
-      return .list(try text.split(whereSeparator: \.isWhitespace).map { .string(String($0)) })
+      let words = try text.unicodeScalars.split(whereSeparator: \.properties.isWhitespace)
+      return .list(words.map { .string(String($0)) })
     case "split":
       return .list(
         try split(text, at: argument(0), most: arguments[1]?.number()).map(JinjaValue.string))
     case "trim", "strip", "lstrip", "rstrip":
-      let removed = try arguments[0].map { Set(try $0.text()) }
-      func goes(_ character: Character) -> Bool {
-        removed?.contains(character) ?? character.isWhitespace
+      let removed = try arguments[0].map { Set(try $0.text().unicodeScalars) }
+      func goes(_ scalar: Unicode.Scalar) -> Bool {
+        removed?.contains(scalar) ?? scalar.properties.isWhitespace
       }
-      var rest = try name == "rstrip" ? text[...] : text.drop(while: goes)
+      var rest = try text.unicodeScalars.drop { name != "rstrip" && goes($0) }
       while name != "lstrip", rest.last.map(goes) == true { rest = rest.dropLast() }
       return .string(String(rest))
     case _: throw JinjaError("the filter or method \(name) is not supported")
@@ -189,8 +201,7 @@ extension Interpreter {
     guard !separator.isEmpty else { throw JinjaError("the separator must not be empty") }
     try spend(text.utf8.count * (separator.utf8.count / 16))
     let most = most.flatMap { $0 < 0 ? nil : $0 } ?? .max
-    return text.split(separator: separator, maxSplits: most, omittingEmptySubsequences: false).map(
-      String.init)
+    return text.parts(between: separator, splitsMax: most)
   }
 
   private func join(_ parts: [String], _ separator: String) throws -> JinjaValue {

@@ -6,7 +6,8 @@ final class Interpreter {
   var namespaces: [[String: JinjaValue]] = []
   private var output = ""
   private var depth = 0
-  /// Every value that is computed costs its size, which limits both time and memory.
+  /// Every value that is computed and every name that is looked up costs its size in bytes, which
+  /// limits both time and memory.
   private var budget = 2_000_000
 
   init(_ variables: [String: JinjaValue]) { scopes = [variables] }
@@ -14,6 +15,13 @@ final class Interpreter {
   func spend(_ cost: Int) throws {
     budget -= cost
     if budget < 0 || depth > 200 { throw JinjaError("the evaluation limit was exceeded") }
+  }
+
+  /// Pays for hashing or comparing a name, and returns it.
+  func charged(_ name: String) throws -> String {
+    try spend(name.utf8.count)
+    try name.checkMarks()
+    return name
   }
 
   func text(of statements: [Statement]) throws -> String {
@@ -61,8 +69,9 @@ final class Interpreter {
       guard case .namespace(let index) = try value(.variable(names[0])) else {
         throw JinjaError("\(names[0]) is not a namespace")
       }
-      namespaces[index][attribute] = try value(term)
-    case .macro(let name, let macro): macros[name] = macro
+      let (name, new) = (try charged(attribute), try value(term))
+      namespaces[index][name] = new
+    case .macro(let name, let macro): macros[try charged(name)] = macro
     case .leave(let jump): return jump
     }
     return nil
@@ -81,6 +90,7 @@ final class Interpreter {
 
   private func bound(_ names: [String], _ value: JinjaValue) throws -> [String: JinjaValue] {
     try spend(16)
+    for name in names { try spend(1 + name.utf8.count) }
     let values = names.count == 1 ? [value] : try value.elements()
     guard values.count == names.count else {
       throw JinjaError("expected \(names.count) values to unpack")
@@ -104,13 +114,18 @@ final class Interpreter {
     try spend(1)
     let result = try compute(term)
     try spend(result.size)
+    if case .string(let text) = result { try text.checkMarks() }
     return result
   }
 
   private func compute(_ term: Term) throws -> JinjaValue {
     switch term {
     case .literal(let value): return value
-    case .variable(let name): return scopes.last { $0[name] != nil }?[name] ?? .undefined
+    case .variable(let name):
+      for scope in scopes.reversed() {
+        if let value = scope[try charged(name)] { return value }
+      }
+      return .undefined
     case .list(let terms): return .list(try terms.map(value))
     case .mapping(let pairs):
       return .mapping(Dictionary(try pairs.map { (try value($0).text(), try value($1)) }) { $1 })
@@ -125,13 +140,15 @@ final class Interpreter {
       return try value(value(condition).isTrue ? term : otherwise)
     case .call(.member(let whole, .literal(.string(let name))), let given),
       .filter(let name, let whole, let given):
-      return try filter(name, value(whole), arguments(given))
+      return try filter(charged(name), value(whole), arguments(given))
     case .call(.variable(let name), let given):
-      guard let macro = macros[name] else { return try function(name, arguments(given)) }
+      guard let macro = macros[try charged(name)] else {
+        return try function(name, arguments(given))
+      }
       return try call(macro, arguments(given))
     case .call: throw JinjaError("the value is not callable")
     case .test(let name, let term, let given):
-      return .bool(try test(name, value(term), arguments(given)[0]))
+      return .bool(try test(charged(name), value(term), arguments(given)[0]))
     case .block(let body): return .string(try text(of: body))
     }
   }
@@ -140,7 +157,8 @@ final class Interpreter {
     var arguments = Arguments()
     for (name, term) in given {
       if let name {
-        arguments.named[name] = try value(term)
+        let (name, new) = (try charged(name), try value(term))
+        arguments.named[name] = new
       } else {
         arguments.positional.append(try value(term))
       }
@@ -154,6 +172,7 @@ final class Interpreter {
     defer { scopes = before }
     scopes = [before[0], [:]]
     for (index, (name, fallback)) in macro.parameters.enumerated() {
+      try spend(8 + name.utf8.count)
       scopes[1][name] = try arguments[index, name] ?? value(fallback)
     }
     return .string(try text(of: macro.body))

@@ -2,20 +2,24 @@
 /// `lstrip_blocks`, loop controls and `raise_exception`.
 ///
 /// An unknown filter, test or method is an error only when it is evaluated, so templates may use
-/// any in their tool-calling code. Templates are untrusted: size, nesting and work are limited.
+/// any in their tool-calling code. Templates are untrusted: size and nesting are limited, and work
+/// is limited by the bytes that it reads and writes.
 public struct JinjaTemplate {
   private let statements: [Statement]
 
   /// - Throws: `JinjaError`.
   public init(_ source: String) throws {
     guard source.utf8.count <= 1 << 18 else { throw JinjaError("the template exceeds 256 KiB") }
+    try source.checkMarks()
     var lexer = Lexer(source)
     statements = try Parser(lexer.read()).template()
   }
 
   /// - Throws: `JinjaError`, also for what the template raises itself.
   public func render(_ variables: [String: JinjaValue]) throws -> String {
-    try Interpreter(variables).text(of: statements)
+    let text = try Interpreter(variables).text(of: statements)
+    try text.checkMarks()
+    return text
   }
 }
 
@@ -25,7 +29,9 @@ public struct JinjaError: Error, CustomStringConvertible {
 
   init(_ reason: String, line: Int? = nil) { (self.reason, self.line) = (reason, line) }
 
-  public var description: String { (line.map { "line \($0): " } ?? "") + reason.prefix(300) }
+  public var description: String {
+    (line.map { "line \($0): " } ?? "") + String(Substring(reason.unicodeScalars.prefix(300)))
+  }
 }
 
 /// A Python-like value; there are no floats.
@@ -78,7 +84,7 @@ extension JinjaValue {
     case .undefined: []
     case .list(let values): values
     case .string(let text): text.unicodeScalars.map { .string(String($0)) }
-    case .mapping(let members): members.keys.sorted().map(JinjaValue.string)
+    case .mapping(let members): members.keys.sorted { $0.precedes($1) }.map(JinjaValue.string)
     case .null, .bool, .integer, .namespace: throw JinjaError("expected a list")
     }
   }

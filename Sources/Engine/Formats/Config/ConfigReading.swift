@@ -5,7 +5,8 @@ extension ModelConfig {
   /// Reads `config.json`, and the end tokens of `generation_config.json` if that file exists.
   ///
   /// Absent keys have the defaults of `transformers`.
-  /// - Throws: `FormatError` naming the key if the architecture or a feature is not supported.
+  /// - Throws: `FormatError` naming the key if the architecture, a quantization or a feature is not
+  ///   supported.
   public init(folder: String) throws(FormatError) {
     self = try modelConfig(ConfigObject(path: folder + "/config.json"))
     let generation = folder + "/generation_config.json"
@@ -36,7 +37,29 @@ private func union(_ tokens: [Int32], _ more: [Int32]) -> [Int32] {
   tokens + more.filter { !tokens.contains($0) }
 }
 
+/// Rejects checkpoints whose matrices are packed by bitsandbytes, GPTQ, AWQ, MLX and their like.
+private func checkUnquantized(_ config: ConfigObject) throws(FormatError) {
+  for object in [config, try config.objectOrEmpty("text_config")] {
+    for key in ["quantization", "quantization_config", "compression_config"] {
+      guard let settings = object.value(key), settings.isEnabled else { continue }
+      var method = key == "quantization" ? "MLX" : "an unnamed method"
+      if settings.member("load_in_8bit") != nil || settings.member("load_in_4bit") != nil {
+        method = "bitsandbytes"
+      }
+      if let name = settings["quant_method"] ?? settings["quant_algo"] { method = name.kind }
+      var error = object.failure(
+        key, .unsupported(found: "weights quantized with \(method)"),
+        expected: "weights in f32, f16 or bf16")
+      error.remedy =
+        "use the unquantized model or a GGUF file of it, or serve this one as a teacher through "
+        + "an `endpoint:`; if the weights have been dequantized, remove the key"
+      throw error
+    }
+  }
+}
+
 private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelConfig {
+  try checkUnquantized(config)
   let seeing = VisionLanguageArchitecture.allCases.map(\.rawValue).joined(separator: ", ")
   let supported = "\(DecoderArchitecture.names), llava_next, \(seeing), \(towers), clip or siglip"
   let type = try config.string("model_type")

@@ -147,6 +147,13 @@ private func qwen3VLConfig(
 /// - Source: transformers, `LlavaConfig` and `LlavaNextConfig`; LLaVA's own code for
 ///   `mm_projector_type`.
 private func llavaConfig(_ config: ConfigObject) throws(FormatError) -> VisionLanguageConfig {
+  if config.value("mm_vision_tower") != nil, config.value("text_config") == nil {
+    var error = config.failure(
+      "mm_vision_tower", .unsupported(found: "a checkpoint for LLaVA's own code"),
+      expected: "one for transformers, with text_config")
+    error.remedy = "use its conversion, such as those of llava-hf on the Hub"
+    throw error
+  }
   let text = try textConfig(config, default: .llama)
   var vision = llavaDefaultVision
   if let object = try config.object("vision_config") { vision = try visionConfig(object) }
@@ -160,7 +167,8 @@ private func llavaConfig(_ config: ConfigObject) throws(FormatError) -> VisionLa
     featureSelection: selection,
     imageTokenCount: try config.integer(
       "image_seq_length",
-      default: vision.featureCount(patches: vision.patchCount, selection)))
+      default: vision.featureCount(patches: vision.patchCount, selection),
+      in: 1...1 << 20))
 }
 
 /// Reads one layer index, which may be written as a list of one.

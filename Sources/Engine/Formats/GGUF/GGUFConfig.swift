@@ -6,16 +6,19 @@ extension GGUFFile {
   ///
   /// Mistral's files give their architecture as llama and define no sliding window, as
   /// llama.cpp does not compute one.
-  /// - Throws: `FormatError` for architectures other than llama, qwen2, qwen3 and gemma3.
+  /// - Throws: `FormatError` for architectures other than llama, qwen2, qwen3, qwen3vl and
+  ///   gemma3.
   public func decoderConfig() throws(FormatError) -> DecoderConfig {
     let name = try string("general.architecture")
     let architectures: [String: DecoderArchitecture] = [
-      "llama": .llama, "qwen2": .qwen2, "qwen3": .qwen3, "gemma3": .gemma3,
+      "llama": .llama, "qwen2": .qwen2, "qwen3": .qwen3, "qwen3vl": .qwen3VL, "gemma3": .gemma3,
     ]
     guard let architecture = architectures[name] else {
-      throw failure(
+      var error = failure(
         "general.architecture", .unsupported(found: "\"\(name)\""),
-        expected: "llama, qwen2, qwen3 or gemma3")
+        expected: "llama, qwen2, qwen3, qwen3vl or gemma3")
+      if name == "clip" { error.remedy = "this is an mmproj file: pass the language model's file" }
+      throw error
     }
     let sizes = 1...1 << 30
     let hidden = try integer("\(name).embedding_length", in: SizeLimits.hidden)
@@ -44,7 +47,7 @@ extension GGUFFile {
     let isGemma = architecture == .gemma3
     // The 27B model, recognised by its 62 layers, uses hidden size / heads, not the head size.
     let scalar = isGemma && layers == 62 ? Double(hidden) / Double(heads) : Double(headSize)
-    return DecoderConfig(
+    var config = DecoderConfig(
       architecture: architecture, vocabularySize: vocabulary, hiddenSize: hidden,
       intermediateSize: try integer("\(name).feed_forward_length", in: SizeLimits.rows),
       layerCount: layers, headCount: heads, keyValueHeadCount: keyValueHeads, headSize: headSize,
@@ -62,6 +65,20 @@ extension GGUFFile {
       beginToken: try token("tokenizer.ggml.bos_token_id"),
       endTokens: try token("tokenizer.ggml.eos_token_id").map { [$0] } ?? [],
       padToken: try token("tokenizer.ggml.padding_token_id"))
+    if architecture == .qwen3VL { config.ropeSections = try ropeSections(name) }
+    return config
+  }
+
+  private func ropeSections(_ name: String) throws(FormatError) -> [Int] {
+    let key = "\(name).rope.dimension_sections"
+    guard case .integers(let sections) = metadata[key], sections.count >= 3,
+      sections.allSatisfy({ $0 >= 0 && $0 <= 65_536 })
+    else {
+      throw failure(
+        key, metadata[key].map { .malformed(found: $0.kind) } ?? .missing,
+        expected: "the numbers of frequencies for time, row and column")
+    }
+    return sections.prefix(3).map { Int($0) }
   }
 
   /// All layers but every sixth have a sliding window, unless the file says otherwise.

@@ -18,7 +18,8 @@ public struct GGUFTensor {
 }
 
 /// Writes a file in version 3 of GGUF. Numbers in the metadata get 32 bits, as llama.cpp expects.
-/// - Throws: `FormatError` if the file cannot be written; no partial file is left.
+/// - Throws: `FormatError` if the file cannot be written, or a value is too large for its tensor's
+///   encoding; no partial file is left.
 public func writeGGUF(
   _ metadata: [String: GGUFValue], _ tensors: [GGUFTensor], to path: String
 ) throws(FormatError) {
@@ -36,7 +37,7 @@ public func writeGGUF(
   let writer = try FileWriter(path: path)
   try writer.append(header + padding(after: header.count))
   for tensor in tensors {
-    try writer.append(tensor.count, as: tensor.encoding) { range, target in
+    try writer.append(tensor.name, count: tensor.count, as: tensor.encoding) { range, target in
       for (place, index) in range.enumerated() { target[place] = tensor.value(index) }
     }
     try writer.append(padding(after: tensor.bytes))

@@ -1,31 +1,25 @@
 import JSON
 
 extension ImageProcessor {
-  /// Reads `preprocessor_config.json`, or the `image_processor` of `processor_config.json`.
+  /// Reads the `image_processor` of `processor_config.json` or, without it,
+  /// `preprocessor_config.json`, as `transformers` does.
   ///
   /// Absent keys have the defaults of `transformers`.
   public init(folder: String) throws(FormatError) {
-    let path = folder + "/preprocessor_config.json"
-    let combined = folder + "/processor_config.json"
-    if !isThere(path) && isThere(combined) {
-      let config = try ConfigObject(path: combined)
-      guard let inner = try config.object("image_processor") else {
-        throw config.failure("image_processor", .missing, expected: "an object")
-      }
-      try self.init(inner)
+    if let found = try Self.find(in: folder) {
+      self = found
     } else {
-      try self.init(ConfigObject(path: path))
+      try self.init(ConfigObject(path: folder + "/preprocessor_config.json"))
     }
   }
 
   /// Nil if the folder has no settings for images: a processor_config.json need not have any.
   public static func find(in folder: String) throws(FormatError) -> ImageProcessor? {
-    let combined = folder + "/processor_config.json"
-    if !isThere(folder + "/preprocessor_config.json") {
-      guard isThere(combined), try ConfigObject(path: combined).value("image_processor") != nil
-      else { return nil }
+    let (combined, own) = (folder + "/processor_config.json", folder + "/preprocessor_config.json")
+    if isThere(combined), let inner = try ConfigObject(path: combined).object("image_processor") {
+      return try ImageProcessor(inner)
     }
-    return try ImageProcessor(folder: folder)
+    return isThere(own) ? try ImageProcessor(ConfigObject(path: own)) : nil
   }
 
   /// Reads the bytes of a preprocessor_config.json; errors show `name` as the file.
@@ -75,6 +69,7 @@ extension ImageProcessor {
         deviation: try channelValues(
           config, "image_std", default: usual.deviation, in: 1e-9...1e6))
       : nil
+    try checkOutput(config)
   }
 
   /// Writes `preprocessor_config.json` so that `transformers` opens it.
@@ -190,7 +185,9 @@ private func sizeRules(
 }
 
 /// Allowed edge lengths of images in settings, in pixels.
-private let edges = 1...16_384
+private let edges = 1...4_096
+/// The most tiles that LLaVA-NeXT may cut an image into.
+private let tilesMax = 256
 
 /// `size`: a number or `shortest_edge` sets the shorter edge; the alternative is height and width.
 private func resizeRule(_ config: ConfigObject) throws(FormatError) -> ImageProcessor.Resize {
@@ -248,7 +245,8 @@ func imageResolutions(
     config.failure(
       key, .malformed(found: found),
       expected:
-        "1 to 1000 pairs of height and width, multiples of \(tile) up to \(edges.upperBound)")
+        "1 to 1000 pairs of height and width, multiples of \(tile) up to \(edges.upperBound), "
+        + "each of at most \(tilesMax) tiles")
   }
   var resolutions = ImageProcessor.usualResolutions
   if let value = config.value(key) {
@@ -267,7 +265,7 @@ func imageResolutions(
     for edge in [size.height, size.width] where !edges.contains(edge) || edge % tile != 0 {
       throw failure("\(size.height) × \(size.width)")
     }
-    guard size.height * size.width <= Image.pixelsMax else {
+    guard size.height / tile * (size.width / tile) <= tilesMax else {
       throw failure("\(size.height) × \(size.width)")
     }
   }

@@ -20,16 +20,15 @@ extension TensorStore {
       origin: name, entries: try safetensorsEntries(MappedFile(bytes: bytes, name: name)))
   }
 
-  /// Opens the weights of a Hugging Face folder: `model.safetensors`, or the shards that
-  /// `model.safetensors.index.json` names.
+  /// Opens the weights of a Hugging Face folder: `model.safetensors` or, without it, the shards
+  /// that `model.safetensors.index.json` names, as `transformers` does.
   public init(folder: String) throws(FormatError) {
-    let index = folder + "/model.safetensors.index.json"
-    guard isThere(index) else {
-      let path = folder + "/model.safetensors"
-      guard isThere(path) else { throw noWeights(folder) }
-      try self.init(safetensors: path)
+    let (whole, index) = (folder + "/model.safetensors", folder + "/model.safetensors.index.json")
+    if isThere(whole) {
+      try self.init(safetensors: whole)
       return
     }
+    guard isThere(index) else { throw noWeights(folder) }
     let json = try parseJSON(
       readFile(index, bytesMax: TensorStore.headerBytesMax), file: index)
     guard case .object(let members) = json["weight_map"] else {

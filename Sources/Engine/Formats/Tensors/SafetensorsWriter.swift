@@ -17,7 +17,8 @@ public struct TensorShape: Hashable, Sendable {
 ///
 /// - Parameter values: fills `target` with the elements `range`, counted row-major, of a tensor;
 ///   called in order, for at most 65,536 elements at a time.
-/// - Throws: `FormatError` if the file cannot be written; no partial file is left.
+/// - Throws: `FormatError` if the file cannot be written, or a value is too large for `precision`;
+///   no partial file is left.
 /// - Precondition: names are unique, and `precision` is f32, f16 or bf16.
 public func writeSafetensors(
   _ tensors: [TensorShape], precision: TensorEncoding,
@@ -53,15 +54,18 @@ public func writeSafetensors(
   try writer.append((0..<8).map { UInt8(truncatingIfNeeded: header.count >> (8 * $0)) })
   try writer.append(header)
   for tensor in ordered {
-    try writer.append(tensor.shape.reduce(1, *), as: precision) { values(tensor.name, $0, &$1) }
+    try writer.append(tensor.name, count: tensor.shape.reduce(1, *), as: precision) {
+      values(tensor.name, $0, &$1)
+    }
   }
   try writer.finish()
 }
 
 extension FileWriter {
-  /// Writes `count` numbers, which `values` fills in chunk by chunk.
+  /// Writes the `count` numbers of a tensor, which `values` fills in chunk by chunk.
+  /// - Throws: also if rounding would turn a number into an infinity.
   func append(
-    _ count: Int, as precision: TensorEncoding,
+    _ name: String, count: Int, as precision: TensorEncoding,
     values: (_ range: Range<Int>, _ target: inout MutableSpan<Float>) -> Void
   ) throws(FormatError) {
     let chunkElementsMax = 65_536
@@ -71,12 +75,26 @@ extension FileWriter {
       if chunk.count != range.count { chunk = [Float](repeating: 0, count: range.count) }
       var target = chunk.mutableSpan
       values(range, &target)
+      if let index = chunk.firstIndex(where: precision.overflows) {
+        throw FormatError(
+          file: path, subject: "tensor \(name)",
+          problem: .unsupported(found: "\(chunk[index]) at element \(start + index)"),
+          expected: "numbers within the range of \(precision), where this one would be infinite",
+          remedy: "save the model with --precision " + (precision == .f16 ? "bf16 or f32" : "f32"))
+      }
       try append(encoded(chunk, precision))
     }
   }
 }
 
 extension TensorEncoding {
+  /// Whether rounding to this encoding makes a finite number infinite.
+  fileprivate func overflows(_ value: Float) -> Bool {
+    // Halfway between the largest f16 number and the next power of two.
+    guard value.magnitude >= 65_520, value.isFinite else { return false }
+    return self == .f16 || self == .bf16 && bfloat16(value.magnitude) == 0x7F80
+  }
+
   fileprivate var safetensorsName: String {
     switch self {
     case .f32: "F32"
@@ -88,7 +106,7 @@ extension TensorEncoding {
   }
 }
 
-private func encoded(_ values: [Float], _ precision: TensorEncoding) -> [UInt8] {
+func encoded(_ values: [Float], _ precision: TensorEncoding) -> [UInt8] {
   var bytes: [UInt8] = []
   bytes.reserveCapacity(values.count * precision.bytesPerBlock)
   for value in values {

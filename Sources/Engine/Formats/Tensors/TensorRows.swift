@@ -23,6 +23,7 @@ public struct TensorRows: Sendable {
     entry.file.withBytes(entry.bytes(ofRow: row, rows: count)) { bytes in
       dequantize(bytes, entry.encoding, into: &span, at: 0)
     }
+    entry.update?.apply(to: &span, firstRow: row)
   }
 
   /// Removes all rows from this process's memory; reading a row again loads it from the file.
@@ -68,11 +69,13 @@ extension TensorStore {
   ) throws(FormatError) {
     let entry = try checked(name, shape: shape)
     guard let columns = shape.last else { return }
+    precondition(entry.update == nil || shape.count == 2, "\(name) is not a matrix")
     try checkDecodable(entry, name)
     var values = [Float](repeating: 0, count: columns)
     entry.forEachRow { row, bytes in
       var span = values.mutableSpan
       dequantize(bytes, entry.encoding, into: &span, at: 0)
+      entry.update?.apply(to: &span, firstRow: row)
       use(row, values)
     }
   }

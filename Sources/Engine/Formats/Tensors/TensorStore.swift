@@ -12,6 +12,8 @@ public struct TensorStore: Sendable {
     var rowOrder = RowOrder.asStored
     /// The writer added this to every value, and reading subtracts it: 1 for Gemma's norms in GGUF.
     var added: Float = 0
+    /// A PEFT adapter's change, which reading merges in. Only weights stored as floats have one.
+    var update: LoRAUpdate?
 
     /// Position of a row in the file; `row` counts in the order in which rows are returned.
     func bytes(ofRow row: Int, rows: Int) -> Range<Int> {
@@ -44,6 +46,23 @@ public struct TensorStore: Sendable {
     self.origin = origin
     self.entries = entries
     names = entries.keys.sorted()
+  }
+
+  /// Tensors in memory, which count as read from the file `origin`.
+  public init(_ tensors: [(TensorShape, [Float])], origin: String) {
+    var entries: [String: Entry] = [:]
+    for (tensor, values) in tensors {
+      precondition(values.count == tensor.shape.reduce(1, *), "\(tensor.name) has another size")
+      let file = MappedFile(bytes: encoded(values, .f32), name: origin)
+      entries[tensor.name] = Entry(
+        file: file, encoding: .f32, shape: tensor.shape, bytes: 0..<file.count)
+    }
+    self.init(origin: origin, entries: entries)
+  }
+
+  /// The tensors of both stores; of two with one name, that of `other`.
+  public func merging(_ other: TensorStore) -> TensorStore {
+    TensorStore(origin: origin, entries: entries.merging(other.entries) { $1 })
   }
 
   /// The paths of the files that contain the tensors, in ascending order.
@@ -166,6 +185,7 @@ public struct TensorStore: Sendable {
     if entry.added != 0 {
       for index in target.indices { target[index] -= entry.added }
     }
+    entry.update?.apply(to: &target, firstRow: 0)
   }
 }
 

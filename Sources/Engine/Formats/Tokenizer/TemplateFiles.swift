@@ -1,16 +1,13 @@
 import JSON
 
-/// The template from a separate file, which takes precedence over `tokenizer_config.json`, as in
-/// transformers: `chat_template.jinja`, or `chat_template.json` of processors.
+/// The template from a separate file, which takes precedence over `tokenizer_config.json`. As for
+/// the processors of transformers, `chat_template.json` comes before `chat_template.jinja`.
 func templateText(inFolder folder: String) throws(FormatError) -> String? {
-  let path = folder + "/chat_template.jinja"
-  if isThere(path) {
-    // The model can be used without its template, so a file that is not UTF-8 counts as none.
-    return String(
-      validating: try readFile(path, bytesMax: Tokenizer.fileBytesMax), as: UTF8.self)
-  }
-  let inJSON = folder + "/chat_template.json"
-  return isThere(inJSON) ? try templateText(ConfigObject(path: inJSON)) : nil
+  let (inJSON, path) = (folder + "/chat_template.json", folder + "/chat_template.jinja")
+  if isThere(inJSON), let text = try templateText(ConfigObject(path: inJSON)) { return text }
+  guard isThere(path) else { return nil }
+  // The model can be used without its template, so a file that is not UTF-8 counts as none.
+  return String(validating: try readFile(path, bytesMax: Tokenizer.fileBytesMax), as: UTF8.self)
 }
 
 /// The chat template: a text, or the one named `default` in a list.

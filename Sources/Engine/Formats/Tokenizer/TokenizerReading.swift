@@ -74,7 +74,7 @@ private func otherRoles(_ config: ConfigObject) -> [String: String] {
 }
 
 /// Reads the parts of a tokenizer.json.
-private struct TokenizerReader {
+struct TokenizerReader {
   let file: String
 
   func failure(
@@ -102,13 +102,17 @@ private struct TokenizerReader {
 
   /// The elements of a `Sequence` object's list, or the object itself.
   func stages(_ object: ConfigObject, _ listKey: String) throws(FormatError) -> [ConfigObject] {
-    guard try object.string("type") == "Sequence" else { return [object] }
+    guard try object.string("type") == "Sequence" else {
+      try checkWork(of: [object], key: object.prefix + "type")
+      return [object]
+    }
     var stages: [ConfigObject] = []
     for (index, element) in try array(object, listKey).enumerated() {
       let stage = try ConfigObject(
         file: file, prefix: "\(object.prefix)\(listKey)[\(index)].", json: element)
       stages += try self.stages(stage, listKey)
     }
+    try checkWork(of: stages, key: object.prefix + listKey)
     return stages
   }
 

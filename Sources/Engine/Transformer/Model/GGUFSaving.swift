@@ -1,11 +1,13 @@
 public import Formats
+import Foundation
 import Kernels
 
 extension Model {
   /// Writes the files that llama.cpp loads: the language model and, if the model has them, tower
   /// and projector. Matrices get the `precision`, all other tensors f32.
   ///
-  /// - Throws: `FormatError` if llama.cpp cannot run the model, or a file cannot be written.
+  /// - Throws: `FormatError` if llama.cpp cannot run the model, a weight is too large for
+  ///   `precision`, or a file cannot be written. Neither file is left then.
   /// - Precondition: as for `save`.
   public func save(gguf path: String, mmproj: String, precision: TensorEncoding) throws(FormatError)
   {
@@ -18,27 +20,43 @@ extension Model {
     }
     if let vlm { tokenizer.chatTemplate = vlm.ggufChatTemplate(tokenizer) }
     let metadata = try text.ggufMetadata(
-      tokenizer, deepstackLayers: vlm?.deepstackLayers.count ?? 0)
+      tokenizer, deepstackLayers: vlm?.deepstackLayers.count ?? 0
+    ).merging(generationConfig.ggufMetadata) { $1 }
     let take: TakeTensor<GGUFTensor> = { name, shape in
       let values = layout.taker(of: parameters)(name, shape)
       return GGUFTensor(name: name, shape: shape, encoding: .f32) { values[$0] }
     }
     if let vlm, let imageProcessor {
       var list = TensorList(precision: precision)
-      list.add(VisionTensors(vlm.prefixes.tower, vlm.tower, take), vlm.tower)
-      list.add(ProjectorTensors(vlm, take), vlm)
-      try writeGGUF(vlm.ggufMetadata(imageProcessor), list.tensors, to: mmproj)
+      list.addVision(vlm, take)
+      let own = GGUFProjector.metadata(
+        vlm, imageProcessor, chatTemplate: self.tokenizer?.chatTemplate)
+      try writeGGUF(vlm.ggufMetadata(imageProcessor).merging(own) { $1 }, list.tensors, to: mmproj)
     }
     var list = TensorList(precision: precision)
     list.add(DecoderTensors(config.prefixes, text, take), text)
-    try writeGGUF(metadata, list.tensors, to: path)
+    do {
+      try writeGGUF(metadata, list.tensors, to: path)
+    } catch {
+      if vlm != nil { try? FileManager.default.removeItem(atPath: mmproj) }
+      throw error
+    }
   }
 }
 
 /// Collects tensors under llama.cpp's names.
-private struct TensorList {
+struct TensorList {
   let precision: TensorEncoding
   var tensors: [GGUFTensor] = []
+  /// For each tensor of a tower or projector: its name in Hugging Face's files, and the number that
+  /// was added to its values.
+  var origins: [(name: String, plus: Float)] = []
+
+  /// Adds the tensors of an `mmproj` file.
+  mutating func addVision(_ vlm: VisionLanguageConfig, _ take: TakeTensor<GGUFTensor>) {
+    add(VisionTensors(vlm.prefixes.tower, vlm.tower, take), vlm.tower)
+    add(ProjectorTensors(vlm, take), vlm)
+  }
 
   /// - Parameter source: the index from which an element is taken.
   private mutating func add(
@@ -46,6 +64,7 @@ private struct TensorList {
     source: @escaping (Int) -> Int = { $0 }
   ) {
     guard let tensor else { return }
+    origins.append((tensor.name, plus))
     tensors.append(
       GGUFTensor(name: name, shape: tensor.shape, encoding: isMatrix ? precision : .f32) {
         tensor.value(source($0)) + plus

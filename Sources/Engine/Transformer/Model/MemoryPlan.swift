@@ -25,16 +25,17 @@ public struct ModelOutline: Sendable {
     }
     if isDirectory.boolValue {
       self.init(try ModelConfig(writingText: path), try ImageProcessor.find(in: path))
+      try config.checkWork(of: imageProcessor, model: path)
       for parameter in layout.parameters {
         coded[parameter.name] = parameter.codes(nil, precision)
       }
       (matmulFormat, keyValues) = (precision.matmulFormat, precision.matmulFormat)
       return
     }
-    let file = try GGUFFile(path: path)
-    self.init(.decoder(try file.decoderConfig()))
+    let model = try GGUFModel(path)
+    self.init(model.config, model.projector?.imageProcessor)
     (matmulFormat, keyValues) = (precision.matmulFormat, precision.matmulFormat)
-    let store = try file.huggingFaceTensors()
+    let store = model.tensors
     for parameter in layout.parameters where store.contains(parameter.name) {
       coded[parameter.name] = parameter.codes(
         try store.encoding(of: parameter.name).quantization, precision)

@@ -20,6 +20,8 @@ public struct Model: Sendable {
   let embeddingRows: TensorRows?
   public let tokenizer: Tokenizer?
   public var imageProcessor: ImageProcessor?
+  /// The sampling settings that came with the model, which are saved with it.
+  var generationConfig = GenerationConfig()
   /// The number format of matmuls with the weights, in inference and training.
   public private(set) var matmulFormat = FloatFormat.f32
   /// The number format of keys and values, in attention and in the KV cache.
@@ -107,10 +109,11 @@ public struct Model: Sendable {
     precondition(isTrainable, "an inference-only model cannot be copied")
     let own = FloatBuffer(zeros: parameters.count)
     own.copy(from: parameters)
-    return Model(
+    var model = Model(
       config: config, adapters: adapters, parameters: own, tokenizer: tokenizer,
-      imageProcessor: imageProcessor
-    ).with(matmul: matmulFormat)
+      imageProcessor: imageProcessor)
+    model.generationConfig = generationConfig
+    return model.with(matmul: matmulFormat)
   }
 
   /// The values of one tensor; nil when the model has none of that name.

@@ -61,9 +61,10 @@ extension Model {
       featureSelection: vision.traits.classRows == 0 ? .all : .patches,
       imageTokenCount: imageTokenCount ?? vision.patchCount)
     let config = ModelConfig.visionLanguage(vlm)
-    let model = Model(
+    var model = Model(
       config: config, parameters: FloatBuffer(zeros: ParameterLayout(config).count),
       tokenizer: tokenizer, imageProcessor: processor)
+    model.generationConfig = language.generationConfig
     model.copyLanguage(of: language)
     model.copyTower(towerConfig, try readParameters(towerConfig, try TensorStore(folder: folder)))
     try model.drawProjector(seed: seed)
@@ -83,9 +84,10 @@ extension Model {
       config = .visionLanguage(vlm)
     case .vision: preconditionFailure("a vision tower cannot generate text")
     }
-    let result = Model(
+    var result = Model(
       config: config, parameters: FloatBuffer(zeros: ParameterLayout(config).count),
       tokenizer: tokenizer, imageProcessor: imageProcessor)
+    result.generationConfig = generationConfig
     for parameter in result.layout.parameters {
       guard let source = tensor(parameter.name) else {
         preconditionFailure("\(parameter.name) is in no model of this shape")

@@ -12,12 +12,15 @@ public struct ModelFiles: Sendable {
   public let tokenizer: Tokenizer?
   /// Nil where a folder has no settings of an image processor.
   public let imageProcessor: ImageProcessor?
-  /// Named as in `ParameterLayout`.
+  let generationConfig: GenerationConfig
+  /// Named as in `ParameterLayout`, with a PEFT adapter's changes.
   let tensors: TensorStore
-  /// All files of a GGUF model.
-  private let ggufFiles: [String]?
+  /// The paths of the model's files. In a folder these are only the files that are read here: no
+  /// other formats of the same weights, no logs or images.
+  public let paths: [String]
 
-  /// Opens a Hugging Face folder (a text decoder or a vision-language model) or a GGUF file.
+  /// Opens a Hugging Face folder (a text decoder or a vision-language model) or a GGUF file. A PEFT
+  /// adapter in the folder is applied, and an `mmproj` file beside a GGUF file is opened with it.
   /// - Throws: `FormatError` naming file, tensor or key, and what was expected.
   public init(_ path: String) throws(FormatError) {
     self.path = path
@@ -28,30 +31,37 @@ public struct ModelFiles: Sendable {
         expected: "a Hugging Face folder or a GGUF file", remedy: "check the path")
     }
     guard isFolder.boolValue else {
-      let file = try GGUFFile(path: path)
-      var text = try file.decoderConfig()
-      // `huggingFaceTensors` permutes the query and key weights into Hugging Face's order.
-      text.ropeStyle = .halfSplit
-      config = .decoder(text)
-      tensors = try file.huggingFaceTensors()
-      tokenizer = try file.tokenizer()
-      imageProcessor = nil
-      ggufFiles = file.files
+      let model = try GGUFModel(path)
+      (config, tensors, paths) = (model.config, model.tensors, model.paths)
+      tokenizer = try model.tokenizer()
+      imageProcessor = model.projector?.imageProcessor
+      generationConfig = GenerationConfig(model.file)
+      try config.checkWork(of: imageProcessor, model: path)
       return
     }
     var config = try ModelConfig(writingText: path)
-    let store = try TensorStore(folder: path)
-    try checkSecondLayer(config, store)
-    tensors = try store.renamed { canonicalName($0, config) }
-    if case .visionLanguage(var vlm) = config, vlm.architecture == .internvl {
+    var tensors = try TensorStore(folder: path).renamed { canonicalName($0, config) }
+    var weights = Set(tensors.files)
+    let names = config.prefixes
+    if case .visionLanguage(let vlm) = config, vlm.architecture == .internvl {
       // config.json may not state this; `transformers` also infers it from the tensors.
-      vlm.decoder.tiedEmbedding = !tensors.contains(vlm.prefixes.head)
-      config = .visionLanguage(vlm)
+      config.tiedEmbedding = !tensors.contains(names.head)
     }
-    self.config = config
+    if let adapter = try AdapterConfig.find(in: path) {
+      let pair = (embedding: names.decoder + "embed_tokens.weight", head: names.head)
+      tensors = try tensors.adapted(by: adapter, tied: config.tiedEmbedding ? pair : nil) {
+        canonicalName($0, config)
+      }
+      if tensors.contains(names.head) { config.tiedEmbedding = false }
+      weights.insert(path + "/" + AdapterConfig.weightsName)
+    }
+    try checkSecondLayer(config, tensors)
+    (self.config, self.tensors) = (config, tensors)
     tokenizer = isThere(path + "/" + "tokenizer.json") ? try Tokenizer(folder: path) : nil
     imageProcessor = try ImageProcessor.find(in: path)
-    ggufFiles = nil
+    generationConfig = try GenerationConfig(folder: path)
+    paths = modelMetadataFiles.map { path + "/" + $0 }.filter(isThere) + weights.sorted()
+    try config.checkWork(of: imageProcessor, model: path)
   }
 
   public var seesImages: Bool {
@@ -64,12 +74,6 @@ public struct ModelFiles: Sendable {
   public var vocabularySize: Int { ModelOutline(config).text.vocabularySize }
   /// The tokens per image; for tiled models, the maximum.
   public var imageTokens: Int { ModelOutline(config, imageProcessor).imageTokens }
-
-  /// The paths of the model's files. In a folder these are only the files that are read here: no
-  /// other formats of the same weights, no logs or images.
-  public var paths: [String] {
-    ggufFiles ?? modelMetadataFiles.map { path + "/" + $0 }.filter(isThere) + tensors.files
-  }
 
   /// Reads every weight once, on all cores, and keeps none. Checks that each tensor exists in its
   /// shape and has finite values, and that no part of a file is missing.
@@ -102,11 +106,40 @@ public struct ModelFiles: Sendable {
   }
 }
 
+extension ModelConfig {
+  fileprivate var tiedEmbedding: Bool {
+    get {
+      switch self {
+      case .decoder(let text): text.tiedEmbedding
+      case .visionLanguage(let vlm): vlm.decoder.tiedEmbedding
+      case .vision: false
+      }
+    }
+    set {
+      switch self {
+      case .decoder(var text):
+        text.tiedEmbedding = newValue
+        self = .decoder(text)
+      case .visionLanguage(var vlm):
+        vlm.decoder.tiedEmbedding = newValue
+        self = .visionLanguage(vlm)
+      case .vision: break
+      }
+    }
+  }
+
+  /// See `ImageProcessor.checkWork`.
+  func checkWork(of processor: ImageProcessor?, model: String) throws(FormatError) {
+    if case .visionLanguage(let vlm) = self {
+      try processor?.checkWork(for: vlm.tower, model: model)
+    }
+  }
+}
+
 /// A linear projector is saved with a second layer that is the identity. Any other second layer was
 /// written by another program, and ignoring it would change the model's answers.
-private func checkSecondLayer(_ config: ModelConfig, _ store: TensorStore) throws(FormatError) {
+private func checkSecondLayer(_ config: ModelConfig, _ source: TensorStore) throws(FormatError) {
   guard case .visionLanguage(let vlm) = config, vlm.hasIdentityLayer else { return }
-  let source = try store.renamed { canonicalName($0, config) }
   let columns = vlm.decoder.hiddenSize
   for (name, diagonal) in [("weight", Float(1)), ("bias", 0)] {
     let tensor = "multi_modal_projector.linear_2.\(name)"

@@ -19,6 +19,7 @@ extension Model {
     var model = try load(
       files.config, files.tensors, purpose, tokenizer: files.tokenizer,
       imageProcessor: files.imageProcessor)
+    model.generationConfig = files.generationConfig
     model.cachedTower = try CachedTower(files, in: towerCache)
     return model
   }
@@ -37,6 +38,7 @@ extension Model {
       parameters: try readParameters(layout, files.tensors), tokenizer: files.tokenizer,
       imageProcessor: files.imageProcessor)
     model.drawAdapters(seed: seed)
+    model.generationConfig = files.generationConfig
     model.cachedTower = try CachedTower(files, in: towerCache)
     return model
   }

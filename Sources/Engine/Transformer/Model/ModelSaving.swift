@@ -12,18 +12,18 @@ extension Model {
   /// - Precondition: `isTrainable`.
   public func save(folder: String, precision: TensorEncoding = .f32) throws {
     precondition(isTrainable, "an inference-only model cannot be saved")
-    do {
-      try FileManager.default.createDirectory(
-        atPath: folder, withIntermediateDirectories: true)
-    } catch {
-      throw unwritable(folder, error)
-    }
+    try createFolder(folder)
     try saveWeights(to: folder + "/model.safetensors", precision: precision)
+    try saveProcessing(folder: folder)
+    try config.save(folder: folder)
+  }
+
+  /// Writes the tokenizer, the processor and the generation config.
+  func saveProcessing(folder: String) throws(FormatError) {
     try tokenizer?.save(folder: folder)
     try imageProcessor?.save(folder: folder)
     if let tokenizer, imageProcessor != nil { try vlm?.saveProcessor(folder: folder, tokenizer) }
-    try write(generationConfig, to: folder + "/generation_config.json")
-    try config.save(folder: folder)
+    try generationConfig.save(folder: folder, text)
   }
 
   private func saveWeights(to path: String, precision: TensorEncoding) throws {
@@ -47,7 +47,7 @@ extension Model {
 
   /// LLaVA's files always have two layers with an activation between: a linear projector is
   /// written with the activation `linear` and an identity second layer.
-  private func secondLayerOfLinearProjector() -> [(TensorShape, FloatBuffer)] {
+  func secondLayerOfLinearProjector() -> [(TensorShape, FloatBuffer)] {
     guard let vlm, vlm.hasIdentityLayer else { return [] }
     let columns = vlm.decoder.hiddenSize
     let identity = FloatBuffer(zeros: columns * columns)
@@ -60,32 +60,18 @@ extension Model {
     }
     return layer
   }
-
-  private var generationConfig: String {
-    let ends = text.endTokens.map { "\($0)" }.joined(separator: ", ")
-    let members: [String?] = [
-      text.beginToken.map { "\"bos_token_id\": \($0)" },
-      text.endTokens.isEmpty ? nil : "\"eos_token_id\": [\(ends)]",
-      text.padToken.map { "\"pad_token_id\": \($0)" },
-    ]
-    return "{\n" + members.compactMap { $0.map { "  \($0)" } }.joined(separator: ",\n") + "\n}\n"
-  }
-
-  private func write(_ text: String, to path: String) throws(FormatError) {
-    do {
-      try Data(text.utf8).write(to: URL(fileURLWithPath: path), options: .atomic)
-    } catch {
-      throw unwritable(path, error)
-    }
-  }
 }
 
 extension VisionLanguageConfig {
   var hasIdentityLayer: Bool { architecture == .llava && projector.kind == .linear }
 }
 
-private func unwritable(_ path: String, _ error: any Error) -> FormatError {
-  FormatError(
-    file: path, subject: "file", problem: .unreadable(error.localizedDescription),
-    expected: "a writable path", remedy: "check path, permissions and free space")
+func createFolder(_ path: String) throws(FormatError) {
+  do {
+    try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+  } catch {
+    throw FormatError(
+      file: path, subject: "file", problem: .unreadable(error.localizedDescription),
+      expected: "a writable path", remedy: "check path, permissions and free space")
+  }
 }

@@ -1,0 +1,45 @@
+// Python's strings are sequences of code points. Swift's `Character`s would give other results, and
+// finding or comparing them takes quadratic time on some texts.
+
+extension String {
+  /// The most combining marks or regional indicators in a row. Unicode's stream-safe format, which
+  /// covers all languages, allows 30.
+  private static let marksMax = 64
+
+  /// Rejects a text that Swift cannot hash, compare or split into characters in linear time.
+  /// - Source: Unicode Standard Annex 15, section 13.
+  func checkMarks() throws {
+    var run = 0
+    for scalar in unicodeScalars {
+      let isMark =
+        scalar.value >= 0x300
+        && (scalar.properties.isGraphemeExtend || (0x1F1E6...0x1F1FF).contains(scalar.value)
+          || scalar.value == 0x200D || scalar.properties.canonicalCombiningClass != .notReordered)
+      run = isMark ? run + 1 : 0
+      if run > Self.marksMax {
+        throw JinjaError("a text has more than \(Self.marksMax) combining marks or flags in a row")
+      }
+    }
+  }
+
+  /// Python's order of strings.
+  func precedes(_ other: String) -> Bool { utf8.lexicographicallyPrecedes(other.utf8) }
+
+  /// Python's `split` with a separator. Takes up to length · separator's length steps.
+  /// - Precondition: the separator is not empty.
+  func parts(between separator: String, splitsMax: Int) -> [String] {
+    let (bytes, pattern) = (Array(utf8), Array(separator.utf8))
+    var parts: [String] = []
+    var (start, index) = (0, 0)
+    while index + pattern.count <= bytes.count, parts.count < splitsMax {
+      guard bytes[index] == pattern[0], bytes[index...].starts(with: pattern) else {
+        index += 1
+        continue
+      }
+      parts.append(String(decoding: bytes[start..<index], as: UTF8.self))
+      index += pattern.count
+      start = index
+    }
+    return parts + [String(decoding: bytes[start...], as: UTF8.self)]
+  }
+}
