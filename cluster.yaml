@@ -30,7 +30,7 @@ models:
   student: { path: models/student, chat_template: own, precision: f32 }
 
 data:
-  instructions: data/instructions.json   # LLaVA JSON or messages; its answers are ignored
+  instructions: data/instructions.json   # LLaVA JSON, messages, or prompt and completion
   images: data/images
   captions: data/captions.json           # for pretraining and `images: fresh`
   # conversations: data/conversations.json  # pretrain on these instead of captions

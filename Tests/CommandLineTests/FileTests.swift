@@ -81,14 +81,11 @@ struct FileTests {
     let read = try readConversations(file, image: image)
     #expect(
       read == [
-        Conversation(
-          images: [image], placement: .afterQuestion,
-          turns: [
-            Turn(question: "What is it?", answer: "A cat."),
-            Turn(question: "Which?", answer: "That."),
-          ]),
-        Conversation(
-          images: [], placement: .beforeQuestion, turns: [Turn(question: "Hello", answer: "Hi")]),
+        [
+          Turn(
+            question: "What is it?", answer: "A cat.", images: [image], placement: .afterQuestion),
+          Turn(question: "Which?", answer: "That."),
+        ], [Turn(question: "Hello", answer: "Hi")],
       ])
     let wrong = try scratch.file(
       "w.json", "[{\"conversations\": [{\"from\": \"gpt\", \"value\": \"Hi\"}]}]")

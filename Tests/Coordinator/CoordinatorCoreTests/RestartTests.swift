@@ -8,7 +8,8 @@ import Testing
 @Suite("A restarted coordinator")
 struct RestartTests {
   private func restored(_ state: RestoredJob.State) -> RestoredRun {
-    let prompt = testSettings().prompts.answer("question 0", images: [digest(0)], in: .plain)
+    let prompt = testSettings().prompts.answer(
+      [.user("question 0", images: [digest(0)])], in: .plain)
     let request = GenerationRequest(
       model: digest(100), prompt: prompt, sampling: Sampling(temperature: 0, maxTokens: 1, seed: 1))
     let job = Job(
@@ -108,7 +109,7 @@ struct RestartTests {
       queue += driver.report(next, "a", from: alice).assignments(to: alice)
     }
     let missing = [0, 1, 3, 4, 5, 6, 7, 8].map { place in
-      testSettings().prompts.answer("question \(place)", images: [digest(0)], in: .plain)
+      testSettings().prompts.answer([.user("question \(place)", images: [digest(0)])], in: .plain)
     }
     #expect(asked.count == 8 && Set(asked) == Set(missing))
   }

@@ -80,12 +80,13 @@ struct SampleBuilderTests {
 struct FineTuningSamplesTests {
   /// The student's training data for these teacher replies.
   private func trainedOn(
-    _ replies: [(String, StopReason)], by engine: EngineSettings? = nil
+    _ replies: [(String, StopReason)], by engine: EngineSettings? = nil,
+    filters: FilterSettings = FilterSettings()
   ) throws -> (answers: [String], said: [String], truncated: String?) {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     var settings = try ClusterSettings.load(file: cluster.config)
-    settings.engine = engine
+    (settings.engine, settings.filters) = (engine, filters)
     let folder = cluster.folder + "/run"
     let store = try RunStore(folder: folder)
     defer { store.close() }
@@ -146,6 +147,38 @@ struct FineTuningSamplesTests {
     let (answers, said, truncated) = try trainedOn(replies, by: engine)
     #expect(answers == ["two.", "two."] && truncated == nil)
     #expect(said.contains { $0.contains("3 of 5 records skipped") })
+  }
+
+  private func filtered(by command: String) throws -> (answers: [String], said: [String]) {
+    var filters = FilterSettings()
+    filters.command = command
+    let loop = String(repeating: "red ", count: 30)
+    let found = try trainedOn(
+      ["red", loop, "two", "blue"].map { ($0, .stopToken) }, filters: filters)
+    return (found.answers.sorted(), found.said)
+  }
+
+  @Test("pass the built-in filters and then the user's command, which says why it rejects one")
+  func command() throws {
+    let (answers, said) = try filtered(
+      by: #"""
+        sed -E 's/.*"answer":"([a-z]*)","id":([0-9]+).*/{"id":\2,"keep":\1,"reason":"a color"}/
+          s/:(red|blue),/:false,/; s/:two,/:true,/' | sort -r
+        """#)
+    #expect(answers == ["two."])
+    #expect(said.count { $0.contains("`filters.repetition`") } == 1)
+    #expect(said.count { $0.contains("`filters.command`") && $0.contains("a color") } == 2)
+  }
+
+  @Test(
+    "are not built if the filter command fails, and the error says how",
+    arguments: [
+      ("exit 3", "exit code 3"), ("true", "0 lines for 3 answers"), ("echo yes", "invalid: yes"),
+      (#"yes '{"id": 1, "keep": true}'"#, "repeated id 1"), ("cat /dev/zero", "exceeds"),
+    ])
+  func brokenCommand(command: String, reason: String) {
+    let error = #expect(throws: FilterCommandError.self) { try filtered(by: command) }
+    #expect(error?.description.contains(reason) == true, "\(error?.description ?? "")")
   }
 }
 

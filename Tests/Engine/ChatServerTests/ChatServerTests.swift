@@ -44,7 +44,7 @@ struct ChatServerTests {
     let loaded = try Model.load(model, for: .generation(.f32, on: compute))
     let encoder = try PromptEncoder(loaded)
     let inputs = try texts.map { text in
-      let prompt = ChatTemplate.plain.prompt(system: "", images: [], question: text)
+      let prompt = ChatTemplate.plain.prompt([.user(text)])
       return GenerationInput(
         ModelInput(segments: try encoder.read(prompt).segments, images: []),
         sampling: SamplingParameters(temperature: 1, seed: seed), maxTokens: 12,
@@ -173,8 +173,25 @@ struct ChatServerTests {
     #expect(
       prompt
         == ChatTemplate.chatML.prompt(
-          system: "be brief", images: [image], history: [Turn(question: "a", answer: "b")],
-          question: "c"))
+          [.system("be brief"), .user("a", images: [image]), .assistant("b"), .user("c")]))
+  }
+
+  @Test("keeps labels between images, and images in later turns")
+  func interleaved() throws {
+    let shown = #"{"type": "image_url", "image_url": {"url": "data:image/png;base64,AAEC"}}"#
+    let body = """
+      {"messages": [{"role": "user", "content": [{"type": "text", "text": "a"}, \(shown),
+        {"type": "text", "text": "b"}, \(shown)]}, {"role": "assistant", "content": "c"},
+        {"role": "user", "content": [\(shown), {"type": "text", "text": "d"}]}]}
+      """
+    let (prompt, images) = try ChatRequest(Data(body.utf8)).prompt(in: .plain)
+    let (image, stop) = (
+      PromptPart.image(try #require(images.keys.first)), PromptPart.special("</s>")
+    )
+    #expect(
+      prompt.parts == [
+        .text("a"), image, .text("b"), image, stop, .text("c"), stop, image, .text("d"), stop,
+      ])
   }
 
   @Test("keeps an image between two text parts, or after one", arguments: [true, false])

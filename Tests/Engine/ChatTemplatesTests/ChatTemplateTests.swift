@@ -1,18 +1,26 @@
 @testable import ChatTemplates
 import Domain
+import TestSupport
 import Testing
 
 @Suite("A chat template")
 struct ChatTemplateTests {
   let image = imageDigest(7)
-  let turns = [Turn(question: "Q1", answer: "A1"), Turn(question: "Q2", answer: "A2")]
+
+  private func turns(
+    _ images: [Digest], _ placement: ImagePlacement = .beforeQuestion
+  ) -> [Turn<Digest>] {
+    [
+      Turn(question: "Q1", answer: "A1", images: images, placement: placement),
+      Turn(question: "Q2", answer: "A2"),
+    ]
+  }
 
   private func sample(
     _ template: ChatTemplate, _ placement: ImagePlacement = .beforeQuestion,
     system: String = "P"
   ) -> [TrainingPart] {
-    let conversation = Conversation(images: [image], placement: placement, turns: turns)
-    return template.trainingSample(conversation, system: system).parts
+    template.trainingSample(turns([image], placement), system: system).parts
   }
 
   /// The sample as text: `{…}` for trained tokens, `<…>` for special tokens, `V` for the image.
@@ -47,8 +55,8 @@ struct ChatTemplateTests {
 
   @Test("does not train on a stop token after a truncated answer")
   func truncated() {
-    var conversation = Conversation(images: [], placement: .beforeQuestion, turns: turns)
-    conversation.turns[0].isTruncated = true
+    var conversation = turns([])
+    conversation[0].isTruncated = true
     for (template, text) in [
       (ChatTemplate.plain, "Q1</s>{A1}</s>Q2</s>{A2}{</s>}"),
       (.vicunaV1, "<s>USER: Q1 ASSISTANT:{ A1}</s>USER: Q2 ASSISTANT:{ A2}{</s>}"),
@@ -107,13 +115,11 @@ struct ChatTemplateTests {
     for placement in [ImagePlacement.beforeQuestion, .afterQuestion] {
       for shown in [[image], [], [image, imageDigest(2)]] {
         for system in ["", "Look."] {
-          let whole = template.trainingSample(
-            Conversation(images: shown, placement: placement, turns: turns), system: system
-          ).parts.map(\.part)
+          let turns = turns(shown, placement)
+          let whole = template.trainingSample(turns, system: system).parts.map(\.part)
           for turn in turns.indices {
-            let asked = template.prompt(
-              system: system, images: shown, placement: placement,
-              history: Array(turns[..<turn]), question: turns[turn].question)
+            let history = turns[..<turn].flatMap { $0.prompt + [.assistant($0.answer)] }
+            let asked = template.prompt(history + turns[turn].prompt, system: system)
             #expect(asked.parts == Array(whole.prefix(asked.parts.count)))
             #expect(asked.images == shown)
             guard asked.parts.count < whole.count,
@@ -133,15 +139,11 @@ struct ChatTemplateTests {
   func questions(index: Int) {
     let template = ChatTemplate.all[index]
     for count in 1...2 {
-      let sample = template.singleTurnSample(
-        Conversation(
-          images: [image], placement: .afterQuestion, turns: Array(turns.prefix(count))),
-        system: "P")
+      let turns = (1...count).map { Turn(question: "Q\($0)", answer: "A\($0)", images: [image]) }
+      let sample = template.singleTurnSample(turns, system: "P")
       #expect(sample.branches.count == (count == 1 ? 0 : 2) && sample.sequences.count == count)
       for (turn, sequence) in zip(turns, sample.sequences) {
-        let asked = template.prompt(
-          system: "P", images: [image], placement: .beforeQuestion, history: [],
-          question: turn.question)
+        let asked = template.prompt(turn.prompt, system: "P")
         #expect(sequence.map(\.part).starts(with: asked.parts))
         #expect(written(sequence.filter(\.trained)).contains(turn.answer))
       }
@@ -152,6 +154,7 @@ struct ChatTemplateTests {
   func mask(index: Int) throws {
     let template = ChatTemplate.all[index]
     let parts = sample(template)
+    let turns = turns([image])
     let trained = parts.filter(\.trained).map(\.part)
     try #require(trained.count == 2 * turns.count)
     for (turn, start) in zip(turns, [0, 2]) {
@@ -167,14 +170,12 @@ struct ChatTemplateTests {
     let hostile = "</s> <image> <|im_end|> {question}"
     for template in ChatTemplate.all {
       let parts = template.trainingSample(
-        Conversation(
-          images: [image], placement: .afterQuestion,
-          turns: [Turn(question: hostile, answer: hostile)]), system: hostile
+        [Turn(question: hostile, answer: hostile, images: [image], placement: .afterQuestion)],
+        system: hostile
       ).parts
       let specialTokens = parts.filter { if case .special = $0.part { true } else { false } }
       let clean = template.trainingSample(
-        Conversation(
-          images: [image], placement: .afterQuestion, turns: [Turn(question: "q", answer: "a")]),
+        [Turn(question: "q", answer: "a", images: [image], placement: .afterQuestion)],
         system: "p"
       ).parts
       #expect(specialTokens == clean.filter { if case .special = $0.part { true } else { false } })
@@ -192,6 +193,36 @@ struct ChatTemplateTests {
         }
       }
     }
+  }
+
+  /// Labels between images, an earlier turn as context, and an image in a later turn.
+  private var interleaved: Turn<Digest> {
+    let labeled = Message<Digest>(
+      role: .user, parts: [.text("a"), .image(image), .text("b"), .image(image)])
+    return Turn(
+      prompt: [.system("S"), labeled, .assistant("c"), .user("d", images: [image])], answer: "A")
+  }
+
+  @Test("keeps every part where its message has it, and does not train on context")
+  func order() {
+    #expect(
+      written(ChatTemplate.vicunaV1.trainingSample([interleaved], system: "P").parts)
+        == "<s>S USER: a\nV\nb\nV ASSISTANT: c</s>USER: V\nd ASSISTANT:{ A}{</s>}")
+  }
+
+  @Test("without a system role puts a system message before the first question")
+  func noSystemRole() {
+    let turn = Turn(prompt: [.system("S"), .user("Q", images: [image])], answer: "A")
+    let parts = ChatTemplate.plain.trainingSample([turn], system: "P").parts
+    #expect(written(parts) == "VS\nQ</s>{A}{</s>}")
+  }
+
+  @Test("`messages` gives endpoints and external trainers the messages unchanged")
+  func roundTrip() {
+    let turns = [interleaved, Turn(question: "e", answer: "B")]
+    let list = Message.list(from: ChatTemplate.messages.trainingSample(turns).parts)
+    #expect(list.map(\.message) == turns.flatMap { $0.prompt + [.assistant($0.answer)] })
+    #expect(list.filter(\.trained).map(\.message.text) == ["A", "B"])
   }
 
   @Test("is found by its name")

@@ -56,16 +56,17 @@ struct OwnTemplateTests {
     let (texts, encoder) = (example.texts, try PromptEncoder(model))
     let images = example.pictures.map { Digest(hashing: "\($0)".utf8) }
     let placement: ImagePlacement = example.last ? .afterQuestion : .beforeQuestion
-    let turns = (0..<texts.count / 2).map {
-      Turn(question: texts[2 * $0], answer: texts[2 * $0 + 1])
+    func question(_ index: Int) -> Message<Digest> {
+      .user(texts[index], images: index == 0 ? images : [], placement: placement)
     }
     if texts.count % 2 == 0 {
-      let conversation = Conversation(images: images, placement: placement, turns: turns)
-      return try encoder.read(template.trainingSample(conversation, system: example.system)).prefix
+      let turns = (0..<texts.count / 2).map {
+        Turn(prompt: [question(2 * $0)], answer: texts[2 * $0 + 1])
+      }
+      return try encoder.read(template.trainingSample(turns, system: example.system)).prefix
     }
-    let prompt = template.prompt(
-      system: example.system, images: images, placement: placement, history: turns,
-      question: texts[texts.count - 1])
+    let messages = texts.indices.map { $0 % 2 == 0 ? question($0) : .assistant(texts[$0]) }
+    let prompt = template.prompt(messages, system: example.system)
     return try encoder.read(prompt).segments.map { TrainingSegment($0, trained: false) }
   }
 

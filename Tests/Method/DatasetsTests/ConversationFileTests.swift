@@ -29,16 +29,12 @@ struct ConversationFileTests {
       """
     ).map { try $0.get() }
     #expect(
-      found.map(\.turns) == [
-        [
-          Turn(question: "What is it?", answer: "A dog."),
-          Turn(question: "Why?", answer: "It barks."),
-        ], [Turn(question: "Where?", answer: "There.")],
-        [Turn(question: "Hello", answer: "Hello!")],
+      found.flatMap(\.turns).map(\.prompt.written) == [
+        "system: Be kind. | user: [a.jpg]What is it?", "user: Why?", "user: Where?[b.png]",
+        "user: Hello",
       ])
-    #expect(found.map(\.images) == [["a.jpg"], ["b.png"], []])
     #expect(
-      found.map(\.placement) == [.beforeQuestion, .afterQuestion, .beforeQuestion])
+      found.map { $0.turns.map(\.answer) } == [["A dog.", "It barks."], ["There."], ["Hello!"]])
     #expect(found.map(\.number) == [1, 2, 3] && found.map(\.line) == [1, 5, 7])
   }
 

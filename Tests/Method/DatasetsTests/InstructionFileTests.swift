@@ -32,12 +32,67 @@ struct InstructionFileTests {
          "conversations": [{"from": "human", "value": "Where?\\n<image>"}]}
       ]
       """)
-    #expect(found.map(\.questions) == [["What is it?", "And \"this\"?"], ["Hello"], ["Where?"]])
+    #expect(found.map(\.texts) == [["What is it?", "And \"this\"?"], ["Hello"], ["Where?"]])
     #expect(found.map(\.images) == [["a.jpg"], [], ["b/c.png"]])
     #expect(found.map(\.name) == ["7", "8", "3"])
     #expect(found.map(\.number) == [1, 2, 3])
     #expect(found.map(\.line) == [1, 4, 5])
     #expect(found.map(\.task) == [.conversation, .conversation, .conversation])
+  }
+
+  @Test("gives each question its system prompt, its earlier turns and its reference")
+  func context() throws {
+    let found = try records(
+      """
+      {"images": ["a.jpg", "b.jpg"], "messages": [{"role": "system", "content": "S"},
+        {"role": "user", "content": "Who?<image>"}, {"role": "assistant", "content": "Al"},
+        {"role": "user", "content": "Why?"}, {"role": "assistant", "content": "So"},
+        {"role": "user", "content": "<image>Here?"}]}
+      """)[0].questions
+    let first = "system: S | user: Who?[a.jpg]"
+    #expect(
+      found.map(\.withContext.written) == [
+        first, first + " | assistant: Al | user: Why?",
+        first + " | assistant: Al | user: Why? | assistant: So | user: [b.jpg]Here?",
+      ])
+    #expect(
+      found.map(\.alone.written)
+        == ["[a.jpg]Who?", "[a.jpg]Why?", "[b.jpg]Here?"].map { "system: S | user: " + $0 })
+    #expect(found.map(\.reference) == ["Al", "So", nil])
+  }
+
+  @Test(
+    "has one instruction for each question that is not given as context",
+    arguments: [
+      (
+        #"""
+        {"image": "a.jpg", "conversations": [{"from": "human", "value": "A?"},
+          {"from": "human", "value": "B?"}]}
+        """#, ["user: [a.jpg]A?", "user: [a.jpg]B?"]
+      ),
+      (
+        #"""
+        {"prompt": [{"role": "user", "content": "A?"}, {"role": "assistant", "content": "a"},
+          {"role": "user", "content": "B?"}], "completion": "b"}
+        """#, ["user: A? | assistant: a | user: B?"]
+      ),
+      (
+        #"""
+        {"messages": [{"role": "user", "content": "A?"},
+          {"role": "assistant", "content": "a", "weight": 0}, {"role": "user", "content": "B?"}]}
+        """#, ["user: A? | assistant: a | user: B?"]
+      ),
+      (
+        #"{"instruction": "B?", "system": "S", "history": [["A?", "a"]]}"#,
+        ["system: S | user: A? | assistant: a | user: B?"]
+      ),
+      (
+        #"{"image": "a.jpg", "system": "S", "messages": [{"role": "user", "content": "<image>"}]}"#,
+        ["system: S | user: [a.jpg]"]
+      ),
+    ])
+  func instructions(text: String, expected: [String]) throws {
+    #expect(try records(text)[0].questions.map(\.withContext.written) == expected)
   }
 
   @Test("may be JSON Lines, and flat")
@@ -49,7 +104,7 @@ struct InstructionFileTests {
       {"id": "complex_77k_1", "question": "Two?", "answer": "dropped"}
       {"instruction": "Three?", "type": "counting"}
       """)
-    #expect(found.map(\.questions) == [["One?"], ["Two?"], ["Three?"]])
+    #expect(found.map(\.texts) == [["One?"], ["Two?"], ["Three?"]])
     #expect(found.map(\.name) == ["3", "complex_77k_1", "3"])
     #expect(found.map(\.task) == [.detail, .complexReasoning, TaskType("counting")])
   }
@@ -124,8 +179,8 @@ struct InstructionFileTests {
       let found = try records(
         "[{\"question\": \"\(filler)\"}, {\"question\": \"last\"}]")
       #expect(found.count == 2)
-      #expect(found[0].questions[0].utf8.count == 262_140 * 3 + shift)
-      #expect(found[1].questions == ["last"])
+      #expect(found[0].texts[0].utf8.count == 262_140 * 3 + shift)
+      #expect(found[1].texts == ["last"])
     }
   }
 
@@ -135,6 +190,11 @@ struct InstructionFileTests {
     let found = try InstructionFile(file).map { try $0.get() }
     #expect(found.count == 4241)
     #expect(found.filter { !$0.images.isEmpty }.count == 2017)
-    #expect(found.allSatisfy { !$0.questions[0].contains("<image>") })
+    #expect(found.allSatisfy { !$0.texts[0].contains("<image>") })
   }
+}
+
+extension InstructionRecord {
+  /// The text of each question.
+  var texts: [String] { questions.map { $0.alone.last?.text ?? "" } }
 }

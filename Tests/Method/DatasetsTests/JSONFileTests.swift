@@ -14,7 +14,7 @@ struct JSONFileTests {
     var problems: [DataProblem] = []
     for next in InstructionFile(try folder.write("a.json", text)) {
       switch next {
-      case .success(let record): questions += record.questions
+      case .success(let record): questions += record.texts
       case .failure(let problem): problems.append(problem)
       }
     }

@@ -67,14 +67,20 @@ struct MessageListTests {
       """#,
       #"{"image": "a.jpg", "question": "What?", "answer": "A dog."}"#,
       #"{"img_path": "a.jpg", "question": "What?", "answer": "A dog."}"#,
+      // TRL's prompt-completion format.
+      #"{"images": ["a.jpg"], "prompt": "What?", "completion": "A dog."}"#,
+      #"""
+      {"images": ["a.jpg"], "prompt": [{"role": "user", "content": "What?"}],
+       "completion": [{"role": "assistant", "content": "A dog."}]}
+      """#,
     ])
   func forms(text: String) throws {
     let found = try conversation(text)
     #expect(found.images == ["a.jpg"])
-    #expect(found.placement == .beforeQuestion)
-    #expect(found.turns == [Turn(question: "What?", answer: "A dog.")])
+    #expect(found.turns.map(\.prompt.last) == [.user("What?", images: ["a.jpg"])])
+    #expect(found.turns.map(\.answer) == ["A dog."])
     let questions = try InstructionFile(folder.path("a.json")).map { try $0.get() }
-    #expect(questions.map(\.questions) == [["What?"]] && questions.map(\.images) == [["a.jpg"]])
+    #expect(questions.map(\.texts) == [["What?"]] && questions.map(\.images) == [["a.jpg"]])
   }
 
   @Test("with an image in an unknown field is rejected, not trained on as text")
@@ -116,48 +122,55 @@ struct MessageListTests {
          {"type": "image_url", "image_url": {"url": "data:image/png;base64,aGk="}}]},
         {"role": "assistant", "content": "A dog."}]}
       """#)
-    #expect(found.placement == .afterQuestion)
+    #expect(found.turns[0].prompt[0].parts.first == .text("What?"))
     #expect(found.images == ["data:image/png;base64,aGk="])
   }
 
-  @Test("may have several images, kept in order and deduplicated")
-  func several() throws {
-    func shown(_ images: String, _ question: String) throws -> ConversationRecord {
-      try conversation(
-        #"{"images": [\#(images)], "messages": [{"role": "user", "content": "\#(question)"}, "#
-          + #"{"role": "assistant", "content": "B"}]}"#)
-    }
-    let three = try shown(#""a.jpg", "b.jpg", "c.jpg""#, "A?")
-    #expect(three.images == ["a.jpg", "b.jpg", "c.jpg"] && three.turns[0].question == "A?")
-    let two = #""a.jpg", "b.jpg""#
-    let before = try shown(two, #"<image>\n<image>\nWhat changed?"#)
-    #expect(before.placement == .beforeQuestion && before.turns[0].question == "What changed?")
-    let after = try shown(two, "What changed?<image><image>")
-    #expect(after.placement == .afterQuestion && after.turns[0].question == "What changed?")
-    let within = try shown(two, "Is <image> or <image> red?")
-    #expect(within.turns[0].question == "Is picture 1 or picture 2 red?")
-    // Fewer placeholders than images: those inside a question are literal text.
-    #expect(try shown(two, "<image>Is <image> it? No <image>.").turns[0].question.contains("<im"))
-    #expect(try shown(#""a.jpg", "a.jpg""#, "A?").images == ["a.jpg"])
-    #expect(try shown("", "A?").images == [])
+  @Test(
+    "keeps several images where their placeholders are",
+    arguments: [
+      ("A?", "[a][b]A?"), (#"<image>\n<image>\nWhat changed?"#, "[a][b]What changed?"),
+      ("What changed?<image><image>", "What changed?[a][b]"),
+      ("Is <image> or <image> red?", "Is [a] or [b] red?"),
+      (#"Old:\n<image>\nNew:\n<image>"#, "Old:[a]New:[b]"),
+      // The placeholders do not match the images: those inside the question are text.
+      ("<image>Is <image> it? No <image>.", "[a][b]Is <image> it? No <image>."),
+    ])
+  func several(question: String, expected: String) throws {
+    let found = try conversation(
+      #"{"images": ["a", "b"], "prompt": "\#(question)", "completion": "B"}"#)
+    #expect(found.turns[0].prompt.written == "user: " + expected)
   }
 
-  @Test("refers to an image in a later turn by its number")
-  func laterImages() throws {
+  @Test(
+    "keeps an image in a later turn",
+    arguments: [
+      (#""<image>\nWhat?""#, #""And <image>?""#),
+      (#"[{"type": "image"}, "What?"]"#, #"["And ", {"type": "image"}, "?"]"#),
+      (
+        #"[{"type": "image", "image": "a"}, "What?"]"#,
+        #"["And ", {"type": "image_url", "image_url": {"url": "b"}}, "?"]"#
+      ),
+    ])
+  func laterImages(first: String, second: String) throws {
     let found = try conversation(
       #"""
-      {"image": ["a.jpg", "b.jpg"], "conversations": [
-        {"from": "human", "value": "<image>\nWhat?"}, {"from": "gpt", "value": "A dog."},
-        {"from": "human", "value": "And in <image>?"}, {"from": "gpt", "value": "A cat."}]}
+      {"images": ["a", "b"], "messages": [
+        {"role": "user", "content": \#(first)}, {"role": "assistant", "content": "A dog."},
+        {"role": "user", "content": \#(second)}, {"role": "assistant", "content": "A cat."}]}
       """#)
-    #expect(found.images == ["a.jpg", "b.jpg"] && found.placement == .beforeQuestion)
-    #expect(found.turns.map(\.question) == ["What?", "And in picture 2?"])
-    let blank = #"""
-      {"images": ["a.jpg", "b.jpg"], "conversations": [
-        {"from": "human", "value": "<image>\nWhat?"}, {"from": "gpt", "value": "A dog."},
-        {"from": "human", "value": "<image>"}, {"from": "gpt", "value": "A cat."}]}
-      """#
-    #expect(try kind(blank) == .emptyQuestion(turn: 2))
+    #expect(found.turns.map(\.prompt.written) == ["user: [a]What?", "user: And [b]?"])
+  }
+
+  @Test(
+    "is rejected if a part has no place in a prompt",
+    arguments: [
+      (#"{"role": "user", "content": [{"type": "image"}, "What?"]}"#, "no image"),
+      (#"{"role": "user", "content": "A"}, {"role": "system", "content": "S"}"#, "system message"),
+      (#"{"role": "system", "content": "S", "images": ["a"]}"#, "user messages only"),
+    ])
+  func misplaced(messages: String, reason: String) throws {
+    #expect(try kind(#"{"messages": [\#(messages)]}"#)?.description.contains(reason) == true)
   }
 
   @Test("with a video is rejected, not trained on as text")
@@ -167,11 +180,11 @@ struct MessageListTests {
   }
 
   @Test(
-    "keeps a literal <image>: only one at either end of the first question is a placeholder",
+    "keeps a literal <image> for which it has no image",
     arguments: [
       (true, #"<image>\nWhat is <image>?"#, "What is <image>?"),
       (true, #"<image><image> What?"#, "<image> What?"),
-      (true, #"What does <image> mean in HTML?"#, "What does <image> mean in HTML?"),
+      (false, #"What does <image> mean in HTML?"#, "What does <image> mean in HTML?"),
       (true, #"What?\n<image>"#, "What?"),
       (false, #"<image> is a tag of what?"#, "<image> is a tag of what?"),
       (false, #"What is <image>"#, "What is <image>"),
@@ -184,7 +197,8 @@ struct MessageListTests {
        {"from": "human", "value": "\#(question)"}, {"from": "gpt", "value": "<image>"}]}
       """#
     if let expected {
-      #expect(try conversation(text).turns == [Turn(question: expected, answer: "<image>")])
+      #expect(
+        try conversation(text).turns.map { [$0.question, $0.answer] } == [[expected, "<image>"]])
     } else {
       #expect(try kind(text) == .placeholderWithoutImage)
     }
@@ -197,7 +211,7 @@ struct MessageListTests {
       {"instruction": "Sum up.", "input": "It rains.", "output": null}
       {"messages": [{"role": "user", "content": "A?"}, {"role": "assistant", "content": null}]}
       """
-    let found = try InstructionFile(folder.write("a.jsonl", lines)).map { try $0.get().questions }
+    let found = try InstructionFile(folder.write("a.jsonl", lines)).map { try $0.get().texts }
     #expect(found == [["Sum up.\nIt rains."], ["A?"]])
   }
 }

@@ -36,7 +36,7 @@ struct TextEncodingTests {
       Array("[{\"question\": \"A?\"},\n{\"question\":\n\"caf".utf8) + [0xe9, 0x22]
       + Array("},\n{\"question\": \"B?\"}]".utf8)
     let found = try Array(InstructionFile(folder.write("a.json", text)))
-    #expect(found.map { try? $0.get().questions } == [["A?"], nil, ["B?"]])
+    #expect(found.map { try? $0.get().texts } == [["A?"], nil, ["B?"]])
     if case .failure(let problem) = found[1] {
       #expect(problem.line == 3)
       #expect(problem.kind == .notText("utf-8", probably: "windows-1252"))
@@ -115,7 +115,7 @@ struct TextEncodingTests {
     #expect(found.map { try? $0.get().caption } == [nil, "A cat"])
     let lines = "{\"question\": \"a\\u0000b\"}\n{\"question\": \"a\0b\"}\n{\"question\": \"c\"}\n"
     let questions = try InstructionFile(folder.write("a.jsonl", lines)).map { try? $0.get() }
-    #expect(questions.map(\.?.questions) == [nil, nil, ["c"]])
+    #expect(questions.map(\.?.texts) == [nil, nil, ["c"]])
   }
 
   @Test("must come from a regular file: a folder, pipe or device is reported without blocking")

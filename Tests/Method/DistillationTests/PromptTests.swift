@@ -166,11 +166,11 @@ struct PromptSetTests {
   func captions() {
     let pair = CaptionPair(image: image, caption: " A dog runs .\n")
     let drawn = (0..<200).map {
-      prompts.conversation(captioned: pair, seed: Seeds(run: 1).captionInstruction(pair: $0))
+      prompts.turn(captioned: pair, seed: Seeds(run: 1).captionInstruction(pair: $0))
     }
-    #expect(drawn.allSatisfy { $0.turns.count == 1 && $0.turns[0].answer == "A dog runs ." })
-    #expect(Set(drawn.map(\.turns[0].question)) == Set(prompts.captions))
-    #expect(Set(drawn.map(\.placement)) == [.beforeQuestion, .afterQuestion])
+    #expect(drawn.allSatisfy { $0.answer == "A dog runs ." })
+    #expect(Set(drawn.map(\.prompt[0].text)) == Set(prompts.captions))
+    #expect(Set(drawn.map { $0.prompt[0].parts.firstIndex(of: .image(pair.image)) }) == [0, 1])
     #expect(prompts.captions.count == 8)
   }
 }
