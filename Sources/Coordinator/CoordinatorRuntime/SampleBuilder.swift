@@ -151,7 +151,8 @@ struct SampleBuilder: Sendable {
     let answered = try iterations.flatMap { try store.tuningPool(iteration: $0) }.map {
       // A worker may have left reasoning in the answer.
       AnsweredInstruction(
-        $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated)
+        $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated,
+        logprobs: $0.logprobs)
     }
     var accepted = try AnswerFiltering(settings: settings, files: reader.fileDigests, log: log)
       .accepted(of: answered, skipping: &material.skipped)
