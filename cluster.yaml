@@ -64,9 +64,23 @@ method:
   # fresh: new instructions are about captioned images that have none yet. same (paper): they
   # are about the image of their seed instruction.
   images: fresh
+  # context: each user message of a record is asked after the record's earlier turns. split
+  # (paper): it is asked alone.
+  turns: context
+  # teacher: the answers in the instructions file serve only for evaluation. references: the
+  # student is trained on them, and the teacher answers the rest.
+  answers: teacher
   seed: 1
   max_turns: 8          # maximum instructions that share a sample
   max_instruction_chars: 500
+
+# Filters between the teacher's answers and the training data; false disables one. The report
+# counts what each one skipped.
+filters:
+  repetition: 0.5   # skip if more than this fraction of an answer repeats itself
+  truncated: false   # skip answers that reached max_new_tokens.answer
+  confidence: false   # skip if the least likely token's probability is below this
+  # command: python3 filter.py   # JSON Lines in and out: docs/data.md
 
 # Maximum number of generated tokens, by the kind of output.
 max_new_tokens: { answer: 512, judge: 256, instruction: 128 }

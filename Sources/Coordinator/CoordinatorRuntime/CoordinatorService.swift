@@ -279,6 +279,8 @@ enum Fact {
   static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
   /// Digest of the blob with the validation set.
   static let validation = "held_out"
+  /// Digest of the blob with the reference answer of each validation question.
+  static let validationReferences = "validation_references"
   /// Digest of the blob with the digests of the images for new instructions.
   static let freshImages = "fresh_pictures"
   /// The digest of the model in this role.

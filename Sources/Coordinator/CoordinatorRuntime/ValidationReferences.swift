@@ -9,14 +9,13 @@ import Store
 struct ValidationReferences {
   /// The name of these scores in reports, beside those of the evaluation sets.
   static let title = "validation-references"
-  private static let fact = "validation references"
 
   let store: RunStore
 
   /// - Parameter questions: the validation set, in order.
   func keep(_ questions: [Instruction]) throws {
     guard questions.contains(where: { $0.reference != nil }) else { return }
-    try store.setLargeValue(Self.fact, questions.map(\.reference))
+    try store.setLargeValue(Fact.validationReferences, questions.map(\.reference))
   }
 
   /// The score against the references for each of `evaluations` that is on the validation set.
@@ -29,7 +28,9 @@ struct ValidationReferences {
     beside evaluations: [RunReport.Evaluation], set: Int, questions: [String], iteration: Int
   ) throws -> [RunReport.Evaluation] {
     let scored = evaluations.filter { $0.set == Preparation.validationTitle }
-    guard !scored.isEmpty, let references: [String?] = try store.largeValue(Self.fact) else {
+    guard !scored.isEmpty,
+      let references: [String?] = try store.largeValue(Fact.validationReferences)
+    else {
       return []
     }
     let expected = zip(references, questions).map { reference, question in

@@ -1,0 +1,97 @@
+import ClusterFixtures
+import Foundation
+import Store
+import TestSupport
+import Testing
+
+@Suite("A run on conversations with reference answers", .timeLimit(.minutes(5)))
+struct ConversationRunTests {
+  private struct Outcome {
+    /// Each request to the teacher, like `system: S | user: [image]Q`.
+    var requests: [String]
+    var report: RunReport
+  }
+
+  /// Four conversations, one of which is the validation set. Only their first question has a
+  /// reference. The teacher replies `red`, with a probability of 0.37 if it is asked about a color.
+  private func run(method: String = "", extra: String = "") async throws -> Outcome {
+    let server = try ScriptedServer { _, body in
+      let logprob = body.contains("what color") ? -1 : 0
+      let logprobs = #", "logprobs": {"content": [{"token": "red", "logprob": \#(logprob)}]}"#
+      return .json(completion("red", further: logprobs))
+    }
+    defer { server.close() }
+    let cluster = try TinyCluster(instructions: 16)
+    defer { cluster.remove() }
+    let records = (0..<4).map { number in
+      """
+      {"images": ["run-0000\(2 * number).png", "run-0000\(2 * number + 1).png"], "messages": [
+        {"role": "system", "content": "look"}, {"role": "user", "content": "how many <image> ?"},
+        {"role": "assistant", "content": "two"}, {"role": "user", "content": "<image>what color"}]}
+      """
+    }
+    try Data(records.joined().utf8).write(to: URL(filePath: cluster.folder + "/instructions.json"))
+    let config = """
+      coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
+      models:
+        teacher: { endpoint: "\(server.url)", model: m }
+        student: { path: student, chat_template: plain }
+      data: { instructions: instructions.json, images: images, validation_size: 2 }
+      method: { \(method) iterations: 1, scores: agreement }
+      max_new_tokens: { answer: 4 }
+      \(extra)
+      """
+    try Data(config.utf8).write(to: URL(filePath: cluster.config))
+    let folder = cluster.folder + "/run"
+    for command in [["run", "--config", cluster.config, "--workers", "1", "--dir"], ["replay"]] {
+      let process = try ComdProcess(command + [folder], in: cluster.folder)
+      let (status, said) = (await process.end().status, await process.said())
+      try #require(status == 0, "\(said.suffix(5))")
+    }
+    let report = try Data(contentsOf: URL(filePath: folder + "/report.json"))
+    return Outcome(
+      requests: try server.questions.map(written),
+      report: try RunReport.decoder().decode(RunReport.self, from: report))
+  }
+
+  private func written(_ request: String) throws -> String {
+    let body = try JSONSerialization.jsonObject(with: Data(request.utf8)) as? [String: Any]
+    return try #require(body?["messages"] as? [[String: Any]]).map { message in
+      let parts = (message["content"] as? [[String: Any]])?.map {
+        $0["text"] as? String ?? "[image]"
+      }
+      return "\(message["role"] ?? ""): \(message["content"] as? String ?? parts?.joined() ?? "")"
+    }.joined(separator: " | ")
+  }
+
+  private let first = "system: look | user: how many [image] ?"
+  private var second: String { first + " | assistant: two | user: [image]what color" }
+
+  @Test("sends every message as the record has it, scores the references, and counts its filters")
+  func context() async throws {
+    let outcome = try await run(extra: "filters: { confidence: 0.5 }")
+    #expect(
+      outcome.requests.sorted() == [first, second].flatMap { Array(repeating: $0, count: 4) })
+    let teacher = outcome.report.firstEvaluations?.first {
+      $0.set == "validation-references" && $0.subject == "teacher"
+    }
+    #expect(teacher?.items == 1 && teacher?.accuracy == 0)
+    #expect(outcome.report.skipped?.map(\.reasons) == [["filter: confidence": 3]])
+  }
+
+  @Test("trains on references without asking the teacher, if the settings say so")
+  func references() async throws {
+    // The filter rejects all of the teacher's answers, so the one step is on the references.
+    let outcome = try await run(
+      method: "answers: references,", extra: "filters: { confidence: 0.5 }")
+    #expect(outcome.requests.sorted() == [first] + Array(repeating: second, count: 4))
+    #expect(outcome.report.iterations.first?.fineTuning?.steps == 1)
+    #expect(outcome.report.iterations.first?.assessment?.judged == 6)
+  }
+
+  @Test("asks each question alone, with its own image, under the paper's preset")
+  func split() async throws {
+    let requests = try await run(method: "preset: paper,").requests
+    #expect(Set(requests) == [first, "system: look | user: [image]what color"])
+  }
+}
