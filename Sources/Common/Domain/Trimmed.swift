@@ -8,7 +8,7 @@ public func trimmed(_ text: String) -> String {
   guard let start = letters.firstIndex(where: { !$0.properties.isWhitespace }),
     let last = letters.lastIndex(where: { !$0.properties.isWhitespace })
   else { return "" }
-  return String(text[start...last])
+  return String(letters[start...last])
 }
 
 public func trimmed(_ text: Substring) -> String { trimmed(String(text)) }

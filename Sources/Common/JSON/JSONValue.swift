@@ -49,7 +49,7 @@ extension JSONValue {
     case .integer(let value): "\(value)"
     case .number(let value): "\(value)"
     case .literal(let word): word
-    case .string(let value): "\"\(value.prefix(60))\""
+    case .string(let value): "\"\(String(value.unicodeScalars.prefix(60)))\""
     case .array(let values): "an array of \(values.count)"
     case .object(let members): "an object of \(members.count)"
     }

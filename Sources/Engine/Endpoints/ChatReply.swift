@@ -148,7 +148,7 @@ private func reason(_ data: Data) -> String {
   let error = object?["error"]
   let words =
     (error as? [String: Any])?["message"] ?? error ?? object?["message"] ?? object?["detail"]
-  return (words as? String).map { String($0.prefix(300)) } ?? beginning(of: data)
+  return (words as? String).map { String($0.unicodeScalars.prefix(300)) } ?? beginning(of: data)
 }
 
 private func beginning(of data: Data) -> String {

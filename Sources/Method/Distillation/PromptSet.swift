@@ -65,14 +65,16 @@ extension PromptSet {
   /// preference.
   ///
   /// The built-in scoring prompt has its static text first, then the image and question, and the
-  /// answers last, to maximize prefix cache hits.
+  /// answers last, to maximize prefix cache hits. The prompt's `Delimiters` are removed from the
+  /// answers.
   public func judgement(
     of question: String, images: [Digest], teacher: String, student: String,
     order: PresentationOrder, scores: ScoreSource = .expected,
     in template: ChatTemplate
   ) -> Prompt {
     let asked = scores == .preference ? preference : judge
-    let answers = order == .teacherFirst ? [teacher, student] : [student, teacher]
+    let answers = (order == .teacherFirst ? [teacher, student] : [student, teacher])
+      .map(Delimiters(of: asked).removed)
     let (preamble, rest) = asked.filled([
       .question: question, .firstAnswer: trimmed(answers[0]), .secondAnswer: trimmed(answers[1]),
     ])
