@@ -144,7 +144,7 @@ let package = Package(
       "Engine", "ChatServer",
       [
         "Domain", "ChatTemplates", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
-        "PromptEncoding", "Executors", "HTTP",
+        "PromptEncoding", "Executors", "HTTP", "JSON",
       ], settings: strict + unoptimized),
 
     // Scheduling and storage.

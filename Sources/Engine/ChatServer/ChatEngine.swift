@@ -30,20 +30,27 @@ actor ChatEngine {
 
   private struct Running {
     let answer: AsyncThrowingStream<ChatProgress, any Error>.Continuation
-    /// Stop strings.
-    let stops: [String]
-    let isStreamed: Bool
-    /// The text streamed so far.
-    var sentText = ""
+    var text: ReplyText
+    /// Whether its text is needed after every token: for a stream, or for stop strings.
+    let isWatched: Bool
     var sentTokens = 0
   }
 
-  private let model: Model
+  /// Texts average about 4 bytes per token. Beyond this many for each position of the context, a
+  /// text is rejected without being tokenized.
+  private static let textBytesPerTokenMax = 32
+
+  nonisolated let preparation = PreparationQueue()
+  private let imageProcessor: ImageProcessor?
+  private let endTokens: [Int32]
+  private let contextMax: Int
   private let encoder: PromptEncoder
   private let template: ChatTemplate
   private let generator: Generator
   private var running: [Int: Running] = [:]
   private var nextID = 0
+  /// Until then, steps only decode while any request is decoding.
+  private var prefillResumes = ContinuousClock.now
   /// Raised when there is work to do.
   private nonisolated let work = Signal()
 
@@ -53,8 +60,10 @@ actor ChatEngine {
   ) throws {
     encoder = try PromptEncoder(model)
     self.template = template
-    self.model = model
-    generator = Generator(model: model, compute: compute, limits: limits)
+    (imageProcessor, endTokens) = (model.imageProcessor, model.endTokens)
+    let generator = Generator(model: model, compute: compute, limits: limits)
+    contextMax = generator.contextMax
+    self.generator = generator
   }
 
   /// Runs until canceled.
@@ -65,11 +74,12 @@ actor ChatEngine {
   }
 
   /// - Throws: `ChatProblem` if the request cannot be answered.
-  func ask(_ question: ChatRequest) throws -> AsyncThrowingStream<ChatProgress, any Error> {
-    let input = try input(question)
+  func ask(_ question: ChatRequest) async throws -> AsyncThrowingStream<ChatProgress, any Error> {
     let id = nextID
     nextID += 1
     do {
+      let input = try await prepared(question)
+      try Task.checkCancellation()
       try generator.admit(input, id: id)
     } catch let error as InputError {
       throw ChatProblem("\(error)")
@@ -82,10 +92,40 @@ actor ChatEngine {
       if case .cancelled = reason { Task { await self?.cancel(id) } }
     }
     running[id] = Running(
-      answer: answer, stops: question.stop?.texts.filter { !$0.isEmpty } ?? [],
-      isStreamed: question.stream ?? false)
+      answer: answer, text: ReplyText(stops: question.stops),
+      isWatched: question.stream == true || !question.stops.isEmpty)
     work.raise()
     return stream
+  }
+
+  /// Tokenizes a request and decodes its images, while generation continues for the others. Stops
+  /// as soon as the prompt is known to exceed the context.
+  private func prepared(_ question: ChatRequest) async throws -> GenerationInput {
+    let parts = question.messages.flatMap(\.parts)
+    let textBytes = parts.reduce(0) { $0 + ($1.text?.utf8.count ?? 0) }
+    guard textBytes / Self.textBytesPerTokenMax <= contextMax else {
+      throw ChatProblem(
+        "messages: \(textBytes) bytes of text exceed the context of \(contextMax) tokens; "
+          + "shorten them")
+    }
+    let bytes = parts.reduce(textBytes) { $0 + ($1.imageURL?.url.utf8.count ?? 0) }
+    var input = try await preparation.run(bytes: bytes) { try self.input(question) }
+    var uses = [Int](repeating: 0, count: input.input.images.count)
+    for case .image(let index) in input.input.segments { uses[index] += 1 }
+    var positions = input.input.segments.count
+    for (index, image) in input.input.images.enumerated() where positions <= contextMax {
+      let pixels = try await preparation.run(image.load)
+      positions += try uses[index] * (generator.positions(of: pixels) - 1)
+      input.input.images[index] = ModelImage(pixels, key: image.key)
+    }
+    guard positions <= contextMax else {
+      throw ChatProblem(
+        "messages: the input has at least \(positions) tokens, but the maximum is \(contextMax); "
+          + "shorten it")
+    }
+    // The KV cache for the longest output is reserved in advance, so it must leave room for others.
+    input.maxTokens = min(input.maxTokens, max(1, generator.cacheTokens / 3))
+    return input
   }
 
   private func cancel(_ id: Int) {
@@ -95,29 +135,37 @@ actor ChatEngine {
   /// Runs one decode step for all active requests.
   /// - Returns: whether any request is still generating.
   private func step() -> Bool {
-    for (id, result, _) in generator.step() {
-      guard let request = running.removeValue(forKey: id) else { continue }
+    let start = ContinuousClock.now
+    let prefills = start >= prefillResumes || !generator.isDecoding
+    let ended = generator.step(prefills: prefills)
+    // A step that encodes an image can take seconds. Decoding then gets as much time, so that a
+    // prompt with many images does not slow the other requests to one token per image.
+    let duration = ContinuousClock.now - start
+    if prefills, duration > .seconds(1) { prefillResumes = .now + duration }
+    for (id, result, _) in ended {
+      guard var request = running.removeValue(forKey: id) else { continue }
       switch result {
       case .success(let answer):
-        request.answer.yield(progress(of: answer, request, isWhole: true))
+        let progress = progress(of: answer, &request, isWhole: true)
+        request.answer.yield(progress)
         request.answer.finish()
       case .failure(let error):
         request.answer.finish(throwing: ChatProblem("\(error)", status: 500))
       }
     }
-    for (id, request) in running where request.isStreamed || !request.stops.isEmpty {
+    for (id, var request) in running where request.isWatched {
       guard let answer = generator.partialAnswer(id), answer.tokens.count > request.sentTokens
       else { continue }
-      let progress = progress(of: answer, request, isWhole: false)
+      let progress = progress(of: answer, &request, isWhole: false)
       if progress.end != nil {
         request.answer.yield(progress)
         request.answer.finish()
         running[id] = nil
         generator.cancel(id)
-      } else if request.isStreamed, !progress.text.isEmpty {
+      } else if !progress.text.isEmpty {
         request.answer.yield(progress)
-        running[id]?.sentText += progress.text
-        running[id]?.sentTokens = answer.tokens.count
+        request.sentTokens = answer.tokens.count
+        running[id] = request
       }
     }
     return generator.activeCount > 0
@@ -125,40 +173,30 @@ actor ChatEngine {
 
   /// The new text of a response, up to the first stop string.
   private func progress(
-    of answer: GeneratedAnswer, _ request: Running, isWhole: Bool
+    of answer: GeneratedAnswer, _ request: inout Running, isWhole: Bool
   ) -> ChatProgress {
-    var text = encoder.tokenizer.decode(answer.tokens)
-    let stop = request.stops.compactMap { text.range(of: $0) }.min { $0.lowerBound < $1.lowerBound }
-    if let stop {
-      text = String(text[..<stop.lowerBound])
-    } else if !isWhole {
-      // The text may end in an incomplete character, or in the prefix of a stop string.
-      let held = request.stops.map(\.count).max().map { $0 - 1 } ?? 0
-      text = String(text.dropLast(held))
-      while text.last == "\u{FFFD}" { text.removeLast() }
-    }
+    let (text, isStopped) = request.text.advance(
+      to: encoder.tokenizer.decode(answer.tokens),
+      settledBytes: isWhole ? nil : encoder.tokenizer.decodeSettled(answer.tokens).utf8.count)
     var progress = ChatProgress(
-      text: String(text.dropFirst(request.sentText.count)),
-      choices: Array(answer.choices.dropFirst(request.sentTokens)))
-    if isWhole || stop != nil {
+      text: text, choices: Array(answer.choices.dropFirst(request.sentTokens)))
+    if isWhole || isStopped {
       progress.end = ChatProgress.End(
-        reason: stop == nil && answer.stop != .stopToken ? "length" : "stop",
+        reason: !isStopped && answer.stop != .stopToken ? "length" : "stop",
         promptTokens: answer.promptTokens, replyTokens: answer.tokens.count)
     }
     return progress
   }
 
-  private func input(_ question: ChatRequest) throws -> GenerationInput {
+  private nonisolated func input(_ question: ChatRequest) throws -> GenerationInput {
     let (prompt, files) = try question.prompt(in: template)
-    let sampling = Sampling(
-      temperature: question.temperature ?? 1, topP: question.topP ?? 1,
-      maxTokens: question.answerTokens(atMost: generator.contextMax),
-      seed: question.seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max))
-    let endTokens = model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
+    let length = Sampling(
+      temperature: 0, maxTokens: question.answerTokens(atMost: contextMax), seed: 0)
+    let endTokens = endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
     var input: GenerationInput
     do {
-      input = try encoder.input(prompt, sampling, endTokens: endTokens) { digest in
-        guard let processor = model.imageProcessor, let bytes = files[digest] else {
+      input = try encoder.input(prompt, length, endTokens: endTokens) { digest in
+        guard let processor = imageProcessor, let bytes = files[digest] else {
           throw ChatProblem("this model does not support images")
         }
         return ModelImage(key: digest.hex) {
@@ -168,12 +206,15 @@ actor ChatEngine {
     } catch let error as PromptEncoder.Mismatch {
       throw ChatProblem("\(error)")
     }
+    // A request has more sampling parameters than a job.
+    input.sampling = question.sampling()
     if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }
 
-  /// Decodes a single token.
-  func text(of token: Int32) -> String {
-    encoder.tokenizer.decode([token], keepingSpecialTokens: true)
+  /// The text and the bytes of a single token.
+  nonisolated func decode(_ token: Int32) -> (text: String, bytes: [UInt8]) {
+    let tokenizer = encoder.tokenizer
+    return (tokenizer.decode([token], keepingSpecialTokens: true), tokenizer.bytes(of: token))
   }
 }

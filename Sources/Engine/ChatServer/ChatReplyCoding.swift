@@ -58,23 +58,17 @@ struct ChatReplyCoding: Sendable {
     ]
   }
 
-  func choices(_ choices: [TokenChoice], _ engine: ChatEngine) async -> [[String: Any]] {
+  func choices(_ choices: [TokenChoice], _ engine: ChatEngine) -> [[String: Any]] {
     guard let topLogprobs else { return [] }
-    func candidate(_ candidate: TokenChoice.Candidate) async -> [String: Any] {
-      let text = await engine.text(of: candidate.token)
-      return [
-        "token": text, "logprob": candidate.logProbability, "bytes": text.utf8.map { Int($0) },
-      ]
+    func candidate(_ candidate: TokenChoice.Candidate) -> [String: Any] {
+      let (text, bytes) = engine.decode(candidate.token)
+      return ["token": text, "logprob": candidate.logProbability, "bytes": bytes.map { Int($0) }]
     }
-    var all: [[String: Any]] = []
-    for choice in choices {
-      var one = await candidate(choice.chosen)
-      var others: [[String: Any]] = []
-      for other in choice.topLogprobs.prefix(topLogprobs) { others.append(await candidate(other)) }
-      one["top_logprobs"] = others
-      all.append(one)
+    return choices.map { choice in
+      var one = candidate(choice.chosen)
+      one["top_logprobs"] = choice.topLogprobs.prefix(topLogprobs).map(candidate)
+      return one
     }
-    return all
   }
 }
 

@@ -2,6 +2,7 @@ import ChatTemplates
 import Domain
 import Foundation
 import BlobStore
+import Transformer
 
 /// A request error, in the format of the OpenAI API.
 struct ChatProblem: Error {
@@ -14,138 +15,53 @@ struct ChatProblem: Error {
   }
 }
 
-/// A request to `POST /v1/chat/completions`.
-struct ChatRequest: Decodable {
-  struct Message: Decodable {
-    struct Part: Decodable {
-      struct Address: Decodable { var url: String }
+/// A request to `POST /v1/chat/completions`. `RequestReading.swift` parses and validates it.
+struct ChatRequest {
+  struct Message {
+    struct Part {
+      struct Address { var url: String }
       var type: String
       var text: String?
       var imageURL: Address?
-
-      enum CodingKeys: String, CodingKey {
-        case type, text
-        case imageURL = "image_url"
-      }
     }
     var role: String
     var parts: [Part]
-
-    enum CodingKeys: String, CodingKey { case role, content }
-
-    init(from decoder: any Decoder) throws {
-      let fields = try decoder.container(keyedBy: CodingKeys.self)
-      role = try fields.decode(String.self, forKey: .role)
-      if let text = try? fields.decode(String.self, forKey: .content) {
-        parts = [Part(type: "text", text: text)]
-      } else {
-        parts = try fields.decode([Part].self, forKey: .content)
-      }
-    }
   }
-
-  struct StreamOptions: Decodable {
-    var includeUsage: Bool?
-    enum CodingKeys: String, CodingKey { case includeUsage = "include_usage" }
-  }
-
-  /// A string or an array of strings.
-  struct Texts: Decodable {
-    var texts: [String]
-    init(from decoder: any Decoder) throws {
-      let value = try decoder.singleValueContainer()
-      if let text = try? value.decode(String.self) {
-        texts = [text]
-      } else {
-        texts = try value.decode([String].self)
-      }
-    }
-  }
-
-  struct ResponseFormat: Decodable { var type: String }
-
-  /// A value whose presence alone is checked.
-  struct Anything: Decodable { init(from _: any Decoder) {} }
 
   var messages: [Message]
   var maxTokens: Int?
-  var maxCompletionTokens: Int?
   var temperature: Double?
   var topP: Double?
+  var topK: Int?
+  var repetitionPenalty: Double?
+  var frequencyPenalty: Double?
+  var presencePenalty: Double?
   var seed: Int64?
-  var stop: Texts?
+  /// Stop strings; none is empty.
+  var stops: [String] = []
   var stream: Bool?
-  var streamOptions: StreamOptions?
+  /// Whether a stream ends with the token counts.
+  var includesUsage: Bool?
   var logprobs: Bool?
   var topLogprobs: Int?
-  var n: Int?
-  var responseFormat: ResponseFormat?
-  var tools: [Anything]?
-  var logitBias: [String: Double]?
-  var presencePenalty: Double?
-  var frequencyPenalty: Double?
 
-  enum CodingKeys: String, CodingKey {
-    case messages, temperature, seed, stop, stream, logprobs, n, tools
-    case maxTokens = "max_tokens"
-    case maxCompletionTokens = "max_completion_tokens"
-    case topP = "top_p"
-    case streamOptions = "stream_options"
-    case topLogprobs = "top_logprobs"
-    case responseFormat = "response_format"
-    case logitBias = "logit_bias"
-    case presencePenalty = "presence_penalty"
-    case frequencyPenalty = "frequency_penalty"
+  /// The sampling parameters; a request without a seed gets a random one.
+  func sampling() -> SamplingParameters {
+    var sampling = SamplingParameters(
+      temperature: temperature ?? 1, topP: topP ?? 1,
+      seed: seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max))
+    sampling.topK = topK ?? 0
+    sampling.repetitionPenalty = repetitionPenalty ?? 1
+    sampling.frequencyPenalty = frequencyPenalty ?? 0
+    sampling.presencePenalty = presencePenalty ?? 0
+    return sampling
   }
-
-  /// - Throws: `ChatProblem` if the request is invalid or uses an unsupported feature.
-  init(_ body: Data) throws {
-    do {
-      self = try JSONDecoder().decode(ChatRequest.self, from: body)
-    } catch let error as DecodingError {
-      throw ChatProblem(words(for: error))
-    }
-    if let n, n != 1 { throw ChatProblem("n: must be 1, got \(n)") }
-    if let format = responseFormat?.type, format != "text" {
-      throw ChatProblem("response_format: only text is supported, got \(format)")
-    }
-    let unknown = [
-      ("tools", tools?.isEmpty == false), ("logit_bias", logitBias?.isEmpty == false),
-      ("presence_penalty", (presencePenalty ?? 0) != 0),
-      ("frequency_penalty", (frequencyPenalty ?? 0) != 0),
-    ]
-    if let (name, _) = unknown.first(where: \.1) {
-      throw ChatProblem("\(name): not supported by this server; remove it from the request")
-    }
-    if let temperature, !(0...100).contains(temperature) {
-      throw ChatProblem("temperature: must be between 0 and 100, got \(temperature)")
-    }
-    if let topP, !(topP > 0 && topP <= 1) {
-      throw ChatProblem("top_p: must be greater than 0 and at most 1, got \(topP)")
-    }
-    if let tokens = maxCompletionTokens ?? maxTokens, tokens < 1 {
-      throw ChatProblem("max_tokens: must be at least 1, got \(tokens)")
-    }
-    if let count = stop?.texts.count, count > Self.stopsMax {
-      throw ChatProblem("stop: at most \(Self.stopsMax) strings are allowed, got \(count)")
-    }
-    if let stop, stop.texts.contains(where: { $0.utf8.count > Self.stopBytesMax }) {
-      throw ChatProblem("stop: at most \(Self.stopBytesMax) bytes are allowed per string")
-    }
-    if let count = topLogprobs, !(0...20).contains(count) {
-      throw ChatProblem("top_logprobs: must be between 0 and 20, got \(count)")
-    }
-  }
-
-  /// Each stop string is searched for after every token.
-  private static let stopsMax = 16
-  private static let stopBytesMax = 1000
 
   /// The maximum number of tokens to generate.
   ///
   /// - Parameter limit: the model's limit; clients may request any number.
   func answerTokens(atMost limit: Int) -> Int {
-    min(maxCompletionTokens ?? maxTokens ?? limit, limit)
+    min(maxTokens ?? limit, limit)
   }
 
   /// The messages in the model's chat template, and the encoded image files.
@@ -189,17 +105,5 @@ struct ChatRequest: Decodable {
       throw ChatProblem("image_url: expected a base64 data URL such as data:image/png;base64,…")
     }
     return [UInt8](data)
-  }
-}
-
-private func words(for error: DecodingError) -> String {
-  func place(_ path: [any CodingKey]) -> String {
-    path.isEmpty ? "the body" : path.map(\.stringValue).joined(separator: ".")
-  }
-  return switch error {
-  case .keyNotFound(let key, let context): "\(place(context.codingPath + [key])) is missing"
-  case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
-    "\(place(context.codingPath)): \(context.debugDescription)"
-  @unknown default: "\(error)"
   }
 }

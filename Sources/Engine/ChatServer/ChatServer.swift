@@ -46,7 +46,9 @@ public struct ChatServer: Sendable {
       }
       switch (request.method, request.path) {
       case (.get, "/v1/models"): return models()
-      case (.post, "/v1/chat/completions"): return try await answer(ChatRequest(request.body))
+      case (.post, "/v1/chat/completions"):
+        let body = request.body
+        return try await answer(engine.preparation.run(bytes: body.count) { try ChatRequest(body) })
       case (let method, let path):
         throw ChatProblem("not found: \(method.rawValue) \(path)", status: 404)
       }
@@ -81,7 +83,7 @@ public struct ChatServer: Sendable {
     let coding = ChatReplyCoding(
       model: name, topLogprobs: question.logprobs == true ? question.topLogprobs ?? 0 : nil)
     if question.stream == true {
-      let withUsage = question.streamOptions?.includeUsage ?? false
+      let withUsage = question.includesUsage ?? false
       return HTTPResponse(
         fields: ["Content-Type": "text/event-stream", "Cache-Control": "no-cache"],
         body: .stream(events(progress, coding, withUsage: withUsage)))
@@ -90,7 +92,7 @@ public struct ChatServer: Sendable {
     var choices: [[String: Any]] = []
     for try await part in progress {
       text += part.text
-      choices += await coding.choices(part.choices, engine)
+      choices += coding.choices(part.choices, engine)
       if let end = part.end { return reply(coding.completion(text, choices, end)) }
     }
     throw ChatProblem("the server is shutting down", status: 503)
@@ -106,7 +108,7 @@ public struct ChatServer: Sendable {
       events.yield(coding.chunk(["role": "assistant", "content": ""], [], finish: nil))
       do {
         for try await part in progress {
-          let choices = await coding.choices(part.choices, engine)
+          let choices = coding.choices(part.choices, engine)
           events.yield(
             coding.chunk(part.text.isEmpty ? [:] : ["content": part.text], choices, finish: nil))
           guard let end = part.end else { continue }

@@ -15,16 +15,17 @@ import Transformer
 @Suite("A chat server", .timeLimit(.minutes(5)))
 struct ChatServerTests {
   /// Serves the teacher of a tiny cluster.
-  private func serving(_ body: @Sendable (_ url: String, _ model: String) async throws -> Void)
-    async throws
-  {
+  private func serving(
+    limits: GenerationLimits = GenerationLimits(),
+    _ body: @Sendable (_ url: String, _ model: String) async throws -> Void
+  ) async throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     let folder = cluster.folder + "/teacher"
     let compute = try Compute(threads: 1)
     let server = try ChatServer(
       try Model.load(folder, for: .generation(.f32, on: compute)), name: "tiny",
-      template: .plain, compute: compute, limits: GenerationLimits(), host: "127.0.0.1", port: 0)
+      template: .plain, compute: compute, limits: limits, host: "127.0.0.1", port: 0)
     let (ports, listening) = AsyncStream.makeStream(of: UInt16.self)
     try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {
@@ -126,6 +127,57 @@ struct ChatServerTests {
     }
   }
 
+  /// The reply to a user message with this content and these further members.
+  private static func post(_ url: String, content: String = #""red""#, _ members: String)
+    async throws -> String
+  {
+    let port = try #require(UInt16(url.split { ":/".contains($0) }[2]))
+    let body = #"{"messages": [{"role": "user", "content": \#(content)}], \#(members)}"#
+    return try #require(try await exchange(request(body), port: port)).body
+  }
+
+  @Test("applies top_k and each penalty")
+  func sampling() async throws {
+    try await serving { url, _ in
+      func text(_ members: String) async throws -> String {
+        let reply = try await Self.post(url, #""max_tokens": 30, "seed": 1, \#(members)"#)
+        return String(try #require(reply.firstMatch(of: #/"content":"(.*?)"/#)).1)
+      }
+      let greedy = try await text(#""temperature": 0"#)
+      #expect(try await text(#""temperature": 20, "top_k": 1"#) == greedy)
+      for name in ["repetition", "frequency", "presence"] {
+        #expect(try await text(#""temperature": 0, "\#(name)_penalty": 2"#) != greedy, "\(name)")
+      }
+    }
+  }
+
+  @Test("rejects a prompt beyond the context before it has read all of it")
+  func oversized() async throws {
+    try await serving { url, _ in
+      let long = try await Self.post(
+        url, content: "\"\(String(repeating: "a b ", count: 10_000))\"", #""max_tokens": 1"#)
+      #expect(long.contains("40000 bytes of text exceed the context of 256 tokens"))
+      // The last file is not an image, and is never decoded.
+      let files = (0..<40).map { Image(width: 1, height: 1, pixels: [$0, 0, 0]).png() } + [[0]]
+      let parts = files.map { Data($0).base64EncodedString() }.map {
+        #"{"type": "image_url", "image_url": {"url": "data:image/png;base64,\#($0)"}}"#
+      }
+      let many = try await Self.post(
+        url, content: "[\(parts.joined(separator: ","))]", #""max_tokens": 1"#)
+      #expect(many.contains("but the maximum is 256"))
+    }
+  }
+
+  @Test("leaves most of the KV cache to other requests")
+  func reservation() async throws {
+    // Room for at most 256 tokens, which is the context length.
+    try await serving(limits: GenerationLimits(keyValueBytesMax: 50_000)) { url, _ in
+      let reply = try await Self.post(url, #""temperature": 0"#)
+      let tokens = try #require(reply.firstMatch(of: #/"completion_tokens":(\d+)/#), "\(reply)")
+      #expect(try #require(Int(tokens.1)) <= 85)
+    }
+  }
+
   @Test("rejects unsupported requests, and names the cause")
   func refusals() {
     let many = Array(repeating: "\"a\"", count: 17).joined(separator: ",")
@@ -134,7 +186,7 @@ struct ChatServerTests {
       (#"{"messages": [{"role": "user", "content": "a"}], "n": 2}"#, "n: must be 1"),
       (#"{"messages": [{"role": "user", "content": "a"}], "tools": [{"type": "f"}]}"#, "tools"),
       (
-        #"{"messages": [{"role": "user", "content": "a"}], "presence_penalty": 1}"#,
+        #"{"messages": [{"role": "user", "content": "a"}], "presence_penalty": 3}"#,
         "presence_penalty"
       ),
       (#"{"messages": "a"}"#, "messages"),

@@ -49,6 +49,26 @@ struct TokenizerTests {
     "llama-metaspace-split", "gemma", "gemma-split", "wordlevel-split", "wordlevel-whitespace",
   ]
 
+  @Test("never changes text that it has decoded as settled", arguments: names)
+  func settled(name: String) throws {
+    let tokenizer = try tokenizer(name)
+    let tokens = tokenizer.encode("the किताब 👩‍👩‍👧 e\u{301}\r\n the")
+    for end in tokens.indices {
+      let settled = tokenizer.decodeSettled(Array(tokens[...end])).utf8
+      for later in end..<tokens.count {
+        #expect(tokenizer.decode(Array(tokens[...later])).utf8.starts(with: settled))
+      }
+    }
+    #expect(tokenizer.decodeSettled(tokens) == tokenizer.decode(tokens))
+  }
+
+  @Test("returns the bytes of tokens that split a character", arguments: ["gpt2", "llama-legacy"])
+  func bytes(name: String) throws {
+    let tokenizer = try tokenizer(name)
+    let bytes = tokenizer.encode("🦩").flatMap { tokenizer.bytes(of: $0) }
+    #expect(Array(bytes.suffix(4)) == Array("🦩".utf8))
+  }
+
   @Test("matches the ids and decoded texts of the tokenizers package", arguments: names)
   func golden(_ name: String) throws {
     check(try tokenizer(name), try goldenRows(name))

@@ -49,6 +49,47 @@ struct SamplerTests {
     #expect(shares(logits, temperature: 1, topP: 0.01)[2] > 0.999_999)
   }
 
+  @Test(
+    "keeps the top-k tokens and their ties, before top-p", arguments: [1, 2, 7, 30, 49, 50, .max])
+  func topK(k: Int) {
+    func drawn(_ logits: [Float], temperature: Double, topP: Double = 1) -> Set<Int> {
+      var parameters = SamplingParameters(temperature: temperature, topP: topP)
+      parameters.topK = k
+      var sampler = Sampler(parameters)
+      return Set((0..<1_000).map { _ in Int(draw(logits, &sampler)) })
+    }
+    let logits = (0..<50).map { Float($0 * 37 % 50) }
+    let order = logits.indices.sorted { logits[$0] > logits[$1] }
+    #expect(drawn(logits, temperature: 1e4) == Set(order.prefix(k)))
+    #expect(drawn(logits, temperature: 1e4, topP: 0.5) == Set(order.prefix((min(k, 50) + 1) / 2)))
+    #expect(drawn([3, 3, 3], temperature: 1).count == 3)
+  }
+
+  /// Six greedy tokens from constant logits, after a prompt that consists of token 0.
+  private func penalized(_ logits: [Float], _ change: (inout SamplingParameters) -> Void) -> [Int32]
+  {
+    var parameters = SamplingParameters()
+    change(&parameters)
+    var sampler = Sampler(parameters, prompt: [.token(0), .image(1)])
+    return (0..<6).map { _ in draw(logits, &sampler) }
+  }
+
+  @Test("applies the repetition penalty once to each token of the prompt and the output")
+  func repetitionPenalty() {
+    #expect(penalized([4, 3, 2.5, 1]) { $0.repetitionPenalty = 2 } == [1, 2, 0, 0, 0, 0])
+    #expect(penalized([-1, -1.5, -3]) { $0.repetitionPenalty = 2 } == [1, 0, 0, 0, 0, 0])
+  }
+
+  @Test("applies frequency and presence penalties to the output only")
+  func outputPenalties() {
+    #expect(penalized([4, 2.5, .nan]) { $0.frequencyPenalty = 1 } == [0, 0, 1, 0, 1, 0])
+    #expect(penalized([4, 3.5, 2]) { $0.presencePenalty = 1 } == [0, 1, 0, 0, 0, 0])
+    let both = penalized([4, 3.5, 2]) {
+      ($0.presencePenalty, $0.temperature, $0.topK) = (1, 50, 1)
+    }
+    #expect(both == [0, 1, 0, 0, 0, 0])
+  }
+
   @Test("is deterministic for a seed, and differs between seeds")
   func seeded() {
     let logits = values(50)

@@ -26,6 +26,16 @@ struct StepSchedulerTests {
         == [.init(id: 1, rows: 1), .init(id: 3, rows: 1), .init(id: 2, rows: 14)])
   }
 
+  @Test("can postpone prefill for a step")
+  func onlyDecode() {
+    var scheduler = StepScheduler(batchMax: 4, rowsMax: 16)
+    scheduler.add(1, priority: 0, promptRows: 3)
+    _ = scheduler.next { _ in .now(cachedRows: 0) }
+    scheduler.add(2, priority: 0, promptRows: 5)
+    #expect(scheduler.next(prefills: false) { _ in .now(cachedRows: 0) } == [.init(id: 1, rows: 1)])
+    #expect(scheduler.next { _ in .held } == [.init(id: 1, rows: 1), .init(id: 2, rows: 5)])
+  }
+
   @Test("starts requests by priority, then arrival, and none overtakes one that waits for memory")
   func order() {
     var scheduler = StepScheduler(batchMax: 2, rowsMax: 16)

@@ -37,6 +37,34 @@ enum TokenDecoder: Hashable, Sendable {
   }
 }
 
+extension Tokenizer {
+  /// The beginning of `decode(tokens)` that no further token can change, for streaming.
+  public func decodeSettled(_ tokens: [Int32]) -> String {
+    var tokens = tokens[...]
+    if decoders?.contains(.byteFallback) == true {
+      // One more byte can make a whole run of byte tokens invalid. Skipped tokens do not end a run.
+      while let last = tokens.last,
+        added.special.contains(last) || name(of: last).map({ fallbackByte($0) != nil }) ?? true
+      {
+        tokens.removeLast()
+      }
+    }
+    var text = decode(Array(tokens)).unicodeScalars
+    // The remaining bytes of a UTF-8 sequence may follow.
+    while text.last == "\u{FFFD}" { text.removeLast() }
+    return String(text)
+  }
+
+  /// The bytes of one token, which may be only a part of a UTF-8 sequence.
+  public func bytes(of token: Int32) -> [UInt8] {
+    if let decoders, let name = name(of: token) {
+      if decoders.contains(.byteLevel) { return ByteAlphabet.decode(name) }
+      if decoders.contains(.byteFallback), let byte = fallbackByte(name) { return [byte] }
+    }
+    return Array(decode([token], keepingSpecialTokens: true).utf8)
+  }
+}
+
 private func decodeFallback(_ tokens: [String]) -> [String] {
   var decoded: [String] = []
   var bytes: [UInt8] = []

@@ -51,7 +51,7 @@ public struct GeneratedAnswer: Hashable, Sendable {
   public var choices: [TokenChoice] = []
 }
 
-/// The logprobs of a generated token, before temperature and top-p.
+/// The logprobs of a generated token, before penalties, temperature, top-k and top-p.
 public struct TokenChoice: Hashable, Sendable {
   public struct Candidate: Hashable, Sendable {
     public var token: Int32

@@ -1,4 +1,4 @@
-import Formats
+public import Formats
 public import ModelTypes
 public import Kernels
 
@@ -73,6 +73,16 @@ public final class Generator {
   public var activeCount: Int { requests.count }
   /// Whether a request that is admitted now can begin with the next step, memory permitting.
   public var hasRoom: Bool { requests.count < limits.batchMax }
+
+  /// Whether any request has finished prefill.
+  public var isDecoding: Bool { requests.contains { !$0.isReading } }
+  /// The capacity of the KV cache in tokens, for all requests together.
+  public var cacheTokens: Int { pool.capacity * pool.layout.rows }
+
+  /// The number of positions that an image takes in a prompt.
+  public func positions(of image: PixelValues) throws(InputError) -> Int {
+    try model.arrange(image).layout.rows
+  }
 
   /// Adds a request; it waits for a batch slot and for memory.
   ///
@@ -166,9 +176,11 @@ public final class Generator {
 
   /// Runs one step: decodes a token for every running request and prefills the next prompt chunks.
   ///
-  /// - Parameter now: the time with which deadlines are compared.
+  /// - Parameters:
+  ///   - now: the time with which deadlines are compared.
+  ///   - prefills: false: the step only decodes.
   /// - Returns: the requests that ended, in no particular order.
-  public func step(at now: ContinuousClock.Instant = .now) -> [Ended] {
+  public func step(at now: ContinuousClock.Instant = .now, prefills: Bool = true) -> [Ended] {
     var ended: [Ended] = []
     func end(_ id: Int, _ result: Result<GeneratedAnswer, any Error>) {
       let cost = place(of: id).map { requests[$0].cost } ?? WorkCost()
@@ -190,7 +202,7 @@ public final class Generator {
     for late in requests where late.deadline.map({ $0 <= now }) ?? false {
       end(late.id, .failure(DeadlinePassed(tokens: late.tokens.count)))
     }
-    let parts = scheduler.next { begin($0) }
+    let parts = scheduler.next(prefills: prefills) { begin($0) }
     for (id, result) in run(parts) { end(id, result) }
     return ended
   }

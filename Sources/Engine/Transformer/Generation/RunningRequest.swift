@@ -37,7 +37,7 @@ struct RunningRequest {
     self.prompt = prompt
     self.deadline = deadline
     rowsMax = max(prompt.rows, min(contextMax, prompt.rows + request.maxTokens - 1))
-    sampler = Sampler(request.sampling)
+    sampler = Sampler(request.sampling, prompt: request.input.segments)
   }
 
   /// Whether prefill is still in progress.

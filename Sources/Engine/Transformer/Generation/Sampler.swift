@@ -9,6 +9,19 @@ public struct SamplingParameters: Hashable, Sendable {
   /// Nucleus sampling: keeps the top tokens whose cumulative probability reaches this; 1: all.
   public var topP: Double
   public var seed: UInt64
+  /// Keeps the tokens with the `topK` largest logits, and those that tie with them; 0: all.
+  public var topK = 0
+  /// For tokens of the prompt and the output, divides a positive logit and multiplies a negative
+  /// one; 1: no penalty. Must be positive.
+  ///
+  /// - Source: Keskar et al. 2019, section 4.1, as in transformers and vLLM.
+  public var repetitionPenalty = 1.0
+  /// Subtracted from a token's logit once for each of its occurrences in the output.
+  public var frequencyPenalty = 0.0
+  /// Subtracted from the logit of each token that occurs in the output.
+  public var presencePenalty = 0.0
+
+  var hasPenalty: Bool { repetitionPenalty != 1 || frequencyPenalty != 0 || presencePenalty != 0 }
 
   /// - Precondition: `temperature >= 0` and finite, `0 < topP <= 1`.
   public init(temperature: Double = 0, topP: Double = 1, seed: UInt64 = 0) {
@@ -25,14 +38,18 @@ public struct SamplingParameters: Hashable, Sendable {
 struct Sampler {
   let parameters: SamplingParameters
   private var stream: SeededRandom
+  /// The tokens that are penalized, with their counts in the output; 0 if only in the prompt.
+  private var counts: [Int32: Int] = [:]
 
-  init(_ parameters: SamplingParameters) {
+  init(_ parameters: SamplingParameters, prompt: [Segment] = []) {
     self.parameters = parameters
     stream = SeededRandom(seed: parameters.seed)
+    guard parameters.repetitionPenalty != 1 else { return }
+    for case .token(let token) in prompt { counts[token] = 0 }
   }
 
-  /// The next token: `argmax` with ties to the lowest id, or a sample from the nucleus of
-  /// `softmax(logits / T)`, in f64.
+  /// The next token: `argmax` with ties to the lowest id, or a sample from `softmax(logits / T)`,
+  /// in f64. As in vLLM, penalties are applied first, then temperature, top-k and top-p.
   ///
   /// A NaN logit never wins.
   /// - Parameters:
@@ -40,16 +57,40 @@ struct Sampler {
   ///   - best: the index of the largest logit.
   ///   - weights: scratch, kept by the caller to avoid allocations.
   mutating func sample(_ logits: FloatBuffer, best: Int32, _ weights: inout [Double]) -> Int32 {
-    guard parameters.temperature > 0 else { return best }
-    let largest = Double(logits[Int(best)])
+    guard parameters.temperature > 0 || parameters.hasPenalty else { return best }
     weights.removeAll(keepingCapacity: true)
     weights.reserveCapacity(logits.count)
-    var total = 0.0
     for id in 0..<logits.count {
-      let logit = logits[id]
-      let weight = logit.isNaN ? 0 : exp((Double(logit) - largest) / parameters.temperature)
-      weights.append(weight)
-      total += weight
+      weights.append(logits[id].isNaN ? -.infinity : Double(logits[id]))
+    }
+    guard parameters.hasPenalty else { return draw(&weights, best: best) }
+    let best = penalize(&weights)
+    let token = parameters.temperature > 0 ? draw(&weights, best: best) : best
+    counts[token, default: 0] += 1
+    return token
+  }
+
+  /// - Returns: the index of the largest logit after the penalties.
+  private func penalize(_ logits: inout [Double]) -> Int32 {
+    let factor = parameters.repetitionPenalty
+    for (token, count) in counts {
+      var logit = logits[Int(token)]
+      logit = logit > 0 ? logit / factor : logit * factor
+      if count > 0 {
+        logit -= Double(count) * parameters.frequencyPenalty + parameters.presencePenalty
+      }
+      logits[Int(token)] = logit
+    }
+    return Int32(logits.indices.reduce(0) { logits[$1] > logits[$0] ? $1 : $0 })
+  }
+
+  /// - Parameter weights: (V) logits, which are replaced by unnormalized probabilities.
+  private mutating func draw(_ weights: inout [Double], best: Int32) -> Int32 {
+    let (largest, least) = (weights[Int(best)], topKThreshold(weights))
+    var total = 0.0
+    for id in weights.indices {
+      weights[id] = weights[id] < least ? 0 : exp((weights[id] - largest) / parameters.temperature)
+      total += weights[id]
     }
     let point = stream.unit()
     guard parameters.topP < 1 else {
@@ -58,6 +99,22 @@ struct Sampler {
     let nucleus = nucleus(weights, total: total)
     let mass = nucleus.reduce(0.0) { $0 + weights[$1] }
     return walk(nucleus, weights, to: point * mass) ?? best
+  }
+
+  /// The k-th largest logit, found without sorting the vocabulary; −∞ if all tokens are kept.
+  private func topKThreshold(_ logits: [Double]) -> Double {
+    let k = parameters.topK
+    var least = -Double.infinity
+    guard k > 0, k < logits.count else { return least }
+    var largest: [Double] = []
+    for id in logits.indices {
+      if logits[id] >= least { largest.append(logits[id]) }
+      guard largest.count == 2 * k || id == logits.count - 1 else { continue }
+      largest.sort(by: >)
+      largest.removeLast(largest.count - k)
+      least = largest[k - 1]
+    }
+    return least
   }
 
   /// Ids by descending weight (ties: lowest id first) until their sum reaches top-p.

@@ -82,12 +82,14 @@ struct StepScheduler {
 
   /// The parts of the next step: decode first, then prefill.
   ///
-  /// - Parameter start: called for requests in the order in which they should begin; one for which
-  ///   it returns `.now` has begun.
-  mutating func next(_ start: (_ id: Int) -> Start) -> [Part] {
+  /// - Parameters:
+  ///   - prefills: false: the step only decodes.
+  ///   - start: called for requests in the order in which they should begin; one for which it
+  ///     returns `.now` has begun.
+  mutating func next(prefills: Bool = true, _ start: (_ id: Int) -> Start) -> [Part] {
     begin(start)
     var parts = running.filter { $0.rows >= $0.promptRows }.map { Part(id: $0.id, rows: 1) }
-    let prompts = running.filter { $0.rows < $0.promptRows }
+    let prompts = running.filter { prefills && $0.rows < $0.promptRows }
     for (entry, rows) in zip(prompts, shares(prompts, of: rowsMax - parts.count)) where rows > 0 {
       parts.append(Part(id: entry.id, rows: rows))
     }
