@@ -44,6 +44,7 @@ actor ChatEngine {
   private let imageProcessor: ImageProcessor?
   private let endTokens: [Int32]
   private let contextMax: Int
+  private let defaults: ChatRequest
   private let encoder: PromptEncoder
   private let template: ChatTemplate
   private let generator: Generator
@@ -60,6 +61,7 @@ actor ChatEngine {
   ) throws {
     encoder = try PromptEncoder(model)
     self.template = template
+    defaults = try ChatRequest(defaults: model.generationConfig)
     (imageProcessor, endTokens) = (model.imageProcessor, model.endTokens)
     let generator = Generator(model: model, compute: compute, limits: limits)
     contextMax = generator.contextMax
@@ -207,7 +209,7 @@ actor ChatEngine {
       throw ChatProblem("\(error)")
     }
     // A request has more sampling parameters than a job.
-    input.sampling = question.sampling()
+    input.sampling = question.sampling(defaults: defaults)
     if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }

@@ -5,9 +5,10 @@ import BlobStore
 import Transformer
 
 /// A request error, in the format of the OpenAI API.
-struct ChatProblem: Error {
+struct ChatProblem: Error, CustomStringConvertible {
   var status = 400
   var message: String
+  var description: String { message }
 
   init(_ message: String, status: Int = 400) {
     self.status = status
@@ -46,12 +47,14 @@ struct ChatRequest {
   var topLogprobs: Int?
 
   /// The sampling parameters; a request without a seed gets a random one.
-  func sampling() -> SamplingParameters {
+  ///
+  /// - Parameter defaults: the model's values for those that the request omits.
+  func sampling(defaults: ChatRequest) -> SamplingParameters {
     var sampling = SamplingParameters(
-      temperature: temperature ?? 1, topP: topP ?? 1,
+      temperature: temperature ?? defaults.temperature ?? 1, topP: topP ?? defaults.topP ?? 1,
       seed: seed.map { UInt64(bitPattern: $0) } ?? .random(in: 0...UInt64.max))
-    sampling.topK = topK ?? 0
-    sampling.repetitionPenalty = repetitionPenalty ?? 1
+    sampling.topK = topK ?? defaults.topK ?? 0
+    sampling.repetitionPenalty = repetitionPenalty ?? defaults.repetitionPenalty ?? 1
     sampling.frequencyPenalty = frequencyPenalty ?? 0
     sampling.presencePenalty = presencePenalty ?? 0
     return sampling

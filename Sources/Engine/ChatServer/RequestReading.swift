@@ -1,3 +1,4 @@
+import Formats
 import Foundation
 import JSON
 
@@ -25,6 +26,18 @@ extension ChatRequest {
       try Self.readInactive(&body)
       return request
     }
+  }
+
+  /// The sampling parameters of a model's `generation_config.json`, as a request without messages.
+  ///
+  /// - Throws: `ChatProblem` if one is invalid.
+  init(defaults config: GenerationConfig) throws {
+    let settings = ["temperature", "top_p", "top_k", "repetition_penalty"].map {
+      ($0, config[$0] ?? .null)
+    }
+    self.init(messages: [])
+    try RequestObject.read(.members(settings), at: "generation_config") { try readSampling(&$0) }
+    if config["do_sample"] == .bool(false) { temperature = 0 }
   }
 
   private mutating func readSampling(_ body: inout RequestObject) throws {

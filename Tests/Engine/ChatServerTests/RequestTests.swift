@@ -1,6 +1,9 @@
 import Dispatch
+import Formats
 import Foundation
+import TestSupport
 import Testing
+import Transformer
 
 @testable import ChatServer
 
@@ -55,6 +58,24 @@ struct RequestMemberTests {
       "max_tokens": 3.0, "max_completion_tokens": 5
       """, message: #""content": "a", "refusal": null, "annotations": []"#)
     #expect(request.maxTokens == 3 && request.topK == 0)
+  }
+
+  @Test("defaults to the model's generation_config.json")
+  func defaults() throws {
+    func sampling(_ config: String, _ members: String) throws -> SamplingParameters {
+      let defaults = try withTemporaryFolder { folder in
+        try Data(config.utf8).write(to: URL(filePath: folder + "/generation_config.json"))
+        return try ChatRequest(defaults: GenerationConfig(folder: folder))
+      }
+      return try read(members).sampling(defaults: defaults)
+    }
+    let found = try sampling(
+      #"{"temperature": 0.7, "top_p": 0.8, "top_k": 20, "repetition_penalty": 1.05}"#,
+      #""top_k": 0"#)
+    #expect((found.temperature, found.topP, found.topK) == (0.7, 0.8, 0))
+    #expect(found.repetitionPenalty == 1.05)
+    #expect(try sampling(#"{"do_sample": false}"#, #""n": 1"#).temperature == 0)
+    #expect(throws: ChatProblem.self) { try sampling(#"{"top_p": 7}"#, #""n": 1"#) }
   }
 
   @Test("cannot have any number of parts")

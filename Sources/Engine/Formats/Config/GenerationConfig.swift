@@ -1,4 +1,4 @@
-import JSON
+public import JSON
 
 /// The defaults for generation that a model's makers chose, such as `temperature`, `top_k` and
 /// `repetition_penalty`. They are saved with the fine-tuned model, for the programs that serve it.
@@ -39,10 +39,13 @@ public struct GenerationConfig: Hashable, Sendable {
     if !members.isEmpty { members.append(JSONMember(name: "do_sample", value: .bool(true))) }
   }
 
+  /// A setting as the file has it, unvalidated; nil if it is absent or null.
+  public subscript(name: String) -> JSONValue? { JSONValue.object(members)[name] }
+
   public var ggufMetadata: [String: GGUFValue] {
     var metadata: [String: GGUFValue] = [:]
     for (name, key) in Self.ggufKeys {
-      let value = JSONValue.object(members)[name]
+      let value = self[name]
       metadata[key] =
         name == "top_k"
         ? value?.integerValue.flatMap { Int32(exactly: $0) }.map { .integer(Int64($0)) }

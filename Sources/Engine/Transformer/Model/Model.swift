@@ -21,7 +21,7 @@ public struct Model: Sendable {
   public let tokenizer: Tokenizer?
   public var imageProcessor: ImageProcessor?
   /// The sampling settings that came with the model, which are saved with it.
-  var generationConfig = GenerationConfig()
+  public internal(set) var generationConfig = GenerationConfig()
   /// The number format of matmuls with the weights, in inference and training.
   public private(set) var matmulFormat = FloatFormat.f32
   /// The number format of keys and values, in attention and in the KV cache.
