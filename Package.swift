@@ -65,6 +65,10 @@ func tests(
 let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
+let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
+let nioHTTP = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
+let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
+let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 let package = Package(
@@ -86,6 +90,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
+    .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
     .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
   ],
   targets: [
@@ -115,7 +120,7 @@ let package = Package(
     module(
       "Protocol", "Transport", ["Locks", "CZeroMQ", "COpenFiles", "COpenSSL"],
       settings: unsafeModule),
-    module("Protocol", "HTTP", ["COpenFiles", "Executors", "Locks"], settings: unsafeModule),
+    module("Protocol", "HTTP", ["COpenFiles", nioCore, nioHTTP, nioPosix], settings: unsafeModule),
     module("Protocol", "HTTPClient", ["CCurl", "Locations", "Locks"], settings: unsafeModule),
 
     // Models, from file to logits to gradients.
@@ -285,7 +290,7 @@ let package = Package(
     tests("Protocol", "ExchangePlan", ["Domain"]),
     tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "Domain"]),
     tests("Protocol", "Transport", ["TestSupport", "COpenFiles", "COpenSSL"]),
-    tests("Protocol", "HTTP", ["TestSupport"]),
+    tests("Protocol", "HTTP", ["TestSupport", nioCore, nioEmbedded]),
     // Their naive twins compute a lot.
     tests("Engine", "Kernels", ["TestSupport", "ModelTypes"], settings: strict),
     tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
@@ -361,7 +366,8 @@ let package = Package(
 if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
   let modules: KeyValuePairs<String, [Target.Dependency]> = [
     "GGUF": ["Formats"], "Safetensors": ["Formats"], "Tokenizer": ["Formats"],
-    "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal"], "HTTP": ["HTTP"],
+    "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal"],
+    "HTTP": ["HTTP", nioCore, nioEmbedded],
     "Chat": ["ChatServer", "Endpoints", "HTTPClient"],
   ]
   package.targets += modules.map { name, dependencies in

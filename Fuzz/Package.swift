@@ -4,10 +4,11 @@ import PackageDescription
 // One libFuzzer binary for every format that comes from outside: `run.sh SECONDS` runs them all.
 // A package of its own, for `--sanitize=fuzzer` brings a main of its own to every executable.
 
-func fuzzer(_ name: String, modules: String...) -> Target {
+func fuzzer(_ name: String, modules: String..., nio: [String] = []) -> Target {
   .executableTarget(
     name: name,
-    dependencies: modules.map { .product(name: $0, package: "comd") },
+    dependencies: modules.map { .product(name: $0, package: "comd") }
+      + nio.map { .product(name: $0, package: "swift-nio") },
     swiftSettings: [
       .treatAllWarnings(as: .error),
       .enableUpcomingFeature("MemberImportVisibility"),
@@ -17,11 +18,15 @@ func fuzzer(_ name: String, modules: String...) -> Target {
 
 let package = Package(
   name: "comd-fuzz",
-  dependencies: [.package(name: "comd", path: "..")],
+  dependencies: [
+    .package(name: "comd", path: ".."),
+    .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+  ],
   targets: [
     fuzzer("FuzzGGUF", modules: "Formats"), fuzzer("FuzzSafetensors", modules: "Formats"),
     fuzzer("FuzzTokenizer", modules: "Formats"), fuzzer("FuzzImages", modules: "Formats"),
     fuzzer("FuzzWire", modules: "WireFormat"), fuzzer("FuzzJournal", modules: "Journal"),
-    fuzzer("FuzzHTTP", modules: "HTTP"), fuzzer("FuzzChat", modules: "ChatServer", "Endpoints", "HTTPClient"),
+    fuzzer("FuzzHTTP", modules: "HTTP", nio: ["NIOCore", "NIOEmbedded"]),
+    fuzzer("FuzzChat", modules: "ChatServer", "Endpoints", "HTTPClient"),
   ]
 )

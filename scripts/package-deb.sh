@@ -50,6 +50,7 @@ cp -r --parents docs deploy Examples Benchmarks/RESULTS.md "$share/doc/comd"
 chmod -R u=rwX,go=rX "$share/doc/comd"
 put "$share/doc/comd/copyright" <deploy/debian/copyright
 put "$licenses/swift" <"$swift/../../../share/swift/LICENSE.txt"
+put "$licenses/llhttp" <.build/checkouts/swift-nio/Sources/CNIOLLHTTP/LICENSE
 shopt -s nullglob
 for dependency in .build/checkouts/*; do
   cat "$dependency"/{LICENSE,NOTICE}* | put "$licenses/${dependency##*/}"

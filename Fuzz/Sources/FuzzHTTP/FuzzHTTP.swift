@@ -1,3 +1,6 @@
+import NIOCore
+import NIOEmbedded
+
 @testable import HTTP
 
 /// Any input parses as requests or yields an error, regardless of how it is split into chunks. The
@@ -6,19 +9,23 @@
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))
   let whole = requests(in: bytes, chunks: [max(1, count)])
-  precondition(whole == requests(in: bytes, chunks: [1, 7, 300]), "chunking changed the requests")
+  let chunked = requests(in: bytes, chunks: [1, 7, 300])
+  // Larger inputs can reach the limits on buffered bytes and requests, which depend on the chunks.
+  precondition(count > 1500 || whole == chunked, "chunking changed the requests")
   return 0
 }
 
 private func requests(in bytes: [UInt8], chunks: [Int]) -> [String] {
   let rules = HTTPRules(bodyBytesMax: 1000)
-  var reader = RequestReader(rules)
+  let reader = RequestReader(rules)
+  let channel = EmbeddedChannel(handlers: reader.handlers())
+  defer { _ = try? channel.finish() }
   var found: [String] = []
   var (place, turn) = (0, 0)
   while place < bytes.count {
     let chunk = bytes[place...].prefix(chunks[turn % chunks.count])
     (place, turn) = (chunk.endIndex, turn + 1)
-    reader.append(chunk)
+    channel.pipeline.fireChannelRead(ByteBuffer(bytes: chunk))
     do {
       while let (head, body) = try reader.next() {
         precondition(body.count <= rules.bodyBytesMax, "a body above the limit")
@@ -27,10 +34,9 @@ private func requests(in bytes: [UInt8], chunks: [Int]) -> [String] {
           "\(head.method) \(head.path) \(head.query) \(head.fields.count) \(senders) \(body)")
       }
     } catch {
-      return found + ["\(error)"]
+      return found + ["\(error.status)"]
     }
-    let kept = max(rules.headBytesMax, 2 * rules.bodyBytesMax) + chunk.count
-    precondition(reader.byteCount <= kept, "more is kept than a request can have")
+    precondition(reader.byteCount <= rules.bodyBytesMax, "more is kept than a request can have")
   }
   return found
 }

@@ -1,4 +1,4 @@
-public import Glibc
+import Glibc
 
 /// Wakes a waiting thread. Waiting can have a timeout, which uses the monotonic clock.
 ///
@@ -28,16 +28,9 @@ public final class ThreadSignal: Sendable {
 
   /// Waits for `ring`, or for the timeout `time` (rounded up to milliseconds) if it is not nil.
   public func wait(for time: Duration? = nil) {
-    var none: [pollfd] = []
-    wait(for: time, beside: &none)
-  }
-
-  /// Also returns when `poll` reports an event on one of `others`, which it updates.
-  public func wait(for time: Duration?, beside others: inout [pollfd]) {
-    others.append(pollfd(fd: out, events: Int16(POLLIN), revents: 0))
+    var polled = pollfd(fd: out, events: Int16(POLLIN), revents: 0)
     let milliseconds = time.map { Int32(clamping: Int(($0 / .milliseconds(1)).rounded(.up))) }
-    poll(&others, nfds_t(others.count), milliseconds ?? -1)
-    others.removeLast()
+    poll(&polled, 1, milliseconds ?? -1)
     var rung = [UInt8](repeating: 0, count: 64)
     while read(out, &rung, rung.count) == rung.count {}
   }

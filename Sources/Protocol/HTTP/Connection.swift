@@ -1,89 +1,65 @@
-import Foundation
+import NIOCore
 
-/// A client's connection. Only the thread of `ConnectionLoop` touches it.
-final class Connection {
+/// A client's connection: the first handler of its channel. It answers one request at a time.
+/// Only the server's event loop touches it.
+final class Connection: ChannelInboundHandler {
+  typealias InboundIn = ByteBuffer
+
   private enum State {
     case reading
-    case replying(Task<Void, Never>, RequestHead, requestBytes: Int)
+    case replying(Task<Void, Never>, RequestHead)
     /// The last reply is being sent. Further input is read and discarded: closing the connection
     /// with unread input would lose the reply.
     case leaving
+    case closed
   }
 
-  let descriptor: Int32
-  private let rules: HTTPRules
-  /// Starts the task that replies.
-  private let reply: (RequestHead, [UInt8]) -> Task<Void, Never>
-  private var reader: RequestReader
+  let reader: RequestReader
+  private let channel: any Channel
+  private let server: Connections
   private var state = State.reading
-  private var unsent: [UInt8] = []
-  /// How many bytes of `unsent` have been sent.
-  private var sentCount = 0
+  private var unsentBytes = 0
+  /// The size of the request that is being handled, even if its client has gone.
+  private var requestBytes = 0
   /// The client has closed its side.
   private var hasPeerLeft = false
-  private(set) var isClosed = false
+  private var timeout: Scheduled<Void>?
   /// The input that the server is waiting for, and since when; nil if it is the server's turn.
-  private(set) var waiting: (for: HTTPRules.Awaited, since: ContinuousClock.Instant)?
+  private(set) var waiting: (for: HTTPRules.Awaited, since: NIODeadline)?
 
-  init(
-    _ descriptor: Int32, _ rules: HTTPRules,
-    reply: @escaping (RequestHead, [UInt8]) -> Task<Void, Never>
-  ) {
-    (self.descriptor, self.rules, self.reply) = (descriptor, rules, reply)
-    reader = RequestReader(rules)
-    noteWaiting()
+  init(_ channel: any Channel, of server: Connections) {
+    (self.channel, self.server, reader) = (channel, server, RequestReader(server.rules))
   }
-
-  /// The size of a request that is still being handled although its client has gone.
-  private var abandonedBytes = 0
 
   /// Whether the connection is closed and holds no more memory.
-  var isOver: Bool { isClosed && abandonedBytes == 0 }
+  var isOver: Bool { if case .closed = state { byteCount == 0 } else { false } }
 
   /// The bytes buffered for this connection.
-  var byteCount: Int {
-    if isClosed { return abandonedBytes }
-    guard case .replying(_, _, let count) = state else { return reader.byteCount + unsent.count }
-    return reader.byteCount + unsent.count + count
+  var byteCount: Int { reader.byteCount + requestBytes + unsentBytes }
+
+  func channelActive(context: ChannelHandlerContext) { advance() }
+
+  func channelInactive(context: ChannelHandlerContext) { close() }
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    // During a reply, NIO reads only to reach the end of the input of a client that has left.
+    guard case .reading = state else { return }
+    reader.hasBegun = true
+    context.fireChannelRead(data)
+    advance()
   }
 
-  /// The events to request from `poll`.
-  var events: Int32 {
-    if !unsent.isEmpty { return POLLOUT }
-    guard case .replying = state else { return POLLIN }
-    return hasPeerLeft ? 0 : pollPeerLeft
-  }
-
-  /// - Parameter events: the events that `poll` reported.
-  func handle(_ events: Int32, _ buffer: inout [UInt8]) {
-    defer { noteWaiting() }
-    if events & (POLLERR | POLLHUP | POLLNVAL) != 0 { return close() }
-    if events & POLLOUT != 0 { send() }
-    if events & POLLIN != 0 { receive(&buffer) }
-    if events & pollPeerLeft != 0, case .replying(let task, _, _) = state {
-      hasPeerLeft = true
-      task.cancel()
-    }
-  }
-
-  /// Sends a part of the reply.
-  func put(_ part: ReplyQueue.Part) {
-    defer { noteWaiting() }
-    if isClosed, part.end != nil { abandonedBytes = 0 }
-    guard !isClosed, case .replying(_, let head, _) = state else { return }
-    unsent += part.bytes
-    switch part.end {
-    case nil: break
-    case .broken: return close()
-    case .complete: state = head.isKeptOpen && !hasPeerLeft ? .reading : .leaving
-    }
-    send()
+  func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+    guard case ChannelEvent.inputClosed = event else { return }
+    hasPeerLeft = true
+    if case .replying(let task, _) = state { task.cancel() }
+    advance()
   }
 
   /// Closes the connection. A client that is sending a request gets an error response.
   func end(_ problem: HTTPProblem) {
-    if isClosed { return }
-    defer { noteWaiting() }
     switch waiting?.for {
     case .restOfHead, .restOfBody: refuse(problem)
     case .request, .takingReply, .leaving, nil: close()
@@ -91,76 +67,98 @@ final class Connection {
   }
 
   func close() {
-    if isClosed { return }
-    isClosed = true
-    if case .replying(let task, _, let count) = state {
-      task.cancel()
-      abandonedBytes = count
-    }
-    // The next client may get the same descriptor: a reply still in progress must not reach it.
-    _ = Glibc.close(descriptor)
-    (state, unsent, sentCount, reader) = (.leaving, [], 0, RequestReader(rules))
+    if case .closed = state { return }
+    if case .replying(let task, _) = state { task.cancel() }
+    state = .closed
+    reader.discard()
+    channel.close(promise: nil)
+    advance()
   }
 
-  private func noteWaiting() {
+  /// Takes the next step after any event, and starts the timeout for what the client must do.
+  private func advance() {
+    switch state {
+    case .replying, .closed: break
+    case _ where unsentBytes > 0: break
+    case _ where hasPeerLeft: close()
+    case .reading: readRequest()
+    case .leaving: channel.close(mode: .output, promise: nil)
+    }
     let awaited: HTTPRules.Awaited? =
       switch state {
-      case _ where !unsent.isEmpty: .takingReply
+      case .closed: nil
+      case _ where unsentBytes > 0: .takingReply
       case .reading: reader.awaited
       case .replying: nil
       case .leaving: .leaving
       }
-    if waiting?.for != awaited { waiting = awaited.map { ($0, .now) } }
+    if waiting?.for != awaited { wait(for: awaited) }
+    try? channel.syncOptions?.setOption(.autoRead, value: awaited != nil && unsentBytes == 0)
+    server.noteChange()
   }
 
-  private func receive(_ buffer: inout [UInt8]) {
-    let count = unsafe recv(descriptor, &buffer, buffer.count, 0)
-    if count < 0 && [EAGAIN, EINTR].contains(errno) { return }
-    if count <= 0 { return close() }
-    if case .leaving = state { return }
-    reader.append(buffer[..<count])
-    readRequest()
+  private func wait(for awaited: HTTPRules.Awaited?) {
+    waiting = awaited.map { ($0, .now()) }
+    timeout?.cancel()
+    timeout = awaited.map {
+      channel.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(server.rules.patience($0))) {
+        self.end(HTTPProblem(408, "timed out waiting for the rest of the request"))
+      }
+    }
   }
 
   private func readRequest() {
     do throws(HTTPProblem) {
       if let (head, body) = try reader.next() {
-        state = .replying(reply(head, body), head, requestBytes: body.count)
-      } else if reader.isBodyHeldBack {
-        unsent += Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)
-        send()
+        requestBytes = body.count
+        state = .replying(reply(to: head, body), head)
+      } else if reader.takeContinue() {
+        send(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
       }
     } catch {
       refuse(error)
     }
   }
 
-  private func refuse(_ problem: HTTPProblem) {
-    reader = RequestReader(rules)
-    state = .leaving
-    unsent += HTTPResponse(problem).beginning(to: nil)
-    send()
+  /// Starts the task that runs the handler and passes its reply back to the event loop.
+  private func reply(to head: RequestHead, _ body: [UInt8]) -> Task<Void, Never> {
+    let (handler, peer) = (server.handler, channel.remoteAddress?.ipAddress ?? "")
+    let sender = HTTPSender(of: head, peer: peer, isPrivate: server.isPrivate)
+    let this = NIOLoopBound(self, eventLoop: channel.eventLoop)
+    return Task {
+      let response = await handler(HTTPRequest(head: head, body: body, sender: sender))
+      let isComplete = await response.write(to: head) { bytes in
+        this.eventLoop.execute { this.value.send(bytes) }
+      }
+      this.eventLoop.execute { this.value.finishReply(isComplete: isComplete) }
+    }
   }
 
-  private func send() {
-    while sentCount < unsent.count {
-      let count = unsafe unsent[sentCount...].withUnsafeBytes {
-        unsafe Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+  private func finishReply(isComplete: Bool) {
+    requestBytes = 0
+    if case .replying(_, let head) = state { state = head.isKeptOpen ? .reading : .leaving }
+    if !isComplete { close() }
+    advance()
+  }
+
+  private func refuse(_ problem: HTTPProblem) {
+    reader.discard()
+    state = .leaving
+    send(HTTPResponse(problem).beginning(to: nil))
+  }
+
+  private func send(_ bytes: [UInt8]) {
+    unsentBytes += bytes.count
+    // Each slice that the client takes restarts the timeout.
+    for start in stride(from: 0, to: bytes.count, by: 1 << 16) {
+      let slice = ByteBuffer(bytes: bytes[start...].prefix(1 << 16))
+      channel.write(slice).assumeIsolated().whenComplete { [count = slice.readableBytes] _ in
+        self.unsentBytes -= count
+        self.wait(for: nil)
+        self.advance()
       }
-      if count < 0 {
-        if errno == EINTR { continue }
-        return errno == EAGAIN ? () : close()
-      }
-      sentCount += count
-      // Restart the timeout.
-      waiting = nil
     }
-    (unsent, sentCount) = ([], 0)
-    switch state {
-    // Handle pipelined bytes that arrived with the last request.
-    case .reading where reader.byteCount > 0: readRequest()
-    case .reading, .replying: break
-    case .leaving: shutdown(descriptor, Int32(SHUT_WR))
-    }
+    channel.flush()
+    advance()
   }
 }

@@ -39,8 +39,25 @@ public struct HTTPResponse: Sendable {
     }
   }
 
+  /// Passes the bytes of the response to `send` as they become available.
+  ///
+  /// - Returns: false if a stream failed or was cancelled.
+  func write(to head: RequestHead, _ send: ([UInt8]) -> Void) async -> Bool {
+    send(beginning(to: head))
+    guard case .stream(let parts) = body else { return true }
+    do {
+      for try await part in parts where !part.isEmpty { send(Self.chunk(part, to: head)) }
+      // A stream ends without an error when its task is cancelled.
+      try Task.checkCancellation()
+    } catch {
+      return false
+    }
+    send(Self.chunk([], to: head))
+    return true
+  }
+
   /// Encodes a part of a stream as a chunk; an empty chunk ends the stream.
-  static func chunk(_ part: [UInt8], to head: RequestHead) -> [UInt8] {
+  private static func chunk(_ part: [UInt8], to head: RequestHead) -> [UInt8] {
     if head.isOldVersion { return part }
     return Array("\(String(part.count, radix: 16))\r\n".utf8) + part + Array("\r\n".utf8)
   }

@@ -12,6 +12,10 @@ struct HTTPRules {
   var bodyBytesMax: Int
   /// Maximum size of the request line and all headers.
   var headBytesMax = 16 << 10
+  /// Maximum number of headers.
+  var headersMax = 100
+  /// Maximum number of requests that wait behind the one being answered on their connection.
+  var pipelinedMax = 64
   /// Maximum concurrent connections. It is below the process's limit on accepted descriptors, so
   /// that idle connections are evicted before that limit is reached.
   var connectionsMax = min(1000, Int(co_connections_end()) * 2 / 3)

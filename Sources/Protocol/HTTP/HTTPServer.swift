@@ -1,8 +1,11 @@
-import Executors
-import Foundation
-import Locks
+import Glibc
+import NIOCore
+import NIOPosix
 
-/// Serves HTTP/1.1 within the limits of `HTTPRules`.
+/// One thread for all sockets. It is never shut down, since a handler may outlive its server.
+private let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+
+/// Serves HTTP/1.1 with SwiftNIO, within the limits of `HTTPRules`.
 ///
 /// One thread reads all requests and sends all replies; the handlers run on other threads.
 public struct HTTPServer: Sendable {
@@ -37,86 +40,49 @@ public struct HTTPServer: Sendable {
   public func run(
     onListening: (UInt16) throws -> Void = { _ in }, _ handler: @escaping Handler
   ) async throws {
-    let listener = try listen()
-    defer { close(listener) }
-    try onListening(portNumber(of: listener))
-    let isPrivate = addresses.allSatisfy(isLoopback)
-    let (replies, rules) = (ReplyQueue(), rules)
-    await withTaskCancellationHandler {
-      await withCheckedContinuation { ended in
-        // Use a dedicated thread: the shared pool may be busy with request handlers.
-        Thread.detachNewThread {
-          var loop = ConnectionLoop(listener: listener, rules: rules, replies: replies) {
-            (connection, peer, head, body) in
-            let sender = HTTPSender(of: head, peer: peer, isPrivate: isPrivate)
-            return Task {
-              let request = HTTPRequest(head: head, body: Data(body), sender: sender)
-              await replies.put(handler(request), to: head, over: connection)
-            }
-          }
-          loop.run()
-          ended.resume()
-        }
-      }
+    let (rules, isPrivate) = (rules, addresses.allSatisfy(isLoopback))
+    let connections = try await loop.submit {
+      NIOLoopBound(
+        Connections(rules: rules, isPrivate: isPrivate, handler: handler), eventLoop: loop)
+    }.get()
+    let listener = try await listen(connections)
+    defer {
+      listener.close(promise: nil)
+      loop.execute { connections.value.closeAll() }
+    }
+    try onListening(UInt16(listener.localAddress?.port ?? 0))
+    try await withTaskCancellationHandler {
+      try await listener.closeFuture.get()
     } onCancel: {
-      replies.stop()
+      listener.close(promise: nil)
     }
+    guard Task.isCancelled else { throw ListenError(description: "the listening socket failed") }
   }
 
-  private func listen() throws(ListenError) -> Int32 {
+  private func listen(_ connections: NIOLoopBound<Connections>) async throws -> any Channel {
+    let bootstrap = ServerBootstrap(group: loop)
+      .serverChannelOption(.backlog, value: SOMAXCONN)
+      .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      // The limits are checked after each new connection, and after each read.
+      .serverChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(.allowRemoteHalfClosure, value: true)
+      .serverChannelInitializer { channel in
+        loop.makeCompletedFuture { connections.value.listener = channel }
+      }
+      .childChannelInitializer { channel in
+        loop.makeCompletedFuture { try connections.value.accept(channel) }
+      }
+    var failure = ""
     // Fall back to IPv4 on a machine without IPv6.
-    for address in addresses.dropLast() {
-      if let listener = try? openListener(address, port) { return listener }
+    for host in addresses {
+      do {
+        return try await bootstrap.bind(to: SocketAddress(ipAddress: host, port: Int(port))).get()
+      } catch {
+        let reason = (error as? IOError).map { unsafe String(cString: strerror($0.errnoCode)) }
+        failure = "cannot listen on \(host), port \(port): \(reason ?? "not an IP address")"
+      }
     }
-    return try openListener(addresses.last ?? "", port)
-  }
-}
-
-/// Passes replies from the handler tasks to the thread that sends them.
-final class ReplyQueue: Sendable {
-  struct Part {
-    /// The number of the connection.
-    var connection: Int
-    var bytes: [UInt8]
-    var end: End?
-  }
-  enum End { case complete, broken }
-
-  /// Signaled when there is work to do.
-  let signal = ThreadSignal()
-  private let state = Mutex<(parts: [Part], isStopped: Bool)>(([], false))
-
-  /// Returns when the whole reply is in the queue.
-  func put(_ response: HTTPResponse, to head: RequestHead, over connection: Int) async {
-    func put(_ bytes: [UInt8], _ end: End? = nil) {
-      state.withLock { $0.parts.append(Part(connection: connection, bytes: bytes, end: end)) }
-      signal.ring()
-    }
-    guard case .stream(let parts) = response.body else {
-      return put(response.beginning(to: head), .complete)
-    }
-    put(response.beginning(to: head))
-    do {
-      for try await part in parts where !part.isEmpty { put(HTTPResponse.chunk(part, to: head)) }
-      // A stream ends without an error when its task is cancelled.
-      try Task.checkCancellation()
-      put(HTTPResponse.chunk([], to: head), .complete)
-    } catch {
-      put([], .broken)
-    }
-  }
-
-  func stop() {
-    state.withLock { $0.isStopped = true }
-    signal.ring()
-  }
-
-  /// The parts queued since the last call; nil after `stop`.
-  func take() -> [Part]? {
-    state.withLock { state in
-      if state.isStopped { return nil }
-      defer { state.parts = [] }
-      return state.parts
-    }
+    throw ListenError(description: failure)
   }
 }

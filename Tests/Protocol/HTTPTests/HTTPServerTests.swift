@@ -122,7 +122,7 @@ struct HTTPServerTests {
       #expect(await good.reply()?.body == "/a 0")
       _ = await sent.value
       #expect(await endless.reply()?.status == 431)
-      #expect(try await exchange("FETCH / HTTP/1.1\r\nHost: x\r\n\r\n", port: port)?.status == 405)
+      #expect(try await exchange("PUT / HTTP/1.1\r\nHost: x\r\n\r\n", port: port)?.status == 405)
       await good.send(get("/b"))
       #expect(await good.reply()?.body == "/b 0")
     }
@@ -157,44 +157,61 @@ struct HTTPServerTests {
   }
 
   @Test("counts a request in memory until its reply is made, also when its client has left")
-  func abandoned() throws {
-    var ends: [Int32] = [0, 0]
-    try #require(unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
-    defer { _ = close(ends[1]) }
-    let connection = Connection(ends[0], HTTPRules(bodyBytesMax: 10)) { _, _ in Task {} }
-    let request = Array("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello".utf8)
-    #expect(unsafe write(ends[1], request, request.count) == request.count)
-    var buffer = [UInt8](repeating: 0, count: 1000)
-    connection.handle(POLLIN, &buffer)
-    connection.close()
-    #expect(connection.byteCount == 5 && !connection.isOver)
-    connection.put(ReplyQueue.Part(connection: 1, bytes: [1], end: .complete))
-    #expect(connection.byteCount == 0 && connection.isOver)
+  func abandoned() async throws {
+    var rules = HTTPRules(bodyBytesMax: 100)
+    rules.bytesMax = 150
+    let (events, event) = AsyncStream.makeStream(of: Void.self)
+    let (gate, opening) = AsyncStream.makeStream(of: Void.self)
+    let handler: HTTPServer.Handler = { request in
+      if request.path == "/slow" {
+        event.yield()
+        // A task of its own does not notice the cancellation.
+        await Task { for await _ in gate {} }.value
+      }
+      return HTTPResponse(fields: [:], body: .whole(Data(request.path.utf8)))
+    }
+    let rest =
+      " HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\n" + String(repeating: "a", count: 99)
+    try await serving(rules, handler) { port in
+      var client: RawConnection? = try RawConnection(port: port)
+      await client?.send("POST /slow" + rest + "a")
+      for await _ in events { break }
+      client = nil
+      #expect(try await exchange("POST /b" + rest, port: port)?.status == 503)
+      // The late reply does not reach a client that has been given the same descriptor.
+      let next = try RawConnection(port: port)
+      opening.finish()
+      await next.send(get("/c"))
+      #expect(await next.reply()?.body == "/c")
+    }
   }
 
-  @Test("sends no part of a reply to a client that reuses a closed connection's descriptor")
-  func sameDescriptor() throws {
-    // A descriptor so high that no concurrent test, which gets the lowest free one, takes it.
-    let high = Int32(getdtablesize()) - 1
-    func pair() throws -> (server: Int32, client: Int32) {
-      var ends: [Int32] = [0, 0]
-      try #require(unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
-      defer { _ = close(ends[0]) }
-      return (fcntl(ends[0], F_DUPFD, high), ends[1])
+  @Test("sends a reply that is larger than the socket's buffers, then the next one")
+  func largeReply() async throws {
+    let handler: HTTPServer.Handler = { _ in
+      HTTPResponse(fields: [:], body: .whole(Data(repeating: 97, count: 10 << 20)))
     }
-    let first = try pair()
-    let connection = Connection(first.server, HTTPRules(bodyBytesMax: 10)) { _, _ in Task {} }
-    let request = Array(get("/secret").utf8)
-    #expect(unsafe write(first.client, request, request.count) == request.count)
-    var buffer = [UInt8](repeating: 0, count: 1000)
-    connection.handle(POLLIN, &buffer)
-    connection.close()
-    let second = try pair()
-    defer { for end in [first.client, second.server, second.client] { _ = close(end) } }
-    try #require(first.server == high && second.server == high)
-    connection.put(ReplyQueue.Part(connection: 1, bytes: [1, 2, 3], end: .complete))
-    #expect(unsafe recv(second.client, &buffer, buffer.count, Int32(MSG_DONTWAIT)) == -1)
-    #expect(connection.byteCount == 0)
+    try await serving(HTTPRules(bodyBytesMax: 0), handler) { port in
+      let client = try RawConnection(port: port)
+      await client.send(get("/a") + get("/b", "Connection: close\r\n"))
+      for _ in 0..<2 { #expect(await client.reply()?.body.utf8.count == 10 << 20) }
+      #expect(await client.read() == "")
+    }
+  }
+
+  @Test("answers a client that has closed its side, or that asks for an upgrade")
+  func lastRequests() async throws {
+    try await serving { port in
+      let leaving = try RawConnection(port: port)
+      await leaving.send(get("/a"))
+      await leaving.finishSending()
+      #expect(await leaving.read().hasSuffix("/a 0"))
+      let upgrading = try RawConnection(port: port)
+      await upgrading.send(
+        "POST /b HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n"
+          + "Content-Length: 2\r\n\r\nhi")
+      #expect(await upgrading.read().hasSuffix("/b 2"))
+    }
   }
 
   @Test("lets new clients wait while all others are being answered")

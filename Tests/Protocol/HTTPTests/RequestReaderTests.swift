@@ -1,25 +1,42 @@
 import Glibc
+import NIOCore
+import NIOEmbedded
 import Testing
 
 @testable import HTTP
 
+private let chunked = "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+
+/// A reader and its parser, without a socket.
+private struct Reading {
+  let reader: RequestReader
+  private let channel: EmbeddedChannel
+
+  init(bodyBytesMax: Int = 100) {
+    reader = RequestReader(HTTPRules(bodyBytesMax: bodyBytesMax))
+    channel = EmbeddedChannel(handlers: reader.handlers())
+  }
+
+  func append(_ bytes: some Sequence<UInt8>) {
+    channel.pipeline.fireChannelRead(ByteBuffer(bytes: bytes))
+  }
+}
+
 @Suite("Bytes of a client")
 struct RequestReaderTests {
-  private static let rules = HTTPRules(bodyBytesMax: 100)
-
   /// The paths and bodies of all requests in some bytes that arrive in chunks.
   private func read(_ text: String, chunks size: Int) throws(HTTPProblem) -> [String] {
-    var reader = RequestReader(Self.rules)
+    let reading = Reading()
     var found: [String] = []
     var rest = Array(text.utf8)[...]
     while !rest.isEmpty {
-      reader.append(rest.prefix(size))
+      reading.append(rest.prefix(size))
       rest = rest.dropFirst(size)
-      while let (head, body) = try reader.next() {
+      while let (head, body) = try reading.reader.next() {
         found.append("\(head.path) \(String(decoding: body, as: UTF8.self))")
       }
     }
-    #expect(reader.byteCount == 0)
+    #expect(reading.reader.byteCount == 0)
     return found
   }
 
@@ -35,17 +52,26 @@ struct RequestReaderTests {
     #expect(try read(text, chunks: size) == ["/a ", "/b hello", "/c how are\r\nyou?", "/d "])
   }
 
+  @Test("may hold a limited number of pipelined requests")
+  func pipelined() throws {
+    let request = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
+    #expect(try read(String(repeating: request, count: 64), chunks: 10_000).count == 64)
+    #expect(throws: HTTPProblem.self) {
+      try read(String(repeating: request, count: 65), chunks: 10_000)
+    }
+  }
+
   @Test("are parsed in linear, not quadratic, time")
   func linear() throws {
     func time(_ count: Int) throws -> Duration {
-      var reader = RequestReader(HTTPRules(bodyBytesMax: 64 << 20))
-      reader.append(
-        Array("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n".utf8)[...])
+      let reading = Reading(bodyBytesMax: 64 << 20)
+      reading.append(
+        chunked.utf8)
       let chunk = Array("8000\r\n".utf8) + [UInt8](repeating: 97, count: 32_768) + [13, 10]
       let start = threadTime()
       for _ in 0..<count {
-        reader.append(chunk[...])
-        if try reader.next() != nil { Issue.record("the body has no end") }
+        reading.append(chunk)
+        if try reading.reader.next() != nil { Issue.record("the body has no end") }
       }
       return threadTime() - start
     }
@@ -80,23 +106,24 @@ struct RequestReaderTests {
     "are rejected with the reason when they are not a valid request",
     arguments: [
       ("GET / HTTP/1.1\r\n\r\n", 400), ("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", 400),
-      ("GET  / HTTP/1.1\r\nHost: x\r\n\r\n", 400), ("GET /\r\nHost: x\r\n\r\n", 400),
+      ("GET /\r\nHost: x\r\n\r\n", 505),
       ("GET http://x/ HTTP/1.1\r\nHost: x\r\n\r\n", 400),
-      ("GET /\u{e9} HTTP/1.1\r\nHost: x\r\n\r\n", 400), ("\r\n\r\n", 400), ("\n\n", 400),
-      ("GET / HTTP/2.0\r\nHost: x\r\n\r\n", 505), ("get / HTTP/1.1\r\nHost: x\r\n\r\n", 405),
+      ("GET /\u{e9} HTTP/1.1\r\nHost: x\r\n\r\n", 400),
+      ("GET / HTTP/2.0\r\nHost: x\r\n\r\n", 505), ("get / HTTP/1.1\r\nHost: x\r\n\r\n", 400),
       ("CONNECT / HTTP/1.1\r\nHost: x\r\n\r\n", 405), ("\u{16}\u{3}\u{1}\u{2}", 400),
       ("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 101\r\n\r\n", 413),
       ("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9223372036854775808\r\n\r\n", 413),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n65\r\n", 413),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nFFFFFFFF\r\n", 413),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n", 400),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1;a=b\r\n", 400),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n\n\r\n", 400),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc", 400),
-      ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n000000000000001\r\n", 400),
+      (chunked + "65\r\n" + String(repeating: "a", count: 101), 413),
+      (chunked + "FFFFFFFFFFFFFFFFF\r\n", 400),
+      (chunked + "-1\r\n", 400),
+      (chunked + "1;a\nb\r\n", 400),
+      (chunked + "\n\r\n", 400),
+      (chunked + "1\r\nabc", 400),
+      (chunked + "1\nb\r\n", 400),
       ("GET /" + String(repeating: "a", count: 17_000), 431),
       ("GET / HTTP/1.1\r\n" + String(repeating: "A: b\r\n", count: 3000), 431),
-      ("GET / HTTP/1.1\r\n" + String(repeating: "A: b\r\n", count: 100) + "\r\n", 431),
+      ("GET / HTTP/1.1\r\n" + String(repeating: "A: b\r\n", count: 101) + "\r\n", 431),
+      ("GET / HTTP/1.1\r\nA:" + String(repeating: " ", count: 17_000), 431),
     ])
   func refused(text: String, status: Int) {
     let problem = #expect(throws: HTTPProblem.self) { try read(text, chunks: 1000) }
@@ -110,8 +137,10 @@ struct SenderTests {
     _ fields: String, peer: String = "127.0.0.1", isPrivate: Bool = true, version: String = "1.1"
   ) throws -> HTTPSender {
     let text = "POST / HTTP/\(version)\r\n\(fields)\r\n\r\n"
-    return HTTPSender(
-      of: try RequestHead(Array(text.utf8)[...]), peer: peer, isPrivate: isPrivate)
+    let reading = Reading()
+    reading.append(text.utf8)
+    let head = try #require(try reading.reader.next()).head
+    return HTTPSender(of: head, peer: peer, isPrivate: isPrivate)
   }
 
   @Test(
