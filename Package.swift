@@ -45,10 +45,11 @@ func module(_ name: String, _ dependencies: [Target.Dependency], settings: [Swif
 
 /// A module in C.
 func cModule(
-  _ area: String, _ name: String, libraries: [String] = [], exclude: [String] = []
+  _ area: String, _ name: String, libraries: [String] = [], exclude: [String] = [],
+  settings: [CSetting] = fastC
 ) -> Target {
   .target(
-    name: name, path: "Sources/\(area)/\(name)", exclude: exclude, cSettings: fastC,
+    name: name, path: "Sources/\(area)/\(name)", exclude: exclude, cSettings: settings,
     linkerSettings: libraries.map { .linkedLibrary($0) })
 }
 
@@ -110,7 +111,7 @@ let package = Package(
 
     // The paper as pure functions, readers of users' datasets, the scorers.
     module("Method", "Distillation", ["Domain", "ChatTemplates"]),
-    module("Method", "Datasets", ["Domain", "BlobStore", "JSON"]),
+    module("Method", "Datasets", ["Domain", "BlobStore", "Formats", "JSON"]),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
     // The wire format and its transports.
@@ -125,7 +126,9 @@ let package = Package(
 
     // Models, from file to logits to gradients.
     cModule("Engine", "CKernels"),
-    cModule("Engine", "CImages", libraries: ["jpeg", "png", "webp"]),
+    cModule(
+      "Engine", "CImages", libraries: ["gif", "jpeg", "png", "tiff", "webp", "z"],
+      settings: fastC + [.unsafeFlags(["-ftrivial-auto-var-init=zero"])]),
     module(
       "Engine", "Kernels", ["ModelTypes", "CKernels", "COpenBLAS"],
       settings: unsafeModule + optimized),
@@ -302,7 +305,7 @@ let package = Package(
         "ChatTemplates", "Locks", "Transformer",
       ]),
     tests("Engine", "ChatTemplates", ["TestSupport", "Domain"]),
-    tests("Engine", "Endpoints", ["TestSupport", "Domain", "HTTPClient", "Executors"]),
+    tests("Engine", "Endpoints", ["TestSupport", "Domain", "Formats", "HTTPClient", "Executors"]),
     tests(
       "Engine", "ChatServer",
       [

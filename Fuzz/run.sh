@@ -12,6 +12,7 @@ fixtures=../Tests/Fixtures/Formats
 
 # Swift's own crash reports hang under libFuzzer.
 export SWIFT_BACKTRACE=enable=no
+export LSAN_OPTIONS=suppressions="$PWD/leaks.txt":print_suppressions=0
 # With two -sanitize options, swiftc drops the coverage instrumentation that the first implies.
 swift build -c release --sanitize=fuzzer --sanitize=address \
   -Xswiftc -sanitize-coverage=edge,inline-8bit-counters,trace-cmp -Xswiftc -enable-testing
@@ -21,7 +22,7 @@ for target in "$@"; do
   FuzzGGUF) seeds=$(find $fixtures -name '*.gguf') ;;
   FuzzSafetensors) seeds=$(find $fixtures -name '*.safetensors' -size -16k) ;;
   FuzzTokenizer) seeds=$(find $fixtures -name '*.json' ! -name '*golden*' ! -name 'unicode*') ;;
-  FuzzImages) seeds=$(find $fixtures -name '*.png' -o -name '*.jpg') ;;
+  FuzzImages) seeds=$(find $fixtures/images -type f ! -name '*.json' ! -name '*.safetensors') ;;
   FuzzWire | FuzzJournal) seeds= ;;
   FuzzHTTP | FuzzChat) seeds=$(find seeds/"$target" -type f) ;;
   *) echo "unknown target $target" >&2; exit 2 ;;

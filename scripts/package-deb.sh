@@ -73,7 +73,7 @@ Architecture: $(dpkg --print-architecture)
 Maintainer: comd maintainers <comd@localhost>
 Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
 Depends: ${depends#shlibs:Depends=}, ca-certificates
-Suggests: libopenblas0
+Suggests: libopenblas0, libheif1
 Section: science
 Priority: optional
 Description: distill a large vision-language model into a small one

@@ -11,6 +11,7 @@ import Testing
 private func cluster(serving: String) throws -> TinyCluster {
   let trainer = """
     cp "$COMD_DATA" {out}/../../../../../../../samples.jsonl; echo 50%; \
+    cat {out}/../images/* > {out}/../../../../../../../images.bin; \
     cp {model}/*.safetensors {out}; test -f {model}/config.json && test -n {data}
     """
   let cluster = try TinyCluster(
@@ -39,6 +40,9 @@ struct ExternalEngineTests {
       serving: #""\#(program)" serve {model} --port {port} --served-model-name {model}"#
         + " --chat-template plain")
     defer { cluster.remove() }
+    // Not all decoders read a PNG without its last chunk.
+    let image = try Data(contentsOf: URL(filePath: cluster.image))
+    try image.dropLast(12).write(to: URL(filePath: cluster.image))
     let run = cluster.folder + "/run"
     let process = try ComdProcess(
       ["run", "--config", cluster.config, "--dir", run, "--workers", "1"], in: cluster.folder)
@@ -57,6 +61,8 @@ struct ExternalEngineTests {
     #expect(first.contains(#"{"type":"image"}"#))
     #expect(first.contains(#"],"role":"user"},{"content":[{"text":""#))
     #expect(first.hasSuffix(#"],"role":"assistant"}]}"#), "\(first)")
+    let images = try Data(contentsOf: URL(filePath: cluster.folder + "/images.bin"))
+    #expect(images.range(of: image) != nil, "the trainer gets a PNG of the decoded pixels")
     #expect(try processes(naming: cluster.folder).isEmpty)
   }
 

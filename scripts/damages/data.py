@@ -144,20 +144,20 @@ def png(width, height, rows, bits=8):
 @kind
 def other_image(world):
     """an image has a rare format, or one that does not match its extension"""
-    formats = sorted(path for path in IMAGES.iterdir() if path.suffix in (".png", ".jpg"))
+    suffixes = (".png", ".jpg", ".webp", ".tif", ".bmp", ".gif")
+    formats = sorted(path for path in IMAGES.iterdir() if path.suffix in suffixes)
     chosen = world.random.choice(formats)
     return world.write(world.pick("images"), chosen.read_bytes(), f"now {chosen.name}", "full")
 
 
 @kind
 def unknown_image(world):
-    """an image has an unsupported format"""
+    """an image has an unsupported format, or only the first bytes of a supported one"""
     formats = {
-        "GIF": b"GIF89a\x01\0\x01\0\x80\0\0\0\0\0\xff\xff\xff"
-        b",\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;",
-        "TIFF": b"II*\0\x08\0\0\0" + bytes(100),
-        "HEIC": b"\0\0\0\x18ftypheic\0\0\0\0mif1heic" + bytes(100),
-        "AVIF": b"\0\0\0\x18ftypavif\0\0\0\0mif1avif" + bytes(100),
+        "GIF's first bytes": b"GIF89a\x01\0\x01\0\x80\0\0\0\0\0\xff\xff\xff",
+        "TIFF's first bytes": b"II*\0\x08\0\0\0" + bytes(100),
+        "HEIC's first bytes": b"\0\0\0\x18ftypheic\0\0\0\0mif1heic" + bytes(100),
+        "AVIF's first bytes": b"\0\0\0\x18ftypavif\0\0\0\0mif1avif" + bytes(100),
         "SVG": b'<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>',
         "JPEG's first bytes": b"\xff\xd8\xff\xe0" + bytes(100),
         "PNG's first bytes": b"\x89PNG\r\n\x1a\n" + bytes(100),

@@ -1,6 +1,6 @@
 import Formats
 
-/// Any input decodes as a JPEG or PNG into pixel values, or yields a `FormatError`.
+/// Any input decodes as an image into pixel values and can be exported, or yields a `FormatError`.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let bytes = [UInt8](UnsafeBufferPointer(start: start, count: count))
@@ -8,6 +8,7 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   let processor = ImageProcessor(resize: .shortestEdge(8), crop: edge)
   var tiling = processor
   tiling.resolutions = [(8, 16), (24, 8), (16, 16)].map { .init(height: $0.0, width: $0.1) }
+  _ = try? DataURL.decode("data:;base64," + String(decoding: bytes, as: UTF8.self))
   do throws(FormatError) {
     // Small images only: the limit is tested elsewhere, and time is better spent on more inputs.
     let image = try Image.decode(bytes, name: "input", limit: 1 << 16)
@@ -15,6 +16,8 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     precondition(values.values.count == 3 * 8 * 8, "pixel values of another size")
     let tiles = try tiling.pixelValues(of: image, name: "input")
     precondition(tiles.values.count == tiles.tileCount * 3 * 8 * 8, "tiles of another size")
+    let exported = try ExportedImage(bytes, name: "input", within: .init(bytes: 4_096, edge: 64))
+    precondition(exported.bytes.count <= 4_096, "an exported image over its limit")
   } catch {
     precondition(error.file == "input", "an error that does not name its file")
   }

@@ -3,6 +3,7 @@ import Domain
 import Formats
 import Foundation
 import Hub
+import Logging
 import Settings
 import Store
 import Transformer

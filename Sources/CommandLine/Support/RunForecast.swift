@@ -1,4 +1,4 @@
-import CoordinatorRuntime
+import Datasets
 import Distillation
 import Domain
 import Executors
@@ -15,7 +15,7 @@ import WorkerRuntime
 func runForecast(_ settings: ClusterSettings) throws -> [String] {
   let each = settings.reading.instructionsPerImage ?? 3
   let generates = settings.instructionsToGenerate != nil
-  let images = generates ? max(1, settings.imageNames.count) : 1_000
+  let images = generates ? try ImageListing(folder: settings.data.images).images.count : 1_000
   let student = ModelCost(try ModelOutline(settings.models.student.path))
   let teacher =
     settings.endpoints[.teacher] == nil

@@ -111,7 +111,14 @@ final class FileDigestCache: Sendable {
       throw .imageUnreadable(name, "the file is too large for an image (\(status.size) bytes)")
     }
     guard let data = FileManager.default.contents(atPath: file) else { throw .imageMissing(name) }
-    let entry = decode([UInt8](data), name, changed: status.changed)
+    let bytes = [UInt8](data)
+    do throws(ImageFormat.Unsupported) {
+      _ = try ImageFormat(of: bytes)
+    } catch {
+      // Not cached: the library may be installed before the next start.
+      if error.lacksLibrary { throw .imageUnreadable(name, "\(error.found); \(error.remedy)") }
+    }
+    let entry = decode(bytes, name, changed: status.changed)
     remember(file, entry)
     return entry
   }

@@ -6,21 +6,8 @@ import Domain
 import Foundation
 import Logging
 import PromptEncoding
-public import Settings
+import Settings
 import Store
-
-extension ClusterSettings {
-  /// The names of the image files in `data.images`, sorted.
-  public var imageNames: [String] {
-    let names = FileManager.default.enumerator(atPath: data.images)?.compactMap { $0 as? String }
-    // Skip the metadata files that macOS puts next to images, such as `._a.jpg`.
-    return (names ?? []).filter { name in
-      let file = URL(filePath: name)
-      return ["jpg", "jpeg", "png", "webp"].contains(file.pathExtension.lowercased())
-        && !file.lastPathComponent.hasPrefix(".")
-    }.map(FileName.init).sorted().map(\.text)
-  }
-}
 
 extension Preparation {
   static let imageFolderTitle = "image-folder"
@@ -69,9 +56,10 @@ extension Preparation {
 
   /// Skips files that cannot be decoded, and copies of an earlier file.
   private func readImages(perImage: Int) throws -> FirstInstructions {
-    let names = settings.imageNames
+    let listing = try ImageListing(folder: settings.data.images)
+    let names = listing.images.map(\.text)
     var first = FirstInstructions(
-      settings: settings, plan: BootstrapPlan(images: [], perImage: perImage), files: names.count,
+      settings: settings, plan: BootstrapPlan(images: [], perImage: perImage), files: listing.files,
       skipped: SkippedRecords(phase: Self.imageFolderTitle))
     progress.begin("reading images", unit: "images", total: names.count)
     defer { progress.end() }
@@ -89,8 +77,13 @@ extension Preparation {
       try fileDigests.saveNowAndThen()
     }
     try fileDigests.save()
+    for (reason, files) in listing.skipped.sorted(by: { $0.key < $1.key }) {
+      for file in files {
+        first.skipped.add(file: settings.data.images + "/" + file.text, topic: reason, reason: reason)
+      }
+    }
     // A folder is not a curated dataset: any number of its files may be skipped.
-    try first.skipped.finish(of: names.count, atMost: 1, in: folder, log)
+    try first.skipped.finish(of: listing.files, atMost: 1, in: folder, log)
     return first
   }
 }

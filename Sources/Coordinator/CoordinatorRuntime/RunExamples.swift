@@ -28,13 +28,12 @@ public final class RunExamples: Sendable {
 
   /// An image of the run as a PNG or JPEG thumbnail.
   ///
-  /// - Parameter edge: the maximum length of the longer side in pixels, unless the file is small.
+  /// - Parameter edge: the maximum length of the longer side in pixels.
   public func image(_ hex: String, edge: Int = 480) throws -> [UInt8]? {
     guard let digest = Digest(hex: hex) else { return nil }
     let bytes = try open().files.content(of: digest)
-    let isKnown = bytes.starts(with: [0xff, 0xd8]) || bytes.starts(with: [0x89])
-    if isKnown, bytes.count < edge * edge / 2 { return bytes }
-    return try Image.decode(bytes, name: hex).reduced(toEdge: edge).jpeg()
+    let limits = ExportedImage.Limits(bytes: edge * edge / 2, edge: edge)
+    return try ExportedImage(bytes, name: hex, within: limits).bytes
   }
 
   /// Opens the run's files lazily, because a new run has none yet.

@@ -48,7 +48,9 @@ extension SkippedRecords {
       atPath: folder.skipped, withIntermediateDirectories: true)
     try ReportWriter.json(self).write(to: URL(filePath: path), options: .atomic)
     for record in records.prefix(Self.loggedMax) { log.warning("skipped: \(record)") }
-    let isListed = count > Self.loggedMax ? "; all are listed in \(path)" : ""
+    let byReason = reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+      .map { "\($0.value) × \($0.key)" }.joined(separator: "; ")
+    let isListed = count > Self.loggedMax ? " (\(byReason)); all are listed in \(path)" : ""
     log.warning("\(phase): \(count) of \(total) records skipped\(isListed)")
     let most = max(10, Int(share * Double(total)))
     if count > most {

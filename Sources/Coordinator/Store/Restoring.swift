@@ -163,7 +163,7 @@ extension Database {
   private func job(_ fields: Fields) throws -> Job {
     try Job(
       id: JobID(fields.ordinal(0)), purpose: purpose(fields), address: fields.digest(9),
-      request: fields.decoded(10, GenerationRequest.init))
+      request: fields.decoded(10, JobRequest.init))
   }
 
   private func state(_ fields: Fields) throws -> RestoredJob.State {

@@ -10,6 +10,10 @@ static comd_image_status read_image(
   case COMD_IMAGE_JPEG: return comd_jpeg_read(bytes, count, canvas, info);
   case COMD_IMAGE_PNG: return comd_png_read(bytes, count, canvas, info);
   case COMD_IMAGE_WEBP: return comd_webp_read(bytes, count, canvas, info);
+  case COMD_IMAGE_TIFF: return comd_tiff_read(bytes, count, canvas, info);
+  case COMD_IMAGE_BMP: return comd_bmp_read(bytes, count, canvas, info);
+  case COMD_IMAGE_GIF: return comd_gif_read(bytes, count, canvas, info);
+  case COMD_IMAGE_HEIF: return comd_heif_read(bytes, count, canvas, info);
   }
   comd_image_set_message(info, "unsupported image format");
   return COMD_IMAGE_DAMAGED;
@@ -18,6 +22,7 @@ static comd_image_status read_image(
 void comd_image_set_message(comd_image_info *info, const char *message) {
   strncpy(info->message, message, sizeof info->message - 1);
   info->message[sizeof info->message - 1] = 0;
+  info->message[strcspn(info->message, "\n")] = 0;
 }
 
 comd_image_status comd_image_size(

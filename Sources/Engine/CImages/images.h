@@ -17,6 +17,7 @@ typedef struct {
 typedef struct {
   const uint8_t *exif, *xmp;
   size_t exif_count, xmp_count;
+  int orientation; // if the reader has found it; else 0
 } comd_metadata;
 
 // The orientation, 1…8, from EXIF's tag 274 or, without that tag, from XMP; 1 if it is invalid.
@@ -46,8 +47,35 @@ comd_image_status comd_png_read(
     const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
 comd_image_status comd_webp_read(
     const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
+comd_image_status comd_tiff_read(
+    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
+comd_image_status comd_bmp_read(
+    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
+comd_image_status comd_gif_read(
+    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
+comd_image_status comd_heif_read(
+    const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info);
 
 void comd_image_set_message(comd_image_info *info, const char *message);
+
+// Sets the message and returns `status`.
+static inline comd_image_status comd_image_fail(
+    comd_image_info *info, comd_image_status status, const char *message) {
+  comd_image_set_message(info, message);
+  return status;
+}
+
+static inline uint32_t comd_little_endian(const uint8_t *bytes, int count) {
+  uint32_t value = 0;
+  while (count-- > 0) value = value << 8 | bytes[count];
+  return value;
+}
+
+// Blends a pixel whose colours are already multiplied by its alpha with white, and makes it opaque.
+static inline void comd_blend_premultiplied(uint8_t rgba[4]) {
+  for (int c = 0; c < 3; c++) rgba[c] = rgba[c] < rgba[3] ? rgba[c] + 255 - rgba[3] : 255;
+  rgba[3] = 255;
+}
 
 // a · b / 255, rounded.
 static inline uint8_t comd_multiply_255(unsigned a, unsigned b) {

@@ -35,6 +35,7 @@ static void error_exit(j_common_ptr common) {
 // Ignores warnings, as Pillow does, unless the file ends before the last row.
 static void emit_message(j_common_ptr common, int level) {
   j_decompress_ptr decoder = (j_decompress_ptr)common;
+  if (level < 0) common->err->num_warnings++;
   if (level < 0 && common->err->msg_code == JWRN_JPEG_EOF &&
       (decoder->output_scanline == 0 || decoder->output_scanline < decoder->output_height))
     fail(common, COMD_IMAGE_TRUNCATED, "a truncated image file");
@@ -113,7 +114,10 @@ comd_image_status comd_jpeg_read(
   comd_metadata metadata = find_metadata(decoder.marker_list);
   comd_image_status status =
       comd_canvas_begin(canvas, decoder.image_width, decoder.image_height, &metadata, info);
+  int is_plain = comd_orientation(&metadata) == 1 && !decoder.arith_code &&
+                 (decoder.jpeg_color_space == JCS_YCbCr || decoder.num_components == 1);
   if (status == COMD_IMAGE_OK && canvas->rgb != NULL) read_pixels(&decoder, canvas);
+  info->is_plain = is_plain && errors.base.num_warnings == 0;
   jpeg_destroy_decompress(&decoder);
   return status;
 }

@@ -37,6 +37,7 @@ comd_image_status comd_jpeg_encode(
   encoder.in_color_space = JCS_RGB;
   jpeg_set_defaults(&encoder);
   jpeg_set_quality(&encoder, quality, TRUE);
+  if (quality >= 90) encoder.comp_info[0].h_samp_factor = encoder.comp_info[0].v_samp_factor = 1;
   jpeg_start_compress(&encoder, TRUE);
   while (encoder.next_scanline < height) {
     JSAMPROW row = (JSAMPROW)(rgb + (size_t)encoder.next_scanline * width * 3);

@@ -74,7 +74,8 @@ static int xmp_orientation(const uint8_t *xmp, size_t count) {
 }
 
 int comd_orientation(const comd_metadata *metadata) {
-  int64_t value = metadata->exif ? exif_orientation(metadata->exif, metadata->exif_count) : -1;
+  int64_t value = metadata->orientation > 0 ? metadata->orientation : -1;
+  if (value < 0 && metadata->exif) value = exif_orientation(metadata->exif, metadata->exif_count);
   if (value < 0 && metadata->xmp) value = xmp_orientation(metadata->xmp, metadata->xmp_count);
   return value >= 1 && value <= 8 ? (int)value : 1;
 }

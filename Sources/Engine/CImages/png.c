@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include <png.h>
+#include <zlib.h>
 
 struct source {
   const uint8_t *bytes;
@@ -56,6 +57,20 @@ static comd_metadata find_metadata(const uint8_t *bytes, size_t count) {
     place += length + 12;
   }
   return found;
+}
+
+// Whether the file is a still image, ends properly, and has only valid checksums.
+static int has_plain_chunks(const uint8_t *bytes, size_t count) {
+  for (size_t place = 8; count - place >= 12;) {
+    const uint8_t *name = bytes + place + 4;
+    size_t length = png_get_uint_32(bytes + place);
+    if (length > count - place - 12 || memcmp(name, "acTL", 4) == 0 ||
+        crc32_z(0, name, length + 4) != png_get_uint_32(name + 4 + length))
+      return 0;
+    if (memcmp(name, "IEND", 4) == 0) return 1;
+    place += length + 12;
+  }
+  return 0;
 }
 
 static void read_pixels(png_structp png, png_infop header, const comd_canvas *canvas,
@@ -118,8 +133,12 @@ comd_image_status comd_png_read(
   comd_metadata metadata = find_metadata(bytes, count);
   source.status = comd_canvas_begin(
       canvas, png_get_image_width(png, header), png_get_image_height(png, header), &metadata, info);
-  if (source.status == COMD_IMAGE_OK && canvas->rgb != NULL)
+  if (source.status == COMD_IMAGE_OK && canvas->rgb != NULL) {
+    info->is_plain = comd_orientation(&metadata) == 1 && png_get_bit_depth(png, header) <= 8 &&
+                     !(png_get_color_type(png, header) & PNG_COLOR_MASK_ALPHA) &&
+                     !png_get_valid(png, header, PNG_INFO_tRNS) && has_plain_chunks(bytes, count);
     read_pixels(png, header, canvas, &rows);
+  }
   png_destroy_read_struct(&png, &header, NULL);
   free(rows);
   return source.status;

@@ -10,17 +10,11 @@ typedef struct {
   size_t count;
 } part;
 
-static uint32_t little_endian(const uint8_t *bytes, int count) {
-  uint32_t value = 0;
-  while (count-- > 0) value = value << 8 | bytes[count];
-  return value;
-}
-
 // The data of the file's first chunk of this name.
 static part find_chunk(const uint8_t *bytes, size_t count, const char *name) {
   // "RIFF", length, "WEBP"; then chunks: name, length, data, a byte more if the length is odd.
   for (size_t place = 12; place < count && count - place >= 8;) {
-    size_t length = little_endian(bytes + place + 4, 4);
+    size_t length = comd_little_endian(bytes + place + 4, 4);
     if (length > count - place - 8) break;
     if (memcmp(bytes + place, name, 4) == 0)
       return (part){.data = bytes + place + 8, .count = length};
@@ -71,7 +65,8 @@ static comd_image_status read_first_frame(
   part frame = find_chunk(file.data, file.count, "ANMF");
   if (frame.data == NULL || frame.count < header) return COMD_IMAGE_TRUNCATED;
   part still = {.data = frame.data + header, .count = frame.count - header};
-  uint64_t x = 2 * little_endian(frame.data, 3), y = 2 * little_endian(frame.data + 3, 3);
+  uint64_t x = 2 * comd_little_endian(frame.data, 3);
+  uint64_t y = 2 * comd_little_endian(frame.data + 3, 3);
   WebPBitstreamFeatures features;
   VP8StatusCode code = WebPGetFeatures(still.data, still.count, &features);
   if (code != VP8_STATUS_OK) return failure(code, info);
@@ -87,7 +82,7 @@ static comd_image_status read_first_frame(
 comd_image_status comd_webp_read(
     const uint8_t *bytes, size_t count, comd_canvas *canvas, comd_image_info *info) {
   // Checked here, because a truncated animation may still have its whole first frame.
-  if (count < 12 || little_endian(bytes + 4, 4) > count - 8) return COMD_IMAGE_TRUNCATED;
+  if (count < 12 || comd_little_endian(bytes + 4, 4) > count - 8) return COMD_IMAGE_TRUNCATED;
   WebPBitstreamFeatures features;
   VP8StatusCode code = WebPGetFeatures(bytes, count, &features);
   if (code != VP8_STATUS_OK) return failure(code, info);

@@ -1,5 +1,6 @@
 import ChatTemplates
 import Domain
+import Formats
 import Foundation
 import BlobStore
 import Transformer
@@ -102,11 +103,9 @@ struct ChatRequest {
   }
 
   private func image(_ part: Message.Part) throws -> [UInt8] {
-    guard let url = part.imageURL?.url, url.hasPrefix("data:"), let comma = url.firstIndex(of: ","),
-      let data = Data(base64Encoded: String(url[url.index(after: comma)...]))
-    else {
+    guard let bytes = try? DataURL.decode(part.imageURL?.url ?? "") else {
       throw ChatProblem("image_url: expected a base64 data URL such as data:image/png;base64,…")
     }
-    return [UInt8](data)
+    return bytes
   }
 }

@@ -18,7 +18,9 @@ public struct BatchLines {
   public mutating func line(
     _ request: GenerationRequest, address: Digest, image: (Digest) throws -> [UInt8]
   ) throws -> Data {
-    let body = try chatBody(request, to: endpoint, .probabilities) { try images.url(of: $0, image) }
+    let body = try chatBody(request, to: endpoint, .probabilities) {
+      try images.url(of: $0, in: request.prompt, image)
+    }
     let line: [String: Any] = [
       "custom_id": address.hex, "method": "POST", "url": "/v1/chat/completions",
       "body": try JSONSerialization.jsonObject(with: body.json),

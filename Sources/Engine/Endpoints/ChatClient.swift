@@ -278,7 +278,9 @@ public actor ChatClient {
     _ request: GenerationRequest, _ scores: ScoreRequest
   ) async throws -> (json: Data, maxTokens: Int?) {
     func make() throws -> (json: Data, maxTokens: Int?) {
-      try chatBody(request, to: endpoint, scores) { try images.url(of: $0, image) }
+      try chatBody(request, to: endpoint, scores) {
+        try images.url(of: $0, in: request.prompt, image)
+      }
     }
     if let body = try? make() { return body }
     try await Task.sleep(for: .seconds(15))

@@ -1,41 +1,36 @@
 import Domain
 import Formats
-import Foundation
 
-/// Encodes images as data URLs: the original bytes if servers accept them, otherwise a smaller PNG.
-/// Caches the most recent ones, because several requests share an image.
+/// Encodes images as data URLs that show a server the pixels that the built-in engine sees, within
+/// the sizes that hosted servers accept. Caches the most recent ones, because several requests
+/// share an image.
 struct ImageURLs {
-  private var known: [(digest: Digest, url: String)] = []
+  private var known: [(digest: Digest, limits: ExportedImage.Limits, url: String)] = []
   private static let knownMax = 16
-  /// Servers limit the request size, and downscale larger images anyway.
-  private static let bytesMax = 4 << 20
-  private static let edgeMax = 2048
 
+  /// The limits for each image of a request with `count` images.
+  ///
+  /// In base64, an image takes at most 4 MB and a request's images 16 MB together. Some servers
+  /// reject a side of more than 8,000 pixels, or of 2,000 in a request with over 20 images.
+  static func limits(among count: Int) -> ExportedImage.Limits {
+    ExportedImage.Limits(
+      bytes: min(3_000_000, 12_000_000 / max(1, count)), edge: count > 20 ? 2_000 : 8_000,
+      lossyPixels: 2_048 * 2_048)
+  }
+
+  /// - Parameters:
+  ///   - prompt: the prompt that shows the image; its images share the size of a request.
+  ///   - read: loads the bytes of an image file.
   mutating func url(
-    of digest: Digest, _ read: (Digest) throws -> [UInt8]
+    of digest: Digest, in prompt: Prompt, _ read: (Digest) throws -> [UInt8]
   ) throws -> String {
-    if let place = known.firstIndex(where: { $0.digest == digest }) { return known[place].url }
-    let bytes = try read(digest)
-    let url: String
-    if bytes.count <= Self.bytesMax, let type = Self.type(of: bytes) {
-      url = Self.url(type, bytes)
-    } else {
-      url = Self.url(
-        "image/png", try Image.decode(bytes, name: digest.hex).reduced(toEdge: Self.edgeMax).png()
-      )
+    let limits = Self.limits(among: prompt.images.count)
+    if let found = known.first(where: { $0.digest == digest && $0.limits == limits }) {
+      return found.url
     }
+    let url = DataURL.encode(try ExportedImage(read(digest), name: digest.hex, within: limits))
     if known.count == Self.knownMax { known.removeFirst() }
-    known.append((digest, url))
+    known.append((digest, limits, url))
     return url
-  }
-
-  private static func url(_ type: String, _ bytes: [UInt8]) -> String {
-    "data:\(type);base64,\(Data(bytes).base64EncodedString())"
-  }
-
-  /// The formats that all servers accept.
-  private static func type(of bytes: [UInt8]) -> String? {
-    if bytes.starts(with: [0xff, 0xd8]) { return "image/jpeg" }
-    return bytes.starts(with: [0x89, 0x50, 0x4e, 0x47]) ? "image/png" : nil
   }
 }

@@ -1,3 +1,4 @@
+import Formats
 import Foundation
 
 /// A dataset's image folder. Resolves the image names in its records.
@@ -26,7 +27,7 @@ public struct ImageFolder: Sendable {
   ///
   /// - Throws: `imageOutside`, `imageMissing`, `imageUnreadable`, or `imageRemote` for a web URL.
   public func file(_ name: String) throws(DataProblem.Kind) -> String {
-    if isInline(name) { throw .imageUnreadable(name, "it is a data URL, not a file") }
+    if DataURL.matches(name) { throw .imageUnreadable(name, "it is a data URL, not a file") }
     if name.utf8.starts(with: "http://".utf8) || name.utf8.starts(with: "https://".utf8) {
       throw .imageRemote(name)
     }

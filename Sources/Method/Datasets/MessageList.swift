@@ -71,10 +71,9 @@ struct MessageList {
   private func checkForImages(_ record: JSONValue) throws(DataProblem.Kind) {
     guard case .object(let members) = record else { return }
     if record["image_id"] != nil { throw .missing("image (an image_id is not a path)") }
-    let endings = [".jpg", ".jpeg", ".png", ".webp"]
     for member in members {
       guard let text = member.value.text?.lowercased() else { continue }
-      if endings.contains(where: text.hasSuffix), !text.contains("\n"), text.utf8.count < 1_000 {
+      if hasImageExtension(text), !text.contains("\n"), text.utf8.count < 1_000 {
         throw .unexpected(member.name, "the image in a field named `image`")
       }
     }

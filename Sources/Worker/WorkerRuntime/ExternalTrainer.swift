@@ -77,9 +77,9 @@ struct ExternalTrainer: Sendable {
     var lines = Data()
     for conversation in conversations {
       for image in Prompt(conversation.map(\.part)).images where written[image] == nil {
-        let bytes = try await blobs.bytes(of: image)
-        let path = place + "/images/\(image.hex.prefix(32))." + fileExtension(of: bytes)
-        try Data(bytes).write(to: URL(filePath: path))
+        let file = try ExportedImage(await blobs.bytes(of: image), name: image.hex, within: .init())
+        let path = place + "/images/\(image.hex.prefix(32))." + file.format.extensions[0]
+        try Data(file.bytes).write(to: URL(filePath: path))
         written[image] = path
       }
       lines += try JSONEncoder.lines.encode(SampleLine(conversation) { written[$0] ?? "" })
@@ -168,10 +168,4 @@ struct SampleLine: Encodable {
       images += message.images.map(image)
     }
   }
-}
-
-private func fileExtension(of image: [UInt8]) -> String {
-  if image.starts(with: [0xff, 0xd8]) { return "jpg" }
-  if image.starts(with: [0x89, 0x50]) { return "png" }
-  return image.starts(with: Array("GIF8".utf8)) ? "gif" : "webp"
 }

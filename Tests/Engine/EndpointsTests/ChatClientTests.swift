@@ -1,4 +1,5 @@
 import Domain
+import Formats
 import Foundation
 import TestSupport
 import Testing
@@ -18,8 +19,10 @@ private func client(
   let url = "http://127.0.0.1:\(server.port)\(path)"
   return ChatClient(
     ChatEndpoint(url: url, model: "m", key: key, options: options),
-    image: { _ in [0xff, 0xd8, 0xff] })
+    image: { _ in pixel })
 }
+
+private let pixel = Image(width: 1, height: 1, pixels: [1, 2, 3]).png()
 
 /// The reply `3`, compressed with gzip.
 private let compressed = Data(
@@ -53,7 +56,7 @@ struct ChatClientTests {
     #expect(messages[0]["content"] as? String == "be brief")
     let parts = try #require(messages[1]["content"] as? [[String: Any]])
     let url = (parts[0]["image_url"] as? [String: Any])?["url"] as? String
-    #expect(url == "data:image/jpeg;base64,/9j/")
+    #expect(url == "data:image/png;base64," + Data(pixel).base64EncodedString())
     #expect(parts[1]["text"] as? String == "how many?")
   }
 

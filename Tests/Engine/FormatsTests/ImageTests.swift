@@ -15,7 +15,7 @@ struct ImageTests {
   @Test("of every kind is decoded to Pillow's pixels")
   func decoded() throws {
     let expected = try TensorStore(safetensors: fixture("images/decoded.safetensors"))
-    #expect(expected.names.count == 90)
+    #expect(expected.names.count == 127)
     for name in expected.names {
       let image = try decode(name)
       #expect(try expected.shape(of: name) == [image.height, image.width, 3])
@@ -23,10 +23,36 @@ struct ImageTests {
     }
   }
 
+  @Test("that libraries round differently is within 2 levels of Pillow's pixels")
+  func close() throws {
+    let expected = try TensorStore(safetensors: fixture("images/close/decoded.safetensors"))
+    #expect(expected.names.count == 10)
+    for name in expected.names
+    where ImageFormat.hasLibheif || name.hasSuffix(".tif") || name.hasSuffix(".bmp") {
+      let image = try decode("close/\(name)")
+      #expect(try expected.shape(of: name) == [(image.height + 3) / 4, (image.width + 3) / 4, 3])
+      let sampled = image.pixels.indices
+        .filter { $0 / 3 % image.width % 4 == 0 && $0 / 3 / image.width % 4 == 0 }
+        .map { Float(image.pixels[$0]) }
+      #expect(try zip(sampled, expected.floats(name)).allSatisfy { abs($0 - $1) <= 2 }, "\(name)")
+    }
+  }
+
+  @Test("in HEIC or AVIF names the package to install if libheif is missing")
+  func withoutLibheif() throws {
+    for name in ["rgb.heic", "rgb.avif"] {
+      let bytes = try fixtureBytes("images/close/\(name)")
+      let error = #expect(throws: ImageFormat.Unsupported.self) {
+        try ImageFormat(of: bytes, hasLibheif: false)
+      }
+      #expect(error?.lacksLibrary == true && error?.remedy.contains("libheif1") == true)
+    }
+  }
+
   @Test("that Pillow rejects is rejected")
   func refused() throws {
     let names = try FileManager.default.contentsOfDirectory(atPath: fixture("images/refused"))
-    #expect(names.count == 8)
+    #expect(names.count == 11)
     for name in names {
       #expect(throws: FormatError.self, "\(name)") { try decode("refused/\(name)") }
     }
@@ -89,7 +115,8 @@ struct ImageTests {
     "truncated at any point is rejected, unless no image data is lost",
     arguments: [
       "rgb.png", "interlaced.png", "palette.png", "jpeg-444.jpg", "jpeg-progressive.jpg",
-      "jpeg-cmyk.jpg", "lossy-alpha.webp", "animated.webp",
+      "jpeg-cmyk.jpg", "lossy-alpha.webp", "animated.webp", "rgb.tif", "rgb.bmp", "palette.bmp",
+      "interlaced.gif",
     ])
   func truncated(_ name: String) throws {
     let whole = try fixtureBytes("images/\(name)")
@@ -105,13 +132,14 @@ struct ImageTests {
     for name in [
       "interlaced.png", "palette-4bit.png", "jpeg-progressive.jpg", "jpeg-cmyk.jpg",
       "turned-6.png", "turned-6.jpg", "turned-alpha.webp", "xmp-beside-exif.webp", "animated.webp",
+      "tiles.tif", "fax.tif", "alpha.bmp", "short-palette.bmp", "inset-transparent.gif",
     ] {
       let whole = try fixtureBytes("images/\(name)")
       for index in whole.indices {
         var bytes = whole
         bytes[index] ^= 0xFF
         do {
-          let image = try Image.decode(bytes, name: name)
+          let image = try Image.decode(bytes, name: name, limit: 1 << 20)
           #expect(image.pixels.count == 3 * image.width * image.height)
         } catch { #expect(error.file == name) }
       }
@@ -121,9 +149,7 @@ struct ImageTests {
   @Test(
     "in an unsupported format, or a file that is not an image, is identified in the error",
     arguments: [
-      ("GIF89a", "GIF"), ("II*\0", "TIFF"), ("MM\0*", "TIFF"), ("BM6", "BMP"),
-      ("\0\0\0 ftypheic", "HEIC"),
-      ("\0\0\0 ftypmif1", "HEIC"), ("\0\0\0 ftypavif", "AVIF"), ("\0\0\0 ftypisom", "a video"),
+      ("BMW and other cars, as text", "no image data"), ("\0\0\0 ftypisom", "a video"),
       ("%PDF-1.7", "PDF"), ("\n<!DOCTYPE html>", "markup, probably a server's error page"),
       ("version https://git-lfs.github.com/spec/v1", "a Git LFS pointer instead of the image"),
       ("", "an empty file"), ("abc", "no image data"),
@@ -142,6 +168,25 @@ struct ImageTests {
     #expect(
       formatError { _ = try Image.decode(bytes, name: "x.jpg") }?.problem
         == .overLimit(found: 65_500 * 65_500, limit: UInt64(Image.pixelsMax)))
+    for name in ["rgb.tif", "rgb.bmp", "still.gif"] {
+      let bytes = try fixtureBytes("images/\(name)")
+      #expect(
+        formatError { _ = try Image.decode(bytes, name: name, limit: 34) }?.problem
+          == .overLimit(found: 35, limit: 34))
+    }
+  }
+
+  @Test("in TIFF is rejected if its tiles are much larger than itself")
+  func tileBomb() throws {
+    var bytes = try fixtureBytes("images/tiles.tif")
+    // The entries for the tiles' width and length: tag, type, count and value.
+    for tag: UInt8 in [0x42, 0x43] {
+      let entry = try #require(bytes.firstRange(of: [tag, 1, 4, 0, 1, 0, 0, 0, 16, 0]))
+      bytes.replaceSubrange(entry.suffix(2), with: [0, 0x40])
+    }
+    #expect(
+      formatError { _ = try Image.decode(bytes, name: "x.tif") }?.problem
+        == .malformed(found: "tiles or strips much larger than the image"))
   }
 }
 

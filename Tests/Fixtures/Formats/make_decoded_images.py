@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Golden decoded images: EXIF orientation, transparency, WebP and corrupt files.
+"""Golden decoded images: EXIF orientation, transparency, all formats and corrupt files.
 
 Writes small files into images/, and images/decoded.safetensors for these and for those from
 make_images.py, which must run first. It holds Pillow's pixels after exif_transpose, composited on
-white. Files that Pillow rejects go into images/refused/.
+white. Files that Pillow rejects go into images/refused/. Files whose pixels depend on a library's
+rounding go into images/close/, with a decoded.safetensors of their own.
 
-Made with Pillow 13.0.0, numpy 2.4.6, safetensors 0.8.0. Run: python make_decoded_images.py
+Made with Pillow 13.0.0, pillow-heif, tifffile, numpy 2.4.6, safetensors 0.8.0.
+Run: python make_decoded_images.py
 """
 
 import io
@@ -15,12 +17,17 @@ import warnings
 import zlib
 
 import numpy as np
+import pillow_heif
+import tifffile
 from PIL import Image, ImageOps
 from safetensors.numpy import save_file
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "images")
 REFUSED = os.path.join(HERE, "refused")
+CLOSE = os.path.join(HERE, "close")
 os.makedirs(REFUSED, exist_ok=True)
+os.makedirs(CLOSE, exist_ok=True)
+pillow_heif.register_heif_opener()
 warnings.simplefilter("ignore")  # some EXIF data is deliberately invalid
 random = np.random.default_rng(11)
 WIDTH, HEIGHT = 7, 5
@@ -31,7 +38,7 @@ def shown(data):
     image = Image.open(io.BytesIO(data))
     image = ImageOps.exif_transpose(image)
     # convert("RGB") would clip. Take the upper byte, as Pillow does for 16-bit color.
-    if image.mode == "I;16":
+    if image.mode in ("I;16", "I;16B"):
         image = Image.fromarray((np.array(image) >> 8).astype(np.uint8))
     if image.has_transparency_data:
         image = image.convert("RGBA")
@@ -210,9 +217,102 @@ refuse("cut.jpg", jpeg[:-2])
 refuse("cut.webp", saved(rgb, "WEBP", quality=60)[:-9])
 refuse("no-pixels.jpg", jpeg.replace(struct.pack(">HH", HEIGHT, WIDTH), bytes(4)))
 
+# --- TIFF.
+
+
+def tiff(array, **options):
+    file = io.BytesIO()
+    tifffile.imwrite(file, array, metadata=None, software=False, **options)
+    return file.getvalue()
+
+
+deep = random.integers(0, 1 << 16, (HEIGHT, WIDTH, 3), dtype=np.uint16)
+write("rgb.tif", saved(rgb, "TIFF"))
+for compression in ("tiff_lzw", "tiff_adobe_deflate", "packbits", "jpeg"):
+    write(f"{compression}.tif", saved(rgb, "TIFF", compression=compression))
+write("fax.tif", saved(rgb.convert("1"), "TIFF", compression="group4"))
+write("grey.tif", saved(rgb.convert("L"), "TIFF"))
+write("palette.tif", saved(rgb.quantize(9), "TIFF", compression="tiff_lzw"))
+write("alpha.tif", saved(alpha, "TIFF"))
+write("grey-alpha.tif", saved(alpha.convert("LA"), "TIFF"))
+write("pages.tif", saved(rgb, "TIFF", save_all=True, append_images=[alpha]))
+write("white-is-zero.tif", tiff(np.array(rgb.convert("L")), photometric="miniswhite"))
+write("grey-16bit.tif", tiff(deep[..., 0], byteorder=">"))
+write("tiles.tif", tiff(np.array(rgb), tile=(16, 16), compression="zlib"))
+write("big.tif", tiff(np.array(rgb), bigtiff=True))
+write("planes.tif", tiff(np.array(rgb).transpose(2, 0, 1), photometric="rgb", planarconfig=2))
+write("padded.tif", tiff(np.array(alpha), photometric="rgb", extrasamples=[0]))
+for orientation in range(2, 9):
+    write(f"turned-{orientation}.tif", saved(rgb, "TIFF", tiffinfo={274: orientation}))
+refuse("cut.tif", saved(rgb, "TIFF")[:-9])
+
+# --- BMP.
+
+
+def bmp(depth, rows, height=HEIGHT, masks=(), colors=b""):
+    """A BMP from its padded rows; with bit fields if it has masks."""
+    extra = struct.pack("<4I", *masks) + bytes(68) if masks else b""
+    fields = (40 + len(extra), WIDTH, height, 1, depth, 3 if masks else 0, 0, 0, 0)
+    header = struct.pack("<IiiHHIIiiII", *fields, len(colors) // 4, 0) + extra + colors
+    return b"BM" + struct.pack("<III", 0, 0, 14 + len(header)) + header + b"".join(rows)
+
+
+write("rgb.bmp", saved(rgb, "BMP"))
+write("bilevel.bmp", saved(rgb.convert("1"), "BMP"))
+write("palette.bmp", saved(rgb.quantize(9), "BMP"))
+write("short-palette.bmp", bmp(4, noise(4), colors=noise(20)[0]))
+write("top-down.bmp", bmp(24, noise(24), height=-HEIGHT))
+write("padded.bmp", bmp(32, noise(28)))
+write("alpha.bmp", bmp(32, noise(28), masks=(0xFF0000, 0xFF00, 0xFF, 0xFF000000)))
+refuse("cut.bmp", saved(rgb, "BMP")[:-9])
+
+# --- GIF.
+few = rgb.quantize(9)
+write("still.gif", saved(few, "GIF"))
+write("interlaced.gif", saved(few.resize((17, 19)), "GIF", interlace=True))
+write("transparent.gif", saved(few, "GIF", transparency=2))
+write("animated.gif", saved(few, "GIF", save_all=True, append_images=[few.rotate(180)]))
+for name, options in [("inset", {}), ("inset-transparent", {"transparency": 2})]:
+    gif = saved(few, "GIF", **options)
+    frame = b"," + struct.pack("<4H", 0, 0, WIDTH, HEIGHT)
+    write(f"{name}.gif", gif.replace(frame, b"," + struct.pack("<4H", 2, 1, WIDTH, HEIGHT)))
+refuse("cut.gif", saved(few, "GIF")[:-9])
+
+# --- Files that other libraries round differently.
+smooth = rgb.resize((96, 64), Image.Resampling.BICUBIC)
+veiled = smooth.copy()
+veiled.putalpha(Image.linear_gradient("L").resize(smooth.size))
+turn = Image.Exif()
+turn[274] = 6
+full = {"quality": 90, "chroma": 444}
+ten_bits = io.BytesIO()
+pillow_heif.from_bytes("RGB;16", smooth.size, (np.array(smooth, np.uint16) * 257).tobytes()).save(
+    ten_bits, **full
+)
+close = {
+    "cmyk.tif": tiff(np.array(alpha), photometric="separated"),
+    "rgb-16bit.tif": tiff(deep, photometric="rgb"),
+    "16bit.bmp": bmp(16, noise(16)),
+    "rgb.heic": saved(smooth, "HEIF", **full),
+    "alpha.heic": saved(veiled, "HEIF", **full),
+    "turned.heic": saved(smooth, "HEIF", exif=turn.tobytes(), **full),
+    "10bit.heic": ten_bits.getvalue(),
+    "rgb.avif": saved(smooth, "AVIF", subsampling="4:4:4"),
+    "alpha.avif": saved(veiled, "AVIF", subsampling="4:4:4"),
+    "turned.avif": saved(smooth, "AVIF", subsampling="4:4:4", exif=turn.tobytes()),
+}
+for name, data in close.items():
+    with open(os.path.join(CLOSE, name), "wb") as file:
+        file.write(data)
+# Every fourth pixel of each row and column keeps the file small.
+save_file(
+    {name: shown(data)[::4, ::4].astype(np.float16, order="C") for name, data in close.items()},
+    os.path.join(CLOSE, "decoded.safetensors"),
+)
+
 expected = {}
 for name in sorted(os.listdir(HERE)):
-    if name.endswith((".png", ".jpg", ".webp")) and name not in (
+    if name.endswith((".png", ".jpg", ".webp", ".tif", ".bmp", ".gif")) and name not in (
         "wide.png",
         "tall.png",
         "tiny.png",

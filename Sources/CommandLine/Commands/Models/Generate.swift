@@ -16,7 +16,7 @@ struct Generate: ParsableCommand {
       """)
 
   @OptionGroup var model: ModelOptions
-  @Option(help: "An image file, JPEG or PNG.")
+  @Option(help: "An image file.")
   var image: String?
   @Option(help: "The text prompt.")
   var prompt: String

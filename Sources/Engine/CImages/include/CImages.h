@@ -4,11 +4,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// Decodes JPEG, PNG and WebP into 8-bit RGB as Pillow does: rotated by EXIF orientation, with
-// transparency blended with white. libjpeg-turbo and libpng report errors by longjmp, which never
-// leaves these functions.
+// Decodes images into 8-bit RGB as Pillow does: rotated by EXIF orientation, with transparency
+// blended with white. libjpeg-turbo and libpng report errors by longjmp, which never leaves these
+// functions.
 
-typedef enum { COMD_IMAGE_JPEG, COMD_IMAGE_PNG, COMD_IMAGE_WEBP } comd_image_format;
+typedef enum {
+  COMD_IMAGE_JPEG,
+  COMD_IMAGE_PNG,
+  COMD_IMAGE_WEBP,
+  COMD_IMAGE_TIFF,
+  COMD_IMAGE_BMP,
+  COMD_IMAGE_GIF,
+  COMD_IMAGE_HEIF, // HEIC and AVIF
+} comd_image_format;
+
+// Whether libheif can be loaded; COMD_IMAGE_HEIF needs it.
+int comd_heif_is_installed(void);
 
 typedef enum {
   COMD_IMAGE_OK = 0,
@@ -16,11 +27,15 @@ typedef enum {
   COMD_IMAGE_DAMAGED,    // `message` says how, mostly in the library's own words
   COMD_IMAGE_OVER_LIMIT, // more pixels than allowed
   COMD_IMAGE_NO_MEMORY,
+  COMD_IMAGE_UNSUPPORTED, // a variant of the format that is not decoded; `message` says which
 } comd_image_status;
 
 typedef struct {
   uint32_t width; // of the upright image
   uint32_t height;
+  // Set by comd_image_decode for an upright, opaque, undamaged JPEG or PNG of at most 8 bits in RGB
+  // or grey, from which other decoders read these pixels, too.
+  int is_plain;
   char message[200];
 } comd_image_info;
 
@@ -44,7 +59,7 @@ comd_image_status comd_png_encode(
 
 // Encodes (height, width, 3) RGB as JPEG of a quality from 1 to 100 into `jpeg`, which has a
 // capacity of `*jpeg_count` bytes; sets `*jpeg_count` to the encoded size. COMD_IMAGE_OVER_LIMIT if
-// that is more than the capacity.
+// that is more than the capacity. From quality 90 on, chroma is not subsampled.
 comd_image_status comd_jpeg_encode(
     const uint8_t *rgb, uint32_t width, uint32_t height, int quality, uint8_t *jpeg,
     size_t *jpeg_count);

@@ -18,9 +18,10 @@ public struct Image: Hashable, Sendable {
     self.pixels = pixels
   }
 
-  /// Decodes a JPEG, PNG or WebP file into the pixels that Pillow shows: rotated according to its
-  /// EXIF data (`ImageOps.exif_transpose`), transparent parts on white, `convert("RGB")`. Channels
-  /// of 16 bits keep their upper eight, in grey as in colour; colour profiles are ignored.
+  /// Decodes a file of any `ImageFormat` into the pixels that Pillow shows: rotated according to
+  /// its EXIF data (`ImageOps.exif_transpose`), transparent parts on white, `convert("RGB")`. Of
+  /// several frames or pages, the first is read. Channels of 16 bits keep their upper eight, in
+  /// grey as in colour; colour profiles are ignored.
   ///
   /// - Parameters:
   ///   - name: the name of the file in errors.
@@ -30,25 +31,32 @@ public struct Image: Hashable, Sendable {
   public static func decode(
     _ fileBytes: [UInt8], name: String, limit: Int = pixelsMax
   ) throws(FormatError) -> Image {
-    let format: comd_image_format
-    switch ImageFormat(fileBytes) {
-    case .readable(let found): format = found
-    case .other(let found, let remedy):
+    try decodeFile(fileBytes, name: name, limit: limit).image
+  }
+
+  /// As `decode`, with the file's format and whether other decoders read the same pixels from it.
+  static func decodeFile(
+    _ fileBytes: [UInt8], name: String, limit: Int = pixelsMax
+  ) throws(FormatError) -> (image: Image, format: ImageFormat, isPlain: Bool) {
+    let format: ImageFormat
+    do throws(ImageFormat.Unsupported) {
+      format = try ImageFormat(of: fileBytes)
+    } catch {
       throw FormatError(
-        file: name, subject: "image", problem: .unsupported(found: found),
-        expected: "JPEG, PNG or WebP", remedy: remedy)
+        file: name, subject: "image", problem: .unsupported(found: error.found),
+        expected: "one of \(ImageFormat.names)", remedy: error.remedy)
     }
     var info = comd_image_info()
     let status = unsafe comd_image_size(
-      format, fileBytes, fileBytes.count, UInt64(limit), &info)
+      format.decoder, fileBytes, fileBytes.count, UInt64(limit), &info)
     try check(status, info, name, fileBytes.count, limit)
     let (width, height) = (Int(info.width), Int(info.height))
     var pixels = [UInt8](repeating: 0, count: width * height * 3)
     let count = pixels.count
     let decoded = unsafe comd_image_decode(
-      format, fileBytes, fileBytes.count, &pixels, count, &info)
+      format.decoder, fileBytes, fileBytes.count, &pixels, count, &info)
     try check(decoded, info, name, fileBytes.count, limit)
-    return Image(width: width, height: height, pixels: pixels)
+    return (Image(width: width, height: height, pixels: pixels), format, info.is_plain != 0)
   }
 }
 
@@ -69,6 +77,9 @@ private func check(
       found: UInt64(info.width) * UInt64(info.height), limit: UInt64(limit))
     remedy = "the limit is in pixels: downscale the image"
   case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
+  case COMD_IMAGE_UNSUPPORTED:
+    problem = .unsupported(found: words)
+    remedy = "convert it to PNG or JPEG"
   default: problem = .malformed(found: words)
   }
   throw FormatError(

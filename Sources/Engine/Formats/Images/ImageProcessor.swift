@@ -123,7 +123,7 @@ public struct ImageProcessor: Hashable, Sendable {
     self.normalization = normalization
   }
 
-  /// Decodes a JPEG or PNG file and processes it; errors show `name` as the file.
+  /// Decodes an image file and processes it; errors show `name` as the file.
   public func pixelValues(
     _ fileBytes: [UInt8], name: String = "image"
   ) throws(FormatError) -> PixelValues {

@@ -17,8 +17,8 @@ extension Image {
     }
   }
 
-  /// The image as a JPEG file, for people to look at; nil if it has more than 65,500 pixels in a
-  /// row or column.
+  /// The image as a JPEG file; nil if it has more than 65,500 pixels in a row or column, or the
+  /// file would be larger than the pixels.
   public func jpeg(quality: Int = 85) -> [UInt8]? {
     // No JPEG of a usual quality is larger than its pixels and the tables.
     var count = pixels.count + 4_096

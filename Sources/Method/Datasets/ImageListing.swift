@@ -1,0 +1,128 @@
+import Formats
+import Foundation
+
+/// The contents of an image folder and its subfolders. Every file is either an image or skipped
+/// with a reason.
+///
+/// A file is identified by its first bytes, whatever its extension; damage further in shows when it
+/// is decoded. Symbolic links are followed, and each folder is listed once.
+public struct ImageListing: Sendable {
+  /// Paths relative to the folder, in byte order.
+  public private(set) var images: [FileName] = []
+  /// The skipped files by reason, in byte order. A skipped folder is one entry and ends in `/`.
+  public private(set) var skipped: [String: [FileName]] = [:]
+
+  private let folder: String
+  private static let namesShown = 3
+  /// Most are TIFF files whose first page is only a thumbnail.
+  private static let cameraRawExtensions: Set = [
+    "3fr", "arw", "cr2", "cr3", "dcr", "dng", "erf", "iiq", "kdc", "mef", "mos", "nef", "nrw",
+    "orf", "pef", "raf", "rw2", "sr2", "srf", "srw",
+  ]
+
+  /// - Throws: `unreadable` if the folder cannot be listed or has no image.
+  public init(folder: String) throws(DataProblem) {
+    self.folder = folder
+    var listed: Set<[UInt64]> = []
+    // Linked folders come last, so that a folder with two paths is listed under its own.
+    var (pending, linked) = ([""], [String]())
+    while let prefix = pending.popLast() ?? linked.popLast() {
+      var status = stat()
+      guard stat(folder + "/" + prefix, &status) == 0, let names = entries(folder + "/" + prefix)
+      else {
+        let reason = String(cString: strerror(errno))
+        if prefix.isEmpty { throw DataProblem(file: folder, .unreadable(reason)) }
+        skip(prefix, "unreadable: \(reason)")
+        continue
+      }
+      guard listed.insert([UInt64(status.st_dev), UInt64(status.st_ino)]).inserted else {
+        skip(prefix, "a link to a folder that is already listed")
+        continue
+      }
+      for bytes in names {
+        let name = prefix + String(decoding: bytes, as: UTF8.self)
+        let path = folder + "/" + name
+        let isFolder = stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+        if bytes.first == UInt8(ascii: ".") {
+          skip(isFolder ? name + "/" : name, "hidden")
+        } else if String(validating: bytes, as: UTF8.self) == nil {
+          skip(name, "the name is not UTF-8: rename it")
+        } else if !isFolder {
+          if let reason = Self.problem(with: path) {
+            skip(name, reason)
+          } else {
+            images.append(FileName(name))
+          }
+        } else if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFLNK {
+          linked.append(name + "/")
+        } else {
+          pending.append(name + "/")
+        }
+      }
+    }
+    images.sort()
+    skipped = skipped.mapValues { $0.sorted() }
+    if images.isEmpty {
+      let lines = ["it has no images (\(ImageFormat.names))"] + warnings
+      throw DataProblem(file: folder, .unreadable(lines.joined(separator: "\n")))
+    }
+  }
+
+  /// The number of entries, used or skipped.
+  public var files: Int { images.count + skipped.values.reduce(0) { $0 + $1.count } }
+
+  /// One line for each reason, the most frequent first: how many files were skipped, and the first
+  /// of them.
+  public var warnings: [String] {
+    skipped.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }.map {
+      reason, names in
+      let shown = names.prefix(Self.namesShown).map(\.text.debugDescription)
+      return "\(folder): skipped \(names.count) of \(files) files, \(reason) ("
+        + (shown + (names.count > shown.count ? ["…"] : [])).joined(separator: ", ") + ")"
+    }
+  }
+
+  private mutating func skip(_ name: String, _ reason: String) {
+    skipped[reason, default: []].append(FileName(name))
+  }
+
+  /// Why a file is not an image to use; nil if it is one.
+  private static func problem(with path: String) -> String? {
+    if cameraRawExtensions.contains(fileExtension(path)) {
+      return "camera raw: convert it to PNG or JPEG"
+    }
+    let start: Data
+    do throws(FileFailure) {
+      let file = try openFile(path)
+      defer { try? file.close() }
+      start = (try? file.read(upToCount: ImageFormat.signatureBytes)) ?? Data()
+    } catch {
+      // Without the file's name, so that all such files are counted together.
+      if case .missing = error { return "a broken link" }
+      return access(path, R_OK) == 0 ? "not a regular file" : "unreadable: check its permissions"
+    }
+    do throws(ImageFormat.Unsupported) {
+      _ = try ImageFormat(of: [UInt8](start))
+      return nil
+    } catch {
+      return error.isImage || hasImageExtension(path)
+        ? "\(error.found): \(error.remedy)" : "not an image"
+    }
+  }
+}
+
+/// The names in a folder as bytes, in byte order; nil with `errno` set if it cannot be listed.
+private func entries(_ path: String) -> [[UInt8]]? {
+  guard let folder = opendir(path) else { return nil }
+  defer { closedir(folder) }
+  var names: [[UInt8]] = []
+  let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
+  while let entry = readdir(folder) {
+    // In place: an entry may be shorter than its type.
+    let start = UnsafeRawPointer(entry) + nameOffset
+    let count = strlen(start.assumingMemoryBound(to: CChar.self))
+    let name = Array(UnsafeRawBufferPointer(start: start, count: count))
+    if name != Array(".".utf8), name != Array("..".utf8) { names.append(name) }
+  }
+  return names.sorted { $0.lexicographicallyPrecedes($1) }
+}
