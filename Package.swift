@@ -356,7 +356,7 @@ let package = Package(
         "ChatTemplates",
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
-        "Shapes",
+        "Shapes", "Datasets",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(

@@ -1,3 +1,4 @@
+import Datasets
 import Foundation
 import TestSupport
 import Testing
@@ -12,7 +13,8 @@ struct EvaluationCommandTests {
 
   private struct Score: Decodable {
     var model, scored_by: String
-    var items, unreadable: Int
+    var items, unreadable, truncated: Int
+    var notes: [String]
     var accuracy: Double
     var by_category: [String: Double]
   }
@@ -68,6 +70,46 @@ struct EvaluationCommandTests {
     let rows = end.output.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
     #expect(rows.contains { $0.starts(with: ["Method", "NAT"]) && $0.last == "Average" })
     #expect(rows.contains { $0.first == "mine" && $0.last == "33.33" })
+  }
+
+  @Test("tells models of one name apart by their folders")
+  func names() {
+    #expect(
+      distinctNames(ofModels: ["runs/a/student", "runs/b/student/", "Qwen/Qwen2.5-3B", "m/q.gguf"])
+        == ["a/student", "b/student", "Qwen2.5-3B", "q"])
+    #expect(distinctNames(ofModels: ["a/m", "./a/m"]) == ["m", "m (2)"])
+  }
+
+  @Test("warns that the likelihood underrates a model that writes text before its letter")
+  func lateLetters() {
+    let item = EvaluationItem(
+      name: "1", image: nil, question: "?", expected: .choice(letter: "A", choices: ["x", "y"]),
+      categories: [])
+    func note(_ reply: String) -> String? {
+      likelihoodNote([EvaluationAnswer(key: "", id: "1", answer: reply)], [item])
+    }
+    #expect(note(" A. x") == nil && note("Answer: A") != nil)
+  }
+
+  @Test("asks with the chat template's system prompt, like `comd generate`, and counts truncation")
+  func likeGenerate() async throws {
+    let question = "what can be seen here ?"
+    let model = [
+      "--model", repository.appending(path: "Models/shapes/teacher").path, "--threads", "1",
+      "--chat-template", "vicuna_v1_stop",
+    ]
+    let generated = try await ComdProcess(
+      ["generate", "--prompt", question, "--max-new-tokens", "24"] + model, in: scratch.folder.path
+    ).end().output.trimmingCharacters(in: .whitespacesAndNewlines)
+    let record = try JSONEncoder().encode(["question": question, "answer": generated])
+    let file = try scratch.file("own.jsonl", String(decoding: record, as: UTF8.self))
+    let words = [file, "--answers", scratch.folder.path] + model
+    #expect(try await scores(words + ["--max-new-tokens", "24"]).first?.accuracy == 1)
+    // The second time, the reply comes from the saved answers.
+    for _ in 1...2 {
+      let short = try #require(try await scores(words + ["--max-new-tokens", "1"]).first)
+      #expect(short.truncated == 1 && short.notes.contains { $0.contains("--max-new-tokens") })
+    }
   }
 
   @Test("scores by generated reply and by the most likely letter, and runs each question once")

@@ -66,12 +66,9 @@ final class LocalModel {
 
   var seesImages: Bool { model.imageToken != nil && model.imageProcessor != nil }
 
-  /// Like `generate`, for callers that need only the text of each result.
-  func ask(
-    _ questions: [LocalRequest], image: @escaping @Sendable (Digest) throws -> LocalImage,
-    told: (_ place: Int, _ answer: Result<String, Unanswered>) throws -> Void
-  ) throws {
-    try generate(questions, image: image) { try told($0, $1.map(\.text)) }
+  /// `model_type` of a vision-language model; nil for a text model.
+  var modelType: String? {
+    if case .visionLanguage(let config) = model.config { config.modelType } else { nil }
   }
 
   /// Runs all requests, in batches as large as memory allows.

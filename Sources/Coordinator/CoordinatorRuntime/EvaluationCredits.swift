@@ -10,12 +10,13 @@ import Store
 package struct EvaluationCredits: Codable, Equatable, Sendable {
   /// The digest of the ordered questions. Grades are comparable only if the digests match.
   package var questions: Digest
-  /// From 0 to 1; nil where only a judge can grade.
+  /// From 0 to 1; nil for a rotation, and where only a judge can grade.
   package var credits: [Double?]
 
   init(_ answers: [String?], to items: [EvaluationItem]) {
     questions = Digest(
-      hashing: items.map { "\($0.image ?? "")\n\($0.question)" }.joined(separator: "\0").utf8)
+      hashing: items.map { $0.images.joined(separator: "\n") + "\n" + $0.question }
+        .joined(separator: "\0").utf8)
     credits = Tally(answers, to: items).credits
   }
 

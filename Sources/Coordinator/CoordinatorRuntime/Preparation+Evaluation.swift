@@ -3,6 +3,7 @@ import CoordinatorCore
 import Datasets
 import Distillation
 import Domain
+import Evaluation
 import Foundation
 import BlobStore
 import Logging
@@ -22,6 +23,7 @@ struct LoadedEvaluationSet {
     for (index, item) in scored.items.enumerated() {
       guard case .choice(_, let choices) = item.expected, choices.count > 1 else { return nil }
       set.items[index].choices = Array(letters.prefix(choices.count))
+      set.teacherItems?[index].choices = Array(letters.prefix(choices.count))
     }
     return set
   }
@@ -38,6 +40,8 @@ private struct KeptQuestions: Codable {
   /// The index of each question in its file, from 0.
   var places: [Int]
   var asked: EvaluationQuestions
+  /// Nil in a run of 1.0, which had one prompt for all models and no circular evaluation.
+  var followsVLMEvalKit: Bool?
 }
 
 extension Preparation {
@@ -48,38 +52,88 @@ extension Preparation {
     for models: [(CheckedModel, ChatTemplate)]
   ) throws -> LoadedEvaluationSet {
     var set = try readEvaluation(evaluation.name, at: evaluation.path)
-    let all = evaluation.limit.map { Array(set.items.prefix($0)) } ?? set.items
-    let images = ImageFolder(set.imageFolder, roots: settings.reading.imageRoots)
-    let digests = fileDigests.digests(ofImages: all.compactMap(\.image), in: images)
+    let (all, chosen) = (set.items, set.places(limit: evaluation.limit))
+    let folderOfImages = ImageFolder(set.imageFolder, roots: settings.reading.imageRoots)
+    let digests = fileDigests.digests(
+      ofImages: chosen.flatMap { all[$0].images }, in: folderOfImages)
     var skipped = SkippedRecords(phase: title)
     if let kept = try keptQuestions(title), kept.places.allSatisfy(all.indices.contains) {
       set.items = kept.places.map { all[$0] }
-      return LoadedEvaluationSet(scored: set, asked: kept.asked, total: all.count, skipped: skipped)
+      if kept.followsVLMEvalKit == nil, all.contains(where: { $0.source != nil }) {
+        for place in set.items.indices { set.items[place].rotationOf = nil }
+        log.warning(
+          """
+          \(title): this run keeps the prompts of comd 1.0 and has no circular evaluation; new \
+          scores use the present metrics. For VLMEvalKit's scores, use `comd eval`
+          """)
+      }
+      return LoadedEvaluationSet(
+        scored: set, asked: kept.asked, total: chosen.count, skipped: skipped)
     }
+    let types = [ModelRole.student, .teacher].map { modelType(of: $0, among: models) }
     var places: [Int] = []
-    var items: [EvaluationQuestion] = []
-    for (place, item) in all.enumerated() {
+    var (student, teacher): ([EvaluationQuestion], [EvaluationQuestion]) = ([], [])
+    for place in chosen {
       do throws(DataProblem.Kind) {
-        let image = try item.image.flatMap { digests[FileName($0)] }?.get()
-        let question = EvaluationQuestion(image: image, text: item.question)
-        if let problem = tooLong(question.messages, for: models) { throw problem }
+        var images: [Digest] = []
+        for name in all[place].images {
+          if let digest = try digests[FileName(name)]?.get() { images.append(digest) }
+        }
+        let prompts = types.map { all[place].prompt(PromptStyle(modelType: $0)) }
+        for text in Set(prompts.map { $0.text + ($0.answerPrefix ?? "") }).sorted() {
+          if let problem = tooLong([.user(text, images: images)], for: models) { throw problem }
+        }
+        let questions = prompts.map {
+          EvaluationQuestion(images: images, text: $0.text, answerPrefix: $0.answerPrefix)
+        }
         places.append(place)
-        items.append(question)
+        student.append(questions[0])
+        teacher.append(questions[1])
       } catch {
         skipped.add(DataProblem(file: evaluation.path, record: place + 1, error))
       }
     }
-    try skipped.finish(of: all.count, atMost: settings.reading.badRecords, in: folder, log)
-    if items.isEmpty {
+    try skipped.finish(of: chosen.count, atMost: settings.reading.badRecords, in: folder, log)
+    if places.isEmpty {
       throw PreparationError.data(DataProblem(file: evaluation.path, .noRecords))
     }
-    let asked = EvaluationQuestions(
-      name: title, items: items,
+    var asked = EvaluationQuestions(
+      name: title, items: student,
       sampling: RoleSampling(
         temperature: evaluation.temperature, maxTokens: settings.maxTokens.answer))
-    try store.setLargeValue(Fact.evaluation(title), KeptQuestions(places: places, asked: asked))
+    asked.teacherItems = teacher == student ? nil : teacher
+    try store.setLargeValue(
+      Fact.evaluation(title), KeptQuestions(places: places, asked: asked, followsVLMEvalKit: true))
     set.items = places.map { all[$0] }
-    return LoadedEvaluationSet(scored: set, asked: asked, total: all.count, skipped: skipped)
+    logDifferences(set, asked, modelTypes: types)
+    return LoadedEvaluationSet(scored: set, asked: asked, total: chosen.count, skipped: skipped)
+  }
+
+  /// Nil for an endpoint, and for a model that comd does not open.
+  private func modelType(
+    of role: ModelRole, among models: [(CheckedModel, ChatTemplate)]
+  ) -> String? {
+    models.first { $0.0.path == settings.model(of: role)?.path }?.0.modelType
+  }
+
+  /// Logs a benchmark's metric, and where the run departs from VLMEvalKit.
+  private func logDifferences(
+    _ set: Datasets.EvaluationSet, _ asked: EvaluationQuestions, modelTypes: [String?]
+  ) {
+    guard set.items.contains(where: { $0.source != nil }) else { return }
+    var notes = ["scored by \(metricName(of: set.items))"] + set.notes
+    notes += Set(modelTypes.flatMap { set.promptNotes(modelType: $0) }).sorted()
+    if !run.prompts.system.isEmpty {
+      notes.append("asked with the run's system prompt, unlike in VLMEvalKit")
+    }
+    if asked.sampling.temperature > 0 {
+      notes.append("sampled at temperature \(asked.sampling.temperature), unlike in VLMEvalKit")
+    }
+    if run.hasExternalEngine, modelTypes.contains(where: { PromptStyle(modelType: $0) == .smolVLM })
+    {
+      notes.append("an external engine cannot prefill `Answer:`, as VLMEvalKit does for SmolVLM")
+    }
+    for note in notes { log.info("\(asked.name): \(note)") }
   }
 
   static let validationTitle = "held-out"
@@ -107,7 +161,8 @@ extension Preparation {
     // The reference answers are unknown until the teacher has answered.
     let items = asked.items.map {
       EvaluationItem(
-        name: "", image: $0.image?.hex, question: $0.text, expected: .reference(""), categories: [])
+        name: "", image: $0.images.first?.hex, question: $0.text, expected: .reference(""),
+        categories: [])
     }
     return (asked, Datasets.EvaluationSet(imageFolder: "", items: items))
   }

@@ -22,7 +22,7 @@ extension Preparation {
     var random = SeededRandom(seed: settings.method.seed, "fresh pictures")
     let names = random.shuffled(pretrainingImages.sorted().map(\.text))
       .prefix(Self.freshImagesMax)
-    var seen = Set(evaluationSets.flatMap(\.items).compactMap(\.image))
+    var seen = Set(evaluationSets.flatMap(\.items).flatMap(\.images))
     var images: [Digest] = []
     progress.begin("reading images for new instructions", unit: "images", total: names.count)
     defer { progress.end() }

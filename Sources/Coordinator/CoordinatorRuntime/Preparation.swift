@@ -127,7 +127,7 @@ struct Preparation {
   ) throws {
     let hasImages =
       pool.contains { !$0.images.isEmpty }
-      || evaluationSets.contains { $0.asked.items.contains { $0.image != nil } }
+      || evaluationSets.contains { $0.asked.items.contains { !$0.images.isEmpty } }
     if hasImages { for model in models { try model.requireVision() } }
   }
 

@@ -47,6 +47,18 @@ struct RequestHandler: Sendable {
     }
     let known = try store.answers(of: subject, set: set, iteration: iteration)
     let answers = items.indices.map { known[$0] }
+    // The validation set compares long answers by ROUGE-L, which tolerates truncation.
+    if set != input.validation, subject != .studentBlind {
+      let truncated = try store.truncatedAnswers(of: subject, set: set, iteration: iteration)
+      if truncated > 0 {
+        log.warning(
+          """
+          \(input.evaluationSets[set].name): \(truncated) of the \(subject.rawValue)'s \
+          \(items.count) replies were truncated, which may lower its score: see \
+          `max_new_tokens.answer`
+          """)
+      }
+    }
     if subject == .student {
       try EvaluationCredits(answers, to: items)
         .keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)

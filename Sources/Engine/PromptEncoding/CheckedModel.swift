@@ -36,6 +36,10 @@ public struct CheckedModel: Sendable {
   public var paths: [String] { files.paths }
   public var ownTemplate: OwnTemplate { OwnTemplate(encoder.tokenizer, files.config) }
   public var seesImages: Bool { files.seesImages }
+  /// `model_type` of a vision-language model; nil for a text model.
+  public var modelType: String? {
+    if case .visionLanguage(let config) = files.config { config.modelType } else { nil }
+  }
   /// Whether the model has a vision tower but no image processor config.
   public var lacksImageProcessor: Bool {
     if case .visionLanguage = files.config { !files.seesImages } else { false }

@@ -11,8 +11,8 @@ public enum ExpectedAnswer: Hashable, Sendable {
   case yesNo(Bool)
   /// A short string, or a number with a tolerance of 5 %.
   case near(String)
-  /// Several human answers; the more of them match an answer, the higher its score.
-  case answers([String])
+  /// A benchmark's reference answers, with its metric.
+  case answers([String], AnswerMetric)
   /// Another model's answer, compared by ROUGE-L.
   case like(String)
   /// A reference answer for a judge, not compared as text.
@@ -23,20 +23,26 @@ public enum ExpectedAnswer: Hashable, Sendable {
 public struct EvaluationItem: Hashable, Sendable {
   /// The record's id, or its number if it has none.
   public var name: String
-  /// The image's path relative to the set's image folder; nil for a text-only question.
-  public var image: String?
-  /// The question exactly as it appears in the prompt.
+  /// Paths relative to the set's image folder, or data URLs; empty for a text-only question.
+  public var images: [String]
+  /// The question with its hint and choices, in LLaVA's wording. Models are asked `prompt(_:)`.
   public var question: String
+  /// The parts of a benchmark's question; nil for a question that is asked as it is written.
+  public var source: BenchmarkQuestion?
   public var expected: ExpectedAnswer
   /// The columns of the result table in which the item counts.
   public var categories: [String]
+  /// The name of the item that this one repeats with its choices rotated.
+  public var rotationOf: String?
+  /// How often the item counts in the total.
+  public var weight = 1
 
   public init(
     name: String, image: String?, question: String, expected: ExpectedAnswer,
     categories: [String]
   ) {
     self.name = name
-    self.image = image
+    images = image.map { [$0] } ?? []
     self.question = question
     self.expected = expected
     self.categories = categories
@@ -48,10 +54,20 @@ public struct EvaluationSet: Hashable, Sendable {
   /// The folder that the items' image paths are relative to.
   public var imageFolder: String
   public var items: [EvaluationItem]
+  /// Where the set is read or scored differently than by VLMEvalKit, as sentences for the user.
+  public var notes: [String] = []
 
   public init(imageFolder: String, items: [EvaluationItem]) {
     self.imageFolder = imageFolder
     self.items = items
+  }
+
+  /// The indices of the first `limit` questions and of their rotations; of all items for nil.
+  public func places(limit: Int?) -> [Int] {
+    let originals = items.indices.filter { items[$0].rotationOf == nil }.prefix(limit ?? .max)
+    let names = Set(originals.map { items[$0].name })
+    let rotations = items.indices.filter { items[$0].rotationOf.map(names.contains) ?? false }
+    return (Array(originals) + rotations).sorted()
   }
 }
 

@@ -21,12 +21,14 @@ public func readSEEDBench(at path: String) throws(DataProblem) -> EvaluationSet 
     guard letters.prefix(choices.count).contains(answer) else {
       throw .unexpected("answer \"\(answer)\"", "A, B, C or D")
     }
-    return EvaluationItem(
+    let asked = try question.text("question")
+    var item = EvaluationItem(
       name: try question.text("question_id"), image: try question.text("data_id"),
-      question: withChoices(try question.text("question"), choices)
-        + letterRequest,
+      question: withChoices(asked, choices) + letterRequest,
       expected: .choice(letter: answer, choices: choices),
       categories: [seedBenchColumns[dimension - 1]])
+    item.source = BenchmarkQuestion(benchmark: .seedBench, hint: "", question: asked)
+    return item
   }
   guard !items.isEmpty else { throw DataProblem(file: file, .noRecords) }
   return EvaluationSet(imageFolder: folder(of: file) + "/SEED-Bench-image", items: items)

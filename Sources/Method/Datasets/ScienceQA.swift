@@ -28,13 +28,21 @@ public func readScienceQA(at path: String) throws(DataProblem) -> EvaluationSet 
     : path.hasSuffix(".jsonl") ? path : nil
   if let lines {
     let known = try problems.map { file throws(DataProblem) in try readProblems(file) }
-    return EvaluationSet(imageFolder: root, items: try readLines(lines, known: known ?? [:]))
+    return scienceQASet(try readLines(lines, known: known ?? [:]), in: root)
   }
   guard let file = isFolder(path) ? problems : path else {
     throw DataProblem(
       file: path, .unreadable("neither test*.jsonl nor problems*.json is in this folder"))
   }
-  return EvaluationSet(imageFolder: root, items: try readTest(file, root: root))
+  return scienceQASet(try readTest(file, root: root), in: root)
+}
+
+private func scienceQASet(_ items: [EvaluationItem], in root: String) -> EvaluationSet {
+  var set = EvaluationSet(imageFolder: root, items: items)
+  if Set(items.map(\.images.isEmpty)).count > 1 {
+    set.notes = ["VLMEvalKit's ScienceQA has only the questions with an image: the column IMG"]
+  }
+  return set
 }
 
 /// The questions of ScienceQA's `problems.json` by their ids.
@@ -59,13 +67,33 @@ private func readLines(
     let image = try record.image(in: ["image"])
     let about = [record["meta"], known[name]]
     let context = question.hasPrefix("Context:") && !question.hasPrefix("Context: N/A\n")
-    return EvaluationItem(
+    var item = EvaluationItem(
       name: name, image: image, question: question + letterRequest,
       expected: .choice(letter: letter, choices: choices),
       categories: columns(
         subject: about.lazy.compactMap { $0?["subject"]?.text }.first, context: context,
         image: image != nil, grade: about.lazy.compactMap { $0?["grade"]?.text }.first))
+    item.source = parts(of: question, choices, asking: known[name]?["question"]?.text)
+    return item
   }
+}
+
+/// Splits a question in LLaVA's format; nil if it has no choices.
+///
+/// - Parameter known: the question without its context; if nil, it is the line before the choices.
+private func parts(
+  of text: String, _ choices: [String], asking known: String?
+) -> BenchmarkQuestion? {
+  guard let end = text.ranges(of: "\nA. ").last, !choices.isEmpty else { return nil }
+  var (hint, question) = ("", String(text[..<end.lowerBound]))
+  if question.hasPrefix("Context:") {
+    let rest = question.dropFirst("Context:".count)
+    let lastLine = String(rest.split(separator: "\n").last ?? "")
+    question = known.flatMap { rest.hasSuffix($0) ? $0 : nil } ?? lastLine
+    hint = trimmed(String(rest.dropLast(question.count)))
+  }
+  return BenchmarkQuestion(
+    benchmark: .scienceQA, hint: hint == "N/A" ? "" : hint, question: trimmed(question))
 }
 
 private func readTest(_ file: String, root: String) throws(DataProblem) -> [EvaluationItem] {
@@ -93,15 +121,18 @@ private func item(
     throw .unexpected("answer \(answer)", "the index of a choice")
   }
   let context = trimmed(problem["hint"]?.text ?? "")
-  let asked = withChoices(try problem.text("question"), choices)
+  let question = try problem.text("question")
+  let asked = withChoices(question, choices)
   let image = try problem.image(in: ["image"])
-  return EvaluationItem(
+  var item = EvaluationItem(
     name: name, image: image.map { images + $0 },
     question: (context.isEmpty ? asked : "Context: \(context)\n\(asked)") + letterRequest,
     expected: .choice(letter: letters[answer], choices: choices),
     categories: columns(
       subject: problem["subject"]?.text, context: !context.isEmpty, image: image != nil,
       grade: problem["grade"]?.text))
+  item.source = BenchmarkQuestion(benchmark: .scienceQA, hint: context, question: question)
+  return item
 }
 
 /// Parses the choices `A. …`, `B. …` at the end of a question; a choice may span several lines.

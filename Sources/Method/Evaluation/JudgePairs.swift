@@ -24,7 +24,7 @@ public func judgePairs(
   let answers = items.map { item -> String? in
     switch item.expected {
     case .exact(let text), .near(let text): text
-    case .answers(let texts): texts.first
+    case .answers(let texts, _): texts.first
     case .choice, .yesNo, .like, .reference: nil
     }
   }
@@ -35,6 +35,7 @@ public func judgePairs(
   var pairs: [JudgePair] = []
   for place in random.shuffled(Array(items.indices)) where pairs.count < count {
     let item = items[place]
+    if item.images.count > 1 { continue }
     let texts: (right: String, wrong: String)?
     switch item.expected {
     case .choice(let letter, let choices):
@@ -53,7 +54,7 @@ public func judgePairs(
     guard let texts else { continue }
     pairs.append(
       JudgePair(
-        question: item.question, image: item.image, right: texts.right, wrong: texts.wrong))
+        question: item.question, image: item.images.first, right: texts.right, wrong: texts.wrong))
   }
   return pairs
 }

@@ -347,7 +347,7 @@ struct PhaseTests {
   @Test("evaluates the teacher once, the student and the blind student every time")
   func evaluation() {
     var input = testInput(items: 1)
-    input.evaluationSets[0].items[0].image = digest(3)
+    input.evaluationSets[0].items[0] = EvaluationQuestion(image: digest(3), text: "item")
     let run = Conductor(instructions: 1, input: input, reply: replies)
     func jobs(of wanted: EvaluationSubject) -> [Job] {
       run.jobs.filter {
@@ -360,6 +360,20 @@ struct PhaseTests {
     #expect(jobs(of: .studentBlind).allSatisfy { $0.request.image == nil })
     #expect(jobs(of: .student).allSatisfy { $0.request.image == digest(3) })
     #expect(run.driver.machine.state.evaluations.count == 5)
+  }
+
+  @Test("asks teacher and student in their own wording, with the answer's prefix and all images")
+  func wording() {
+    var input = testInput(items: 1)
+    input.evaluationSets[0].teacherItems = input.evaluationSets[0].items
+    input.evaluationSets[0].items[0] = EvaluationQuestion(
+      images: [digest(3), digest(4)], text: "Which?", answerPrefix: "Answer:")
+    for job in Conductor(instructions: 1, input: input, reply: replies).jobs {
+      guard case .evaluation(let subject, _, _, _) = job.purpose else { continue }
+      let parts = job.request.prompt.parts
+      #expect("\(parts.suffix(1))".contains("Answer:") == (subject != .teacher))
+      #expect(parts.contains(.image(digest(4))) == (subject == .student))
+    }
   }
 
   @Test("uses the teacher's precision in all its roles, and the student's for the student")

@@ -59,6 +59,8 @@ struct EvaluationSetTests {
       items.map(\.categories) == [["NAT", "TXT", "IMG", "G7-12"], ["LAN", "NO", "G1-6"], ["NO"]])
     #expect(items[0].expected == .choice(letter: "B", choices: ["a", "b"]))
     #expect(items[0].question == "Context: It is big.\nWhich?\nA. a\nB. b" + ending)
+    #expect(items.map(\.source?.hint) == ["It is big.", "", ""])
+    #expect(items.allSatisfy { $0.source?.question == "Which?" })
     #expect(items[1].expected == .choice(letter: "A", choices: ["a", "b,\nc", "d"]))
     let bad = try folder.write(
       "b.jsonl", "{\"id\": \"1\", \"question\": \"Which?\\nA. a\\nB. b\", \"answer\": \"C\"}")
@@ -80,7 +82,7 @@ struct EvaluationSetTests {
     let items = try readEvaluation(.scienceQA, at: folder.path).items
     #expect(items.map(\.name) == ["9", "10"])
     #expect(items[0].question == "Context: Look.\nWhich?\nA. a\nB. b" + ending)
-    #expect(items[0].image == "test/9/image.png")
+    #expect(items[0].images == ["test/9/image.png"])
     #expect(items[0].categories == ["SOC", "TXT", "IMG", "G1-6"])
     #expect(items[1].categories == ["SOC", "NO", "G1-6"])
     #expect(items[1].expected == .choice(letter: "B", choices: ["a", "b"]))
@@ -102,7 +104,7 @@ struct EvaluationSetTests {
     #expect(set.items.map(\.categories) == [["SUG"], ["TRN"]])
     #expect(set.items[0].question.hasPrefix("Which?\nA. a\nB. b\nC. c\nD. d\n"))
     #expect(set.items[0].expected == .choice(letter: "C", choices: ["a", "b", "c", "d"]))
-    #expect(set.items[0].image == "1_2")
+    #expect(set.items[0].images == ["1_2"])
     #expect(set.imageFolder == folder.path + "/SEED-Bench-image")
     try folder.write("SEED-Bench.json", "{\"questions\": [\(question(1, 1, answer: "E"))]}")
     #expect(throws: DataProblem.self) { try readSEEDBench(at: file) }

@@ -11,7 +11,7 @@ struct NormalisationTests {
     arguments: [
       ("A dog.", "dog"), ("The  RED ball!", "red ball"), ("three", "3"), ("Three dogs", "3 dogs"),
       ("top-left", "top left"), ("it's", "its"), ("3.5", "3.5"), ("-3", "-3"), ("1-3", "1 3"),
-      ("", ""), ("the", ""), ("Ça va?", "ça va"), ("yes, it is", "yes it is"),
+      ("", ""), ("the", "the"), ("Ça va?", "ça va"), ("yes, it is", "yes it is"),
     ])
   func forms(answer: String, form: String) {
     #expect(normalised(answer) == form)

@@ -26,6 +26,26 @@ struct GradesTests {
     #expect(grade("anything", for: .reference("anything")) == nil)
   }
 
+  @Test(
+    "is incorrect if it differs in an article or a symbol that is the answer",
+    arguments: [
+      ("A", ""), ("A", "The"), ("+", "-"), ("€", "$"), ("$", ""), ("*", "?"), ("x < 3", "x > 3"),
+      ("C++", "C#"), ("C", "C#"), ("C#", "C"), ("vitamin A", "vitamin"), ("B-", "B"),
+      ("1/2", "1:2"),
+    ])
+  func symbols(answer: String, other: String) {
+    for expected in [ExpectedAnswer.exact(answer), .answers([answer], .anyNear)] {
+      #expect(credit(answer, expected) == 1)
+      #expect(credit(other, expected) == 0)
+    }
+  }
+
+  @Test("that is empty does not match votes for an article")
+  func emptyAgainstVotes() {
+    let votes = ExpectedAnswer.answers(Array(repeating: "a", count: 10), .vqaAccuracy)
+    #expect(credit("", votes) == 0 && credit("the", votes) == 0 && credit("A.", votes) == 1)
+  }
+
   @Test("with choices is graded by its letter, and counted separately if it has none")
   func choice() {
     let expected = ExpectedAnswer.choice(letter: "B", choices: ["dog", "cat"])
@@ -71,7 +91,7 @@ struct GradesTests {
     ])
   func answers(count: Int, accuracy: Double) throws {
     let people = (0..<10).map { $0 < count ? "Nokia" : "other \($0)" }
-    let found = try #require(credit("nokia.", .answers(people)))
+    let found = try #require(credit("nokia.", .answers(people, .vqaAccuracy)))
     #expect(abs(found - accuracy) < 1e-12)
   }
 }
@@ -98,6 +118,18 @@ struct TallyTests {
     let wrong = try #require(YesNoScores(["yes", "yes", "no", "no"], to: items))
     #expect(wrong.precision == 0.5 && wrong.recall == 0.5 && wrong.f1 == 0.5 && wrong.pairs == 0)
     #expect(YesNoScores(["yes"], to: [items[0]])?.pairs == nil)
+  }
+
+  @Test("says how many replies only comd's own parser could read")
+  func recovered() {
+    let items = (1...3).map {
+      EvaluationItem(
+        name: "\($0)", image: nil, question: "?",
+        expected: .choice(letter: "B", choices: ["dog", "cat"]), categories: [])
+    }
+    let tally = Tally(["B", "答案是B", "hm"], to: items)
+    #expect(tally.all.credit == 2 && tally.exactMatching.credit == 1)
+    #expect(tally.recovered == 1 && tally.unreadable == [2])
   }
 
   @Test("has a Wilson interval, and two models are compared by their paired difference")

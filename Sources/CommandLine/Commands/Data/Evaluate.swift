@@ -13,9 +13,11 @@ struct Evaluate: ParsableCommand {
     abstract: "Evaluate models on a benchmark.",
     discussion: """
       Supported formats: VLMEvalKit tables (.tsv), ScienceQA, SEED-Bench, LLaVA's test set, and \
-      JSON Lines with question and answer fields. Multiple-choice questions are scored twice: by \
-      the letter in the generated reply, and by the most likely letter. Answers are saved \
-      incrementally; after an interruption, rerun the same command to resume.
+      JSON Lines with question and answer fields. Prompts and metrics are VLMEvalKit's, selected \
+      by the model family and the table's file name; the output lists any difference. \
+      Multiple-choice questions are scored twice: by the letter in the generated reply, and by \
+      the most likely letter. Answers are saved incrementally; after an interruption, rerun the \
+      same command to resume.
 
       --predictions scores existing answers: JSON Lines with id (or question_id) and answer (or \
       text). To evaluate during a run, list benchmarks under `evaluate` in its config file.
@@ -39,10 +41,12 @@ struct Evaluate: ParsableCommand {
   var predictions: String?
   @Option(help: "The label for --predictions in the results.")
   var method = "predictions"
-  @Option(help: "Evaluate only the first N questions.")
+  @Option(help: "Evaluate only the first N questions, with all their rotations.")
   var limit: Int?
   @Option(name: .customLong("max-new-tokens"), help: "Maximum number of tokens to generate.")
-  var maxTokens = 32
+  var maxTokens = 512
+  @Option(help: "The system prompt (default: the one in the model's chat template, if any).")
+  var systemPrompt = ""
   @Option(name: .customLong("chat-template"), help: "The chat template (default: the model's own).")
   var conversation: String?
   @Option(help: "The folder in which answers are saved.")
@@ -73,21 +77,21 @@ struct Evaluate: ParsableCommand {
     let form = data == nil ? EvaluationFormat(of: path) : EvaluationFormat(rawValue: questions)
     guard let form else { return }
     var set = try readEvaluation(form, at: path)
-    if let limit { set.items = Array(set.items.prefix(limit)) }
+    set.items = set.places(limit: limit).map { set.items[$0] }
     let rows =
       if let predictions {
         [try scored(set.items, predictions)]
       } else {
-        try model.flatMap { try ask($0, set, path) }
+        try zip(model, distinctNames(ofModels: model)).flatMap { try ask($0, named: $1, set, path) }
       }
     if rows.allSatisfy({ $0.tally.all.items == 0 }) {
       throw CommandError.failed("\(path): only a judge can score these questions")
     }
     if facts.json {
       let name = data == nil ? form.rawValue : questions
-      for row in rows { try printJSON(EvaluationFacts(row, name: name, questions: path)) }
+      for row in rows { try printJSON(EvaluationFacts(row, set, name: name, questions: path)) }
     } else {
-      printFact(evaluationText(rows, set.items, columns: paperColumns(of: form)))
+      printFact(evaluationText(rows, set, columns: paperColumns(of: form)))
     }
   }
 
@@ -100,16 +104,18 @@ struct Evaluate: ParsableCommand {
   }
 
   private func ask(
-    _ path: String, _ set: Datasets.EvaluationSet, _ questions: String
+    _ path: String, named name: String, _ set: Datasets.EvaluationSet, _ questions: String
   ) throws -> [ScoredAnswers] {
-    let name = hubName(path)?.name ?? URL(filePath: path).deletingPathExtension().lastPathComponent
     let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
     let path = try modelPath(path)
     let model = try LocalModel(path, conversation: conversation, computing)
-    var kept = try ReplyFile("\(answers)/\(kind)-\(name).answers.jsonl", key: \EvaluationAnswer.key)
+    let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
+    var kept = try ReplyFile(file, key: \EvaluationAnswer.key)
+    // Tables name images by absolute paths anywhere. Only a local model sees them.
     let given = try kept.complete(
-      set.items, in: ImageFolder(set.imageFolder), by: model, named: name,
-      identity: try identity(ofModel: path), maxTokens: maxTokens)
+      set.items, in: ImageFolder(set.imageFolder, roots: ["/"]), by: model, named: name,
+      identity: try ModelFiles(path).paths.map(fileIdentity).joined(separator: "\n"),
+      system: systemPrompt, maxTokens: maxTokens)
     log("comd: all answers: \(kept.path)")
     let unanswered = given.count { $0.answer == nil }
     if unanswered > 0 {
@@ -117,22 +123,57 @@ struct Evaluate: ParsableCommand {
         "comd: \(unanswered) questions have no answer and count as wrong: they exceed the context "
           + "length of \(name), or their image cannot be read")
     }
-    let replies = ScoredAnswers(model: name, source: .reply, given.map(\.answer), to: set.items)
+    var replies = ScoredAnswers(model: name, source: .reply, given.map(\.answer), to: set.items)
+    replies.prompt = set.items.first?.prompt(PromptStyle(modelType: model.modelType))
+    replies.notes += set.promptNotes(modelType: model.modelType)
+    replies.truncated = given.count { $0.truncated == true }
+    if replies.truncated > 0 {
+      replies.notes.append(
+        "\(replies.truncated) of \(given.count) replies were truncated at \(maxTokens) tokens or "
+          + "at the context length, and are scored as they are: see --max-new-tokens")
+    }
     guard given.contains(where: { $0.choice != nil }) else { return [replies] }
-    return [
-      replies,
-      ScoredAnswers(model: name, source: .likelihood, given.map(\.choice), to: set.items),
-    ]
+    // Questions without choices have no likelihood score, and count by their reply.
+    var likelihood = ScoredAnswers(
+      model: name, source: .likelihood, given.map { $0.choice ?? $0.answer }, to: set.items)
+    likelihood.notes += [likelihoodNote(given, set.items)].compactMap(\.self)
+    return [replies, likelihood]
   }
 }
 
-/// Identifies a model's files by their sizes and dates.
-private func identity(ofModel path: String) throws -> String {
-  try ModelFiles(path).paths.map { file in
-    let found = try FileManager.default.attributesOfItem(
-      atPath: URL(filePath: file).resolvingSymlinksInPath().path)
-    return "\(file) \(found[.size] ?? "") \(found[.modificationDate] ?? "")"
-  }.joined(separator: "\n")
+/// A warning if the model usually writes other text before its letter: the probabilities of the
+/// first token then say little about its choice.
+func likelihoodNote(_ answers: [EvaluationAnswer], _ items: [EvaluationItem]) -> String? {
+  let startsWithLetter = zip(answers, items).compactMap { answer, item -> Bool? in
+    guard case .choice(_, let choices) = item.expected, let reply = answer.answer,
+      let letter = chosenLetter(in: reply, choices: choices)
+    else { return nil }
+    return reply.drop(while: \.isWhitespace).prefix(while: \.isLetter) == letter
+  }
+  let late = startsWithLetter.count { !$0 }
+  guard 2 * late > startsWithLetter.count else { return nil }
+  return "\(late) replies do not start with their letter, so this score, which looks at the first "
+    + "token only, underrates the model: use the score by reply"
+}
+
+/// A different name for each model: the end of its path, as short as possible.
+func distinctNames(ofModels models: [String]) -> [String] {
+  let paths = models.map { model -> [String] in
+    var url = URL(filePath: model).absoluteURL.standardized
+    if url.pathExtension == "gguf" { url.deletePathExtension() }
+    return url.pathComponents.filter { $0 != "/" }
+  }
+  let names = paths.map { path in
+    let others = paths.filter { $0 != path }
+    let length = (1...max(1, path.count)).first { length in
+      others.allSatisfy { $0.suffix(length) != path.suffix(length) }
+    }
+    return path.suffix(length ?? path.count).joined(separator: "/")
+  }
+  return names.indices.map { place in
+    let earlier = names[..<place].count { $0 == names[place] }
+    return earlier == 0 ? names[place] : "\(names[place]) (\(earlier + 1))"
+  }
 }
 
 /// Reads answers, keyed by question name.

@@ -18,6 +18,14 @@ struct ScoredAnswers {
   var replies: [String?]
   var tally: Tally
   var yesNo: YesNoScores?
+  /// Nil unless the benchmark is MME.
+  var mmeScore: Double?
+  /// The first question as the model was asked it; nil for existing predictions.
+  var prompt: BenchmarkPrompt?
+  /// The number of replies that ended at the token limit.
+  var truncated = 0
+  /// What qualifies this score, as sentences for the user.
+  var notes: [String] = []
 
   init(model: String, source: Source, _ replies: [String?], to items: [EvaluationItem]) {
     self.model = model
@@ -25,6 +33,20 @@ struct ScoredAnswers {
     self.replies = replies
     tally = Tally(replies, to: items)
     yesNo = YesNoScores(replies, to: items)
+    if tally.recovered > 0 {
+      notes.append(
+        "comd's parser read \(tally.recovered) replies that VLMEvalKit would pass to a judge "
+          + "model; without either, the accuracy is \(percent(tally.exactMatching.accuracy))")
+    }
+    if items.contains(where: { $0.rotationOf != nil }) {
+      notes.append(
+        "a question is correct only if all rotations of its choices are; counted separately, "
+          + "\(percent(tally.rows.accuracy)) of \(tally.rows.items) are")
+    }
+    if items.first?.source?.benchmark == .mme, let score = yesNo?.mmeScore {
+      mmeScore = score
+      notes.append("MME score, perception plus reasoning: " + String(format: "%.1f", score))
+    }
   }
 }
 
@@ -46,8 +68,19 @@ struct EvaluationFacts: Encodable {
   var f1: Double?
   var saysYes: Double?
   var bothOfPair: Double?
+  var mmeScore: Double?
+  var metric: String
+  /// The accuracy under VLMEvalKit's `exact_matching` policy.
+  var exactMatching: Double
+  var truncated: Int
+  var notes: [String]
 
-  init(_ row: ScoredAnswers, name: String, questions: String) {
+  init(_ row: ScoredAnswers, _ set: Datasets.EvaluationSet, name: String, questions: String) {
+    mmeScore = row.mmeScore
+    metric = metricName(of: set.items)
+    exactMatching = row.tally.exactMatching.accuracy
+    truncated = row.truncated
+    notes = set.notes + row.notes
     self.name = name
     self.questions = questions
     model = row.model
@@ -67,13 +100,16 @@ struct EvaluationFacts: Encodable {
 ///
 /// - Parameter columns: the paper's table columns for this benchmark; nil if it has none.
 func evaluationText(
-  _ rows: [ScoredAnswers], _ items: [EvaluationItem], columns: [String]?
+  _ rows: [ScoredAnswers], _ set: Datasets.EvaluationSet, columns: [String]?
 ) -> String {
-  var parts: [String] = []
-  if let first = items.first {
-    parts.append(
-      "comd \(comdVersion), \(items.count) questions; the first prompt:\n"
-        + indented(first.question))
+  let items = set.items
+  let count = items.count { $0.rotationOf == nil }
+  var parts = ["comd \(comdVersion), \(count) questions, scored by \(metricName(of: items))"]
+  var shown: Set<BenchmarkPrompt> = []
+  for row in rows {
+    guard let prompt = row.prompt, shown.insert(prompt).inserted else { continue }
+    let prefix = prompt.answerPrefix.map { ", with the reply starting at `\($0)`" } ?? ""
+    parts.append("the first prompt for \(row.model)\(prefix):\n" + indented(prompt.text))
   }
   parts.append(scoreTable(rows))
   let categories = Set(rows.flatMap { $0.tally.categories.keys }).sorted()
@@ -93,6 +129,8 @@ func evaluationText(
   }
   if let comparisons = comparisons(rows) { parts.append(comparisons) }
   parts += rows.compactMap { unreadableText($0, items) }
+  let notes = set.notes + rows.flatMap { row in row.notes.map { "\(label(row)): \($0)" } }
+  if !notes.isEmpty { parts.append("notes:\n" + indented(notes.joined(separator: "\n"))) }
   return parts.joined(separator: "\n\n")
 }
 

@@ -136,25 +136,20 @@ extension RunMachine {
     _ evaluation: EvaluationRun, item: Int, iteration: Int, of input: RunInput
   ) -> GenerationRequest {
     let set = input.evaluationSets[evaluation.set]
-    let question = set.items[item]
-    let template: ChatTemplate
-    let model: Digest
-    switch evaluation.subject {
-    case .teacher:
-      (template, model) = (settings.teacherTemplate, input.teacher)
-    case .student, .studentBlind:
-      template = settings.studentTemplate
-      model = state.student(after: iteration, base: input.student)
-    }
+    let isTeacher = evaluation.subject == .teacher
+    let question = (isTeacher ? set.teacherItems ?? set.items : set.items)[item]
+    let template = isTeacher ? settings.teacherTemplate : settings.studentTemplate
+    let model = isTeacher ? input.teacher : state.student(after: iteration, base: input.student)
     var messages = question.messages
     for index in messages.indices where evaluation.subject == .studentBlind {
       messages[index].parts = messages[index].texts.map { .text($0) }
     }
     let purpose = JobKind.evaluation(
       evaluation.subject, set: evaluation.set, item: item, iteration: iteration)
+    let prompt = settings.prompts.answer(messages, in: template)
     return request(
-      purpose, model: model,
-      prompt: settings.prompts.answer(messages, in: template),
-      set.sampling, form: question.choices.map(template.choice) ?? .text)
+      purpose, model: model, prompt: template.prefilling(prompt, with: question.answerPrefix),
+      set.sampling,
+      form: question.choices.map { template.choice(of: $0, after: question.answerPrefix) } ?? .text)
   }
 }

@@ -291,6 +291,8 @@ public struct RunInput: Hashable, Codable, Sendable {
 public struct EvaluationQuestions: Hashable, Codable, Sendable {
   public var name: String
   public var items: [EvaluationQuestion]
+  /// The same questions as the teacher is asked them; nil if its wording is the student's.
+  public var teacherItems: [EvaluationQuestion]?
   public var sampling: RoleSampling
   public init(name: String, items: [EvaluationQuestion], sampling: RoleSampling) {
     self.name = name
@@ -300,8 +302,10 @@ public struct EvaluationQuestions: Hashable, Codable, Sendable {
 }
 
 public struct EvaluationQuestion: Hashable, Codable, Sendable {
-  public var image: Digest?
+  private var image: Digest?
   public var text: String
+  /// Prefilled at the start of the answer.
+  public var answerPrefix: String?
   /// The answer is the most likely of these; nil: free-form generation.
   public var choices: [String]?
   /// The prompt, unless it is a single user message with `image` before `text`.
@@ -310,6 +314,8 @@ public struct EvaluationQuestion: Hashable, Codable, Sendable {
   public var messages: [Message<Digest>] {
     explicitMessages ?? [.user(text, images: image.map { [$0] } ?? [])]
   }
+
+  public var images: [Digest] { messages.flatMap(\.images) }
 
   /// The question with an instruction's prompt.
   public init(_ instruction: Instruction) {
@@ -321,5 +327,11 @@ public struct EvaluationQuestion: Hashable, Codable, Sendable {
     self.image = image
     self.text = text
     self.choices = choices
+  }
+
+  public init(images: [Digest], text: String, answerPrefix: String?) {
+    self.init(image: images.first, text: text)
+    if images.count > 1 { explicitMessages = [.user(text, images: images)] }
+    self.answerPrefix = answerPrefix
   }
 }

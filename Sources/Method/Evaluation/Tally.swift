@@ -1,0 +1,152 @@
+public import Datasets
+import Distillation
+
+/// The grades of all replies to an evaluation set.
+///
+/// A letter, yes or no is extracted by VLMEvalKit's rules. If they find none, VLMEvalKit asks a
+/// judge model, and comd uses `grade`. A question with rotated choices counts once, and is correct
+/// only if every rotation is: circular evaluation (Liu et al. 2023, MMBench).
+public struct Tally: Sendable {
+  public struct Part: Hashable, Sendable {
+    public var items = 0
+    public var credit = 0.0
+    public var accuracy: Double { items == 0 ? 0 : credit / Double(items) }
+
+    fileprivate mutating func add(_ credit: Double, times: Int = 1) {
+      items += times
+      self.credit += Double(times) * credit
+    }
+  }
+
+  public private(set) var all = Part()
+  public private(set) var categories: [String: Part] = [:]
+  /// The total under VLMEvalKit's rules alone: its `exact_matching` policy.
+  public private(set) var exactMatching = Part()
+  /// The total if each rotation counts as a question.
+  public private(set) var rows = Part()
+  /// Indices of the items whose replies could not be parsed.
+  public private(set) var unreadable: [Int] = []
+  /// The number of replies in which only `grade` found an answer.
+  public private(set) var recovered = 0
+  /// The credit of each item; nil for a rotation, or if only a judge can grade it.
+  public private(set) var credits: [Double?] = []
+
+  /// - Parameter replies: one per item; a missing reply (nil) counts as incorrect.
+  public init(_ replies: [String?], to items: [EvaluationItem]) {
+    precondition(replies.count == items.count, "\(items.count) replies expected, \(replies.count)")
+    var strict: [Double] = []
+    for (place, (item, reply)) in zip(items, replies).enumerated() {
+      let matched = matchedCredit(reply ?? "", item.expected)
+      let found = matched.map(Grade.credit) ?? grade(reply ?? "", for: item.expected)
+      switch found {
+      case .credit(let value): credits.append(reply == nil ? 0 : value)
+      case .unreadable:
+        credits.append(0)
+        unreadable.append(place)
+      case nil: credits.append(nil)
+      }
+      let isRecovered = item.expected.isExtracted && matched == nil && found != .unreadable
+      recovered += isRecovered ? 1 : 0
+      strict.append(isRecovered ? 0 : credits[place] ?? 0)
+      if let credit = credits[place] { rows.add(credit) }
+    }
+    // If a question was skipped, the first of its rotations stands for it.
+    var firsts = Dictionary(zip(items.map(\.name), items.indices)) { first, _ in first }
+    for (place, item) in items.enumerated() {
+      guard let name = item.rotationOf else { continue }
+      let first = firsts[name] ?? place
+      firsts[name] = first
+      if first == place { continue }
+      credits[first] = min(credits[first] ?? 0, credits[place] ?? 0)
+      strict[first] = min(strict[first], strict[place])
+      credits[place] = nil
+    }
+    for (place, item) in items.enumerated() {
+      guard let credit = credits[place] else { continue }
+      all.add(credit, times: item.weight)
+      exactMatching.add(strict[place], times: item.weight)
+      for name in Set(item.categories) { categories[name, default: Part()].add(credit) }
+    }
+  }
+}
+
+/// Nil if VLMEvalKit's rules find no letter, yes or no.
+private func matchedCredit(_ reply: String, _ expected: ExpectedAnswer) -> Double? {
+  switch expected {
+  case .choice(let letter, let choices):
+    MatchedAnswer.letter(in: reply, choices: choices).map { $0 == letter ? 1 : 0 }
+  case .yesNo(let isYes): MatchedAnswer.isYes(reply).map { $0 == isYes ? 1 : 0 }
+  case .exact, .near, .answers, .like, .reference: nil
+  }
+}
+
+extension ExpectedAnswer {
+  fileprivate var isExtracted: Bool {
+    switch self {
+    case .choice, .yesNo: true
+    case .exact, .near, .answers, .like, .reference: false
+    }
+  }
+}
+
+/// The names of the metrics that score these items, such as `ANLS`, separated by semicolons.
+public func metricName(of items: [EvaluationItem]) -> String {
+  let isCircular = items.contains { $0.rotationOf != nil }
+  let names = items.map { item in
+    switch item.expected {
+    case .choice: isCircular ? "circular accuracy" : "accuracy"
+    case .yesNo: "accuracy"
+    case .exact: "normalized match"
+    case .near: AnswerMetric.anyNear.rawValue
+    case .answers(_, let metric): metric.rawValue
+    case .like: "ROUGE-L"
+    case .reference: "a judge's score"
+    }
+  }
+  return Set(names).sorted().joined(separator: "; ")
+}
+
+/// The metrics that yes-or-no benchmarks report besides accuracy.
+public struct YesNoScores: Hashable, Sendable {
+  /// For the answer `yes`, as in POPE (Li et al. 2023).
+  public var precision: Double
+  public var recall: Double
+  public var f1: Double
+  /// The fraction of replies that are yes.
+  public var yes: Double
+  /// The fraction of images with both questions answered correctly: MME's accuracy+ (Fu et al.
+  /// 2023); nil if the questions do not come in pairs.
+  public var pairs: Double?
+  /// MME's score: accuracy plus accuracy+ in percent, summed over the categories; nil like `pairs`.
+  public var mmeScore: Double?
+
+  /// - Returns: nil unless every item is a yes-or-no question.
+  public init?(_ replies: [String?], to items: [EvaluationItem]) {
+    var (right, said, asked, total) = (0, 0, 0, 0)
+    var byCategory: [String: [[FileName]: [Bool]]] = [:]
+    for (item, reply) in zip(items, replies) {
+      guard case .yesNo(let isYes) = item.expected else { return nil }
+      let answer = MatchedAnswer.isYes(reply ?? "") ?? saysYes(answerText(of: reply ?? ""))
+      total += item.weight
+      asked += isYes ? item.weight : 0
+      said += answer == true ? item.weight : 0
+      right += isYes && answer == true ? item.weight : 0
+      let images = (item.images.isEmpty ? [item.name] : item.images).map { FileName($0) }
+      byCategory[item.categories.first ?? "", default: [:]][images, default: []]
+        .append(answer == isYes)
+    }
+    if items.isEmpty { return nil }
+    func share(_ part: Int, _ all: Int) -> Double { all == 0 ? 0 : Double(part) / Double(all) }
+    precision = share(right, said)
+    recall = share(right, asked)
+    f1 = share(2 * right, said + asked)
+    yes = share(said, total)
+    let categories = byCategory.sorted { $0.key < $1.key }.map { Array($0.value.values) }
+    guard categories.joined().allSatisfy({ $0.count == 2 }) else { return }
+    func both(_ pairs: [[Bool]]) -> Double { share(pairs.count { $0[0] && $0[1] }, pairs.count) }
+    pairs = both(Array(categories.joined()))
+    mmeScore = categories.reduce(0.0) { sum, pairs in
+      sum + 100 * (share(pairs.joined().count { $0 }, 2 * pairs.count) + both(pairs))
+    }
+  }
+}

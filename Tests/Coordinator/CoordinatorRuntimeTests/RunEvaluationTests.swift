@@ -1,0 +1,63 @@
+import ClusterFixtures
+import CoordinatorCore
+import Datasets
+import Domain
+import Foundation
+import Logging
+import PromptEncoding
+import Settings
+import Store
+import TestSupport
+import Testing
+
+@testable import CoordinatorRuntime
+
+@Suite("A benchmark in a run")
+struct RunEvaluationTests {
+  @Test("is worded for each model's family, and a limit keeps the rotations of its questions")
+  func wording() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let table = cluster.folder + "/MMBench.tsv"
+    try """
+    index\tquestion\tA\tB\tanswer
+    1\tOne?\tx\ty\tA
+    2\tTwo?\tx\ty\tA
+    1000001\tOne?\ty\tx\tB
+    """.write(toFile: table, atomically: false, encoding: .utf8)
+    var settings = try ClusterSettings.load(file: cluster.config)
+    settings.models.student.path = fixture("Transformer/smolvlm")
+    let folder = RunFolder(path: cluster.folder + "/run")
+    let store = try RunStore(folder: folder.path)
+    defer { store.close() }
+    let progress = PreparationProgress()
+    let reader = RecordReader(
+      fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
+      folder: ImageFolder(settings.data.images), progress: progress)
+    let preparation = Preparation(
+      settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
+      reader: reader, folder: folder, progress: progress,
+      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+    let models = try [settings.models.teacher, settings.models.student].map {
+      (try CheckedModel($0.path, $0.chatTemplate), $0.chatTemplate)
+    }
+    let set = try preparation.readEvaluationSet(
+      EvaluationSettings(name: .table, path: table, limit: 1), titled: "t", for: models)
+    #expect(set.scored.items.map(\.name) == ["1", "1000001"])
+    #expect(
+      set.asked.items[0].text == "Question: One?\nChoices:\nA. x\nB. y\nAnswer with a letter.")
+    #expect(set.asked.items[0].answerPrefix == "Answer:")
+    let teacher = try #require(set.likelihood?.teacherItems?.first)
+    #expect(teacher.text.hasPrefix("One?\nA. x") && teacher.answerPrefix == nil)
+    #expect(teacher.choices == ["A", "B"])
+  }
+
+  @Test("that 1.0 stored keeps its image and text, and gets no answer prefix")
+  func earlier() throws {
+    let question = EvaluationQuestion(image: Digest(words: (1, 2, 3, 4)), text: "Which?")
+    let stored = try JSONEncoder().encode(question)
+    let keys = try #require(try JSONSerialization.jsonObject(with: stored) as? [String: Any]).keys
+    #expect(keys.sorted() == ["image", "text"])
+    #expect(try JSONDecoder().decode(EvaluationQuestion.self, from: stored) == question)
+  }
+}
