@@ -59,7 +59,8 @@ struct ReadingTests {
         method: { iterations: 0, threshold: 1, max_rouge_l: 1, temperature: 0,
                   judge_attempts: 1, seed: 18446744073709551615, max_turns: 3,
                   max_instruction_chars: 99, train_on: new, samples: multi-turn,
-                  images: same }
+                  images: same, turns: split, answers: references }
+        filters: { repetition: false, truncated: true, confidence: 0.25, command: "./keep.py" }
         max_new_tokens: { answer: 1, judge: 2, instruction: 3 }
         finetune: { batch_size: 2, learning_rate: 1.5e-3, warmup_ratio: 0, num_train_epochs: 3,
                     weight_decay: 0.1, betas: [0.8, 0.98], adam_epsilon: 1e-6, max_grad_norm: 0,
@@ -88,6 +89,10 @@ struct ReadingTests {
     #expect(settings.trainOn == .new)
     #expect(settings.samples == .multiTurn)
     #expect(settings.images == .same)
+    #expect(settings.turns == .split && settings.answers == .references)
+    #expect(settings.filters.thresholds.keys.sorted() == ["confidence", "truncated"])
+    #expect(settings.filters.thresholds["confidence"] == 0.25)
+    #expect(settings.filters.command == "./keep.py")
     #expect(settings.finetune.seed == .max)
     #expect(settings.maxTokens.answer == 1)
     #expect(settings.maxTokens.judge == 2)

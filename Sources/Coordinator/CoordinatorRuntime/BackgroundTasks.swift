@@ -147,7 +147,8 @@ actor BackgroundTasks {
     func save(_ manifest: ModelManifest, at place: String) throws {
       do {
         try store.blobs.materialize(manifest, at: place)
-      } catch BlobError.taken(let path) where keepsEdits {
+      } catch {
+        guard keepsEdits, case BlobError.taken(let path) = error else { throw error }
         log.warning(
           "\(path) has been changed and is kept; to restore it, move it away and rerun the command")
       }

@@ -370,7 +370,7 @@ struct PhaseTests {
       images: [digest(3), digest(4)], text: "Which?", answerPrefix: "Answer:")
     for job in Conductor(instructions: 1, input: input, reply: replies).jobs {
       guard case .evaluation(let subject, _, _, _) = job.purpose else { continue }
-      let parts = job.request.prompt.parts
+      let parts = job.request.generation?.prompt.parts ?? []
       #expect("\(parts.suffix(1))".contains("Answer:") == (subject != .teacher))
       #expect(parts.contains(.image(digest(4))) == (subject == .student))
     }

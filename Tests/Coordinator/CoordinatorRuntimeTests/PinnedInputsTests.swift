@@ -90,13 +90,13 @@ struct PinnedInputsTests {
     defer { cluster.remove() }
     let whole = try start().run
     let items = try #require(whole.evaluationSets.first?.items)
-    let image = try #require(items[1].image)
+    let image = try #require(items[1].images.first)
     let path = "\(cluster.folder)/\(image)"
     let bytes = try Data(contentsOf: URL(filePath: path))
     try bytes.prefix(60).write(to: URL(filePath: path))
     let (begun, said) = try start(begins: true)
     #expect(said.contains { $0.contains(image) })
-    let kept = items.filter { $0.image != image }
+    let kept = items.filter { $0.images != [image] }
     #expect(!kept.isEmpty && begun.evaluationSets.first?.items == kept)
     #expect(begun.input.evaluationSets.first?.items.map(\.text) == kept.map(\.question))
     // Fixed while the run was stopped.
@@ -120,9 +120,9 @@ struct PinnedInputsTests {
     let run = try start(begins: true).run
     let validation = run.input.evaluationSets[try #require(run.input.validation)].items
     #expect(validation.count == 6 && run.pool.count == 18)
-    #expect(Set(validation.map(\.image)).isDisjoint(with: run.pool.flatMap(\.images)))
+    #expect(Set(validation.flatMap(\.images)).isDisjoint(with: run.pool.flatMap(\.images)))
     let fresh = try #require(run.input.freshImages)
-    let examined = Set(run.input.evaluationSets.flatMap(\.items).compactMap(\.image))
+    let examined = Set(run.input.evaluationSets.flatMap(\.items).flatMap(\.images))
     #expect(fresh.count == names.count - examined.count && examined.isDisjoint(with: fresh))
     #expect(try start().run.input == run.input)
   }
