@@ -89,9 +89,9 @@ LETTER_REPLIES = [
 YES_NO_REPLIES = [
     "{0}",
     "{0}.",
-    "**{0}**",
     "{0}, it is.",
     "I think {0}",
+    "**{0}**",
     "{0}-one",
     "{0}/{1}",
     "{0}, not {1}",
@@ -185,7 +185,7 @@ def yes_no_rows(name, count):
         category = MME_CATEGORIES[number // 2 % 14] if name == "MME" else subsets
         row = dict(question="Is it?", answer=answer, category=category)
         # MME's score has no judge-free counterpart in comd's output, so its replies are clear.
-        reply = draw.choice(YES_NO_REPLIES[: 5 if name == "MME" else None])
+        reply = draw.choice(YES_NO_REPLIES[: 4 if name == "MME" else None])
         yield row | dict(image_path=f"{number // 2}.png"), reply.format(said, "no")
 
 

@@ -20,14 +20,20 @@ def samples(path, with_images):
         conversations = [json.loads(line) for line in lines]
     for conversation in conversations:
         messages = conversation["messages"]
+        # An answer with weight 0 is context for later ones.
+        weights = [message.pop("weight", 1) for message in messages]
         if not with_images:
             # The chat templates of text models expect strings.
             for message in messages:
                 message["content"] = "\n".join(part["text"] for part in message["content"])
         for place, message in enumerate(messages):
-            if message["role"] == "assistant":
+            if message["role"] == "assistant" and weights[place]:
                 sample = {"prompt": messages[:place], "completion": [message]}
-                yield sample | ({"images": conversation["images"]} if with_images else {})
+                if with_images:
+                    parts = [part for earlier in messages[:place] for part in earlier["content"]]
+                    shown = sum(part["type"] == "image" for part in parts)
+                    sample["images"] = conversation["images"][:shown]
+                yield sample
 
 
 def main():

@@ -32,10 +32,10 @@ func readFilters(_ section: Section, _ places: PathResolver) -> FilterSettings {
 
 extension FilterSettings {
   /// The built-in filters as lines of a config file.
-  var lines: [String] {
+  func lines(commented: Bool) -> [String] {
     AnswerFilter.all.map { filter in
       let value = thresholds[filter.name].map { filter.hasThreshold ? "\($0)" : "true" } ?? "false"
-      return "  \(filter.name): \(value)   # \(filter.summary)"
+      return "  \(filter.name): \(value)" + (commented ? "   # \(filter.summary)" : "")
     }
   }
 }

@@ -27,7 +27,8 @@ extension ClusterSettings {
         ])
     }
     var lines = ["run: \(run)", "models:"] + models
-    lines += ["data: " + dataText, "method: " + methodText, "filters:"] + filters.lines
+    lines += ["data: " + dataText, "method: " + methodText, "filters:"]
+    lines += filters.lines(commented: false)
     lines.append(
       "max_new_tokens: "
         + mapping([

@@ -100,7 +100,7 @@ extension ClusterSettings {
     # Filters between the teacher's answers and the training data; false disables one. The report
     # counts what each one skipped.
     filters:
-    \(filters.lines.joined(separator: "\n"))
+    \(filters.lines(commented: true).joined(separator: "\n"))
       # command: python3 filter.py   # JSON Lines in and out: docs/data.md
 
     # Maximum number of generated tokens, by the kind of output.

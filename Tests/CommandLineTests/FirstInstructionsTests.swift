@@ -52,22 +52,20 @@ final class FirstInstructionsTests: Sendable {
 
   @Test("are the same, and no stored one is requested again, if the coordinator is killed")
   func killed() async throws {
-    let coordinator = Mutex<Int32?>(nil)
+    // After two probes and six replies, the server stalls.
     let server = try ScriptedServer { number, body in
-      // Two probes and six replies have been sent.
-      guard number == 9, let victim = coordinator.withLock({ $0 }) else { return reply(body) }
-      Thread.sleep(forTimeInterval: 0.5)
-      kill(victim, SIGKILL)
-      return .cut
+      number == 9 ? .late(.seconds(60), .cut) : reply(body)
     }
     defer { server.close() }
     try configure(server)
     _ = try await trial.makeKeys()
     let first = try trial.coordinator()
-    coordinator.withLock { $0 = first.pid }
+    for _ in 0..<6 { try #require(await first.line(containing: " accepted")) }
+    while server.requests.count < 9 { try await Task.sleep(for: .milliseconds(20)) }
+    kill(first.pid, SIGKILL)
     let stored = RunHistory(await first.said()).accepted.count
     #expect(await first.end().status == -SIGKILL)
-    #expect((1..<16).contains(stored))
+    #expect(stored == 6)
     let before = server.firstRequests.count
 
     let (status, log) = try await run()

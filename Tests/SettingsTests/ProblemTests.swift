@@ -15,7 +15,7 @@ struct ProblemTests {
       "iterations", "threshold", "min_new_instructions", "max_rouge_l", "temperature",
       "judge_attempts",
       "seed", "max_turns", "max_instruction_chars", "preset", "scores", "train_on", "samples",
-      "images",
+      "images", "turns", "answers",
     ]
     #expect(found.first?.kind == .unknownKey(nearest: "threshold", allowed: known))
     #expect(

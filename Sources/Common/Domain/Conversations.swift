@@ -47,7 +47,8 @@ public struct Instruction: Hashable, Sendable {
   ///   answer.
   public init(id: InstructionID, messages: [Message<Digest>], task: TaskType, lineage: Lineage) {
     let asked = messages.last?.text ?? ""
-    let system = messages.first { $0.role == .system }?.text ?? ""
+    let first = messages.first { $0.role == .system }
+    let system = first?.text ?? ""
     self.init(
       id: id, images: messages.flatMap(\.images), text: asked.isEmpty ? system : asked, task: task,
       lineage: lineage)

@@ -8,7 +8,8 @@ public struct RedactedCommand: Sendable, CustomStringConvertible {
 
   public init(_ command: String) {
     self.command = command
-    for match in command.matches(of: /[A-Za-z]+:\/\/[^\s"']+/) {
+    for match in command.matches(of: /[A-Za-z]+:\/\/[^\s"']+/) where !match.output.hasPrefix("tcp:")
+    {
       let url = RedactedURL(String(match.output))
       if !url.secrets.isEmpty { replacements.append((String(match.output), url.description)) }
     }

@@ -79,7 +79,8 @@ extension Preparation {
     try fileDigests.save()
     for (reason, files) in listing.skipped.sorted(by: { $0.key < $1.key }) {
       for file in files {
-        first.skipped.add(file: settings.data.images + "/" + file.text, topic: reason, reason: reason)
+        let path = settings.data.images + "/" + file.text
+        first.skipped.add(file: path, topic: reason, reason: reason)
       }
     }
     // A folder is not a curated dataset: any number of its files may be skipped.

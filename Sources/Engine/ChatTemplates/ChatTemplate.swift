@@ -142,13 +142,13 @@ extension ChatTemplate {
   ) -> [TrainingPart] {
     let own = all.prefix { $0.message.role == .system }.map(\.message)
     var messages = Array(all.dropFirst(own.count))
-    let systemText = own.flatMap(\.texts).joined(separator: betweenTexts ?? "\n")
-    if system == nil, !systemText.isEmpty, !messages.isEmpty {
+    let systemPrompt = own.flatMap(\.texts).joined(separator: betweenTexts ?? "\n")
+    if system == nil, !systemPrompt.isEmpty, !messages.isEmpty {
       let text = messages[0].message.parts.prefix { if case .image = $0 { true } else { false } }
-      messages[0].message.parts.insert(.text(systemText), at: text.count)
+      messages[0].message.parts.insert(.text(systemPrompt), at: text.count)
     }
     var builder = PartBuilder()
-    builder.append(opening + systemParts(own.isEmpty ? defaultSystem : systemText))
+    builder.append(opening + systemParts(own.isEmpty ? defaultSystem : systemPrompt))
     let lastQuestion = messages.lastIndex { $0.message.role != .assistant }
     for (index, (message, loss)) in messages.enumerated() {
       if message.role == .assistant {

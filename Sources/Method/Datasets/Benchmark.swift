@@ -31,7 +31,8 @@ public enum Benchmark: Hashable, Sendable {
     case .textVQA: .vqaAccuracy
     case .chartQA: .relaxedAccuracy
     case .docVQA, .infoVQA: .anls
-    case .ocrVQA, .gqa: .caselessMatch
+    case .ocrVQA: .caselessMatch
+    case .gqa: .meanCaselessMatch
     case .ocrBench: .substring
     default: nil
     }
@@ -49,6 +50,8 @@ public enum AnswerMetric: String, Hashable, Sendable {
   /// Numbers within 5 %, other strings equal except for case (Masry et al. 2022).
   case relaxedAccuracy = "relaxed accuracy"
   case caselessMatch = "exact match, ignoring case"
+  /// Like `caselessMatch`, averaged over the references.
+  case meanCaselessMatch = "mean exact match, ignoring case"
   /// The reply contains a reference, ignoring case (OCRBench, Liu et al. 2024).
   case substring = "substring match"
   /// The same for formulas: case counts, and spaces do not.

@@ -58,8 +58,8 @@ struct MessageList {
       }
     }
     if entries.isEmpty { try addFlat(record) }
-    if system.isEmpty, let text = (record["system"] ?? record["system_prompt"])?.text {
-      addSystem(text)
+    if system.isEmpty, let prompt = (record["system"] ?? record["system_prompt"])?.text {
+      addSystem(prompt)
     }
     var messages = entries.map(\.message)
     try place(listed, in: &messages)

@@ -14,6 +14,9 @@ func credit(_ reply: String, _ references: [String], by metric: AnswerMetric) ->
   case .anls: return references.map { levenshteinSimilarity(reply, $0) }.max() ?? 0
   case .relaxedAccuracy: return any { isRelaxedMatch(stripped(reply), $0) }
   case .caselessMatch: return any { lower(stripped($0)) == lower(stripped(reply)) }
+  case .meanCaselessMatch:
+    let credits = references.map { credit(reply, [$0], by: .caselessMatch) }
+    return credits.reduce(0, +) / Double(max(1, credits.count))
   case .substring:
     func plain(_ text: String) -> Scalars { lower(stripped(text)).map { $0 == "\n" ? " " : $0 } }
     return any { !plain($0).isEmpty && plain(reply).contains(plain($0)) }

@@ -27,6 +27,7 @@ struct RunEvaluationTests {
     """.write(toFile: table, atomically: false, encoding: .utf8)
     var settings = try ClusterSettings.load(file: cluster.config)
     settings.models.student.path = fixture("Transformer/smolvlm")
+    settings.models.student.chatTemplate = .chatML
     let folder = RunFolder(path: cluster.folder + "/run")
     let store = try RunStore(folder: folder.path)
     defer { store.close() }

@@ -241,7 +241,7 @@ struct WholeRunTests {
     try Data(records.utf8).write(to: URL(filePath: cluster.folder + "/instructions.json"))
     let finished = try await run(cluster, workers: 1, name: "run")
     let answered = try RunStore(folder: finished.folder).tuningPool(iteration: 1)
-    #expect(answered.map(\.instruction.images.count) == [1, 2])
+    #expect(answered.map(\.instruction.images.count) == [2, 2])
     let assessment = try #require(finished.report.iterations.first?["assessment"] as? [String: Any])
     #expect(assessment["instructions"] as? Int == 2)
   }

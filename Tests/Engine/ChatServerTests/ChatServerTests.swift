@@ -190,7 +190,8 @@ struct ChatServerTests {
         "presence_penalty"
       ),
       (#"{"messages": "a"}"#, "messages"),
-      (#"{"messages": [{"role": "assistant", "content": "a"}]}"#, "must be a user message"),
+      (#"{"messages": [{"role": "assistant", "content": "a"}]}"#, "must alternate"),
+      (#"{"messages": [{"role": "system", "content": "a"}]}"#, "must be a user message"),
       (#"{"messages": [{"role": "user", "content": [{"type": "input_audio"}]}]}"#, "input_audio"),
       (#"{"messages": [{"role": "user", "content": "a"}], "temperature": -1}"#, "temperature"),
       (

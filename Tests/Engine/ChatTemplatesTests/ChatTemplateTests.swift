@@ -116,10 +116,11 @@ struct ChatTemplateTests {
       for shown in [[image], [], [image, imageDigest(2)]] {
         for system in ["", "Look."] {
           let turns = turns(shown, placement)
-          let whole = template.trainingSample(turns, system: system).parts.map(\.part)
           for turn in turns.indices {
             let history = turns[..<turn].flatMap { $0.prompt + [.assistant($0.answer)] }
-            let asked = template.prompt(history + turns[turn].prompt, system: system)
+            let last = Turn(prompt: history + turns[turn].prompt, answer: turns[turn].answer)
+            let whole = template.trainingSample([last], system: system).parts.map(\.part)
+            let asked = template.prompt(last.prompt, system: system)
             #expect(asked.parts == Array(whole.prefix(asked.parts.count)))
             #expect(asked.images == shown)
             guard asked.parts.count < whole.count,

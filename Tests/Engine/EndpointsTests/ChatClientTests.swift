@@ -17,9 +17,7 @@ private func client(
   _ server: ScriptedServer, path: String = "/v1/", key: String = "secret", options: String = "{}"
 ) -> ChatClient {
   let url = "http://127.0.0.1:\(server.port)\(path)"
-  return ChatClient(
-    ChatEndpoint(url: url, model: "m", key: key, options: options),
-    image: { _ in pixel })
+  return ChatClient(ChatEndpoint(url: url, model: "m", key: key, options: options)) { _ in pixel }
 }
 
 private let pixel = Image(width: 1, height: 1, pixels: [1, 2, 3]).png()

@@ -92,7 +92,7 @@ struct JSONFileTests {
 
   @Test("in an unknown format gets an error that lists the formats, with an example")
   func unsupportedFormat() throws {
-    for text in ["{\"prompt\": \"A?\"}", "question,answer\nA?,B\n"] {
+    for text in ["{\"frage\": \"A?\"}", "question,answer\nA?,B\n"] {
       let found = try read(text)
       #expect(found.problems.count == 1)
       let text = found.problems.first?.description ?? ""

@@ -97,10 +97,10 @@ struct MessageListTests {
     #expect(try conversation(#"{"source": "web", "# + rest).images == [])
   }
 
-  @Test("has an empty question if a later turn is only an image placeholder")
+  @Test("has an empty question if a later turn only repeats the image placeholder")
   func markAlone() throws {
     let text = #"""
-      {"image": "a.jpg", "conversations": [{"from": "human", "value": "What?"},
+      {"image": "a.jpg", "conversations": [{"from": "human", "value": "<image>\nWhat?"},
        {"from": "gpt", "value": "A dog."}, {"from": "human", "value": " <image> "},
        {"from": "gpt", "value": "Yes."}]}
       """#

@@ -30,11 +30,19 @@ struct ValidationSetTests {
     #expect(held.count == 10 && Set(held.map { $0 % 50 }).count == 5)
   }
 
-  @Test("leaves some training data, and has no multi-image instructions")
+  @Test("leaves some training data")
   func limits() {
     #expect(validation(9, of: [question("A", about: [1])], seed: 1) == [])
     #expect(validation(9, of: (0..<3).map { question("Q", about: [$0]) }, seed: 1).count == 2)
-    #expect(validation(9, of: (0..<3).map { question("Q", about: [$0, 9]) }, seed: 1) == [])
+  }
+
+  @Test("keeps instructions that share an image together, unless most of them show it")
+  func severalImages() {
+    let chains = (0..<40).map { question("Q", about: [100 + $0 / 2, $0]) }
+    let held = validation(6, of: chains, seed: 1)
+    #expect(held.count == 6 && held.allSatisfy { held.contains($0 ^ 1) })
+    let fewShot = (0..<40).map { question("Q", about: [100, $0]) }
+    #expect(validation(5, of: fewShot, seed: 1).count == 5)
   }
 
   @Test("selects the student's best iteration, and the earliest in a tie")

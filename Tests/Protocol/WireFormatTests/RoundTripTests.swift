@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 7_894_440_320_977_258_897)
+    #expect(hash == 9_943_757_415_311_479_406)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)
