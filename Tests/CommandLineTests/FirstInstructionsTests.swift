@@ -3,7 +3,6 @@ import ClusterFixtures
 import CoordinatorRuntime
 import Domain
 import Foundation
-import Locks
 import Settings
 import Store
 import TestSupport
