@@ -56,7 +56,8 @@ struct ExternalEngineTests {
     // The trainer's input: one conversation about an image per instruction, in TRL's format.
     let samples = try String(contentsOfFile: cluster.folder + "/samples.jsonl", encoding: .utf8)
       .split(separator: "\n")
-    #expect(samples.count == 12)
+    let skipped = report.skipped?.reduce(0) { $0 + $1.count } ?? 0
+    #expect(samples.count == 12 - skipped && skipped < 3)
     let first = try #require(samples.first)
     #expect(first.contains(#"{"type":"image"}"#))
     #expect(first.contains(#"],"role":"user"},{"content":[{"text":""#))

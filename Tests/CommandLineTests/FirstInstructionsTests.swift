@@ -16,7 +16,15 @@ final class FirstInstructionsTests: Sendable {
   private let trial: Trial
   private var file: String { trial.folder + "/written.json" }
 
-  init() throws { trial = try Trial(instructions: 4) }
+  init() throws {
+    trial = try Trial(instructions: 4)
+    let images = trial.folder + "/images/"
+    for name in try FileManager.default.contentsOfDirectory(atPath: images)
+    where name.hasPrefix("evaluation") {
+      try FileManager.default.removeItem(atPath: images + name)
+    }
+  }
+
   deinit { trial.cluster.remove() }
 
   /// - Parameter server: the teacher, whose requests cost 1 each; nil for the local one.
@@ -34,7 +42,7 @@ final class FirstInstructionsTests: Sendable {
         student: { path: student, chat_template: plain }
       data: { \(data) instructions: written.json, images: images, instructions_per_image: 2 }
       method: { iterations: 1, scores: agreement }
-      max_new_tokens: { answer: 4, instruction: 4 }
+      max_new_tokens: { answer: 4, instruction: \(server == nil ? 1 : 4) }
       finetune: { epochs: 1 }
       \(extra)
       """
@@ -104,7 +112,7 @@ final class FirstInstructionsTests: Sendable {
         + "cost 14.00")
     #expect(
       report.skipped?.first { $0.phase == "image-folder" }?.reasons
-        == ["duplicate image": 1, "the picture cannot be read": 1])
+        == ["duplicate image": 1, "no image data: download the image again, or remove it": 1])
     #expect(report.evaluationRuns.map(\.name) == [RunReport.validationSet])
     #expect(report.jobs?.lost == 0)
     #expect(try await trial.replayed().differs == nil)

@@ -76,7 +76,7 @@ final class HubConnection: Sendable {
     var failures = 0
     while true {
       let result = attempt(route) { url, token throws(HTTPFailure) in
-        try httpGet(url, key: token, within: limit)
+        try httpGet(url, key: token, route: route, within: limit)
       }
       if case .success(let reply) = result, !result.isTransient { return reply }
       failures += 1

@@ -63,9 +63,13 @@ private struct Destination {
 
   /// The filter for a reply's body. What only might be a secret is not removed from a successful
   /// reply: that would alter answers.
-  func filter(status: Int) -> KeyFilter {
+  ///
+  /// - Parameter route: a part of the URL that is known to have no secret.
+  func filter(status: Int, route: String = "") -> KeyFilter {
     let urls = [redacted] + proxySecrets.map(\.redacted)
-    return KeyFilter(key, others: urls.flatMap { status == 200 ? $0.credentials : $0.secrets })
+    let secrets = urls.flatMap { status == 200 ? $0.credentials : $0.secrets }
+    let harmless = RedactedURL("http://host" + route).secrets
+    return KeyFilter(key, others: secrets.filter { !harmless.contains($0) })
   }
 
   func shown(_ url: String) -> String { KeyFilter(key).cleaned(RedactedURL(url).description) }
@@ -217,8 +221,11 @@ private func withRequest(
 }
 
 /// Downloads a small document; blocks. Secrets are redacted; see `KeyFilter`.
+///
+/// - Parameter route: the end of the URL's path, with its query, if the caller has appended it. A
+///   commit or a model's name in it looks like a key, but must not be removed from the reply.
 package func httpGet(
-  _ address: String, key: String?, within limit: Duration = .seconds(60)
+  _ address: String, key: String?, route: String = "", within limit: Duration = .seconds(60)
 ) throws(HTTPFailure) -> HTTPReply {
   var data = Data()
   var reply = try httpGet(address, key: key, from: 0, within: limit, stalledFor: limit) {
@@ -226,7 +233,8 @@ package func httpGet(
     data += chunk
     return data.count <= replyBytesMax
   }
-  reply.data = Destination(address, key: key).filter(status: reply.status).cleaned(data)
+  reply.data = Destination(address, key: key).filter(status: reply.status, route: route)
+    .cleaned(data)
   return reply
 }
 

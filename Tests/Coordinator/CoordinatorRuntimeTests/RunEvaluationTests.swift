@@ -10,6 +10,7 @@ import Store
 import TestSupport
 import Testing
 
+@testable import ChatTemplates
 @testable import CoordinatorRuntime
 
 @Suite("A benchmark in a run")
@@ -27,7 +28,10 @@ struct RunEvaluationTests {
     """.write(toFile: table, atomically: false, encoding: .utf8)
     var settings = try ClusterSettings.load(file: cluster.config)
     settings.models.student.path = fixture("Transformer/smolvlm")
-    settings.models.student.chatTemplate = .chatML
+    settings.models.student.chatTemplate = ChatTemplate(
+      name: "bare", stop: "<end_of_utterance>", opening: [], system: nil, question: [],
+      imagesFirst: .init(), imagesLast: .init(), questionEnd: [], answerLead: "", answerTail: "",
+      nextTurn: [])
     let folder = RunFolder(path: cluster.folder + "/run")
     let store = try RunStore(folder: folder.path)
     defer { store.close() }
