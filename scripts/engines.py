@@ -38,7 +38,7 @@ INSTRUCTIONS = [
 # Appended to an example's config to shorten the run.
 SHORT = """
 coordinator: {{ dashboard: none }}
-method: {{ iterations: 1, seed: 1, scores: {scores} }}
+method: {{ iterations: 1, turns: split, seed: 1, scores: {scores} }}
 max_new_tokens: {{ answer: 24, judge: 8, instruction: 24 }}
 """
 ENDPOINT = """

@@ -103,22 +103,23 @@ private struct EvaluationRecord: Encodable {
   var scene: String
 }
 
-/// One record per question, ordered by task type: the questions are independent, and must not
-/// become each other's context. The true answers are references.
+/// One record per task type, with the true answers, which a run does not train on.
 private func records(
   _ exercises: [Exercise], scene: Scene, image: String
 ) -> [InstructionRecord] {
   let tasks: [TaskType] = [.conversation, .detail, .complexReasoning]
-  return tasks.flatMap { task in
-    exercises.filter { $0.question.query.kind.task == task }.enumerated().map { number, exercise in
-      InstructionRecord(
-        id: "\(image.prefix { $0 != "." })-\(task.name)-\(number + 1)", image: image,
-        type: task.name, scene: scene.code,
-        conversations: [
-          .init(from: "human", value: "<image>\n" + exercise.question.text),
-          .init(from: "gpt", value: exercise.answer.text),
-        ])
+  return tasks.compactMap { task in
+    let turns = exercises.filter { $0.question.query.kind.task == task }
+    guard !turns.isEmpty else { return nil }
+    var messages: [InstructionRecord.Message] = []
+    for (number, turn) in turns.enumerated() {
+      let mark = number == 0 ? "<image>\n" : ""
+      messages.append(.init(from: "human", value: mark + turn.question.text))
+      messages.append(.init(from: "gpt", value: turn.answer.text))
     }
+    let id = image.prefix { $0 != "." } + "-" + task.name
+    return InstructionRecord(
+      id: String(id), image: image, type: task.name, scene: scene.code, conversations: messages)
   }
 }
 
