@@ -52,7 +52,7 @@ SHAPES = {
     "models": {"teacher": {"chat_template": "plain"}, "student": {"chat_template": "plain"}},
     # No validation set: the evaluation set measures each iteration.
     "data": {"validation_size": 0},
-    "method": {"iterations": 3, "min_new_instructions": 12600},
+    "method": {"iterations": 3, "min_new_instructions": 12600, "turns": "split"},
     "max_new_tokens": {"answer": 72, "judge": 8, "instruction": 32},
     "pretrain": TRAINING | {"learning_rate": 2e-3, "num_train_epochs": 1},
     "finetune": TRAINING | {"learning_rate": 1e-3, "num_train_epochs": 4},
@@ -71,6 +71,7 @@ PHOTOGRAPHS = {
         "min_new_instructions": 5000,
         "scores": "agreement",
         "max_rouge_l": 1,
+        "turns": "split",
     },
     "max_new_tokens": {"answer": 8, "instruction": 32},
     "pretrain": {
