@@ -89,6 +89,41 @@ struct ConversationRunTests {
     #expect(outcome.report.iterations.first?.assessment?.judged == 6)
   }
 
+  @Test("uses the first turns of a conversation that exceeds the context, and lists it once")
+  func long() async throws {
+    let cluster = try TinyCluster()
+    defer { cluster.remove() }
+    let turn = #"{"from": "human", "value": "how many red"}, {"from": "gpt", "value": "two"}"#
+    let turns = Array(repeating: turn, count: 300).joined(separator: ",")
+    try #"{"image": "run-00000.png", "conversations": [\#(turns)]}"#
+      .write(toFile: cluster.folder + "/instructions.json", atomically: true, encoding: .utf8)
+    try String(contentsOfFile: cluster.config, encoding: .utf8)
+      .replacing("turns: split,", with: "scores: agreement,")
+      .replacing("captions: captions.json", with: "max_instructions: 4")
+      .write(toFile: cluster.config, atomically: true, encoding: .utf8)
+    let process = try ComdProcess(
+      ["run", "--config", cluster.config, "--workers", "1", "--dir", cluster.folder + "/run"],
+      in: cluster.folder)
+    let (status, said) = (await process.end().status, await process.said())
+    #expect(status == 0, "\(said.suffix(5))")
+    #expect(said.count { $0.contains("of its 300 questions exceed") } == 1)
+  }
+
+  @Test("stops at SIGTERM while its filter command hangs, and ends that command")
+  func hangingFilter() async throws {
+    let cluster = try TinyCluster(
+      extra: "filters: { command: 'echo hanging $$ >&2; exec sleep 600' }")
+    defer { cluster.remove() }
+    let process = try ComdProcess(
+      ["run", "--config", cluster.config, "--workers", "1", "--dir", cluster.folder + "/run"],
+      in: cluster.folder)
+    try #require(await process.line(containing: "hanging"))
+    kill(process.pid, SIGTERM)
+    // The command shares the run's standard error, which ends only when both have ended.
+    #expect(await process.said().contains { $0.contains("hanging") })
+    #expect(await process.end().status != -SIGTERM)
+  }
+
   @Test("asks each question alone, with its own image, under the paper's preset")
   func split() async throws {
     let requests = try await run(method: "preset: paper,").requests

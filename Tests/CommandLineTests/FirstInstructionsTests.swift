@@ -43,7 +43,7 @@ final class FirstInstructionsTests: Sendable {
       data: { \(data) instructions: written.json, images: images, instructions_per_image: 2 }
       method: { iterations: 1, scores: agreement }
       max_new_tokens: { answer: 4, instruction: \(server == nil ? 1 : 4) }
-      finetune: { epochs: 1 }
+      finetune: { batch_size: 4 }
       \(extra)
       """
     try Data(text.utf8).write(to: URL(filePath: trial.cluster.config))

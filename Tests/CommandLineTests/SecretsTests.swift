@@ -65,6 +65,7 @@ struct SecretsTests {
     "is not quoted by the error about a command line",
     arguments: [
       ["generate", "--prompt", "a", "--model", "http://me:\(secret)@h/v1"],
+      ["run", "--teacher", "h:8000/v1?key=\(secret)"],
       ["run", "--teacher", "me:\(secret)@h/v1"], ["run", "--config", "c", "sk-\(secret)"],
       ["run", "--student", ".", "--images", ".", "--teacher", "http://me:\(secret)#@h/v1"],
       [

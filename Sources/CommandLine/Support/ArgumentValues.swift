@@ -30,7 +30,7 @@ struct ArgumentSecrets {
   init(_ arguments: [String]) {
     found = values(of: arguments).enumerated().compactMap { place, given in
       let (flag, value) = given
-      if value.prefixMatch(of: /[A-Za-z]+:\/\/|[^\/\s]+:\S*@/) != nil {
+      if value.prefixMatch(of: /[A-Za-z]+:\/\/|[^\/\s]+:\S*@|[^?\s]+\?[\w-]+=/) != nil {
         let url = RedactedURL(value)
         return url.secrets.isEmpty ? nil : (place, value, url.description)
       }

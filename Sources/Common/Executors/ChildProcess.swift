@@ -11,6 +11,22 @@ public final class ChildProcess: Sendable {
     public var description: String { "\(isSignal ? "signal" : "exit code") \(status)" }
   }
 
+  /// A script for `/bin/sh` that runs `$COMD_COMMAND` in its own process group. The group is
+  /// terminated when the command exits, or when the script's standard input closes.
+  public static let supervisor = #"""
+    exec 3<&0
+    setsid sh -c "$COMD_COMMAND" </dev/null &
+    child=$!
+    setsid sh -c 'read -r nothing <&3; kill -s TERM -- -$0; sleep 10; kill -s KILL -- -$0' \
+      $child >/dev/null 2>&1 &
+    watch=$!
+    wait $child
+    status=$?
+    # The group does not exist yet if all this took no time.
+    kill -s KILL -- $watch -$watch -$child 2>/dev/null
+    exit $status
+    """#
+
   private let process = Process()
   private let alive = DispatchGroup()
 

@@ -2,6 +2,7 @@ import Distillation
 import Domain
 import Executors
 import Foundation
+import Logging
 import Settings
 
 /// Why `filters.command` cannot be used.
@@ -51,24 +52,33 @@ struct FilterCommand {
   ///
   /// - Parameter path: the path of an image's file.
   /// - Returns: one verdict for each answer, in the same order.
-  /// - Throws: `FilterCommandError` unless the command succeeds with exactly these verdicts.
-  func verdicts(on answers: [AnsweredInstruction], path: (Digest) -> String) throws -> [Verdict] {
+  /// - Throws: `FilterCommandError` unless the command succeeds with exactly these verdicts;
+  ///   `CancellationError`.
+  func verdicts(on answers: [AnsweredInstruction], log: Logger, path: (Digest) -> String) throws
+    -> [Verdict]
+  {
     // From a file, the command can read at any pace, or not at all, without blocking this process.
     let input = FileManager.default.temporaryDirectory.path + "/comd-filter-" + UUID().uuidString
     defer { try? FileManager.default.removeItem(atPath: input) }
     try write(answers, to: input, path: path)
-    let output = Pipe()
+    let (output, lifeline) = (Pipe(), Pipe())
+    let environment = childEnvironment(running: [command], keys: keys).merging([
+      "COMD_COMMAND":
+        #"exec <"$COMD_FILE"; rm -f "$COMD_FILE"; cd "$COMD_FOLDER" && exec sh -c "$COMD_FILTER""#,
+      "COMD_FILE": input, "COMD_FOLDER": folder, "COMD_FILTER": command,
+    ]) { $1 }
     let process = try ChildProcess(
-      program: "/bin/sh",
-      [
-        "-c", #"exec <"$1"; rm -f "$1"; cd "$2" && exec /bin/sh -c "$3""#, "sh", input, folder,
-        command,
-      ],
-      environment: childEnvironment(running: [command], keys: keys), output: output)
-    defer { process.end() }
+      program: "/bin/sh", ["-c", ChildProcess.supervisor], environment: environment,
+      input: lifeline, output: output)
+    defer { try? lifeline.fileHandleForWriting.close() }
     let ids = Set(answers.map(\.instruction.id.number))
     var found: [Int64: Verdict] = [:]
-    try forEachLine(of: output.fileHandleForReading) { line in
+    var logged = ContinuousClock.now
+    try forEachLine(of: output.fileHandleForReading) {
+      guard .now - logged >= .seconds(60) else { return }
+      logged = .now
+      log.info("filters.command: \(found.count) of \(answers.count) answers checked; still waiting")
+    } _: { line in
       let place = "line \(found.count + 1) of its output"
       guard let verdict = try? JSONDecoder().decode(Verdict.self, from: line) else {
         throw FilterCommandError(
@@ -108,9 +118,17 @@ struct FilterCommand {
   }
 
   /// Skips blank lines.
-  private func forEachLine(of output: FileHandle, _ body: (Data) throws -> Void) throws {
+  ///
+  /// - Parameter onWait: called at least ten times a second.
+  private func forEachLine(of output: FileHandle, onWait: () -> Void, _ body: (Data) throws -> Void)
+    throws
+  {
     var (unread, isAtEnd) = (Data(), false)
     while !isAtEnd {
+      try Task.checkCancellation()
+      onWait()
+      var readable = pollfd(fd: output.fileDescriptor, events: Int16(POLLIN), revents: 0)
+      if poll(&readable, 1, 100) <= 0 { continue }
       let more = output.availableData
       isAtEnd = more.isEmpty
       var lines = (unread + more).split(

@@ -215,19 +215,21 @@ struct Preparation {
     let file = settings.data.instructions
     var drafts: [InstructionDraft] = []
     var skipped = SkippedRecords(phase: "instructions")
+    // Records that are used without some of their messages; they do not count as invalid.
+    var partial = SkippedRecords(phase: "instructions-in-part")
     let total = try reader.forEach(
       of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
     ) { record in
       RecordPlace(number: record.number, line: record.line, images: record.images)
     } _: { record, images, skipped in
       let digests = Dictionary(zip(record.images.map(FileName.init), images)) { $1 }
+      var problems: [DataProblem.Kind] = []
       for (turn, question) in record.questions.enumerated() {
         let messages = (settings.turns == .split ? question.alone : question.withContext).map {
           $0.mapImages { digests[FileName($0)] ?? images[0] }
         }
         if let problem = tooLong(messages, for: models) {
-          skipped.add(
-            DataProblem(file: file, record: record.number, line: record.line, problem))
+          problems.append(problem)
           continue
         }
         drafts.append(
@@ -235,8 +237,19 @@ struct Preparation {
             messages: messages, reference: question.reference, task: record.task,
             lineage: .imported(record: record.name, turn: turn)))
       }
+      func problem(_ kind: DataProblem.Kind) -> DataProblem {
+        DataProblem(file: file, record: record.number, line: record.line, kind)
+      }
+      if problems.count == record.questions.count {
+        skipped.add(problem(problems[0]))
+      } else if !problems.isEmpty {
+        partial.add(problem(.turnsTooLong(problems.count, of: record.questions.count)))
+      } else if record.hasGreeting {
+        partial.add(problem(.greeting))
+      }
     }
     try fileDigests.save()
+    try partial.finish(of: total, atMost: 1, in: folder, log)
     try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
     if let limit = settings.data.instructionsLimit, limit < drafts.count {
       var random = SeededRandom(seed: settings.method.seed, "instructions limit")

@@ -54,6 +54,9 @@ public struct ChatServer: Sendable {
       }
     } catch let problem as ChatProblem {
       return refusal(problem)
+    } catch is CancellationError {
+      return refusal(
+        ChatProblem("the request was canceled, because the client closed its connection"))
     } catch {
       return refusal(ChatProblem("\(error)", status: 500))
     }

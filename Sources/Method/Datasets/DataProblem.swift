@@ -43,6 +43,10 @@ public struct DataProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case imageUnreadable(String, String)
     /// The text and its image exceed the model's context length.
     case tooLong(tokens: Int, limit: Int)
+    /// The record is used without this many questions, which exceed the context length.
+    case turnsTooLong(Int, of: Int)
+    /// The record is used without the assistant message that precedes its first question.
+    case greeting
     /// A row of comma-separated values has more or fewer fields than the header.
     case columns(Int, expected: Int)
     case unclosedQuote
@@ -84,7 +88,8 @@ extension DataProblem.Kind {
     case .imageUnreadable: "the picture cannot be read"
     case .severalImages: "several pictures"
     case .placeholderWithoutImage: "no picture is named"
-    case .tooLong, .recordTooLarge: "too long"
+    case .tooLong, .turnsTooLong, .recordTooLarge: "too long"
+    case .greeting: "starts with an assistant message"
     case .filtered(let filter, _): "filter: \(filter)"
     case .notText: "not in the encoding of the file"
     case .emptyQuestion, .emptyAnswer, .emptyCaption, .noAnswer: "empty"
@@ -136,6 +141,9 @@ extension DataProblem.Kind: CustomStringConvertible {
       "image \(shown(name)) cannot be read: \(reason)"
     case .tooLong(let tokens, let limit):
       "has \(tokens) tokens, but the model's context length is \(limit): shorten it"
+    case .turnsTooLong(let count, let all):
+      "\(count) of its \(all) questions exceed the model's context length; the others are used"
+    case .greeting: "its assistant message before the first question; the rest is used"
     case .columns(let count, let expected):
       "has \(count) fields, but the header has \(expected): quote fields that contain commas"
     case .unclosedQuote: "opens a quotation mark that is never closed"

@@ -25,6 +25,8 @@ public struct InstructionRecord: Hashable, Sendable {
   public var task: TaskType
   /// Never empty.
   public var questions: [Question]
+  /// Whether an assistant message precedes the first question. Chat templates have no place for it.
+  public var hasGreeting = false
 }
 
 /// Reads instructions from a JSON array or JSON Lines, in LLaVA's format: `{"id", "image",
@@ -76,7 +78,8 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     let name = (record["id"] ?? record["question_id"])?.name
     return InstructionRecord(
       number: numbered.number, line: numbered.line, name: name ?? String(numbered.number),
-      images: messageList.images, task: taskType(of: record, name: name), questions: questions)
+      images: messageList.images, task: taskType(of: record, name: name), questions: questions,
+      hasGreeting: messageList.entries.first?.message.role == .assistant)
   }
 
   private func questions(
@@ -88,29 +91,33 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     }
     var questions: [InstructionRecord.Question] = []
     var context = list.system
-    // The images so far, and those of them that are not in `context`.
-    var (earlier, unseen): ([String], [String]) = ([], [])
+    // The images so far; those of them that are not in `context`; and those without a text.
+    var (earlier, unseen, pending): ([String], [String], [String]) = ([], [], [])
     for (index, entry) in list.entries.enumerated() where entry.message.role == .user {
       var (message, alone) = (entry.message, entry.message)
       let next = list.entries.dropFirst(index + 1).first
       if message.texts.isEmpty, !message.images.isEmpty, next?.message.role == .user {
         // Images in a message of their own belong to the questions that follow.
-        (earlier, unseen) = (earlier + message.images, unseen + message.images)
+        pending += message.images
         continue
       }
       try list.requireQuestion(at: index)
       if next?.message.role == .user, entry.isContext {
         throw .unexpected("second user message after \(entry.field)", "an assistant message")
       }
-      if message.images.isEmpty {
-        message.parts = unseen.map { .image($0) } + message.parts
-        alone.parts = earlier.map { .image($0) } + alone.parts
-      } else if alone == .user(alone.text, images: alone.images, placement: .afterQuestion) {
+      let answers = list.entries.dropFirst(index + 1).prefix { $0.message.role == .assistant }
+      let (answer, texts) = (answers.first, answers.map(\.message.text).filter { !$0.isEmpty })
+      let reference = texts.isEmpty ? nil : texts.joined(separator: "\n\n")
+      // An answer was given with all images in view.
+      let shown = (message.images.isEmpty || reference != nil ? unseen : []) + pending
+      if alone == .user(alone.text, images: alone.images, placement: .afterQuestion) {
         alone = .user(alone.text, images: alone.images)
       }
-      earlier += entry.message.images
-      let answer = next.flatMap { $0.message.role == .assistant ? $0 : nil }
-      let reference = answer.flatMap { $0.message.text.isEmpty ? nil : $0.message.text }
+      alone.parts =
+        ((message.images.isEmpty ? earlier : []) + pending).map { .image($0) } + alone.parts
+      earlier += pending + message.images
+      message.parts = shown.map { .image($0) } + message.parts
+      pending = []
       if answer?.isContext != true {
         questions.append(
           .init(

@@ -50,16 +50,24 @@ struct MessageList {
       try addList(record, name, listed: &listed)
     } else if record["prompt"]?.list != nil {
       try addList(record, "prompt", listed: &listed)
+      if entries.last?.message.role == .assistant {
+        throw .unexpected("assistant message at the end of prompt", "a user message there")
+      }
       for index in entries.indices { entries[index].isContext = true }
-      if let text = record["completion"]?.text {
+      if let text = record["completion"]?.name {
         entries.append(Entry(message: .assistant(text)))
       } else if record["completion"] != nil {
         try addList(record, "completion", listed: &listed)
       }
     }
     if entries.isEmpty { try addFlat(record) }
-    if system.isEmpty, let prompt = (record["system"] ?? record["system_prompt"])?.text {
-      addSystem(prompt)
+    if system.isEmpty, let prompt = record["system"] ?? record["system_prompt"] {
+      for part in prompt.list ?? [prompt] {
+        guard let words = part.text ?? part["text"]?.text else {
+          throw .unexpected("system", "text")
+        }
+        addSystem(words)
+      }
     }
     var messages = entries.map(\.message)
     try place(listed, in: &messages)
@@ -117,9 +125,12 @@ struct MessageList {
       throw .unexpected(
         "\(field).\(roleName) \"\(written)\"", "\(expected(.user)) or \(expected(.assistant))")
     }
+    for name in ["tool_calls", "function_call"] where value[name] != nil {
+      if value[name]?.list?.isEmpty != true { throw .unexpected("\(field).\(name)", "no tool use") }
+    }
     let content = "\(field).\(textName)"
     var message = Message<String>(role: role, parts: [])
-    if let text = value[textName]?.text {
+    if let text = role == .assistant ? value[textName]?.name : value[textName]?.text {
       message.parts = [.text(text)]
     } else if let parts = value[textName]?.list {
       for part in parts { message.parts += try Self.parts(of: part, content) }
@@ -180,10 +191,8 @@ struct MessageList {
     if let hint = (record["hint"] ?? record["context"])?.text, !trimmed(hint).isEmpty {
       question = "Context: \(hint)\n\(question)"
     }
-    let choices = (record["choices"] ?? record["options"])?.list?.compactMap(\.name) ?? []
-    if !choices.isEmpty, choices.count <= letters.count {
-      question = withChoices(question, choices)
-    }
+    let choices = try choices(of: record)
+    if !choices.isEmpty { question = withChoices(question, choices) }
     // Alpaca's earlier turns.
     for pair in record["history"]?.list ?? [] {
       guard let texts = pair.list?.compactMap(\.text), texts.count == 2 else {
@@ -193,10 +202,52 @@ struct MessageList {
       entries.append(Entry(message: .assistant(trimmed(texts[1])), isContext: true))
     }
     entries.append(Entry(message: .user(question)))
-    if let answer = first(of: "answer", "output", "completion", "response") {
+    if let answer = try reference(of: record, choices: choices) {
       entries.append(Entry(message: .assistant(trimmed(answer))))
     }
   }
+}
+
+/// The choices of a flat record: a list of texts or of objects with `text`, or an object whose keys
+/// are the letters.
+private func choices(of record: JSONValue) throws(DataProblem.Kind) -> [String] {
+  let field = record["choices"] == nil ? "options" : "choices"
+  guard let value = record[field], value.text != "" else { return [] }
+  var list = value.list ?? value["text"]?.list
+  if list == nil, case .object(let members) = value,
+    members.map({ $0.name.uppercased() }).elementsEqual(letters.prefix(members.count))
+  {
+    list = members.map(\.value)
+  }
+  let texts = list?.compactMap { $0.name ?? $0["text"]?.name }
+  guard let texts, texts.count == list?.count, texts.count <= letters.count else {
+    throw .unexpected(field, "a list of at most \(letters.count) texts")
+  }
+  return texts
+}
+
+/// The answer of a flat record. Of several annotators' answers, it is the most frequent. A number
+/// that is not itself a choice is the index of one, from 0, as in ScienceQA.
+private func reference(of record: JSONValue, choices: [String]) throws(DataProblem.Kind) -> String?
+{
+  let fields = ["answer", "output", "completion", "response", "answers"]
+  guard let field = fields.first(where: { record[$0] != nil }), let value = record[field] else {
+    return nil
+  }
+  if case .literal(let word) = value, let index = Int(word), !choices.isEmpty,
+    !choices.contains(word)
+  {
+    guard choices.indices.contains(index) else {
+      throw .unexpected("\(field) \(index)", "the index of a choice, from 0")
+    }
+    return letters[index]
+  }
+  let given = value.list ?? [value]
+  let texts = given.compactMap { $0.name ?? $0["answer"]?.name }
+  guard texts.count == given.count else { throw .unexpected(field, "text, or a list of texts") }
+  let votes = Dictionary(texts.map { ($0, 1) }, uniquingKeysWith: +)
+  let most = votes.values.max()
+  return texts.first { votes[$0] == most }
 }
 
 private func knownRole(_ name: String) -> Message<String>.Role? {

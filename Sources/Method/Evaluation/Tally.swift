@@ -141,7 +141,13 @@ public struct YesNoScores: Hashable, Sendable {
     recall = share(right, asked)
     f1 = share(2 * right, said + asked)
     yes = share(said, total)
-    let categories = byCategory.sorted { $0.key < $1.key }.map { Array($0.value.values) }
+    let isMME = items[0].source?.benchmark == .mme
+    let categories = byCategory.sorted { $0.key < $1.key }.map { category in
+      // Several pairs may show copies of one image.
+      category.value.values.flatMap { all in
+        isMME ? stride(from: 0, to: all.count, by: 2).map { Array(all[$0...].prefix(2)) } : [all]
+      }
+    }
     guard categories.joined().allSatisfy({ $0.count == 2 }) else { return }
     func both(_ pairs: [[Bool]]) -> Double { share(pairs.count { $0[0] && $0[1] }, pairs.count) }
     pairs = both(Array(categories.joined()))

@@ -24,21 +24,6 @@ final class ExternalCommand: Sendable {
   /// The command keeps running as long as this handle is open.
   private let lifeline: Mutex<FileHandle?>
 
-  /// Starts the command in its own process group, which is terminated when standard input closes.
-  private static let supervisor = #"""
-    exec 3<&0
-    setsid sh -c "$COMD_COMMAND" </dev/null &
-    child=$!
-    setsid sh -c 'read -r nothing <&3; kill -s TERM -- -$0; sleep 10; kill -s KILL -- -$0' \
-      $child >/dev/null 2>&1 &
-    watch=$!
-    wait $child
-    status=$?
-    # The group does not exist yet if all this took no time.
-    kill -s KILL -- $watch -$watch -$child 2>/dev/null
-    exit $status
-    """#
-
   /// - Parameters:
   ///   - command: a `/bin/sh` command line with `{name}` placeholders.
   ///   - logPath: the file that its output is appended to.
@@ -55,7 +40,7 @@ final class ExternalCommand: Sendable {
     let (input, log) = (Pipe(), try openToAppend(logPath))
     lifeline = Mutex(input.fileHandleForWriting)
     self.shell = try ChildProcess(
-      program: "/bin/sh", ["-c", Self.supervisor], environment: environment, input: input,
+      program: "/bin/sh", ["-c", ChildProcess.supervisor], environment: environment, input: input,
       output: log, errors: log)
     self.shell.onExit { _ in self.stop() }
   }

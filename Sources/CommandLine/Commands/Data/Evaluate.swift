@@ -100,6 +100,10 @@ struct Evaluate: ParsableCommand {
     let replies = items.map { known[$0.name] }
     let missing = replies.count { $0 == nil }
     if missing > 0 { log("comd: \(missing) questions have no prediction and count as wrong") }
+    let unused = Set(known.keys).subtracting(items.map(\.name)).sorted()
+    if let first = unused.first {
+      log("comd: \(unused.count) predictions are for no scored question, such as \(first)")
+    }
     return ScoredAnswers(model: method, source: .reply, replies, to: items)
   }
 
@@ -219,7 +223,10 @@ func readPredictions(_ file: String) throws -> [String: String] {
         "\(file), line \(index + 1): id (or question_id) and answer (or text) expected"
       )
     }
-    answers[name.text] = answer
+    guard answers.updateValue(answer, forKey: name.text) ?? answer == answer else {
+      throw CommandError.failed(
+        "\(file), line \(index + 1): a second, different answer to question \(name.text)")
+    }
   }
   return answers
 }
