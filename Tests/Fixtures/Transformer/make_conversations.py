@@ -11,9 +11,10 @@ import json
 import random
 from pathlib import Path
 
-import processors
 import torch
 import transformers as hf
+
+import processors
 
 HERE = Path(__file__).parent
 STOPS = {
