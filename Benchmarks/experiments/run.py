@@ -52,7 +52,7 @@ SHAPES = {
     "models": {"teacher": {"chat_template": "plain"}, "student": {"chat_template": "plain"}},
     # No validation set: the evaluation set measures each iteration.
     "data": {"validation_size": 0},
-    "method": {"iterations": 3, "min_new_instructions": 12600, "turns": "split"},
+    "method": {"iterations": 3, "min_new_instructions": 12600},
     "max_new_tokens": {"answer": 72, "judge": 8, "instruction": 32},
     "pretrain": TRAINING | {"learning_rate": 2e-3, "num_train_epochs": 1},
     "finetune": TRAINING | {"learning_rate": 1e-3, "num_train_epochs": 4},
@@ -71,7 +71,6 @@ PHOTOGRAPHS = {
         "min_new_instructions": 5000,
         "scores": "agreement",
         "max_rouge_l": 1,
-        "turns": "split",
     },
     "max_new_tokens": {"answer": 8, "instruction": 32},
     "pretrain": {
@@ -107,6 +106,8 @@ TEXT = {
     },
 }
 SETTINGS = {"shapes": SHAPES, "photographs": PHOTOGRAPHS, "real-text": TEXT}
+# The defaults of comd 1.0, under which trials.jsonl was begun.
+RECORDED_DEFAULTS = {"method.turns": "split", "filters": {"repetition": False}}
 # trials.jsonl records and hashes settings under their comd 1.0 names.
 RECORDED_NAMES = {
     "batch_size": "batch",
@@ -300,7 +301,8 @@ def execute_trial(chosen, name, arm, seed, lines):
     folder.mkdir(parents=True, exist_ok=True)
     example = arm.get("example", "shapes")
     base, paths = BASES[example], places(example, chosen.comd, chosen.work)
-    settings = patched(SETTINGS[example], paths | arm["settings"] | {"method.seed": seed})
+    changes = RECORDED_DEFAULTS | paths | arm["settings"] | {"method.seed": seed}
+    settings = patched(SETTINGS[example], changes)
     # JSON is valid YAML.
     write(folder / "settings.json", json.dumps(settings, indent=2, ensure_ascii=False))
     command = [chosen.comd, "run", f"--config={folder}/settings.json", f"--dir={folder}/run"]
