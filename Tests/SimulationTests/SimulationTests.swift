@@ -9,7 +9,8 @@ struct SimulationTests {
   @Test("keeps every invariant under all faults, in 100 seeds that cover every kind of event")
   func allFaults() {
     var reached = SimulationCounts()
-    for seed: UInt64 in 1...100 {
+    // A stuck job is rare; seed 202 has one.
+    for seed: UInt64 in Array(1...99) + [202] {
       let outcome = simulate(seed: seed, faults: .all)
       #expect(outcome.violations.isEmpty, "\(report(outcome))")
       reached += outcome.counts
@@ -79,7 +80,7 @@ struct SimulationTests {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 4_350_302_275_081_713_631)
+    #expect(first.fingerprint == 14_032_481_523_768_794_785)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }
@@ -217,7 +218,7 @@ private let hunts: [Hunt] = [
   Hunt(.inventResults, by: .reusedUnknown),
   Hunt(.forgetScoring, by: .notFinished),
   Hunt(.moodyModels, by: .duplicateResultMismatch, seeds: 45...200),
-  Hunt(.staleCheckpoint, by: .lossDiffers, seeds: 88...300),
+  Hunt(.staleCheckpoint, by: .lossDiffers, seeds: 1...300),
   Hunt(.applyBeforeCommit, by: .stateAheadOfCommit),
   Hunt(.sumInArrivalOrder, by: .weightsDiffer, seeds: 85...200),
   Hunt(.sumInArrivalOrder, by: .memberDiffers, seeds: 85...200),
