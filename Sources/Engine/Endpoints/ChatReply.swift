@@ -78,11 +78,15 @@ func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?)
 /// Seconds, or a date as in `Fri, 31 Dec 1999 23:59:59 GMT`.
 func readRetryAfter(_ text: String) -> Duration? {
   if let seconds = Double(text), seconds >= 0 { return .seconds(min(seconds, 3600)) }
-  let form = DateFormatter()
-  form.locale = Locale(identifier: "en_US_POSIX")
-  form.timeZone = TimeZone(identifier: "GMT")
-  form.dateFormat = "EEE, dd MMM yyyy HH:mm:ss zzz"
-  return form.date(from: text).map { .seconds(min(max($0.timeIntervalSinceNow, 0), 3600)) }
+  // Not `DateFormatter`, which leaks memory on some invalid dates.
+  let format = Date.ParseStrategy(
+    format: """
+      \(weekday: .abbreviated), \(day: .twoDigits) \(month: .abbreviated) \(year: .defaultDigits) \
+      \(hour: .twoDigits(clock: .twentyFourHour, hourCycle: .zeroBased)):\(minute: .twoDigits):\
+      \(second: .twoDigits) GMT
+      """, locale: Locale(identifier: "en_US_POSIX"), timeZone: .gmt)
+  guard text.utf8.count == 29, let date = try? format.parse(text) else { return nil }
+  return .seconds(min(max(date.timeIntervalSinceNow, 0), 3600))
 }
 
 private func readAnswer(

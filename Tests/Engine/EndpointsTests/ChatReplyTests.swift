@@ -144,6 +144,7 @@ struct ChatReplyTests {
   func retryAfter() throws {
     #expect(readRetryAfter("7") == .seconds(7))
     #expect(readRetryAfter("Fri, 31 Dec 1999 23:59:59 GMT") == .zero)
+    #expect(readRetryAfter("Tue, 31 Dec 2999 23:59:59 GMT") == .seconds(3600))
     #expect(readRetryAfter("soon") == nil)
   }
 
