@@ -4,6 +4,8 @@ import Store
 import TestSupport
 import Testing
 
+@testable import CommandLineTool
+
 @Suite("A run on conversations with reference answers", .timeLimit(.minutes(5)))
 struct ConversationRunTests {
   private struct Outcome {
@@ -77,6 +79,7 @@ struct ConversationRunTests {
     }
     #expect(teacher?.items == 1 && teacher?.accuracy == 0)
     #expect(outcome.report.skipped?.map(\.reasons) == [["filter: confidence": 3]])
+    #expect(iterationTable(outcome.report).rows[0][1] == "3", "trained on 3 of 6")
   }
 
   @Test("trains on references without asking the teacher, if the settings say so")

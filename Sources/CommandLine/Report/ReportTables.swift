@@ -80,8 +80,10 @@ func iterationTable(_ report: RunReport) -> Table {
   ]
   let rows = report.iterations.map { iteration in
     let (fineTuning, assessment) = (iteration.fineTuning, iteration.assessment)
+    let skipped = report.skipped?.first { $0.phase == "tuning-\(iteration.index)" }?.count ?? 0
     return [
-      "\(iteration.index)", number(fineTuning?.instructions), number(fineTuning?.steps),
+      "\(iteration.index)", number(fineTuning.map { max(0, $0.instructions - skipped) }),
+      number(fineTuning?.steps),
       fineTuning.map { arrow($0.lossFirst, $0.lossLast) } ?? "–",
       percent(iteration.evaluation?.accuracy), number(assessment?.judged),
       number(assessment?.unparsed), percent(assessment?.orderConsistent),
