@@ -44,6 +44,8 @@ def add(line, one, key):
     line["version"] = one.get("version", "")
     line["peak_memory_bytes"] = max(line["peak_memory_bytes"], one["peak_memory_bytes"])
     line["others_seconds"] = round(line["others_seconds"] + one["others_seconds"], 1)
+    if "cosine" in one:
+        line["cosine"] = one["cosine"]
     if one.get("peak_gflops"):
         line["peak_gflops"].append(one["peak_gflops"])
         line["share"].append(one["share"])
@@ -88,12 +90,16 @@ def verdict(met):
     return "met" if met else "**not met**"
 
 
+def cosine(line):
+    return f", cosine {line['cosine']:.5f}" if "cosine" in line else ""
+
+
 def ratio_rows(ours, peers):
     """Table rows that compare comd's throughput with each peer's."""
     for peer in peers:
         cells = [ours["work"], str(ours["threads"])]
-        cells += [f"{spread(ours['values'])} {ours['unit']}, {ours['variant']}"]
-        cells += [f"{peer['side']}, {peer['variant']}: {spread(peer['values'])}"]
+        cells += [f"{spread(ours['values'])} {ours['unit']}, {ours['variant']}{cosine(ours)}"]
+        cells += [f"{peer['side']}, {peer['variant']}: {spread(peer['values'])}{cosine(peer)}"]
         if ours["values"] and peer["values"]:
             ratio = statistics.median(ours["values"]) / statistics.median(peer["values"])
             pairs = [mine / its for mine, its in zip(ours["values"], peer["values"], strict=False)]
@@ -213,14 +219,16 @@ Both sides do the same work:
 - Prefill computes logits only for the last token.
 - Decode excludes the prefill time, which both sides measure by generating a single token.
 - The vision tower stops at the layer that LLaVA uses.
+- SmolVLM-256M's vision encoder has its real weights, and includes the projector. "Cosine" compares
+  its image tokens with those of the same program in f32. OpenVINO's int8 is calibrated by NNCF.
 - llama.cpp loads the same GGUF file, and CTranslate2 the same weights, dequantized and converted.
 - Complete VLMs have random weights, which llama.cpp loads as Q8_0. Their throughput counts text
   tokens only, but the time includes the image. PyPI's build of llama.cpp's server uses at most
   AVX2.
 
 CPU utilization is six FLOPs per parameter and token, divided by the peak FLOP/s of the fastest
-instruction for the data type on all threads, which the same process measures. That is AMX for bf16
-if the CPU has it, and otherwise f32 multiply-add. Peak memory covers the whole process, including
+instruction for the data type on all threads, which the same process measures. For bf16 that is AMX,
+or VDPBF16PS on AMD, and otherwise f32 multiply-add. Peak memory covers the whole process, including
 code and libraries, and the target is at most the peer's. It is not reported for multi-process
 workloads. Each variant is run once to select the fastest; that run is not part of the results.
 

@@ -50,6 +50,7 @@ def all_rows(places, threads):
         judging(places, threads),
         preprocessing(places.images),
     ]
+    rows += encoder_rows(places, threads)
     for model in places.vlms:
         rows += vlm_rows(model, places.image, threads)
     rows.append(dispatching(threads))
@@ -129,15 +130,55 @@ def vision_tower(tower, threads):
     )
 
 
+def has_bf16():
+    return any("bf16" in name for name in machine.description()["abilities"])
+
+
+def encoder_rows(places, threads):
+    """The real SmolVLM-256M at one tile: its vision encoder in each precision, and training."""
+    own, needs = ["--model", places.smolvlm], [places.smolvlm, places.image]
+    precisions = [("f32", "f32"), *[("bf16", "bf16")] * has_bf16(), ("w8a8", "int8")]
+    encoders = [
+        Row(
+            f"encoder-{ours}",
+            f"4 photographs through SmolVLM-256M's vision encoder, one tile, {ours}",
+            threads,
+            [
+                Side(OURS, "encoder", [ours], own + places.photographs),
+                Side("OpenVINO", "openvino_encoder.py", [theirs], own + places.photographs, 1.2),
+            ],
+            runs=3,
+            needs=needs,
+        )
+        for ours, theirs in precisions
+    ]
+    step = [*own, "--image", places.image, "--length", "16", "--batch", "2", "--train-vision"]
+    floats = ["f32", *["bf16"] * has_bf16()]
+    training = Row(
+        "encoder-train",
+        "forward and backward of all of SmolVLM-256M, two photographs, each with 16 tokens",
+        threads,
+        [
+            Side(OURS, "train", floats, step),
+            Side(
+                "transformers", "torch_vlm.py", floats, ["train", *step], 1.5 if has_bf16() else 1.2
+            ),
+        ],
+        runs=2,
+        needs=needs,
+    )
+    return [*encoders, training]
+
+
 def vlm_rows(model, image, threads):
     """Training, prefill and decode of a whole vision-language model."""
     # On a CPU without bf16, a single bf16 run takes minutes.
-    bf16 = ["bf16"] if any("bf16" in name for name in machine.description()["abilities"]) else []
+    bf16 = ["bf16"] * has_bf16()
     own, shown = ["--model", model.folder], ["--image", image]
 
     def row(work, title, options, aim, **more):
         sides = [
-            Side(OURS, work, ["f32" if work == "train" else "int8", *bf16], own + options),
+            Side(OURS, work, ["f32" if work == "train" else "w8a8", *bf16], own + options),
             Side("transformers", "torch_vlm.py", ["f32", *bf16], [work, *own, *options], aim),
             Side(
                 "llama.cpp",

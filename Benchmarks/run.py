@@ -29,6 +29,7 @@ import rows
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent
 PROCESS_SECONDS_MAX = 900
+SMOLVLM = "HuggingFaceTB/SmolVLM-256M-Instruct"
 # A converted model must reproduce comd's greedy continuation of this text.
 TEXT = "The three most important inventions of the twentieth century are"
 
@@ -73,7 +74,9 @@ class Places:
         ]
         self.tower = str(models / "dinov2-vit-s14")
         self.images = str(data / "flickr8k_1000/images")
-        self.image = next(map(str, sorted(pathlib.Path(self.images).glob("*.jpg"))), "")
+        self.photographs = list(map(str, sorted(pathlib.Path(self.images).glob("*.jpg"))[:4]))
+        self.image = next(iter(self.photographs), "")
+        self.smolvlm = str(own / "smolvlm-256m")
         self.judge = str(own / "judge")
 
 
@@ -197,6 +200,17 @@ def assemble_judge(places):
     os.rename(unfinished, places.judge)
 
 
+def fetch_smolvlm(places):
+    if pathlib.Path(places.smolvlm).exists():
+        return
+    say(f"{SMOLVLM}: converting to one tile")
+    unfinished = places.smolvlm + ".unfinished"
+    shutil.rmtree(unfinished, ignore_errors=True)
+    command = [places.comd, "model", "convert", SMOLVLM, "--image-side", "512", "--out", unfinished]
+    if subprocess.run(command, stdout=subprocess.DEVNULL).returncode == 0:
+        os.rename(unfinished, places.smolvlm)
+
+
 def make_vlm(places, model):
     if pathlib.Path(model.folder).exists():
         return
@@ -240,6 +254,8 @@ def main():
         convert_models(places)
     if any(row.name.startswith("judge") for row in wanted):
         assemble_judge(places)
+    if any(places.smolvlm in row.needs for row in wanted):
+        fetch_smolvlm(places)
     for model in places.vlms:
         if any(model.folder in row.needs for row in wanted):
             make_vlm(places, model)

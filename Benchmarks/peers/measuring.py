@@ -30,6 +30,10 @@ def tokens(count, vocabulary, seed):
     return [((i + seed * 7_919) * 40_503 + 12_345) % vocabulary for i in range(count)]
 
 
+def peak_memory_bytes():
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
+
+
 def tell(bench, unit, rates, chosen, version, **more):
     """Prints the result. `version` names the peer, and `more` adds fields."""
     row = {
@@ -41,7 +45,7 @@ def tell(bench, unit, rates, chosen, version, **more):
         "runs": len(rates),
         "threads": chosen.threads,
         "precision": chosen.precision,
-        "peak_memory_bytes": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024,
+        "peak_memory_bytes": peak_memory_bytes(),
         "version": version,
     }
     print(json.dumps(row | more, sort_keys=True), flush=True)

@@ -1,7 +1,8 @@
 """`comd-dev bench train`, `prefill` and `decode` of a vision-language model, with transformers.
 
 The image is decoded and encoded in every run, and logits are computed only where needed. Training
-updates the projector and the language model or its LoRA adapters; the vision tower is frozen.
+updates the projector and the language model or its LoRA adapters; the vision tower is frozen
+unless --train-vision is given.
 """
 
 import peft
@@ -33,7 +34,7 @@ def inputs(processor, chosen, vocabulary, count):
     return given
 
 
-def prepare_training(model, rank):
+def prepare_training(model, rank, trains_vision):
     if rank:
         peft.inject_adapter_in_model(
             peft.LoraConfig(r=rank, lora_alpha=rank, target_modules=PROJECTIONS), model
@@ -41,7 +42,8 @@ def prepare_training(model, rank):
     for name, weight in model.named_parameters():
         is_language = "visual" not in name and "vision_model" not in name
         is_projector = "merger" in name or "connector" in name
-        weight.requires_grad_(is_projector or ("lora_" in name if rank else is_language))
+        is_trained = is_projector or ("lora_" in name if rank else is_language)
+        weight.requires_grad_(is_trained or trains_vision)
     model.train()
 
 
@@ -50,6 +52,7 @@ def main():
     parser.add_argument("--image")
     parser.add_argument("--batch", type=int, default=1)
     parser.add_argument("--lora", type=int)
+    parser.add_argument("--train-vision", action="store_true")
     chosen = parser.parse_args()
     torch.set_num_threads(chosen.threads)
     dtype = {"f32": torch.float32, "bf16": torch.bfloat16}[chosen.precision]
@@ -83,7 +86,7 @@ def main():
         )
 
     if chosen.work == "train":
-        prepare_training(model, chosen.lora)
+        prepare_training(model, chosen.lora, chosen.train_vision)
         measuring.measure("train", "tok/s", chosen.batch * chosen.length, chosen, version, step)
     elif chosen.work == "prefill":
         measuring.measure("prefill", "tok/s", chosen.length, chosen, version, read)

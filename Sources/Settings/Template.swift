@@ -41,7 +41,7 @@ extension ClusterSettings {
     #   \(ChatTemplate.names.joined(separator: ", ")). A model without a template falls back to
     #   chatml if it has those special tokens, otherwise to vicuna_v1 (student: vicuna_v1_stop).
     # precision: f32; bf16 (halves the memory of weights and KV cache, and is several times faster
-    #   with AMX); or, for the teacher only, int8 (faster decoding; `comd-dev parity precision`
+    #   with AMX); or, for the teacher only, w8a8 or int8 (faster; `comd-dev parity precision`
     #   measures its error).
     #
     # The teacher also acts as the judge and as the augmentor (which generates new instructions),

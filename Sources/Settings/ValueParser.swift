@@ -119,7 +119,7 @@ extension ValueParser where Value: CaseIterable & RawRepresentable<String> & Sen
 extension ValueParser<Precision> {
   /// The precision of a model that is trained.
   static let fineTuned = ValueParser(allowed: "f32 or bf16: int8 cannot be fine-tuned") {
-    $0 == Precision.int8.rawValue ? nil : Precision(rawValue: $0)
+    Precision(rawValue: $0).flatMap { $0.isTrainable ? $0 : nil }
   }
 }
 

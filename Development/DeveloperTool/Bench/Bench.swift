@@ -8,7 +8,8 @@ struct Bench: AsyncParsableCommand {
         comd-dev bench train --shape smollm2-135m --batch 2 --length 512 --threads 2 --json
       """,
     subcommands: [
-      BenchTrain.self, BenchPrefill.self, BenchDecode.self, BenchVision.self, BenchImage.self,
+      BenchTrain.self, BenchPrefill.self, BenchDecode.self, BenchVision.self, BenchEncoder.self,
+      BenchImage.self,
       BenchJudge.self, BenchAllReduce.self, BenchDispatch.self, BenchDecisions.self,
       BenchRestart.self,
     ])

@@ -16,8 +16,10 @@ struct BenchTrain: ParsableCommand {
 
   @Option(help: "The shape of the model.")
   var shape = BenchShape.smolLM2
-  @Option(help: "A model to use instead of the shape; its vision tower is frozen.")
+  @Option(help: "A model to use instead of the shape.")
   var model: String?
+  @Flag(help: "Train the vision tower of --model, too.")
+  var trainVision = false
   @Option(help: "An image before each sequence; the rate still counts the sequence's tokens only.")
   var image: String?
   @Option(help: "Train LoRA adapters of this rank for --model.")
@@ -34,6 +36,7 @@ struct BenchTrain: ParsableCommand {
     try require("--batch", batch, in: 1...1_024)
     if let lora { try require("--lora", lora, in: 1...4_096) }
     if model == nil, lora != nil { throw ValidationError("--lora needs --model.") }
+    if trainVision, lora != nil { throw ValidationError("--train-vision excludes --lora.") }
     try require("--length", length, in: 2...shape.config.contextLength)
   }
 
@@ -46,7 +49,8 @@ struct BenchTrain: ParsableCommand {
       .with(matmul: options.computing.matmulFormat)
     let images = try benchImages(image, model)
     let trainer = Trainer(
-      model: model, trained: lora == nil ? .projectorAndLanguage : .projectorAndAdapters,
+      model: model,
+      trained: trainVision ? .all : lora == nil ? .projectorAndLanguage : .projectorAndAdapters,
       compute: compute, gradientCheckpointing: gradientCheckpointing)
     let gradient = FloatBuffer(zeros: trainer.trainedRange.count)
     let samples = (0..<batch).map { sequence in

@@ -35,6 +35,8 @@ struct Measurement: Encodable {
   var generatingHigh: Double?
   /// The latency per unit, where relevant.
   var milliseconds: Double?
+  /// The mean cosine similarity of the output to that in f32, where it is measured.
+  var cosine: Double?
 
   var text: String {
     let without = generating.map { ", \(short($0)) without prompts" } ?? ""
@@ -45,6 +47,7 @@ struct Measurement: Encodable {
     return "\(bench): \(short(value)) \(unit) (\(short(low)) to \(short(high)), \(runs) runs, "
       + "\(threads) threads, \(precision))\(without)\(each)\(speed), "
       + "peak memory \(peakMemoryBytes >> 20) MiB"
+      + (cosine.map { String(format: ", cosine %.5f", $0) } ?? "")
   }
 }
 
@@ -83,9 +86,11 @@ func withBenchFolder<Result>(_ work: (String) async throws -> Result) async thro
 ///   - generating: the same rates excluding prefill, if both are measured.
 ///   - operations: floating-point operations per unit; 0 to omit GFLOP/s.
 ///   - isWaitedFor: whether to also print the latency per unit.
+///   - amend: changes the measurement before it is printed.
 func tell(
   _ bench: String, unit: String, values: [Double], generating: [Double] = [],
-  operations: Double = 0, isWaitedFor: Bool = false, _ options: BenchOptions
+  operations: Double = 0, isWaitedFor: Bool = false, _ options: BenchOptions,
+  amend: (inout Measurement) -> Void = { _ in }
 ) throws {
   let sorted = values.sorted()
   let value = median(ofSorted: sorted)
@@ -94,13 +99,14 @@ func tell(
   let gflops = value * operations / 1e9
   let peak =
     operations > 0 ? peakGigaflops(options.computing.precision) * Double(threads) : 0
-  let measurement = Measurement(
+  var measurement = Measurement(
     bench: bench, value: value, unit: unit, low: sorted.first ?? 0, high: sorted.last ?? 0,
     runs: values.count, threads: threads, precision: options.computing.precision.rawValue,
     gflops: gflops, peakGflops: peak, share: peak > 0 ? gflops / peak : 0,
     peakMemoryBytes: peakMemoryBytes(),
     generating: apart.isEmpty ? nil : median(ofSorted: apart), generatingLow: apart.first,
     generatingHigh: apart.last, milliseconds: isWaitedFor ? 1000 / value : nil)
+  amend(&measurement)
   if options.facts.json {
     try printJSON(measurement)
   } else {

@@ -11,7 +11,7 @@ import Transformer
 struct ParityPrecision: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "precision",
-    abstract: "How much int8 changes a model's predictions, compared with f32.",
+    abstract: "How much a lower precision changes a model's predictions, compared with f32.",
     discussion: """
       At each position of a text, the two distributions of the next token are compared: their \
       Kullback-Leibler divergence in nats, whether the most likely token is the same, and how well \
@@ -26,7 +26,7 @@ struct ParityPrecision: ParsableCommand {
   var text: String
   @Option(help: "An image before the text.")
   var image: String?
-  @Option(help: "The precision to compare with f32: bf16 or int8.")
+  @Option(help: "The precision to compare with f32: bf16, int8 or w8a8.")
   var precision = Precision.int8
   @Option(help: "Number of compute threads.")
   var threads = availableProcessors()
@@ -35,7 +35,7 @@ struct ParityPrecision: ParsableCommand {
   func validate() throws {
     try require("--threads", threads, in: 1...256)
     if let image { try requireFile("--image", image) }
-    if precision == .f32 { throw ValidationError("--precision: use bf16 or int8, not f32") }
+    if precision == .f32 { throw ValidationError("--precision: f32 is the reference") }
   }
 
   func run() throws {

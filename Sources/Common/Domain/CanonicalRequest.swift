@@ -16,6 +16,7 @@ extension GenerationRequest {
     case .f32: break
     case .bf16: writer.byte(1)
     case .int8: writer.byte(2)
+    case .w8a8: writer.byte(3)
     }
     switch form {
     case .text: break
@@ -43,7 +44,8 @@ extension GenerationRequest {
         temperature: Double(bitPattern: reader.bigEndian(8)),
         topP: Double(bitPattern: reader.bigEndian(8)),
         maxTokens: Int(clamping: reader.bigEndian(8)), seed: reader.bigEndian(8), stops: texts()),
-      precision: reader.skip([1]) ? .bf16 : reader.skip([2]) ? .int8 : .f32)
+      precision: reader.skip([1])
+        ? .bf16 : reader.skip([2]) ? .int8 : reader.skip([3]) ? .w8a8 : .f32)
     switch reader.isAtEnd ? nil : try reader.field() {
     case (16, let lead)?: form = .scores(lead: lead)
     case (17, let lead)?: form = .choice(try texts(), lead: lead)

@@ -110,3 +110,40 @@ void ck_attention_backward(ck_pool *pool, const ck_attention *asked) {
   ck_pool_run_locked(pool, work.group_count * work.kv_heads, attention_back_task, &tasks);
   ck_pool_unlock(pool);
 }
+
+// ---- attention in integers, one segment at a time
+
+/// Queries in a task.
+enum { INT8_QUERIES = 256 };
+
+typedef struct {
+  const ck_kernels *kernels;
+  const ck_attention *work;
+  ck_attention_piece piece;
+  size_t parts;  // of the queries
+} int8_attention_tasks;
+
+static void int8_head_task(void *context, size_t index, ck_workspace *space) {
+  const int8_attention_tasks *tasks = context;
+  tasks->kernels->pack_int8_head(space, tasks->work, &tasks->piece, index);
+}
+
+static void int8_attention_task(void *context, size_t index, ck_workspace *space) {
+  const int8_attention_tasks *tasks = context;
+  const size_t begin = index % tasks->parts * INT8_QUERIES;
+  const size_t end = smaller(begin + INT8_QUERIES, tasks->piece.queries);
+  for (size_t first = begin; first < end; first += tasks->kernels->panel)
+    tasks->kernels->int8_attention(space, tasks->work, &tasks->piece, index / tasks->parts, first);
+}
+
+void ck_int8_attention(ck_pool *pool, const ck_attention *work) {
+  for (size_t i = 0; i < work->piece_count; i++) {
+    int8_attention_tasks tasks = {ck_pool_kernels(pool), work, work->pieces[i]};
+    tasks.parts = (tasks.piece.queries + INT8_QUERIES - 1) / INT8_QUERIES;
+    tasks.piece.panels =
+        ck_pool_lock(pool, work->heads * ck_int8_head_bytes(work, &tasks.piece) / sizeof(float));
+    ck_pool_run_locked(pool, work->heads, int8_head_task, &tasks);
+    ck_pool_run_locked(pool, work->heads * tasks.parts, int8_attention_task, &tasks);
+    ck_pool_unlock(pool);
+  }
+}

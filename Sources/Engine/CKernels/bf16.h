@@ -1,6 +1,10 @@
 // Rounds floats to bf16 for multiplication, one by one or in pairs. Subnormal numbers become 0.
 // Included once per instruction set.
 
+#if defined(MATRIX_TILES) || defined(DOT_BF16)
+#define ROUNDS_BF16
+#endif
+
 typedef u16 u16_unaligned __attribute__((aligned(2)));
 
 /// Sixteen numbers rounded to bf16, as floats.
@@ -9,7 +13,7 @@ INLINE v16 round16_bf16(v16 x) {
   return (v16)((bits & 0x7f800000) == 0 ? bits & 0x80000000 : (u16)rounded16(x));
 }
 
-#if defined(MATRIX_TILES)
+#if defined(ROUNDS_BF16)
 /// Rounds thirty-two floats, in order.
 INLINE __m512i round32_bf16(v16 first, v16 second) {
   return (__m512i)_mm512_cvtne2ps_pbh((__m512)second, (__m512)first);
@@ -46,7 +50,7 @@ INLINE vu bf16_pairs(vf even, vf odd) {
 
 /// Rounds two registers to bf16, as floats.
 INLINE void round_both(vf *even, vf *odd) {
-#if defined(MATRIX_TILES)
+#if defined(ROUNDS_BF16)
   const vu pairs = bf16_pairs(*even, *odd);
   *even = (vf)(pairs << 16);
   *odd = (vf)(pairs & 0xffff0000);

@@ -12,14 +12,8 @@ enum {
 /// Packs a tile of op(A), sixteen rows of pairs, from a transposed A.
 static void pack_tile(uint32_t *to, const ck_matmul_args *args, size_t row, size_t term) {
   const size_t left = args->m - row, rows = left < BF16_ROWS ? left : BF16_ROWS;
-  const float *from = args->a + term * args->lda + row;
   uint32_t pairs[LANES * LANES];
-  for (size_t p = 0; p < LANES; p++, from += 2 * args->lda) {
-    v16 even = 0, odd = 0;
-    if (term + 2 * p < args->k) even = load16(from, rows);
-    if (term + 2 * p + 1 < args->k) odd = load16(from + args->lda, rows);
-    *(u16_unaligned *)(pairs + p * LANES) = pairs16(even, odd);
-  }
+  column_pairs(pairs, args->a + term * args->lda + row, args->lda, rows, args->k - term);
   transpose((float *)to, LANES, (const float *)pairs, LANES, LANES, LANES);
 }
 

@@ -97,6 +97,12 @@ static void bf16_along(
   }
 }
 
+/// Where a term of a panel's first column is, in elements.
+INLINE size_t slot_offset(size_t term) {
+  const size_t slot = ck_bf16_slot(term, BF16_CHAINED);
+  return slot / 2 * 2 * BF16_PANEL + slot % 2;
+}
+
 /// Writes the key and the value of one row into a page's panels.
 INLINE void into_bf16_row(
     uint16_t *keys, uint16_t *values, size_t rows, size_t row, const float *k, const float *v,
@@ -107,9 +113,9 @@ INLINE void into_bf16_row(
     const size_t n = d >= size ? 0 : size - d < LANES ? size - d : LANES;
     const u16 key = (u16)round16_bf16(n ? load16(k + d, n) : all16(0)) >> 16;
     const u16 value = (u16)round16_bf16(n ? load16(v + d, n) : all16(0)) >> 16;
-    uint16_t *line = values + (d / BF16_PANEL * rows + row / 2 * 2) * BF16_PANEL + row % 2;
+    uint16_t *line = values + d * rows + slot_offset(row);
     for (size_t i = 0; i < LANES; i++) {
-      column[(d + i) / 2 * 2 * BF16_PANEL + i % 2] = (uint16_t)key[i];
+      column[d * BF16_PANEL + slot_offset(i)] = (uint16_t)key[i];
       line[2 * i] = (uint16_t)value[i];
     }
   }
@@ -121,9 +127,10 @@ INLINE void clear_behind(uint16_t *values, size_t rows, size_t row, size_t terms
   const size_t next = row + 1, end = ck_bf16_terms(next);
   for (size_t panel = 0; panel < terms / BF16_PANEL; panel++) {
     uint16_t *lines = values + panel * rows * BF16_PANEL;
-    for (size_t i = 0; i < BF16_PANEL && next % 2; i++) lines[row * BF16_PANEL + 2 * i + 1] = 0;
-    const size_t even = (next + 1) / 2 * 2;
-    memset(lines + even * BF16_PANEL, 0, (end - even) * BF16_PANEL * sizeof(uint16_t));
+    const size_t whole = (next + 3) / 4 * 4;
+    for (size_t term = next; term < whole; term++)
+      for (size_t i = 0; i < BF16_PANEL; i++) lines[slot_offset(term) + 2 * i] = 0;
+    memset(lines + whole * BF16_PANEL, 0, (end - whole) * BF16_PANEL * sizeof(uint16_t));
   }
 }
 

@@ -7,6 +7,8 @@ enum {
   /// in total.
   BF16_BLOCK = 1 << 20,
   BF16_WHOLE = 1 << 26,
+  /// The fewest rows in a task: it reads each of its panels once for all of them.
+  TASK_ROWS = 96,
   /// Bytes of dequantised panels at a time: NEAR_FEW for up to FEW_ROWS rows, else NEAR_MANY.
   FEW_ROWS = 64,
   NEAR_FEW = 1 << 16,
@@ -95,7 +97,7 @@ static void run_bf16(
   tasks->panels = block->panels ? (const uint8_t *)block->panels +
                                       block->first_column / CK_BF16_PANEL * plan->panel_bytes
                                 : tasks->packed;
-  tasks->strip_parts = parts(strips, smaller(wanted, larger(strips / 4, 1)), 2);
+  tasks->strip_parts = parts(strips, smaller(wanted, larger(block->m / TASK_ROWS, 1)), 2);
   tasks->panel_parts = parts(panels, larger(wanted / tasks->strip_parts.tasks, 1), 2);
   ck_pool_run_locked(
       pool, tasks->strip_packing.tasks + tasks->panel_packing.tasks, bf16_pack_task, tasks);

@@ -1,14 +1,13 @@
 // bf16 matrix multiplication with the arithmetic of the processors' matrix units; bf16_amx.h runs
-// it on such a unit. Included once per instruction set.
+// it on such a unit, and bf16_dot.h with AVX-512 BF16. Included once per instruction set.
 //
 // An element's terms are processed in groups of 32; the last group is padded with zeros. In each
 // group the even terms form one chain of multiply-adds from 0 and the odd terms another; then
 // C = C + (even + odd). Subnormal numbers are read and written as 0. This order is fixed, so every
 // instruction set gives bit-identical results.
 //
-// op(B) is packed in panels of 16 columns, in the same way for every instruction set. Terms 2p and
-// 2p + 1 of a column are a "pair", one 32-bit word. A panel has the pairs of all its columns for
-// p = 0, then those for p = 1, and so on.
+// op(B) is packed in panels of 16 columns. Two terms of a column are a "pair", one 32-bit word; see
+// `ck_bf16_slot`. A panel has the first pair of all its columns, then the second, and so on.
 
 enum {
   /// Terms of a group.
@@ -17,6 +16,12 @@ enum {
   BF16_PANEL = CK_BF16_PANEL,
   /// 32-bit words, each a pair, in a group of a panel.
   BF16_WORDS = BF16_GROUP / 2 * BF16_PANEL,
+  /// Whether the two terms of a pair belong to the same chain.
+#if defined(DOT_BF16)
+  BF16_CHAINED = true,
+#else
+  BF16_CHAINED = false,
+#endif
 #if defined(MATRIX_TILES)
   /// A strip is a tile of 16 rows; two strips are multiplied with two panels at a time.
   BF16_ROWS = 16,
@@ -24,6 +29,13 @@ enum {
   BF16_BYTES = 2,
   /// Terms processed at a time, so that two strips stay in the L1 cache.
   BF16_DEPTH = 640,
+#elif defined(DOT_BF16)
+  /// A strip times two panels, with an even and an odd chain for each element, fills the registers.
+  BF16_ROWS = 6,
+  BF16_SIDE = 2,
+  BF16_BYTES = 2,
+  /// Terms processed at a time, so that the panels stay in the L1 cache for all strips.
+  BF16_DEPTH = 256,
 #else
   /// Rows of A that are multiplied together, a "strip", and panels at a time: with an even and an
   /// odd chain for each element they fill the registers.
@@ -40,22 +52,52 @@ enum {
 #endif
 };
 
+/// The term in the lower (0) or upper (1) half of pair `p`: the inverse of `ck_bf16_slot`.
+#define PAIR_TERM(p, half) (BF16_CHAINED ? (p) / 2 * 4 + (p) % 2 + 2 * !(half) : 2 * (p) + (half))
+
+#define PAIR_TERMS(h)                                                                          \
+  PAIR_TERM(0, h), PAIR_TERM(1, h), PAIR_TERM(2, h), PAIR_TERM(3, h), PAIR_TERM(4, h),         \
+      PAIR_TERM(5, h), PAIR_TERM(6, h), PAIR_TERM(7, h), PAIR_TERM(8, h), PAIR_TERM(9, h),     \
+      PAIR_TERM(10, h), PAIR_TERM(11, h), PAIR_TERM(12, h), PAIR_TERM(13, h), PAIR_TERM(14, h), \
+      PAIR_TERM(15, h)
+
 /// The first 32 terms of a row as sixteen pairs; terms from `count` on are 0.
 INLINE void row_pairs(uint32_t *to, const float *from, size_t count) {
-#if defined(MATRIX_TILES)
+  v16 low, high = 0;
   if (count >= BF16_GROUP) {
-    _mm512_storeu_si512(to, round32_bf16(load16(from, LANES), load16(from + LANES, LANES)));
+    low = load16(from, LANES);
+    high = load16(from + LANES, LANES);
+  } else {
+    low = load16(from, count < LANES ? count : LANES);
+    if (count > LANES) high = load16(from + LANES, count - LANES);
+  }
+#if defined(ROUNDS_BF16)
+  const u16 order = (u16){PAIR_TERMS(0)} | (u16){PAIR_TERMS(1)} << 16;
+  _mm512_storeu_si512(to, _mm512_permutexvar_epi16((__m512i)order, round32_bf16(low, high)));
+#else
+  *(u16_unaligned *)to = pairs16(
+      __builtin_shufflevector(low, high, PAIR_TERMS(0)),
+      __builtin_shufflevector(low, high, PAIR_TERMS(1)));
+#endif
+}
+
+/// The first 32 terms of `width` ≤ 16 columns as sixteen pairs each, side by side. Terms are `step`
+/// apart; those from `count` on are 0.
+INLINE void column_pairs(uint32_t *to, const float *from, size_t step, size_t width, size_t count) {
+  if (width == LANES && count >= BF16_GROUP) {
+#pragma clang loop unroll_count(2)
+    for (size_t p = 0; p < LANES; p++)
+      *(u16_unaligned *)(to + p * LANES) = pairs16(
+          load16(from + PAIR_TERM(p, 0) * step, LANES),
+          load16(from + PAIR_TERM(p, 1) * step, LANES));
     return;
   }
-#endif
-  const v16 low = load16(from, count < LANES ? count : LANES);
-  const v16 high = count > LANES ? load16(from + LANES, count < BF16_GROUP ? count - LANES : LANES)
-                                 : (v16)(0);
-  const v16 even = __builtin_shufflevector(
-      low, high, 0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 26, 28, 30);
-  const v16 odd = __builtin_shufflevector(
-      low, high, 1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 23, 25, 27, 29, 31);
-  *(u16_unaligned *)to = pairs16(even, odd);
+  for (size_t p = 0; p < LANES; p++) {
+    v16 halves[2] = {0};
+    for (int h = 0; h < 2; h++)
+      if (PAIR_TERM(p, h) < count) halves[h] = load16(from + PAIR_TERM(p, h) * step, width);
+    *(u16_unaligned *)(to + p * LANES) = pairs16(halves[0], halves[1]);
+  }
 }
 
 /// Packs one group of sixteen columns of op(B) from a transposed B.
@@ -76,22 +118,16 @@ static void pack_transposed_pairs(
 static void pack_pairs(
     uint32_t *to, const ck_matmul_args *args, size_t column, size_t term) {
   const size_t left = args->n - column, width = left < BF16_PANEL ? left : BF16_PANEL;
-  const float *from = args->b + term * args->ldb + column;
-  for (size_t p = 0; p < LANES; p++, from += 2 * args->ldb) {
-    v16 even = 0, odd = 0;
-    if (term + 2 * p < args->k) even = load16(from, width);
-    if (term + 2 * p + 1 < args->k) odd = load16(from + args->ldb, width);
-    *(u16_unaligned *)(to + p * BF16_PANEL) = pairs16(even, odd);
-  }
+  column_pairs(to, args->b + term * args->ldb + column, args->ldb, width, args->k - term);
 }
 
 /// Packs panels [begin, end) of op(B); `panels` points to panel 0.
 static void bf16_panels(const ck_matmul_args *args, void *panels, size_t begin, size_t end) {
   const size_t words = ck_bf16_terms(args->k) / 2 * BF16_PANEL;
   // A few panels at a time, to read whole cache lines but from few memory pages at once.
-  enum { TOGETHER = 8 };
-  for (size_t first = begin; first < end; first += TOGETHER) {
-    const size_t last = first + TOGETHER < end ? first + TOGETHER : end;
+  enum { AT_ONCE = 8 };
+  for (size_t first = begin; first < end; first += AT_ONCE) {
+    const size_t last = first + AT_ONCE < end ? first + AT_ONCE : end;
     for (size_t term = 0; term < args->k; term += BF16_GROUP)
       for (size_t panel = first; panel < last; panel++) {
         uint32_t *to = (uint32_t *)panels + panel * words + term / 2 * BF16_PANEL;
@@ -112,6 +148,8 @@ INLINE size_t bf16_width(const ck_bf16_matmul_args *work, size_t panel) {
 
 #if defined(MATRIX_TILES)
 #include "bf16_amx.h"
+#elif defined(DOT_BF16)
+#include "bf16_dot.h"
 #else
 /// Packs strips [begin, end) of op(A): for each term, the elements of all rows side by side.
 static void bf16_rows(const ck_matmul_args *args, void *strips, size_t begin, size_t end) {

@@ -2,11 +2,13 @@
 // multiplied as in bf16_matmul.h. The result is bit-identical to dequantizing the whole matrix
 // first. Included once per instruction set.
 
-/// Dequantises two neighbouring terms of a quad for half a panel.
+/// Dequantises pair `p` of a quad for half a panel.
 INLINE void decode_both(
-    vf *even, vf *odd, vi quad, const int t, vf scale, vf offset, const ck_quantized form) {
-  *even = decoded(quad_term(quad, t, form.bits, form.offsets), scale, offset, form.offsets);
-  *odd = decoded(quad_term(quad, t + 1, form.bits, form.offsets), scale, offset, form.offsets);
+    vf *lower, vf *upper, vi quad, const int p, vf scale, vf offset, const ck_quantized form) {
+  *lower = decoded(
+      quad_term(quad, PAIR_TERM(p, 0), form.bits, form.offsets), scale, offset, form.offsets);
+  *upper = decoded(
+      quad_term(quad, PAIR_TERM(p, 1), form.bits, form.offsets), scale, offset, form.offsets);
 }
 
 /// Dequantises a unit into bf16 panels (see bf16_matmul.h), which are `words` apart.
@@ -25,12 +27,12 @@ INLINE void unit_pairs(
       vi low, high;
       quad_codes(&low, &high, codes, form.bits);
 #pragma clang loop unroll(full)
-      for (int t = 0; t < 4; t += 2, low_to += BF16_PANEL, high_to += BF16_PANEL) {
-        vf even, odd;
-        decode_both(&even, &odd, low, t, scale0, offset0, form);
-        *(vu_unaligned *)low_to = bf16_pairs(even, odd);
-        decode_both(&even, &odd, high, t, scale1, offset1, form);
-        *(vu_unaligned *)high_to = bf16_pairs(even, odd);
+      for (int p = 0; p < 2; p++, low_to += BF16_PANEL, high_to += BF16_PANEL) {
+        vf lower, upper;
+        decode_both(&lower, &upper, low, p, scale0, offset0, form);
+        *(vu_unaligned *)low_to = bf16_pairs(lower, upper);
+        decode_both(&lower, &upper, high, p, scale1, offset1, form);
+        *(vu_unaligned *)high_to = bf16_pairs(lower, upper);
       }
     }
   }

@@ -108,6 +108,10 @@ void ck_matmul(ck_pool *pool, const ck_matmul_args *asked) {
   const ck_matmul_args *args = &whole;
   whole.panel_columns = panel_columns(kernels, whole.n);
   if (whole.m == 0 || whole.n == 0) return;
+  if (whole.w8a8) {
+    ck_w8a8_matmul(pool, args);
+    return;
+  }
   if (whole.codes && whole.codes->int8) {
     int8_matmul(pool, args);
     return;
@@ -177,7 +181,8 @@ void ck_packed_row(
   const uint16_t *from =
       (const uint16_t *)panels + row / panel * panel * ck_bf16_terms(k) + row % panel * 2;
   for (size_t p = 0; p < k; p++) {
-    const uint32_t bits = (uint32_t)from[p / 2 * panel * 2 + p % 2] << 16;
+    const size_t slot = ck_bf16_slot(p, kernels->bf16_chained);
+    const uint32_t bits = (uint32_t)from[slot / 2 * panel * 2 + slot % 2] << 16;
     memcpy(values + p, &bits, sizeof bits);
   }
 }

@@ -35,6 +35,8 @@ INLINE int8_rows int8_rows_at(float *memory, size_t rows, size_t k, size_t block
   return a;
 }
 
+typedef int8_t c16 __attribute__((ext_vector_type(16), aligned(1)));
+
 /// Rounds sixteen terms to integers from −127 to 127, ties to even.
 INLINE i16 round16_int8(v16 x, float inverse) {
   const float round = 0x1.8p23f;  // adding it leaves the integer in the low bits
@@ -68,7 +70,6 @@ static void int8_row(
         if (!usable) value = 0;
         const i16 rounded = round16_int8(value == value ? value : all16(0), inverse);
         sum += rounded;
-        typedef int8_t c16 __attribute__((ext_vector_type(16)));
         const c16 bytes = __builtin_convertvector(rounded, c16);
         int32_t quads[4];
         memcpy(quads, &bytes, sizeof quads);

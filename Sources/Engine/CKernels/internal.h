@@ -32,6 +32,20 @@ static inline size_t ck_bf16_terms(size_t k) {
   return (k + CK_BF16_GROUP - 1) / CK_BF16_GROUP * CK_BF16_GROUP;
 }
 
+/// Where a term is among a column's packed terms: in pair `slot / 2`, in its upper half if `slot`
+/// is odd. Pairs are neighbours, or with `chained` the terms (2, 0), (3, 1), (6, 4), …
+static inline size_t ck_bf16_slot(size_t term, bool chained) {
+  return chained ? term / 4 * 4 + term % 2 * 2 + !(term & 2) : term;
+}
+
+/// `k` rounded up to whole blocks, the length of a quantized row in a W8A8 matmul.
+static inline size_t ck_w8a8_terms(size_t k) {
+  return (k + CK_W8A8_BLOCK - 1) / CK_W8A8_BLOCK * CK_W8A8_BLOCK;
+}
+
+/// Bytes of a quantized row of A, with its header.
+static inline size_t ck_w8a8_row_bytes(size_t k) { return CK_W8A8_BLOCK + ck_w8a8_terms(k); }
+
 /// Multiplies strips [strip, strips_end) of op(A), packed by `bf16_rows`, with panels
 /// [panel, panels_end) of op(B), packed by `bf16_panels`.
 typedef struct {
@@ -52,11 +66,18 @@ typedef struct {
   void (*dots)(
       ck_workspace *space, const ck_matmul_args *args, float *a, size_t begin, size_t end);
   size_t int8_rows;      // most rows in such a tile
+  /// W8A8 matmul (see w8a8_matmul.h): quantizes rows of A, quantizes a row of W, multiplies them.
+  void (*w8a8_rows)(
+      ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end);
+  void (*w8a8_column)(void *panels, size_t k, size_t column, float *scratch, const float *from);
+  void (*w8a8_matmul)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
+  size_t w8a8_strip;  // rows of a strip
   /// bf16 matmul (see bf16_matmul.h): packs strips of A, packs panels of B, multiplies them.
   void (*bf16_rows)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
   void (*bf16_panels)(const ck_matmul_args *args, void *panels, size_t begin, size_t end);
   void (*bf16_matmul_job)(const ck_bf16_matmul_args *work);
   size_t bf16_strip, bf16_bytes;  // rows of a strip, and bytes of each of its elements
+  bool bf16_chained;              // for `ck_bf16_slot`
   /// Dequantises weights into bf16 panels.
   void (*bf16_code_panels)(const ck_matmul_args *args, void *panels);
   /// Packs the terms [begin, end) of op(B) as floats. Both are multiples of `ck_even_depth`, except
@@ -84,6 +105,12 @@ typedef struct {
   void (*attention_back)(
       ck_workspace *space, const ck_attention *work, const ck_attention_piece *piece,
       size_t kv_head, size_t begin, size_t end);
+  /// Integer attention (see int8_attention.h): quantizes a head; attends with `panel` queries.
+  void (*pack_int8_head)(
+      ck_workspace *space, const ck_attention *work, const ck_attention_piece *piece, size_t head);
+  void (*int8_attention)(
+      ck_workspace *space, const ck_attention *work, const ck_attention_piece *piece, size_t head,
+      size_t first);
   double (*fma_rate)(void);
   double (*bf16_rate)(void);
   double (*int8_rate)(void);
@@ -94,6 +121,7 @@ extern const ck_kernels ck_kernels_portable;
 extern const ck_kernels ck_kernels_avx2;
 extern const ck_kernels ck_kernels_avx512;
 extern const ck_kernels ck_kernels_avx512vnni;
+extern const ck_kernels ck_kernels_avx512bf16;
 extern const ck_kernels ck_kernels_avx512amx;
 #endif
 
@@ -118,6 +146,12 @@ static inline size_t ck_bf16_matrices(const ck_attention_piece *piece) {
 static inline size_t ck_bf16_piece_bytes(
     const ck_attention *work, const ck_attention_piece *piece) {
   return ck_bf16_side_bytes(piece->prefix + piece->own, work->size);
+}
+
+/// Bytes of one head's quantized keys and values, with their scales.
+static inline size_t ck_int8_head_bytes(const ck_attention *work, const ck_attention_piece *piece) {
+  const size_t keys = ck_w8a8_terms(piece->own), terms = ck_w8a8_terms(work->size);
+  return keys * (2 * terms + 8) + 4 * terms;
 }
 
 /// 32-bit words of a row of A that is rounded to 8 bits: a scale for each SUPER_BLOCK terms, a sum

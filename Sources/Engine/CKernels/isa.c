@@ -23,10 +23,12 @@ ck_isa ck_isa_best(void) {
   if (__builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512vl") &&
       __builtin_cpu_supports("avx512bw") && __builtin_cpu_supports("avx512dq")) {
     if (!__builtin_cpu_supports("avx512vnni")) return CK_ISA_AVX512;
-    return __builtin_cpu_supports("avx512bf16") && __builtin_cpu_supports("amx-tile") &&
-                   __builtin_cpu_supports("amx-int8") && __builtin_cpu_supports("amx-bf16") &&
-                   ck_tiles_granted()
-               ? CK_ISA_AVX512_AMX : CK_ISA_AVX512_VNNI;
+    if (!__builtin_cpu_supports("avx512bf16")) return CK_ISA_AVX512_VNNI;
+    if (__builtin_cpu_supports("amx-tile") && __builtin_cpu_supports("amx-int8") &&
+        __builtin_cpu_supports("amx-bf16") && ck_tiles_granted())
+      return CK_ISA_AVX512_AMX;
+    // VDPBF16PS has twice the rate of f32 on AMD's processors, and half of it on Intel's.
+    return __builtin_cpu_is("amd") ? CK_ISA_AVX512_BF16 : CK_ISA_AVX512_VNNI;
   }
   if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma") &&
       __builtin_cpu_supports("f16c"))
@@ -38,6 +40,7 @@ ck_isa ck_isa_best(void) {
 const ck_kernels *ck_kernels_for(ck_isa isa) {
 #if defined(__x86_64__)
   if (isa == CK_ISA_AVX512_AMX) return &ck_kernels_avx512amx;
+  if (isa == CK_ISA_AVX512_BF16) return &ck_kernels_avx512bf16;
   if (isa == CK_ISA_AVX512_VNNI) return &ck_kernels_avx512vnni;
   if (isa == CK_ISA_AVX512) return &ck_kernels_avx512;
   if (isa == CK_ISA_AVX2) return &ck_kernels_avx2;

@@ -69,8 +69,23 @@ TILE_RATE(bf16_rate, _tile_dpbf16ps, 32)
 TILE_RATE(int8_rate, _tile_dpbssd, 64)
 #undef TILE_RATE
 #else
+#if defined(DOT_BF16)
+static double bf16_rate(void) {
+  __m512 chain[RATE_CHAINS] = {0};
+  const __m512i pairs = _mm512_set1_epi32(0x3f003f00);
+  struct timespec begin;
+  clock_gettime(CLOCK_MONOTONIC, &begin);
+  for (int round = 0; round < RATE_ROUNDS; round++) {
+#pragma clang loop unroll(full)
+    for (int i = 0; i < RATE_CHAINS; i++)
+      __asm__ volatile("vdpbf16ps %1, %1, %0" : "+v"(chain[i]) : "v"(pairs));
+  }
+  return 2.0 * 2 * WIDTH * RATE_CHAINS * RATE_ROUNDS / seconds_since(&begin);
+}
+#else
 /// bf16, which this set multiplies as floats.
 static double bf16_rate(void) { return fma_rate(); }
+#endif
 
 /// Integers, with codes of 4 bits, and without widening the sums.
 static double int8_rate(void) {

@@ -34,15 +34,25 @@ INLINE float row_spread(const float *x, size_t columns, float mean) {
   return sum16(sum);
 }
 
+INLINE v16 max16(v16 a, v16 b) { return a > b ? a : b; }
+
+/// The largest lane.
+INLINE float top16(v16 x) {
+  x = max16(x.hi.s0123456701234567, x);
+  x = max16(x.s4567456745674567, x);
+  x = max16(x.s2323232323232323, x);
+  return max16(x.s1111111111111111, x).x;
+}
+
+/// The largest element. NaN is ignored, unless it is the first.
 INLINE float row_max(const float *x, size_t columns) {
-  v16 top = all16(x[0]);
+  v16 top = all16(x[0]), other = top;
   size_t i = 0;
-  for (; i + LANES <= columns; i += LANES) {
-    v16 value = load16(x + i, LANES);
-    top = value > top ? value : top;
+  for (; i + 2 * LANES <= columns; i += 2 * LANES) {
+    top = max16(load16(x + i, LANES), top);
+    other = max16(load16(x + i + LANES, LANES), other);
   }
-  float best = top[0];
-  for (int lane = 1; lane < LANES; lane++) best = top[lane] > best ? top[lane] : best;
+  float best = top16(max16(other, top));
   for (; i < columns; i++) best = x[i] > best ? x[i] : best;
   return best;
 }
@@ -54,9 +64,20 @@ INLINE double row_exp(float *y, const float *x, size_t columns, float factor, fl
   for (size_t start = 0; start < columns; start += 512) {
     const size_t length = columns - start < 512 ? columns - start : 512;
     v16 sum = 0;
-    EACH_PIECE(length) {
-      v16 e = exp16(fma16(load16(x + start + i, n), all16(factor), all16(-top)));
-      if (y) store16(y + start + i, n, e);
+    size_t done = 0;
+    for (; done + TOGETHER * LANES <= length; done += TOGETHER * LANES) {
+      v16 e[TOGETHER];
+      for (int j = 0; j < TOGETHER; j++)
+        e[j] = fma16(load16(x + start + done + j * LANES, LANES), all16(factor), all16(-top));
+      exp_each(e, TOGETHER);
+      for (int j = 0; j < TOGETHER; j++) {
+        if (y) store16(y + start + done + j * LANES, LANES, e[j]);
+        sum += e[j];
+      }
+    }
+    EACH_PIECE(length - done) {
+      v16 e = exp16(fma16(load16(x + start + done + i, n), all16(factor), all16(-top)));
+      if (y) store16(y + start + done + i, n, e);
       if (n < LANES) {
         v16 kept = 0;
         memcpy(&kept, &e, n * sizeof(float));

@@ -51,31 +51,49 @@ INLINE float sum16(v16 x) {
   return c.x + c.y;
 }
 
-/// e^x within 1 ulp or so; 0 below about −103.97, ∞ above 88.73, subnormals included.
+/// Vectors whose long chains of operations are interleaved, to keep the processor's units busy.
+enum { TOGETHER = WIDTH == 16 ? 4 : 2 };
+
+/// A statement for each of `count` vectors, `j` being its index.
+#define INTERLEAVED(count, statement)                                      \
+  _Pragma("clang loop unroll(full)") for (int j = 0; j < (count); j++) { \
+    statement;                                                             \
+  }
+
+/// Replaces `count` ≤ TOGETHER vectors x with e^x, within 1 ulp or so; 0 below about −103.97, ∞
+/// above 88.73, subnormals included.
 ///
 /// x = n·ln 2 + r with ln 2 in two parts; e^r by its Taylor polynomial of degree 7, whose error is
 /// below 6e-9 for |r| ≤ ln 2 / 2; 2^n as two factors, so that neither overflows.
-INLINE v16 exp16(v16 x) {
-  x = x > 89.0f ? all16(89.0f) : x;
-  x = x < -105.0f ? all16(-105.0f) : x;
+INLINE void exp_each(v16 *x, const int count) {
+  static const float taylor[] = {1.0f / 720, 1.0f / 120, 1.0f / 24, 1.0f / 6, 0.5f, 1, 1};
   const float round = 0x1.8p23f;  // adding and subtracting it rounds to an integer
-  v16 shifted = fma16(x, all16(0x1.715476p0f), all16(round));
-  v16 n = shifted - round;
-  v16 r = fma16(n, all16(-0x1.62e4p-1f), x);
-  r = fma16(n, all16(-0x1.7f7d1cp-20f), r);
-  v16 p = all16(1.0f / 5040);
-  p = fma16(p, r, all16(1.0f / 720));
-  p = fma16(p, r, all16(1.0f / 120));
-  p = fma16(p, r, all16(1.0f / 24));
-  p = fma16(p, r, all16(1.0f / 6));
-  p = fma16(p, r, all16(0.5f));
-  p = fma16(p, r, all16(1));
-  p = fma16(p, r, all16(1));
-  i16 power = __builtin_bit_cast(i16, shifted) - __builtin_bit_cast(int32_t, round);
-  i16 half = power >> 1;
-  v16 first = __builtin_bit_cast(v16, (half + 127) << 23);
-  v16 second = __builtin_bit_cast(v16, (power - half + 127) << 23);
-  return p * first * second;
+  v16 shifted[TOGETHER], n[TOGETHER], r[TOGETHER];
+  INTERLEAVED(count, r[j] = x[j] > 89.0f ? all16(89.0f) : x[j])
+  INTERLEAVED(count, r[j] = r[j] < -105.0f ? all16(-105.0f) : r[j])
+  INTERLEAVED(count, shifted[j] = fma16(r[j], all16(0x1.715476p0f), all16(round)))
+  INTERLEAVED(count, n[j] = shifted[j] - round)
+  INTERLEAVED(count, r[j] = fma16(n[j], all16(-0x1.62e4p-1f), r[j]))
+  INTERLEAVED(count, r[j] = fma16(n[j], all16(-0x1.7f7d1cp-20f), r[j]))
+  INTERLEAVED(count, x[j] = all16(1.0f / 5040))
+#pragma clang loop unroll(full)
+  for (int i = 0; i < 7; i++) INTERLEAVED(count, x[j] = fma16(x[j], r[j], all16(taylor[i])))
+#pragma clang loop unroll(full)
+  for (int j = 0; j < count; j++) {
+#if WIDTH == 16
+    // Bit-identical: only the second of the two multiplications below can round.
+    x[j] = _mm512_scalef_ps(x[j], n[j]);
+#else
+    const i16 power = __builtin_bit_cast(i16, shifted[j]) - __builtin_bit_cast(int32_t, round);
+    const i16 half = power >> 1;
+    x[j] = x[j] * (v16)((half + 127) << 23) * (v16)((power - half + 127) << 23);
+#endif
+  }
+}
+
+INLINE v16 exp16(v16 x) {
+  exp_each(&x, 1);
+  return x;
 }
 
 /// 1 / (1 + e^−x)

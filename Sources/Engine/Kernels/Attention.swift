@@ -30,6 +30,35 @@ public func attention(
   }
 }
 
+/// Like `attention`, with both matrix multiplications in 8-bit integers; for inference.
+///
+/// Queries and keys are rotated and quantized as in a W8A8 matmul, and values have a scale per
+/// channel. The softmax weights of each 64 keys are integers up to 127, relative to their largest.
+/// - Parameters:
+///   - out: (T, heads · headSize), overwritten.
+///   - q: (T, heads · headSize), like `k` and `v`.
+/// - Precondition: the layout is `full`, and each head has its own keys.
+/// - Source: after Zhang et al. 2024 (SageAttention).
+public func int8Attention(
+  into out: FloatBuffer, q: FloatBuffer, k: FloatBuffer, v: FloatBuffer,
+  _ layout: AttentionLayout, _ shape: AttentionShape, on compute: Compute
+) {
+  precondition(
+    !layout.causal && layout.pieces.allSatisfy(\.prefix.isEmpty)
+      && shape.heads == shape.keyValueHeads, "bidirectional multi-head attention expected")
+  for x in [out, q, k, v] {
+    precondition(x.count == layout.rows * shape.columns, "(\(layout.rows), heads·size) expected")
+  }
+  let pieces = unsafe layout.pieces.map { piece in
+    var call = unsafe ck_attention_piece(piece, q: q, k: k, v: v, shape)
+    unsafe call.out = out.base + piece.own.lowerBound * shape.columns
+    return unsafe call
+  }
+  unsafe run(pieces, [], shape, layout, .f32) { call in
+    unsafe ck_int8_attention(compute.pool, &call)
+  }
+}
+
 /// The gradients of `attention`; the scores are recomputed, not stored.
 ///
 /// - Parameters:

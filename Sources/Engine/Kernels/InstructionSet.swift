@@ -10,6 +10,8 @@ public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
   case avx512
   /// The same and VNNI, which multiplies four 8-bit integers at a time.
   case avx512vnni
+  /// The same and AVX-512 BF16. It is `best` only on AMD processors, where it is faster than f32.
+  case avx512bf16
   /// The same and AMX, which multiplies tiles of bf16 numbers or 8-bit integers.
   case avx512amx
 
@@ -17,6 +19,7 @@ public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
   public static let best: InstructionSet =
     switch ck_isa_best() {
     case CK_ISA_AVX512_AMX: .avx512amx
+    case CK_ISA_AVX512_BF16: .avx512bf16
     case CK_ISA_AVX512_VNNI: .avx512vnni
     case CK_ISA_AVX512: .avx512
     case CK_ISA_AVX2: .avx2
@@ -35,6 +38,7 @@ public enum InstructionSet: String, CaseIterable, Comparable, Sendable {
     case .avx2: CK_ISA_AVX2
     case .avx512: CK_ISA_AVX512
     case .avx512vnni: CK_ISA_AVX512_VNNI
+    case .avx512bf16: CK_ISA_AVX512_BF16
     case .avx512amx: CK_ISA_AVX512_AMX
     }
   }

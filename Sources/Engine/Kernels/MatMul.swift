@@ -102,8 +102,9 @@ extension MatMul {
 public struct PackedMatrix: Sendable {
   /// op(B) is (k, n).
   public let n, k: Int
-  /// The quantised format; nil: floats.
+  /// The block-quantized format; nil: floats, or W8A8.
   let codes: QuantizedLayout?
+  public internal(set) var isW8A8 = false
   /// The instruction set it was packed for, which determines the width of the panels.
   let instructionSet: InstructionSet
   /// The format of elements that are not quantised.
@@ -111,7 +112,7 @@ public struct PackedMatrix: Sendable {
   /// The panels one after the other; if quantised, their bytes.
   let panels: FloatBuffer
 
-  public var isQuantized: Bool { codes != nil }
+  public var isQuantized: Bool { codes != nil || isW8A8 }
 
   /// Memory taken, in bytes.
   public var bytes: Int { 4 * panels.count }
@@ -121,7 +122,7 @@ public struct PackedMatrix: Sendable {
       compute.instructionSet == instructionSet,
       "packed for \(instructionSet), used on \(compute.instructionSet)")
     precondition(
-      codes != nil || compute.matmulFormat == matmulFormat,
+      isQuantized || compute.matmulFormat == matmulFormat,
       "packed as \(matmulFormat), used on \(compute.matmulFormat)")
   }
 }

@@ -45,7 +45,7 @@ struct NativeMatMul: MatMul {
     var call = unsafe call(into: c, a, shape, compute.matmulFormat)
     unsafe call.bias = bias.map { unsafe UnsafePointer($0.base) }
     guard let layout = b.codes else {
-      unsafe call.panels = UnsafeRawPointer(b.panels.base)
+      unsafe (call.panels, call.w8a8) = (UnsafeRawPointer(b.panels.base), b.isW8A8)
       unsafe ck_matmul(compute.pool, &call)
       return
     }

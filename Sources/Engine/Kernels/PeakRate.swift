@@ -17,7 +17,7 @@ public func peakGigaflops(
       switch numbers {
       case .f32: ck_fma_rate(isa)
       case .bf16: ck_bf16_rate(isa)
-      case .int8: ck_int8_rate(isa)
+      case .int8, .w8a8: ck_int8_rate(isa)
       }
     return max(best, rate / 1e9)
   }

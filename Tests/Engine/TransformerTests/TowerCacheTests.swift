@@ -87,7 +87,7 @@ struct TowerCacheTests {
     for precision in Precision.allCases {
       #expect(try generationCost("first", precision).imagesCached == 0)
     }
-    #expect(cache.towerCount == 3)
+    #expect(cache.towerCount == Precision.allCases.count)
   }
 
   @Test("are not cached while it is trained, or if it is cheap to run")

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 9_943_757_415_311_479_406)
+    #expect(hash == 10_603_208_392_764_669_125)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

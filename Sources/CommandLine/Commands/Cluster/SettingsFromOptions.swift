@@ -5,6 +5,7 @@ import Formats
 import Foundation
 import Locations
 import Settings
+import Transformer
 
 /// Options for a run without a config file: models and images are given on the command line.
 struct SettingsFromOptions: ParsableArguments {
@@ -31,8 +32,13 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp("Instructions that the teacher generates per image.", valueName: "count"))
   var instructionsPerImage = 3
+  @Option(
+    help: ArgumentHelp(
+      "Shrink the student to this image resolution, and fine-tune its vision encoder, too.",
+      valueName: "pixels"))
+  var resolution: Int?
 
-  var isUsed: Bool { teacher != nil || student != nil || images != nil }
+  var isUsed: Bool { teacher != nil || student != nil || images != nil || resolution != nil }
 
   private var isServer: Bool {
     teacher.map { $0.contains("://") || KeySource(written: $0) != nil } == true
@@ -67,7 +73,9 @@ struct SettingsFromOptions: ParsableArguments {
         .compactMap { key, value in try value.map { "\(key): \(try yamlString($0))" } }
         .joined(separator: ", ")
     }
-    let text = try settings(teacher, student, images, in: folder, server: server)
+    let shrunk = resolution.map { "\(folder)/shrunk-\(runName(ofFolder: student))-\($0)" }
+    let text = try settings(
+      teacher, shrunk.map { absolutePath($0) } ?? student, images, in: folder, server: server)
     if FileManager.default.fileExists(atPath: path) {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
       guard try ClusterSettings.load(file: path) == ClusterSettings.parse(text, file: path) else {
@@ -79,7 +87,11 @@ struct SettingsFromOptions: ParsableArguments {
       for model in [teacher, student] where hubName(model) != nil {
         _ = try ModelConfig(folder: modelPath(model, weights: false))
       }
+      let model = try resolution.map {
+        try shrunkModel(student, resolution: $0, decoderLayers: nil)
+      }
       try makeRunFolder(folder)
+      if let model, let shrunk { try model.save(folder: shrunk) }
       try CommandLineTool.write(Data(text.utf8), toFile: path)
       log("comd: saved these options as \(path)")
     }
@@ -99,6 +111,10 @@ struct SettingsFromOptions: ParsableArguments {
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
     let questionsLine =
       instructions == nil ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
+    let finetune =
+      resolution == nil
+      ? ""
+      : "\nfinetune: { trainable: all, learning_rate: 5e-5, batch_size: 8, num_train_epochs: 2 }"
     return """
       # Written by `comd run` from its options. \"comd init\" writes a file with all settings.
       run: \(try yamlString(runName(ofFolder: folder)))
@@ -107,7 +123,7 @@ struct SettingsFromOptions: ParsableArguments {
         student: { path: \(try model(student)) }
       data:
         instructions: \(try quoted(instructions ?? questions))
-        images: \(try quoted(images))\(captionsLine)\(questionsLine)
+        images: \(try quoted(images))\(captionsLine)\(questionsLine)\(finetune)
 
       """
   }

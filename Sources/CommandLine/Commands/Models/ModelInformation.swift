@@ -175,6 +175,9 @@ struct ModelFacts: Encodable {
   var vocabulary: Int
   var context: Int
   var imageTokens: Int
+  /// For an image with the most tiles: in total, and in the vision encoder alone.
+  var imageGflop: Double?
+  var encoderGflop: Double?
   var keyValueBytesPerToken: Int
   var hasTokenizer: Bool
   var generation: Generation
@@ -196,6 +199,8 @@ struct ModelFacts: Encodable {
     vocabulary = text.vocabularySize
     context = text.contextLength
     imageTokens = outline.imageTokens
+    imageGflop = outline.imageOperations.map { $0.total / 1e9 }
+    encoderGflop = outline.imageOperations.map { $0.tower / 1e9 }
     keyValueBytesPerToken =
       outline.keyValueBytes(
         sequences: 1, positions: 64, limits: GenerationLimits(pageRows: 64)) / 64
@@ -220,10 +225,13 @@ struct ModelFacts: Encodable {
     let shares = textTable(
       ["workers", "MiB per worker"],
       training.workers.map { ["\($0.workers)", mebibytes($0.bytesPerWorker)] })
+    let work = imageGflop.map {
+      "\nup to \(short($0)) GFLOP per image, \(short(encoderGflop ?? 0)) in the vision encoder"
+    }
     return """
       \(architecture)
       \(layers) layers, hidden size \(hiddenSize), \(heads) heads (\(keyValueHeads) KV heads)
-      vocabulary \(vocabulary), context \(context), \(imageTokens) tokens per image
+      vocabulary \(vocabulary), context \(context), \(imageTokens) tokens per image\(work ?? "")
       \(keyValueBytesPerToken) bytes of KV cache per token
       tokenizer: \(hasTokenizer ? "present" : "none")
 

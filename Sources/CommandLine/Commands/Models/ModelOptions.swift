@@ -30,7 +30,8 @@ package struct ComputeOptions: ParsableArguments {
       switch precision {
       case .f32: .f32
       case .bf16: .bf16
-      case .int8: throw CommandError.usage("--precision int8 is for generation only")
+      case .int8, .w8a8:
+        throw CommandError.usage("--precision \(precision.rawValue) is for generation only")
       }
     }
   }

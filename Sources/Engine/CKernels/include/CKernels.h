@@ -15,7 +15,8 @@ typedef enum {
   CK_ISA_AVX2 = 1,
   CK_ISA_AVX512 = 2,
   CK_ISA_AVX512_VNNI = 3,
-  CK_ISA_AVX512_AMX = 4,
+  CK_ISA_AVX512_BF16 = 4,
+  CK_ISA_AVX512_AMX = 5,
 } ck_isa;
 
 /// The best that this processor and its operating system support.
@@ -73,6 +74,7 @@ typedef struct {
   size_t lda, ldb, ldc;
   bool transpose_a, transpose_b, accumulate;
   bool bf16;  // A and B are rounded to bf16; bf16_matmul.h defines the order of the sums
+  bool w8a8;  // `panels` were written by `ck_w8a8_place`; `bf16` is ignored
   // op(B) as packed by `ck_pack`, used instead of `b`; NULL: not packed.
   const void *panels;
   // Quantised op(B), used instead of `b`; NULL: not quantised.
@@ -114,6 +116,16 @@ void ck_packed_row(
 /// Packs op(B), described by n, k, b, ldb, transpose_b and bf16, into panels. Only pools with the
 /// same instruction set can read them.
 void ck_pack(ck_pool *pool, const ck_matmul_args *args, void *panels);
+
+/// Terms that a W8A8 matmul rotates together.
+enum { CK_W8A8_BLOCK = 64 };
+
+/// Bytes of the W8A8 panels of W (n, k). The caller aligns them to 64 bytes and fills them with
+/// zeros first.
+size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k);
+
+/// Quantizes a row of W into the panels. `values` has room for whole blocks, and is overwritten.
+void ck_w8a8_place(const ck_pool *pool, void *panels, size_t k, size_t row, float *values);
 
 typedef enum {
   CK_ADD,          // out0 += in0
@@ -278,6 +290,9 @@ typedef struct {
 } ck_attention;
 
 void ck_attention_forward(ck_pool *pool, const ck_attention *work);
+/// The forward pass in 8-bit integers: not causal, without prefixes, pages or `log_sum_exp`, and
+/// with one key head for each head.
+void ck_int8_attention(ck_pool *pool, const ck_attention *work);
 /// Bytes that the keys (or the values) of one key head take as bf16 panels.
 size_t ck_bf16_side_bytes(size_t positions, size_t size);
 /// Adds to dk and dv, overwrites dq.

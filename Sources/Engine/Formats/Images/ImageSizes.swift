@@ -132,4 +132,27 @@ extension ImageProcessor {
     }
     return limited
   }
+
+  /// The processor for a vision tower whose input has `edge` pixels per side, not `old`. It makes
+  /// one tile of every image.
+  public func oneTile(of edge: Int, insteadOf old: Int) -> ImageProcessor {
+    func scaled(_ size: Size) -> Size {
+      Size(height: max(edge, size.height * edge / old), width: max(edge, size.width * edge / old))
+    }
+    var processor = self
+    processor.crop = crop.map(scaled)
+    switch resize {
+    case .shortestEdge(let pixels): processor.resize = .shortestEdge(max(edge, pixels * edge / old))
+    case .longestEdge: processor.resize = .longestEdge(edge)
+    case .exact(let size): processor.resize = .exact(scaled(size))
+    case .none, .area: break
+    }
+    switch tileRule {
+    case .whole: processor.tileRule = .whole(edge: edge)
+    case .covering: processor.tileRule = .covering(edge: edge)
+    case .closestRatio: processor.tileRule = .closestRatio(edge: edge, tiles: 1...1)
+    case nil: break
+    }
+    return processor
+  }
 }

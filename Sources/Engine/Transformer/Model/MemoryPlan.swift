@@ -10,6 +10,8 @@ public struct ModelOutline: Sendable {
   public let imageProcessor: ImageProcessor?
   /// Matrices that are kept quantised, by name.
   private var coded: [String: QuantizedLayout]
+  /// The names of the matrices that are kept in W8A8 instead.
+  private var w8a8: Set<String> = []
   private var matmulFormat = FloatFormat.f32
   private var keyValues = FloatFormat.f32
   let layout: ParameterLayout
@@ -26,9 +28,7 @@ public struct ModelOutline: Sendable {
     if isDirectory.boolValue {
       self.init(try ModelConfig(writingText: path), try ImageProcessor.find(in: path))
       try config.checkWork(of: imageProcessor, model: path)
-      for parameter in layout.parameters {
-        coded[parameter.name] = parameter.codes(nil, precision)
-      }
+      for parameter in layout.parameters { keep(parameter, stored: nil, precision) }
       (matmulFormat, keyValues) = (precision.matmulFormat, precision.matmulFormat)
       return
     }
@@ -37,9 +37,15 @@ public struct ModelOutline: Sendable {
     (matmulFormat, keyValues) = (precision.matmulFormat, precision.matmulFormat)
     let store = model.tensors
     for parameter in layout.parameters where store.contains(parameter.name) {
-      coded[parameter.name] = parameter.codes(
-        try store.encoding(of: parameter.name).quantization, precision)
+      keep(parameter, stored: try store.encoding(of: parameter.name).quantization, precision)
     }
+  }
+
+  private mutating func keep(
+    _ parameter: ParameterLayout.Parameter, stored: QuantizationFormat?, _ precision: Precision
+  ) {
+    coded[parameter.name] = parameter.codes(stored, precision)
+    if parameter.isW8A8(stored, precision, config) { w8a8.insert(parameter.name) }
   }
 
   /// - Precondition: the config describes a model that generates text.
@@ -78,6 +84,16 @@ public struct ModelOutline: Sendable {
   }
   private var plannedImageTokens: Int { vlm?.imageTokensMax(plannedProcessor) ?? 0 }
 
+  /// FLOPs for an image with the most tiles: of the vision tower, and with the language model's
+  /// pass over the image tokens. Nil without a tower.
+  public var imageOperations: (tower: Double, total: Double)? {
+    guard let vlm else { return nil }
+    let (tiles, patches) = vlm.towerInputMax(plannedProcessor)
+    let tower =
+      Double(tiles) * vlm.tower.forwardOperations(patches: patches, layers: vlm.visionLayersUsed)
+    return (tower, tower + text.forwardOperations(length: plannedImageTokens, logits: 0))
+  }
+
   public var architecture: String {
     vlm.map { vlm in
       "\(vlm.modelType) (\(vlm.tower.family), \(text.architecture.rawValue))"
@@ -103,6 +119,14 @@ extension ParameterLayout.Parameter {
     else { return nil }
     let layout = QuantizedLayout(format, activations: precision.activations)
     return shape[1] % layout.group == 0 ? layout : nil
+  }
+
+  /// Whether the kernels keep this matrix in W8A8, which takes precedence over `codes`. Rows of an
+  /// embedding must stay readable.
+  func isW8A8(_ stored: QuantizationFormat?, _ precision: Precision, _ config: ModelConfig) -> Bool
+  {
+    precision == .w8a8 && stored == nil && shape.count == 2 && isPacked(config)
+      && !name.hasSuffix("embed_tokens.weight") && PackedMatrix.w8a8Inputs ~= shape[1]
   }
 }
 
@@ -162,6 +186,10 @@ extension ModelOutline {
       let count = parameter.range.count
       guard parameter.part != .unused else { return bytes }
       if compute.canReadQuantized && parameter.isLookedUp(config) { return bytes }
+      if compute.canReadQuantized && w8a8.contains(parameter.name) {
+        return bytes
+          + PackedMatrix.bytes(w8a8: (parameter.shape[0], parameter.shape[1]), on: compute)
+      }
       let codes = coded[parameter.name]
       guard codes != nil || parameter.isPacked(config) else { return bytes + 4 * count }
       return bytes

@@ -71,32 +71,6 @@ extension Model {
     return model
   }
 
-  /// The same model with only the first layers of its language model.
-  /// - Precondition: `layers` is from 1 to the model's number of layers; no adapters.
-  public func cut(layers: Int) -> Model {
-    precondition(adapters == nil, "merge the LoRA adapters before slicing the model")
-    let config: ModelConfig
-    switch self.config {
-    case .decoder(let text): config = .decoder(text.cut(layers: layers))
-    case .visionLanguage(var vlm):
-      vlm.decoder = vlm.decoder.cut(layers: layers)
-      vlm.deepstackLayers = Array(vlm.deepstackLayers.prefix(layers))
-      config = .visionLanguage(vlm)
-    case .vision: preconditionFailure("a vision tower cannot generate text")
-    }
-    var result = Model(
-      config: config, parameters: FloatBuffer(zeros: ParameterLayout(config).count),
-      tokenizer: tokenizer, imageProcessor: imageProcessor)
-    result.generationConfig = generationConfig
-    for parameter in result.layout.parameters {
-      guard let source = tensor(parameter.name) else {
-        preconditionFailure("\(parameter.name) is in no model of this shape")
-      }
-      result.parameters[parameter.range].copy(from: source)
-    }
-    return result
-  }
-
   private func copyLanguage(of other: Model) {
     parameters[layout.range(of: .language)].copy(
       from: other.parameters[other.layout.range(of: .language)])
@@ -129,25 +103,17 @@ extension Model {
 
   /// The projector's output for an image of noise: (P, hidden size).
   private func projectedNoise(seed: UInt64, on compute: Compute) throws -> FloatBuffer {
-    let arena = Arena()
-    guard let tower = VisionTower(self, isPacked: false, compute: compute, arena: arena),
-      let projector = Projector(self, isPacked: false, compute: compute, arena: arena)
-    else { preconditionFailure("a model without a tower has no projector") }
-    let (channels, side) = (tower.config.channelCount, tower.config.imageSize)
+    guard let encoder = ImageEncoder(self, on: compute), let tower = vlm?.tower else {
+      preconditionFailure("a model without a tower has no projector")
+    }
+    let (channels, side) = (tower.channelCount, tower.imageSize)
     var stream = SeededRandom(seed: seed ^ fnv1a("noise".utf8))
     // Uniform with variance 1, like normalised pixels.
     let values = (0..<channels * side * side).map { _ in
       Float(3.0.squareRoot() * (2 * stream.unit() - 1))
     }
     let image = PixelValues(channels: channels, height: side, width: side, values: values)
-    let grid = try tower.vlm.grid(of: image)
-    let count = tower.vlm.featureCount(of: grid)
-    let state = tower.forward([image], grids: [grid], keepsLayers: false)
-    let features = arena.floats(count * tower.featureColumns)
-    tower.selectFeatures(into: features, state.output, [grid])
-    let projected = FloatBuffer(zeros: count * text.hiddenSize)
-    _ = projector.forward(features, into: projected)
-    return projected
+    return try encoder.tokens(of: image)
   }
 }
 

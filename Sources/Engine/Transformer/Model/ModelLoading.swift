@@ -123,6 +123,14 @@ extension TensorStore {
   ) throws(FormatError) -> PackedMatrix? {
     try require(parameter.name, shape: parameter.shape)
     let stored = try encoding(of: parameter.name).quantization
+    if parameter.isW8A8(stored, precision, config) {
+      let matrix = PackedMatrix(
+        w8a8: (parameter.shape[0], parameter.shape[1]), in: memory, on: compute)
+      try readRows(parameter.name, shape: parameter.shape) { row, values in
+        matrix.quantizeRow(row, values, on: compute)
+      }
+      return matrix
+    }
     if let codes = parameter.codes(stored, precision) {
       let matrix = PackedMatrix(
         outputs: parameter.shape[0], inputs: parameter.shape[1], codes: codes, in: memory,

@@ -21,7 +21,7 @@ extension Precision {
   var activations: QuantizedLayout.Activations {
     switch self {
     case .f32, .bf16: .f32
-    case .int8: .int8
+    case .int8, .w8a8: .int8
     }
   }
 
@@ -29,7 +29,7 @@ extension Precision {
   var matmulFormat: FloatFormat {
     switch self {
     case .f32: .f32
-    case .bf16, .int8: .bf16
+    case .bf16, .int8, .w8a8: .bf16
     }
   }
 
@@ -37,7 +37,7 @@ extension Precision {
   var quantization: QuantizationFormat? {
     switch self {
     case .f32, .bf16: nil
-    case .int8: QuantizationFormat(bits: 8, block: 32, hasOffsets: false, scales: .f32)
+    case .int8, .w8a8: QuantizationFormat(bits: 8, block: 32, hasOffsets: false, scales: .f32)
     }
   }
 }

@@ -56,7 +56,8 @@ extension VisionTower {
     let output = arena.floats(vlm.featureLevels * counts.reduce(0, +))
     let matrices = weights.layers.flatMap { $0.queryKeyValue + [$0.output, $0.first, $0.second] }
     let isQuantized = matrices.contains { $0.packed?.isQuantized == true }
-    let tower = "\(cached.identity) \(compute.matmulFormat) \(isQuantized)"
+    let scheme = matrices.contains { $0.packed?.isW8A8 == true } ? "w8a8" : "\(isQuantized)"
+    let tower = "\(cached.identity) \(compute.matmulFormat) \(scheme)"
     var start = 0
     for (index, count) in counts.enumerated() {
       arena.scope {

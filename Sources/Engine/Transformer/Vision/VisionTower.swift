@@ -146,10 +146,10 @@ extension VisionTower {
     for (index, layer) in weights.layers[..<layersUsed].enumerated() {
       if keepsLayers {
         let next = arena.floats(embedded.count)
-        states.append(forward(layer, current, into: next, layout, rotary))
+        states.append(forward(layer, current, into: next, layout, rotary, isKept: true))
         current = next
       } else {
-        arena.scope { _ = forward(layer, current, into: spare, layout, rotary) }
+        arena.scope { _ = forward(layer, current, into: spare, layout, rotary, isKept: false) }
         swap(&current, &spare)
       }
       if let level = vlm.deepstackLayers.firstIndex(of: index) {
@@ -232,9 +232,11 @@ extension VisionTower {
 
   /// One layer: `m = x + s₁ · attention(norm(x))`, `y = m + s₂ · feedForward(norm(m))`; without
   /// LayerScale both s are 1.
+  ///
+  /// - Parameter isKept: whether the returned state is needed; otherwise parts are overwritten.
   private func forward(
     _ layer: VisionLayerTensors<FloatBuffer>, _ x: FloatBuffer, into y: FloatBuffer,
-    _ layout: AttentionLayout, _ rotary: RotaryTable?
+    _ layout: AttentionLayout, _ rotary: RotaryTable?, isKept: Bool
   ) -> VisionLayerState {
     let rows = layout.rows
     func floats(_ width: Int) -> FloatBuffer { arena.floats(rows * width) }
@@ -258,14 +260,18 @@ extension VisionTower {
         }
       }
       rotate(query, key, rotary, inverse: false)
-      attention(
-        into: attentionValues, logSumExp: logSumExp, q: query, k: key, v: value, layout, shape,
-        on: compute)
+      if layer.output.packed?.isW8A8 == true {
+        int8Attention(into: attentionValues, q: query, k: key, v: value, layout, shape, on: compute)
+      } else {
+        attention(
+          into: attentionValues, logSumExp: logSumExp, q: query, k: key, v: value, layout, shape,
+          on: compute)
+      }
       layer.output.apply(attentionValues, into: attentionOutput, rows: rows, on: compute)
       addResidual(x, attentionOutput, scales: layer.attentionScale, into: attentionResidual)
       norm(layer.feedForwardNorm, attentionResidual, into: normed)
       layer.first.apply(normed, into: hidden, rows: rows, on: compute)
-      let activated = floats(config.intermediateSize)
+      let activated = isKept ? floats(config.intermediateSize) : hidden
       activate(into: activated, hidden, activation, on: compute)
       layer.second.apply(activated, into: feedForwardOutput, rows: rows, on: compute)
       addResidual(attentionResidual, feedForwardOutput, scales: layer.feedForwardScale, into: y)
@@ -285,11 +291,8 @@ extension VisionTower {
   private func addResidual(
     _ x: FloatBuffer, _ branch: FloatBuffer, scales: FloatBuffer?, into y: FloatBuffer
   ) {
-    if let scales {
-      layerScale(into: y, branch, scales: scales, on: compute)
-    } else {
-      y.copy(from: branch)
-    }
+    guard let scales else { return add(branch, x, into: y, on: compute) }
+    layerScale(into: y, branch, scales: scales, on: compute)
     add(into: y, x, on: compute)
   }
 

@@ -42,7 +42,8 @@ typedef struct Comd__TrainingStatus__Failed Comd__TrainingStatus__Failed;
 typedef enum _Comd__Precision {
   COMD__PRECISION__PRECISION_F32 = 0,
   COMD__PRECISION__PRECISION_BF16 = 1,
-  COMD__PRECISION__PRECISION_INT8 = 2
+  COMD__PRECISION__PRECISION_INT8 = 2,
+  COMD__PRECISION__PRECISION_W8A8 = 3
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__PRECISION)
 } Comd__Precision;
 typedef enum _Comd__StopReason {

@@ -105,9 +105,14 @@ extension PageLayout {
     guard precision == .bf16 else {
       return (keys + d * rows + row, values + row * headSize + d)
     }
+    // Pairs are neighbors, but VDPBF16PS needs the terms (2, 0), (3, 1), (6, 4), …
+    func offset(_ term: Int) -> Int {
+      let slot = InstructionSet.best == .avx512bf16 ? term / 4 * 4 + [1, 3, 0, 2][term % 4] : term
+      return slot / 2 * 32 + slot % 2
+    }
     return (
-      keys + row / 16 * 16 * paddedSize + d / 2 * 32 + row % 16 * 2 + d % 2,
-      values + (d / 16 * rows + row / 2 * 2) * 16 + d % 16 * 2 + row % 2
+      keys + row / 16 * 16 * paddedSize + offset(d) + row % 16 * 2,
+      values + d / 16 * rows * 16 + offset(row) + d % 16 * 2
     )
   }
 

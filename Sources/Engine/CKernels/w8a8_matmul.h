@@ -1,0 +1,257 @@
+// W8A8 matrix multiplication: 8-bit weights with one scale for each output channel, and 8-bit
+// activations with one for each token. `w8a8MatMulReference` defines the arithmetic. The whole sum
+// is an exact integer, so every instruction set gives bit-identical results. Included once per
+// instruction set.
+//
+// A single scale cannot serve a row with outliers. Both sides are therefore first multiplied with
+// the same block-diagonal Hadamard matrix, which spreads an outlier over its block and leaves the
+// product unchanged (Ashkboos et al. 2024, QuaRot).
+
+enum {
+  W8A8_BLOCK = CK_W8A8_BLOCK,
+  /// Rows of a strip: with two registers of sums each, they fill the register file.
+  W8A8_ROWS = WIDTH == 16 ? 12 : 4,
+  /// 32-bit words of a block, each a quad of terms.
+  W8A8_QUADS = W8A8_BLOCK / 4,
+};
+
+/// The butterflies between lanes `distance` apart: the lower gets a + b, the upper a − b.
+#define BUTTERFLY(x, d)                                                                          \
+  ((v16)((u16)(x) ^ ((lane & (d)) != 0 ? (u16)(0x80000000) : (u16)(0))) +                        \
+   __builtin_shufflevector(                                                                      \
+       x, x, 0 ^ d, 1 ^ d, 2 ^ d, 3 ^ d, 4 ^ d, 5 ^ d, 6 ^ d, 7 ^ d, 8 ^ d, 9 ^ d, 10 ^ d, 11 ^ d, \
+       12 ^ d, 13 ^ d, 14 ^ d, 15 ^ d))
+
+/// The unnormalized Walsh-Hadamard transform of a block, in place.
+INLINE void hadamard64(v16 x[4]) {
+  const u16 lane = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+  const v16 a = x[0] + x[2], b = x[1] + x[3], c = x[0] - x[2], d = x[1] - x[3];
+  x[0] = a + b, x[1] = a - b, x[2] = c + d, x[3] = c - d;
+#pragma clang loop unroll(full)
+  for (int i = 0; i < 4; i++) {
+    x[i] = BUTTERFLY(x[i], 8);
+    x[i] = BUTTERFLY(x[i], 4);
+    x[i] = BUTTERFLY(x[i], 2);
+    x[i] = BUTTERFLY(x[i], 1);
+  }
+}
+#undef BUTTERFLY
+
+/// The bits of |x|. They are ordered like the magnitudes, with NaN above infinity.
+INLINE i16 magnitude_bits(v16 x) { return (i16)x & 0x7fffffff; }
+
+/// Rotates `k` terms, padded with zeros to whole blocks, into `to`. Returns the largest magnitude.
+INLINE float rotate_row(float *to, const float *from, size_t k) {
+  i16 top = 0;
+  for (size_t start = 0; start < k; start += W8A8_BLOCK) {
+    const float *block = from + start;
+    if (k - start < W8A8_BLOCK) {
+      memmove(to + start, block, (k - start) * sizeof(float));
+      memset(to + k, 0, (start + W8A8_BLOCK - k) * sizeof(float));
+      block = to + start;
+    }
+    v16 x[4];
+    for (int i = 0; i < 4; i++) x[i] = load16(block + i * LANES, LANES);
+    hadamard64(x);
+    for (int i = 0; i < 4; i++) {
+      store16(to + start + i * LANES, LANES, x[i]);
+      top = __builtin_elementwise_max(top, magnitude_bits(x[i]));
+    }
+  }
+  return __builtin_bit_cast(float, __builtin_reduce_max(top));
+}
+
+/// What is added to a code in a panel: VNNI needs one unsigned operand.
+INLINE int32_t panel_excess(void) { return int8_excess(8, false); }
+
+/// The header of a quantized row.
+typedef struct {
+  /// 0 for a row of almost zeros, NaN for one that is not finite.
+  float scale;
+  /// What its integer sums begin with, to cancel `panel_excess`.
+  int32_t start;
+} w8a8_row;
+
+/// Rotates and quantizes a row. Its blocks of codes are written `step` bytes apart.
+///
+/// - scratch: `ck_w8a8_terms(k)` floats; may be `from`.
+static w8a8_row quantize_row(int8_t *to, size_t step, float *scratch, const float *from, size_t k) {
+  const float most = rotate_row(scratch, from, k);
+  const bool usable = most >= 0x1p-100f && most <= 0x1p120f;
+  const float inverse = 127 / most;
+  i16 sum = 0;
+  for (size_t start = 0; start < k; start += W8A8_BLOCK, to += step)
+    for (int i = 0; i < 4; i++) {
+      const i16 codes =
+          usable ? round16_int8(load16(scratch + start + i * LANES, LANES), inverse) : (i16)(0);
+      sum += codes;
+      ((c16 *)to)[i] = __builtin_convertvector(codes, c16);
+    }
+  return (w8a8_row){
+      usable ? most / 127 : most < 1 ? 0 : NAN, -panel_excess() * __builtin_reduce_add(sum)};
+}
+
+// A strip has a block of headers, one line for each row, and then each block of codes for all its
+// rows. A panel has the scales of its columns, then each quad of terms for all its columns.
+
+INLINE int8_t *w8a8_strip_row(void *strips, size_t k, size_t row) {
+  return (int8_t *)strips + row / W8A8_ROWS * W8A8_ROWS * ck_w8a8_row_bytes(k) +
+         row % W8A8_ROWS * W8A8_BLOCK;
+}
+
+/// Quantizes the rows [begin, end) of A into strips.
+static void w8a8_rows(
+    ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end) {
+  float *scratch = ck_buffer_reserve(&space->packed_a, ck_w8a8_terms(args->k));
+  enum { STEP = W8A8_ROWS * W8A8_BLOCK };
+  for (size_t row = begin; row < end; row++) {
+    int8_t *header = w8a8_strip_row(strips, args->k, row);
+    *(w8a8_row *)header =
+        quantize_row(header + STEP, STEP, scratch, args->a + row * args->lda, args->k);
+  }
+}
+
+/// Quantizes the weights of one output into its column of the panels.
+///
+/// - scratch: `ck_w8a8_terms(k)` floats; may be `from`.
+static void w8a8_column(void *panels, size_t k, size_t column, float *scratch, const float *from) {
+  const size_t terms = ck_w8a8_terms(k);
+  uint32_t *to = (uint32_t *)panels + column / PANEL * PANEL * (1 + terms / 4) + column % PANEL;
+  // Each code overwrites a float that has been read.
+  const w8a8_row row = quantize_row((int8_t *)scratch, W8A8_BLOCK, scratch, from, k);
+  // Each of the two transforms lacks a factor of 1 / √64.
+  *to = __builtin_bit_cast(uint32_t, row.scale / W8A8_BLOCK);
+  for (size_t quad = 0; quad < terms / 4; quad++) {
+    uint32_t codes;
+    memcpy(&codes, scratch + quad, sizeof codes);
+    to[(1 + quad) * PANEL] = codes ^ (uint32_t)panel_excess() * 0x01010101;
+  }
+}
+
+/// sum (rows, 2) += one block of a strip times one of a panel.
+///
+/// - a: its rows are `row_step` words apart, its quads `quad_step`.
+/// - bits: 8, or 7 if the panel's codes are not negative and have no excess.
+INLINE void w8a8_block(
+    const int rows, vi sum[W8A8_ROWS][2], const int32_t *a, const int row_step, const int quad_step,
+    const vi *b, const int bits) {
+#pragma clang loop unroll_count(2)
+  for (int quad = 0; quad < W8A8_QUADS; quad++) {
+#if defined(DOT_VNNI)
+    const ready_quad columns[2] = {b[2 * quad], b[2 * quad + 1]};
+#else
+    const ready_quad columns[2] = {
+        int8_ready(b[2 * quad], bits), int8_ready(b[2 * quad + 1], bits)};
+#endif
+#pragma clang loop unroll(full)
+    for (int r = 0; r < rows; r++) {
+      const vi terms = int8_terms(a + r * row_step + quad * quad_step);
+#pragma clang loop unroll(full)
+      for (int v = 0; v < 2; v++) {
+        const vi partial = dot4(partial_begin(sum[r][v]), columns[v], terms, bits);
+        sum[r][v] = partial_end(sum[r][v], partial);
+        KEEP_IN_ORDER(sum[r][v]);
+      }
+    }
+  }
+}
+
+/// One strip times one panel.
+typedef struct {
+  size_t k;
+  const int32_t *strip;
+  const vi *panel;
+  float *c;
+  size_t ldc;
+  /// What the products are added to: C, or with a `step` of 0 the bias or zeros.
+  const float *from;
+  size_t step;
+  /// For each block of terms, `lines` cache lines from `next` on are prefetched.
+  const uint8_t *next;
+  size_t lines;
+} w8a8_step;
+
+INLINE void w8a8_tile(const int rows, w8a8_step s) {
+  vi sum[W8A8_ROWS][2];
+#pragma clang loop unroll(full)
+  for (int r = 0; r < rows; r++)
+    sum[r][0] = sum[r][1] = (vi)(s.strip[r * W8A8_QUADS + 1]);
+  const int32_t *a = s.strip;
+  const vi *b = s.panel + 2;
+  for (size_t term = 0; term < s.k; term += W8A8_BLOCK, b += 2 * W8A8_QUADS) {
+    for (size_t i = 0; i < s.lines; i++, s.next += 64) __builtin_prefetch(s.next, 0, 2);
+    a += W8A8_ROWS * W8A8_QUADS;
+    w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, 8);
+  }
+#pragma clang loop unroll(full)
+  for (int r = 0; r < rows; r++) {
+    const float scale = __builtin_bit_cast(float, s.strip[r * W8A8_QUADS]);
+#pragma clang loop unroll(full)
+    for (int v = 0; v < 2; v++)
+      *(vf_unaligned *)(s.c + r * s.ldc + v * WIDTH) = __builtin_elementwise_fma(
+          AS_FLOATS(sum[r][v]) * scale, (vf)s.panel[v],
+          (vf)(*(const vf_unaligned *)(s.from + r * s.step + v * WIDTH)));
+  }
+}
+
+#define W8A8_TILE(rows) \
+  static void w8a8_tile_##rows(const w8a8_step *s) { w8a8_tile(rows, *s); }
+W8A8_TILE(1) W8A8_TILE(2) W8A8_TILE(3) W8A8_TILE(4)
+#if WIDTH == 16
+W8A8_TILE(5) W8A8_TILE(6) W8A8_TILE(7) W8A8_TILE(8) W8A8_TILE(9) W8A8_TILE(10) W8A8_TILE(11)
+W8A8_TILE(12)
+#endif
+#undef W8A8_TILE
+
+/// [rows − 1]
+static void (*const w8a8_tiles[W8A8_ROWS])(const w8a8_step *) = {
+    w8a8_tile_1, w8a8_tile_2, w8a8_tile_3, w8a8_tile_4,
+#if WIDTH == 16
+    w8a8_tile_5, w8a8_tile_6, w8a8_tile_7, w8a8_tile_8, w8a8_tile_9, w8a8_tile_10, w8a8_tile_11,
+    w8a8_tile_12,
+#endif
+};
+
+/// Runs a step on `rows` rows and `width` columns of C.
+INLINE void w8a8_strip(const w8a8_step *s, size_t rows, size_t width) {
+  if (width == PANEL) {
+    w8a8_tiles[rows - 1](s);
+    return;
+  }
+  float whole[W8A8_ROWS * PANEL] = {0};
+  for (size_t r = 0; r < rows; r++)
+    memcpy(whole + r * PANEL, s->from + r * s->step, width * sizeof(float));
+  w8a8_step padded = *s;
+  padded.from = padded.c = whole;
+  padded.step = padded.ldc = PANEL;
+  w8a8_tiles[rows - 1](&padded);
+  for (size_t r = 0; r < rows; r++)
+    memcpy(s->c + r * s->ldc, whole + r * PANEL, width * sizeof(float));
+}
+
+/// Multiplies the rows [begin, end), which begin a strip, with all columns, panel by panel.
+static void w8a8_matmul_job(const ck_matmul_args *args, void *strips, size_t begin, size_t end) {
+  static const float zeros[PANEL];
+  const size_t bytes = PANEL * (4 + ck_w8a8_terms(args->k));
+  const size_t count = (end - begin + W8A8_ROWS - 1) / W8A8_ROWS;
+  w8a8_step s = {.k = args->k, .ldc = args->ldc, .lines = (PANEL + count - 1) / count};
+  for (size_t column = 0; column < args->n; column += PANEL) {
+    const size_t width = args->n - column < PANEL ? args->n - column : PANEL;
+    const uint8_t *panel =
+        (const uint8_t *)args->panels + (args->first_column + column) / PANEL * bytes;
+    s.panel = (const vi *)panel;
+    // The strips share the prefetching of the next panel. A single one prefetches its own.
+    s.next = panel + (count > 1 ? bytes : 4096);
+    for (size_t row = begin; row < end; row += W8A8_ROWS) {
+      const size_t rows = end - row < W8A8_ROWS ? end - row : W8A8_ROWS;
+      s.strip = (const int32_t *)w8a8_strip_row(strips, args->k, row);
+      s.c = args->c + row * s.ldc + column;
+      s.from = args->accumulate ? s.c : args->bias ? args->bias + column : zeros;
+      s.step = args->accumulate ? s.ldc : 0;
+      for (size_t r = 0; r < rows; r++)
+        for (size_t i = 0; i < width; i += LANES) __builtin_prefetch(s.c + r * s.ldc + i, 1);
+      w8a8_strip(&s, rows, width);
+      s.next += s.lines * ck_w8a8_terms(args->k);
+    }
+  }
+}

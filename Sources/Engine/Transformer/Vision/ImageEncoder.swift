@@ -1,0 +1,34 @@
+public import Formats
+public import Kernels
+
+/// A model's vision tower and projector: pixels in, image tokens out.
+///
+/// Use an instance from one thread only.
+public struct ImageEncoder {
+  private let tower: VisionTower
+  private let projector: Projector
+
+  /// Nil for a model without a vision tower.
+  public init?(_ model: Model, on compute: Compute) {
+    let (arena, compute) = (Arena(), compute.with(matmul: model.matmulFormat))
+    guard let tower = VisionTower(model, isPacked: true, compute: compute, arena: arena),
+      let projector = Projector(model, isPacked: true, compute: compute, arena: arena)
+    else { return nil }
+    (self.tower, self.projector) = (tower, projector)
+  }
+
+  /// - Returns: (levels, image tokens, the language model's hidden size), without marker tokens.
+  /// - Throws: `InputError` if the image has a size that the model does not take.
+  public func tokens(of image: PixelValues) throws -> FloatBuffer {
+    let grid = try tower.vlm.grid(of: image)
+    let count = tower.vlm.featureCount(of: grid)
+    let projected = FloatBuffer(zeros: projector.levels * count * projector.outputs)
+    tower.arena.scope {
+      let state = tower.forward([image], grids: [grid], keepsLayers: false)
+      let features = tower.arena.floats(count * tower.featureColumns)
+      tower.selectFeatures(into: features, state.output, [grid])
+      _ = projector.forward(features, into: projected)
+    }
+    return projected
+  }
+}
