@@ -99,6 +99,24 @@ struct InterleavedConversationTests {
   }
 
   @Test(
+    "have the same token ids with earlier turns as context, and no loss on those",
+    arguments: families)
+  func context(name: String) throws {
+    let (model, own, examples) = try load(name)
+    let template = try #require(try own.chatTemplate(of: name))
+    let answered = examples.filter { $0.messages.last?.role == .assistant }
+    try #require(answered.contains { $0.messages.count { $0.role == .assistant } > 1 })
+    for example in answered {
+      let turn = Turn(prompt: example.list.dropLast(), answer: example.list.last?.text ?? "")
+      let (ids, mask) = try encode(template.trainingSample([turn]), model)
+      let last = try #require(example.mask.lastIndex(of: 1))
+      let start = example.mask[..<last].lastIndex(of: 0) ?? 0
+      #expect(ids == example.ids)
+      #expect(mask == Array(repeating: 0, count: start) + example.mask[start...])
+    }
+  }
+
+  @Test(
     "are rendered by an exported built-in template as in fine-tuning",
     arguments: ChatTemplate.all)
   func export(template: ChatTemplate) throws {
