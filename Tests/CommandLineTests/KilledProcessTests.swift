@@ -61,7 +61,8 @@ struct KilledProcessTests {
 
   @Test("that loses one of three workers during fine-tuning produces the same student")
   func worker() async throws {
-    let trial = try Trial(instructions: 64)
+    // Not every step uses every worker; more steps give w2 more chances to be a member.
+    let trial = try Trial(instructions: 64, finetune: "num_train_epochs: 8,")
     defer { trial.cluster.remove() }
     let expected = try await trial.undisturbed()
     let folder = trial.run

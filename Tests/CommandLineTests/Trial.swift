@@ -15,7 +15,9 @@ struct Trial: Sendable {
   var run: String { folder + "/run" }
 
   /// - Parameter instructions: enough that the run is still in progress when the fault is injected.
-  init(instructions: Int) throws { cluster = try TinyCluster(instructions: instructions) }
+  init(instructions: Int, finetune: String = "") throws {
+    cluster = try TinyCluster(instructions: instructions, finetune: finetune)
+  }
 
   func start(
     _ words: String..., log: String = "info", reaction: Reaction? = nil
