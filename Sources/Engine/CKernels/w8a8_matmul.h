@@ -1,5 +1,5 @@
 // W8A8 matrix multiplication: 8-bit weights with one scale for each output channel, and 8-bit
-// activations with one for each token. `w8a8MatMulReference` defines the arithmetic. The whole sum
+// activations with one for each token. The tests have a reference implementation. The whole sum
 // is an exact integer, so every instruction set gives bit-identical results. Included once per
 // instruction set.
 //
