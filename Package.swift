@@ -250,7 +250,7 @@ let package = Package(
       name: "DeveloperTool",
       dependencies: [
         "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
-        "ChatTemplates", "Executors",
+        "ChatTemplates", "Executors", "PromptEncoding",
         "Formats", "BlobStore", "Kernels", "ModelTypes", "WireFormat", "Settings", "ShapesTraining",
         "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
         "WorkerRuntime", "Locks", arguments,

@@ -17,17 +17,16 @@ coordinator:
 # chat_template: own (the model's own template), or a built-in one:
 #   vicuna_v1, vicuna_v1_stop, chatml, llama_2, plain. A model without a template falls back to
 #   chatml if it has those special tokens, otherwise to vicuna_v1 (student: vicuna_v1_stop).
-# precision: f32; bf16 (halves the memory of weights and KV cache, and is several times faster
-#   with AMX); or, for the teacher only, w8a8 or int8 (faster; `comd-dev parity precision`
-#   measures its error).
+# precision: auto (the fastest that costs no accuracy on the coordinator's CPU; a run keeps its
+#   first choice), f32, bf16, or, except for the student, w8a8 or int8: docs/generation.md.
 #
 # The teacher also acts as the judge and as the augmentor (which generates new instructions),
 # unless you set those. All three can be OpenAI-compatible endpoints (docs/endpoints.md):
 #   teacher: { endpoint: "http://gpu-box:8000/v1", model: NAME, api_key: env:TEACHER_KEY }
 #   judge: { path: models/judge, chat_template: chatml }
 models:
-  teacher: { path: models/teacher, chat_template: own, precision: f32 }
-  student: { path: models/student, chat_template: own, precision: f32 }
+  teacher: { path: models/teacher, chat_template: own, precision: auto }
+  student: { path: models/student, chat_template: own, precision: auto }
 
 data:
   instructions: data/instructions.json   # LLaVA JSON, messages, or prompt and completion

@@ -141,6 +141,15 @@ public struct ModelSettings: Hashable, Sendable {
   /// Set for a model on the Hugging Face Hub: `path` is replaced by its cache folder.
   public var hubName: HubName?
   public var precision = Precision.f32
+  /// No precision is configured, so `precision` is replaced by the one that the run chooses.
+  public var usesDefaultPrecision = true
+
+  /// The value of `precision` in a config file that asks for the default.
+  public static let defaultPrecisionName = "auto"
+
+  var precisionName: String {
+    usesDefaultPrecision ? Self.defaultPrecisionName : precision.rawValue
+  }
 
   var chatTemplateName: String {
     usesOwnTemplate ? ChatTemplate.ownName : chatTemplate.name

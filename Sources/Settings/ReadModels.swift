@@ -52,7 +52,11 @@ private func readModel(
   {
     (model.chatTemplate, model.usesOwnTemplate) = (named, false)
   }
-  section.take("precision", role == .student ? .fineTuned : .oneOf, into: &model.precision)
+  if section.entry("precision")?.node.scalar?.string != ModelSettings.defaultPrecisionName,
+    let named = section.value("precision", .precision(isTrained: role == .student))
+  {
+    (model.precision, model.usesDefaultPrecision) = (named, false)
+  }
   return path.isEmpty ? nil : model
 }
 

@@ -62,7 +62,7 @@ extension ClusterSettings {
         mapping([
           ("path", quoted(model.hubName?.description ?? model.path)),
           ("chat_template", model.chatTemplateName),
-          ("precision", model.precision.rawValue),
+          ("precision", model.precisionName),
         ])
       }
     }

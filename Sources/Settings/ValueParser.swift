@@ -117,9 +117,13 @@ extension ValueParser where Value: CaseIterable & RawRepresentable<String> & Sen
 }
 
 extension ValueParser<Precision> {
-  /// The precision of a model that is trained.
-  static let fineTuned = ValueParser(allowed: "f32 or bf16: int8 cannot be fine-tuned") {
-    Precision(rawValue: $0).flatMap { $0.isTrainable ? $0 : nil }
+  static func precision(isTrained: Bool) -> ValueParser {
+    let usable = Precision.allCases.filter { $0.isTrainable || !isTrained }
+    let names = [ModelSettings.defaultPrecisionName] + usable.map(\.rawValue)
+    let why = isTrained ? "; 8-bit precisions cannot be fine-tuned" : ""
+    return ValueParser(allowed: "one of: " + names.joined(separator: ", ") + why) { text in
+      usable.first { $0.rawValue == text }
+    }
   }
 }
 

@@ -43,7 +43,8 @@ struct CommandTests {
       "model assemble", "generate", "parity logits", "parity gradients", "parity tokens",
       "parity image", "parity training", "plan", "export",
       "data check", "data captions", "eval", "bench train", "bench prefill", "bench decode",
-      "bench vision", "bench judge", "bench allreduce", "bench dispatch", "simulate",
+      "bench answer", "bench vision", "bench judge", "bench allreduce", "bench dispatch",
+      "simulate",
       "shapes build",
       "shapes sample", "shapes show",
     ]

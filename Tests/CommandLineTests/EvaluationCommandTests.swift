@@ -112,6 +112,22 @@ struct EvaluationCommandTests {
     }
   }
 
+  @Test("reuses saved answers only in the precision that they were computed in")
+  func precisions() async throws {
+    let file = try scratch.file("one.jsonl", #"{"question": "how many red", "answer": "1"}"#)
+    let words = [
+      file, "--model", repository.appending(path: "Models/shapes/student").path, "--threads", "1",
+      "--max-new-tokens", "2", "--chat-template", "plain", "--answers", scratch.folder.path,
+    ]
+    var saved: [String] = []
+    for precision in ["auto", "f32", "bf16"] {
+      _ = try await scores(words + ["--precision", precision])
+      let answers = scratch.folder.path + "/one-student.answers.jsonl"
+      saved.append(try String(contentsOfFile: answers, encoding: .utf8))
+    }
+    #expect(saved[0] == saved[1] && saved[1] != saved[2])
+  }
+
   @Test("scores by generated reply and by the most likely letter, and runs each question once")
   func model() async throws {
     let world = repository.appending(path: "Models/shapes/student").path

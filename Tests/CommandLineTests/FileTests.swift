@@ -46,6 +46,15 @@ struct FileTests {
     #expect(error?.description.contains("line 2") == true)
   }
 
+  @Test("as predictions may repeat an answer, but not contradict it")
+  func repeatedPredictions() throws {
+    let lines = ["A", "A", "B"].map { "{\"id\": 7, \"answer\": \"\($0)\"}\n" }
+    #expect(try readPredictions(scratch.file("same.jsonl", lines[0] + lines[1])) == ["7": "A"])
+    let other = try scratch.file("other.jsonl", lines.joined())
+    let error = #expect(throws: CommandError.self) { try readPredictions(other) }
+    #expect(error?.description.contains("line 3: a second, different answer") == true)
+  }
+
   @Test("as an evaluation set with predictions is scored, and is unavailable without them")
   func evaluation() async throws {
     let questions = try scratch.file(

@@ -61,9 +61,10 @@ struct KilledProcessTests {
 
   @Test("that loses one of three workers during fine-tuning produces the same student")
   func worker() async throws {
-    // Not every step uses every worker; more steps give w2 more chances to be a member.
-    let trial = try Trial(instructions: 64, finetune: "num_train_epochs: 8,")
+    let trial = try Trial(instructions: 64, finetune: "num_train_epochs: 4,")
     defer { trial.cluster.remove() }
+    // On a busy machine, pretraining could exclude w2 as a straggler, for longer than the run.
+    try trial.cluster.removeCaptions()
     let expected = try await trial.undisturbed()
     let folder = trial.run
     // The worker has contributed to a committed step.

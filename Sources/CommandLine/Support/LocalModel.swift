@@ -47,17 +47,15 @@ enum Unanswered: Error, CustomStringConvertible {
 /// A local model, for commands that do batch inference without a run.
 final class LocalModel {
   let template: ChatTemplate
+  let precision: Precision
   private let model: Model
   private let encoder: PromptEncoder
   private let generator: Generator
 
   /// - Parameter conversation: the chat template's name; nil for the model's own.
   init(_ path: String, conversation name: String?, _ options: ComputeOptions) throws {
-    let precision = options.precision
-    let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
-    let limits = try ModelOutline(path, precision).fitting(
-      GenerationLimits(), into: availableMemoryBytes(), on: compute)
-    model = try Model.load(path, for: .generation(precision, on: compute))
+    let (model, compute, limits, precision) = try options.load(path)
+    (self.model, self.precision) = (model, precision)
     encoder = try PromptEncoder(model)
     template =
       try chatTemplate(named: name, for: model, at: path)

@@ -1,4 +1,5 @@
 import ChatTemplates
+import CoordinatorCore
 import Domain
 import Formats
 import Foundation
@@ -71,7 +72,7 @@ extension ClusterSettings {
   /// The settings with Hub IDs and adapters resolved to local folders and the models' chat
   /// templates filled in. Logs the run's estimated cost before downloading weights.
   ///
-  /// - Parameter runFolder: a run stays pinned to the Hub commits that it started with.
+  /// - Parameter runFolder: a run keeps the Hub commits and the precisions that it started with.
   func withModels(of runFolder: String? = nil) throws -> ClusterSettings {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
@@ -97,6 +98,13 @@ extension ClusterSettings {
       model.path = try source.path()
       // External programs can use chat templates that comd does not support.
       if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
+      guard model.usesDefaultPrecision, !isExternal(role) else { return }
+      let fastest = defaultPrecision(ofModel: model.path, isTrained: role == .student)
+      model.precision = try store?.pinnedPrecision(of: role, unlessStarted: fastest) ?? fastest
+      model.usesDefaultPrecision = false
+      if model.precision != .f32 {
+        log("comd: the \(role.rawValue) computes in \(model.precision.rawValue) (precision: auto)")
+      }
     }
     let bytes = snapshots.reduce(0) { $0 + $1.snapshot.missingBytes }
     if bytes > 0 {
@@ -113,6 +121,16 @@ extension ClusterSettings {
       model.path = try sources[role]?.path() ?? model.path
     }
     return settings
+  }
+}
+
+extension RunStore {
+  /// The precision of a model for which none is configured. A run that has not started stores
+  /// `fastest`; comd 1.0 stored none, and used f32.
+  func pinnedPrecision(of role: ModelRole, unlessStarted fastest: Precision) throws -> Precision {
+    let name = "precision_\(role.rawValue)"
+    if try phase() == .preparing { try setFact(name, fastest.rawValue) }
+    return try fact(name).flatMap(Precision.init) ?? .f32
   }
 }
 

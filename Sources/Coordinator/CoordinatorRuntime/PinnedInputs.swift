@@ -109,6 +109,7 @@ extension ClusterSettings {
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
     settings.updateLocalModels { model, _ in
       (model.path, model.hubName, model.usesOwnTemplate) = ("", nil, false)
+      model.usesDefaultPrecision = false
     }
     let endpoints = endpoints.map { "\($0.key) \($0.value.digest)" }.sorted()
     settings.data.instructions = name(data.instructions)

@@ -63,22 +63,37 @@ public struct FirstDecision: Hashable, Sendable {
 }
 
 /// Filters the teacher's replies as `admit` filters the augmentor's: each is cleaned, and of two
-/// near-duplicates about one image the first is kept.
+/// near-duplicates about one image the first is kept. Replies that quote their prompt are rejected.
 ///
 /// - Returns: one decision for each reply, in the same order.
-public func admitFirstInstructions(_ replies: [FirstReply], method: Method) -> [FirstDecision] {
+public func admitFirstInstructions(
+  _ replies: [FirstReply], method: Method, prompts: PromptSet
+) -> [FirstDecision] {
   var index = SimilarityIndex(of: [], images: [], limit: method.rougeLMax)
   return zip(replies, 1...).map { reply, number in
     do throws(ProposalRejection) {
       guard let raw = reply.text else { throw .failed }
       if reply.isTruncated { throw .form("truncated at max_new_tokens.instruction") }
       let text = try cleanProposal(raw, like: "", charactersMax: method.instructionCharactersMax)
+      if let (preamble, rest) = prompts.bootstrapText(for: reply.task),
+        isEcho(text, of: preamble + "\n" + rest)
+      {
+        throw .form("repeats the prompt")
+      }
       try index.insert(text, of: [reply.image], as: InstructionID(Int64(number)))
       return FirstDecision(reply, .success(text))
     } catch {
       return FirstDecision(reply, .failure(error))
     }
   }
+}
+
+/// Whether three quarters of a reply, and at least six words, are one passage of the prompt. Small
+/// models often answer a request for a question that way.
+private func isEcho(_ reply: String, of prompt: String) -> Bool {
+  let (said, asked) = (words(of: reply), words(of: prompt))
+  let length = max(6, (3 * said.count + 3) / 4)
+  return said.indices.dropLast(length - 1).contains { asked.contains(said[$0..<$0 + length]) }
 }
 
 extension ProposalRejection {

@@ -102,11 +102,12 @@ extension PromptSet {
   public func firstInstruction(
     about image: Digest, turn: Int, in template: ChatTemplate
   ) -> Prompt? {
-    let type = task(ofTurn: turn)
-    guard let (preamble, rest) = bootstrap?.filled([.task: tasks[type] ?? type.name]) else {
-      return nil
-    }
-    return prompt(preamble, [image], rest, in: template)
+    bootstrapText(for: task(ofTurn: turn)).map { prompt($0, [image], $1, in: template) }
+  }
+
+  /// The request for a first instruction: the text before the image, and the text after it.
+  func bootstrapText(for type: TaskType) -> (String, String)? {
+    bootstrap?.filled([.task: tasks[type] ?? type.name])
   }
 
   /// Turns an image-caption pair into a single-turn conversation for projector pretraining: a

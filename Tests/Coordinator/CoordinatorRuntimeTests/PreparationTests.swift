@@ -17,21 +17,27 @@ struct PreparationTests {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
     let settings = try ClusterSettings.load(file: cluster.config)
-    let folder = RunFolder(path: cluster.folder + "/run")
-    let store = try RunStore(folder: folder.path)
-    defer { store.close() }
     for begun in [false, true] {
-      let progress = PreparationProgress()
-      let reader = RecordReader(
-        fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
-        folder: ImageFolder(settings.data.images), progress: progress)
-      let preparation = Preparation(
-        settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
-        reader: reader, folder: folder, progress: progress,
-        log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-      if begun { try store.commit([.phase(.pretraining)]) }
+      let preparation = try Preparation(settings, in: cluster.folder + "/run")
+      defer { preparation.store.close() }
+      if begun { try preparation.store.commit([.phase(.pretraining)]) }
       #expect(try preparation.read().pool.isEmpty == begun)
-      #expect(progress.current == nil)
+      #expect(preparation.progress.current == nil)
     }
+  }
+}
+
+extension Preparation {
+  /// Opens the run's store, which the caller closes. Logs nothing.
+  init(_ settings: ClusterSettings, in path: String) throws {
+    let (folder, progress) = (RunFolder(path: path), PreparationProgress())
+    let store = try RunStore(folder: path)
+    let reader = RecordReader(
+      fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
+      folder: ImageFolder(settings.data.images), progress: progress)
+    self.init(
+      settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
+      reader: reader, folder: folder, progress: progress,
+      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
   }
 }

@@ -3,7 +3,6 @@ import CoordinatorCore
 import Datasets
 import Domain
 import Foundation
-import Logging
 import PromptEncoding
 import Settings
 import Store
@@ -32,17 +31,8 @@ struct RunEvaluationTests {
       name: "bare", stop: "<end_of_utterance>", opening: [], system: nil, question: [],
       imagesFirst: .init(), imagesLast: .init(), questionEnd: [], answerLead: "", answerTail: "",
       nextTurn: [])
-    let folder = RunFolder(path: cluster.folder + "/run")
-    let store = try RunStore(folder: folder.path)
-    defer { store.close() }
-    let progress = PreparationProgress()
-    let reader = RecordReader(
-      fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
-      folder: ImageFolder(settings.data.images), progress: progress)
-    let preparation = Preparation(
-      settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
-      reader: reader, folder: folder, progress: progress,
-      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+    let preparation = try Preparation(settings, in: cluster.folder + "/run")
+    defer { preparation.store.close() }
     let models = try [settings.models.teacher, settings.models.student].map {
       (try CheckedModel($0.path, $0.chatTemplate), $0.chatTemplate)
     }

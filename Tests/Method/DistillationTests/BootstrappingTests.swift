@@ -6,7 +6,7 @@ import Testing
 @Suite("The first instructions")
 struct BootstrappingTests {
   @Test("are cleaned, and rejected if malformed, truncated or similar to one about the same image")
-  func filtered() {
+  func filtered() throws {
     let texts: [(image: UInt64, text: String?, isTruncated: Bool)] = [
       (1, "Question: \"What is on the sign?\"", false), (1, "What is on the red sign?", false),
       (2, "What is on the sign?", false), (2, " ", false), (2, "Why?\nBecause.", false),
@@ -18,10 +18,28 @@ struct BootstrappingTests {
         isTruncated: $0.isTruncated)
     }
     #expect(
-      admitFirstInstructions(replies, method: Method()).map(\.description) == [
-        "What is on the sign?", #"near-duplicate: "What is on the red sign?""#,
-        "What is on the sign?", #"empty: " ""#, #"more than one line: "Why?\nBecause.""#,
-        #"truncated at max_new_tokens.instruction: "How many of the""#, "no reply",
+      try admitFirstInstructions(replies, method: Method(), prompts: PromptSet()).map(\.description)
+        == [
+          "What is on the sign?", #"near-duplicate: "What is on the red sign?""#,
+          "What is on the sign?", #"empty: " ""#, #"more than one line: "Why?\nBecause.""#,
+          #"truncated at max_new_tokens.instruction: "How many of the""#, "no reply",
+        ])
+  }
+
+  @Test(
+    "are rejected if they quote the prompt, but not if they share some of its words",
+    arguments: [
+      ("A. things, their number, place, colour or actions", false),
+      ("It must be possible to answer it from the picture.", false),
+      ("What can be seen?", true), ("Name the things, their number and their colour.", true),
+      ("List the things, their number, place, colour or actions near the red car.", true),
+    ])
+  func echoes(text: String, isAdmitted: Bool) throws {
+    let reply = FirstReply(image: imageDigest(1), turn: 0, task: .conversation, text: text)
+    let decisions = try admitFirstInstructions([reply], method: Method(), prompts: PromptSet())
+    #expect(
+      decisions.map(\.outcome) == [
+        isAdmitted ? .success(text) : .failure(.form("repeats the prompt"))
       ])
   }
 

@@ -42,6 +42,16 @@ struct VLMEvalKitTests {
     }
   }
 
+  @Test("pairs MME's questions in order if several pairs show the same image")
+  func repeatedImages() throws {
+    let folder = try TemporaryFolder()
+    let rows = (0..<4).map { "\($0)\tsame.png\tcolor\tIs it?\tYes\n" }
+    let table = "index\timage_path\tcategory\tquestion\tanswer\n" + rows.joined()
+    let items = try readBenchmarkTable(at: folder.write("MME.tsv", table)).items
+    let scores = YesNoScores(["Yes", "Yes", "Yes", "No"], to: items)
+    #expect(scores?.pairs == 0.5 && scores?.mmeScore == 125)
+  }
+
   @Test("is asked in VLMEvalKit's words for each model family")
   func prompts() throws {
     for (golden, items) in try tables() {

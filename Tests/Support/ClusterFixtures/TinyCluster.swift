@@ -66,6 +66,13 @@ public struct TinyCluster: Sendable {
     try Data(text.utf8).write(to: URL(filePath: config))
   }
 
+  /// Leaves out projector pretraining.
+  public func removeCaptions() throws {
+    let text = try String(contentsOfFile: config, encoding: .utf8)
+    try Data(text.replacing(", captions: captions.json", with: "").utf8)
+      .write(to: URL(filePath: config))
+  }
+
   public func remove() { try? FileManager.default.removeItem(atPath: folder) }
 
   private func made(_ name: String) throws -> String {

@@ -115,11 +115,11 @@ struct Evaluate: ParsableCommand {
     let model = try LocalModel(path, conversation: conversation, computing)
     let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
     var kept = try ReplyFile(file, key: \EvaluationAnswer.key)
+    let identity = try ModelFiles(path).paths.map(fileIdentity) + [model.precision.rawValue]
     // Tables name images by absolute paths anywhere. Only a local model sees them.
     let given = try kept.complete(
       set.items, in: ImageFolder(set.imageFolder, roots: ["/"]), by: model, named: name,
-      identity: try ModelFiles(path).paths.map(fileIdentity).joined(separator: "\n"),
-      system: systemPrompt, maxTokens: maxTokens)
+      identity: identity.joined(separator: "\n"), system: systemPrompt, maxTokens: maxTokens)
     log("comd: all answers: \(kept.path)")
     let unanswered = given.count { $0.answer == nil }
     if unanswered > 0 {

@@ -78,8 +78,8 @@ struct CheckJudge: ParsableCommand {
     let teacher = settings?.models.teacher
     var computing = computing
     // Use the precision of the run, unless another one is requested.
-    if model == nil, computing.precision == .f32, let teacher {
-      computing.precision = teacher.precision
+    if model == nil, computing.requested.precision == nil {
+      computing.requested.precision = teacher?.precision
     }
     let judge = try LocalModel(
       model.map { try modelPath($0) } ?? teacher?.path ?? "",

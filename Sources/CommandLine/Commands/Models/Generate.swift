@@ -45,12 +45,8 @@ struct Generate: ParsableCommand {
   }
 
   func run() throws {
-    let precision = computing.precision
-    let compute = try Compute(threads: computing.threads)
-    let path = try model.path
-    let limits = try ModelOutline(path, precision).fitting(
-      GenerationLimits(batchMax: 1), into: availableMemoryBytes(), on: compute)
-    let loaded = try Model.load(path, for: .generation(precision, on: compute))
+    let (loaded, compute, limits, _) = try computing.load(
+      model.path, limits: GenerationLimits(batchMax: 1))
     let tokenizer = try requireTokenizer(of: loaded, at: model.model)
     let template =
       raw ? .plain : try chatTemplate(named: conversation, for: loaded, at: model.model)

@@ -3,6 +3,7 @@ package import Domain
 import Executors
 import Foundation
 package import Kernels
+import Settings
 package import Transformer
 
 /// Threading and precision options.
@@ -11,8 +12,15 @@ package struct ComputeOptions: ParsableArguments {
   package var threads = availableProcessors()
   @Flag(name: .customLong("pin"), help: "Pin each thread to its own CPU core.")
   package var pinsThreads = false
-  @Option(help: "The precision of matrix multiplication.")
-  package var precision = Precision.f32
+  @Option(
+    name: .customLong("precision"),
+    help: ArgumentHelp(
+      "The precision of matrix multiplication; auto is the fastest that costs no accuracy.",
+      valueName: "precision"))
+  var requested = RequestedPrecision()
+
+  /// For benchmarks and parity checks, where auto means f32.
+  package var precision: Precision { requested.precision ?? .f32 }
 
   package init() {}
 
@@ -36,7 +44,25 @@ package struct ComputeOptions: ParsableArguments {
     }
   }
 
-  /// Loads a model for inference.
+  /// Loads a model for inference, in the requested precision or in its default one.
+  ///
+  /// - Returns: also `limits`, lowered to fit the available memory.
+  func load(_ path: String, limits: GenerationLimits = GenerationLimits()) throws -> (
+    model: Model, compute: Compute, limits: GenerationLimits, precision: Precision
+  ) {
+    let precision = requested.precision ?? defaultPrecision(ofModel: path)
+    if requested.precision == nil, precision != .f32 {
+      log("comd: computing in \(precision.rawValue); see --precision")
+    }
+    let compute = try Compute(threads: threads, isPinned: pinsThreads)
+    let limits = try ModelOutline(path, precision)
+      .fitting(limits, into: availableMemoryBytes(), on: compute)
+    return (
+      try Model.load(path, for: .generation(precision, on: compute)), compute, limits, precision
+    )
+  }
+
+  /// Loads a model for a benchmark or a parity check.
   package func generating(_ model: ModelOptions) throws -> (model: Model, compute: Compute) {
     let compute = try Compute(threads: threads, isPinned: pinsThreads)
     return (try Model.load(model.path, for: .generation(precision, on: compute)), compute)
@@ -44,6 +70,23 @@ package struct ComputeOptions: ParsableArguments {
 }
 
 extension Precision: ExpressibleByArgument {}
+
+/// The value of `--precision`.
+struct RequestedPrecision {
+  /// Nil for auto.
+  var precision: Precision?
+}
+
+extension RequestedPrecision: ExpressibleByArgument {
+  static let allValueStrings = [ModelSettings.defaultPrecisionName] + Precision.allValueStrings
+
+  init?(argument: String) {
+    guard Self.allValueStrings.contains(argument) else { return nil }
+    precision = Precision(rawValue: argument)
+  }
+
+  var defaultValueDescription: String { precision?.rawValue ?? ModelSettings.defaultPrecisionName }
+}
 
 /// Options for commands that take one model.
 package struct ModelOptions: ParsableArguments {

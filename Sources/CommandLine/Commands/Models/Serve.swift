@@ -44,11 +44,7 @@ struct Serve: AsyncParsableCommand {
   func validate() throws { try requireModel("MODEL", model) }
 
   func run() async throws {
-    let compute = try Compute(threads: computing.threads, isPinned: computing.pinsThreads)
-    let path = try modelPath(model)
-    let limits = try ModelOutline(path, computing.precision).fitting(
-      GenerationLimits(), into: availableMemoryBytes(), on: compute)
-    let loaded = try Model.load(path, for: .generation(computing.precision, on: compute))
+    let (loaded, compute, limits, _) = try computing.load(modelPath(model))
     let template =
       try chatTemplate(named: conversation, for: loaded, at: model)
     let name =

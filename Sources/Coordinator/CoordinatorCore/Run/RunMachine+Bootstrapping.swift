@@ -16,7 +16,8 @@ extension RunMachine {
   mutating func endBootstrapping(_ plan: BootstrapPlan, _ effects: inout Effects) {
     guard !state.isAwaitingPool else { return }
     let decisions = admitFirstInstructions(
-      plan.jobs.compactMap { state.firstReplies[$0] }, method: settings.method)
+      plan.jobs.compactMap { state.firstReplies[$0] }, method: settings.method,
+      prompts: settings.prompts)
     guard decisions.contains(where: { $0.instruction != nil }) else {
       let example = decisions.first { $0.reply.text != nil }
       return abortRun(.noInstructions(replies: decisions.count, example: example), &effects)

@@ -72,6 +72,8 @@ public struct ModelOutline: Sendable {
     }
   }
 
+  var isQuantized: Bool { !coded.isEmpty }
+
   public var seesImages: Bool { vlm != nil }
   /// The most positions that an image takes in the context; 0 without a tower.
   public var imageTokens: Int { vlm?.imageTokensMax(imageProcessor) ?? 0 }

@@ -1,0 +1,35 @@
+public import Kernels
+public import ModelTypes
+
+extension ModelOutline {
+  /// Models with fewer parameters stay in f32: the error of the other precisions was measured only
+  /// on published models, which are larger.
+  static let lowPrecisionParametersMin = 100_000_000
+
+  /// The fastest precision that costs no measurable accuracy; docs/generation.md has the figures.
+  ///
+  /// - Parameters:
+  ///   - isTrained: the model is also fine-tuned, which needs f32 or bf16.
+  ///   - instructionSet: of the CPU that computes.
+  /// - Precondition: this outline is for f32.
+  public func defaultPrecision(isTrained: Bool, on instructionSet: InstructionSet) -> Precision {
+    // Rounding the activations, too, would add to the error of a quantized file.
+    if layout.count < Self.lowPrecisionParametersMin || isQuantized { return .f32 }
+    switch instructionSet {
+    case .portable: return .f32
+    case .avx2, .avx512, .avx512vnni: return isTrained ? .f32 : .w8a8
+    case .avx512bf16: return isTrained ? .bf16 : .w8a8
+    // w8a8 does not use the matrix unit.
+    case .avx512amx: return .bf16
+    }
+  }
+}
+
+/// `ModelOutline.defaultPrecision` of a model on this machine; f32 with the OpenBLAS backend, and
+/// for unreadable files, which are reported when the model is loaded. Reads no weights.
+public func defaultPrecision(ofModel path: String, isTrained: Bool = false) -> Precision {
+  guard (try? Compute())?.canReadQuantized == true, let outline = try? ModelOutline(path) else {
+    return .f32
+  }
+  return outline.defaultPrecision(isTrained: isTrained, on: .best)
+}

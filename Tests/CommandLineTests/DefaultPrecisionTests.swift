@@ -1,0 +1,94 @@
+import CoordinatorCore
+import Domain
+import Formats
+import Foundation
+import Kernels
+import Settings
+import Store
+import TestSupport
+import Testing
+
+@testable import CommandLineTool
+@testable import CoordinatorRuntime
+@testable import Transformer
+
+@Suite("The default precision")
+struct DefaultPrecisionTests {
+  private let folder: TemporaryFolder
+  /// The config of a model of 128 million parameters, without weights.
+  private let large: String
+  private let small = fixture("Transformer/smolvlm")
+
+  init() throws {
+    folder = try TemporaryFolder()
+    large = folder.path("large")
+    try FileManager.default.createDirectory(atPath: large, withIntermediateDirectories: true)
+    let config = try String(contentsOfFile: small + "/config.json", encoding: .utf8)
+      .replacing(/"vocab_size": *114/, with: #""vocab_size": 500000"#)
+      .replacing(/"hidden_size": *32/, with: #""hidden_size": 128"#)
+    _ = try folder.write("large/config.json", config)
+  }
+
+  @Test(
+    "is the fastest one of the CPU, and a trainable one for a student",
+    arguments: [
+      (InstructionSet.portable, Precision.f32, Precision.f32), (.avx2, .w8a8, .f32),
+      (.avx512vnni, .w8a8, .f32), (.avx512bf16, .w8a8, .bf16), (.avx512amx, .bf16, .bf16),
+    ])
+  func byCPU(instructionSet: InstructionSet, inference: Precision, training: Precision) throws {
+    let outline = try ModelOutline(large)
+    #expect(outline.defaultPrecision(isTrained: false, on: instructionSet) == inference)
+    #expect(outline.defaultPrecision(isTrained: true, on: instructionSet) == training)
+  }
+
+  @Test("is f32 for a small model and for a quantized one")
+  func exceptions() throws {
+    for outline in [try ModelOutline(small), try ModelOutline(large).quantised(.q80)] {
+      #expect(outline.defaultPrecision(isTrained: false, on: .avx512bf16) == .f32)
+    }
+  }
+
+  private func settings(teacher: String) throws -> ClusterSettings {
+    let text = """
+      run: a
+      models:
+        teacher: { \(teacher) }
+        student: { path: \(small) }
+      data: { instructions: a.json, images: . }
+      """
+    return try ClusterSettings.parse(text, file: folder.path("cluster.yaml"))
+      .withModels(of: folder.path("run"))
+  }
+
+  private func startRun() throws {
+    let store = try RunStore(folder: folder.path("run"))
+    defer { store.close() }
+    try store.commit([.phase(.pretraining)])
+  }
+
+  @Test("gives way to a configured one")
+  func configured() throws {
+    #expect(try settings(teacher: "path: large, precision: f32").models.teacher.precision == .f32)
+  }
+
+  @Test(
+    "is chosen until a run starts, and then kept",
+    .enabled(if: (try? Compute())?.canReadQuantized == true, "OpenBLAS computes only in f32"))
+  func pinned() throws {
+    #expect(try settings(teacher: "path: \(small)").models.teacher.precision == .f32)
+    let chosen = try settings(teacher: "path: large, precision: auto").models.teacher.precision
+    #expect(chosen != .f32)
+    try startRun()
+    // This model stands in for a CPU with another default.
+    #expect(try settings(teacher: "path: \(small)").models.teacher.precision == chosen)
+  }
+
+  @Test("is f32 for a run that comd 1.0 started, which resumes as if f32 were configured")
+  func earlierRun() throws {
+    try startRun()
+    let resumed = try settings(teacher: "path: large")
+    #expect(resumed.models.teacher.precision == .f32)
+    #expect(
+      try resumed.pinnedDigests == settings(teacher: "path: large, precision: f32").pinnedDigests)
+  }
+}
