@@ -135,7 +135,7 @@ def has_bf16():
 
 
 def encoder_rows(places, threads):
-    """The real SmolVLM-256M at one tile: its vision encoder in each precision, and training."""
+    """The real SmolVLM-256M at one tile: its vision encoder in each precision, answers, training."""
     own, needs = ["--model", places.smolvlm], [places.smolvlm, places.image]
     precisions = [("f32", "f32"), *[("bf16", "bf16")] * has_bf16(), ("w8a8", "int8")]
     encoders = [
@@ -144,14 +144,29 @@ def encoder_rows(places, threads):
             f"4 photographs through SmolVLM-256M's vision encoder, one tile, {ours}",
             threads,
             [
-                Side(OURS, "encoder", [ours], own + places.photographs),
-                Side("OpenVINO", "openvino_encoder.py", [theirs], own + places.photographs, 1.2),
+                Side(OURS, "encoder", [ours], own + places.photographs[:4]),
+                Side(
+                    "OpenVINO", "openvino_encoder.py", [theirs], own + places.photographs[:4], 1.2
+                ),
             ],
             runs=3,
             needs=needs,
         )
         for ours, theirs in precisions
     ]
+    asked = ["--prompt", "What is in the image? Answer with one word.", *places.photographs]
+    gguf = ["--model", places.smolvlm + "-gguf"]
+    answers = Row(
+        "encoder-answer",
+        "16 photographs at once through all of SmolVLM-256M, one tile, answers of 4 tokens",
+        threads,
+        [
+            Side(OURS, "answer", ["w8a8"], own + asked),
+            Side("OpenVINO", "openvino_answer.py", ["float", "int8"], own + asked, 1.3),
+            Side("llama.cpp", "llama_answer.py", ["f16", "q8_0"], gguf + asked, 1.3),
+        ],
+        needs=needs,
+    )
     step = [*own, "--image", places.image, "--length", "16", "--batch", "2", "--train-vision"]
     floats = ["f32", *["bf16"] * has_bf16()]
     training = Row(
@@ -167,7 +182,7 @@ def encoder_rows(places, threads):
         runs=2,
         needs=needs,
     )
-    return [*encoders, training]
+    return [*encoders, answers, training]
 
 
 def vlm_rows(model, image, threads):

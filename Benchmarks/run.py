@@ -74,7 +74,7 @@ class Places:
         ]
         self.tower = str(models / "dinov2-vit-s14")
         self.images = str(data / "flickr8k_1000/images")
-        self.photographs = list(map(str, sorted(pathlib.Path(self.images).glob("*.jpg"))[:4]))
+        self.photographs = list(map(str, sorted(pathlib.Path(self.images).glob("*.jpg"))[:16]))
         self.image = next(iter(self.photographs), "")
         self.smolvlm = str(own / "smolvlm-256m")
         self.judge = str(own / "judge")
@@ -201,14 +201,19 @@ def assemble_judge(places):
 
 
 def fetch_smolvlm(places):
-    if pathlib.Path(places.smolvlm).exists():
-        return
-    say(f"{SMOLVLM}: converting to one tile")
-    unfinished = places.smolvlm + ".unfinished"
-    shutil.rmtree(unfinished, ignore_errors=True)
-    command = [places.comd, "model", "convert", SMOLVLM, "--image-side", "512", "--out", unfinished]
-    if subprocess.run(command, stdout=subprocess.DEVNULL).returncode == 0:
-        os.rename(unfinished, places.smolvlm)
+    """Converts the model to one tile, and that to GGUF for llama.cpp."""
+    for out, options in (
+        (places.smolvlm, [SMOLVLM, "--image-side", "512"]),
+        (places.smolvlm + "-gguf", [places.smolvlm, "--gguf", "--precision", "f16"]),
+    ):
+        if pathlib.Path(out).exists():
+            continue
+        say(f"{SMOLVLM}: converting to {out}")
+        unfinished = out + ".unfinished"
+        shutil.rmtree(unfinished, ignore_errors=True)
+        command = [places.comd, "model", "convert", *options, "--out", unfinished]
+        if subprocess.run(command, stdout=subprocess.DEVNULL).returncode == 0:
+            os.rename(unfinished, out)
 
 
 def make_vlm(places, model):

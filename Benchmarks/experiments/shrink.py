@@ -10,7 +10,7 @@ labels. Its last images are the validation set.
 A STEP is one of:
   MODEL:PRECISION:validation, MODEL:PRECISION:test   accuracy
   MODEL:PRECISION:speed                              images per second; needs an idle machine
-  plot                                               writes docs/results/shrink.svg
+  report                                             writes the table and the plot of docs/results.md
 MODEL is teacher, original, or a name in STUDENTS; it is made and fine-tuned when first needed.
 Each result is appended to shrink.jsonl. Rerun an interrupted command to resume it.
 """
@@ -21,6 +21,8 @@ import json
 import pathlib
 import subprocess
 import sys
+
+import shrink_report
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
@@ -40,14 +42,16 @@ VALIDATION_IMAGES = 300
 class Student:
     resolution: int
     decoder_layers: int = 30
-    images: int = 640  # each is trained on once
+    answers: int = 640  # of the teacher; each is trained on once
+    distilled: int = 0  # images for encoder distillation before that, which needs PyTorch
 
 
 STUDENTS = {
     "256px": Student(256),
     "192px": Student(192),
-    "128px": Student(128),
     "256px-20-layers": Student(256, decoder_layers=20),
+    "256px-distilled": Student(256, answers=0, distilled=320),
+    "256px-distilled-320-answers": Student(256, answers=320, distilled=320),
 }
 
 
@@ -79,20 +83,38 @@ class Experiment:
         """The model's folder. The published models see each image as one tile."""
         folder = self.work / name
         if name in STUDENTS:
-            folder = folder / "run/student"
-        if (folder / "config.json").exists():
-            return folder
-        if name in STUDENTS:
-            self.fine_tune(STUDENTS[name], self.work / name)
-        else:
+            student = STUDENTS[name]
+            if not student.answers:
+                return self.shrunk(student)
+            if not (folder / "run/student").exists():
+                self.fine_tune(student, folder)
+            return folder / "run/student"
+        if not folder.exists():
             self.call("model", "convert", PUBLISHED[name], "--image-side", 512, "--out", folder)
         return folder
 
-    def fine_tune(self, student, folder):
-        if not (folder / "shrunk").exists():
+    def training_records(self, count):
+        return read_lines(self.data / "train.jsonl")[:-VALIDATION_IMAGES][:count]
+
+    def shrunk(self, student):
+        """The folder of the student before fine-tuning."""
+        original = self.model("original")
+        folder = self.work / f"shrunk-{student.resolution}-{student.decoder_layers}"
+        if not folder.exists():
             shape = ["--resolution", student.resolution, "--decoder-layers", student.decoder_layers]
-            self.call("model", "shrink", self.model("original"), *shape, "--out", folder / "shrunk")
-        records = read_lines(self.data / "train.jsonl")[:-VALIDATION_IMAGES][: student.images]
+            self.call("model", "shrink", original, *shape, "--out", folder)
+        if not student.distilled:
+            return folder
+        distilled = pathlib.Path(f"{folder}-distilled-{student.distilled}")
+        if not distilled.exists():
+            images = [self.data / one["image"] for one in self.training_records(student.distilled)]
+            script = [sys.executable, HERE / "encoder_distillation.py"]
+            subprocess.run([*script, original, folder, distilled, *images], check=True)
+        return distilled
+
+    def fine_tune(self, student, folder):
+        folder.mkdir(exist_ok=True)
+        records = self.training_records(student.answers)
         question = [{"from": "human", "value": "<image>\n" + PROMPT}]
         instructions = [
             {"id": record["image"], "image": record["image"], "conversations": question}
@@ -103,7 +125,7 @@ class Experiment:
             "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0"},
             "models": {
                 "teacher": {"path": str(self.model("teacher")), "precision": "w8a8"},
-                "student": {"path": "shrunk", "precision": "bf16"},
+                "student": {"path": str(self.shrunk(student)), "precision": "bf16"},
             },
             "data": {
                 "instructions": str(write_lines(folder / "instructions.jsonl", instructions)),
@@ -146,7 +168,7 @@ class Experiment:
         return {"correct": correct, "images": len(records)}
 
     def speed(self, name, precision):
-        images = [self.data / line["image"] for line in read_lines(self.data / "train.jsonl")[:16]]
+        images = [self.data / line["image"] for line in self.training_records(16)]
         options = ["--precision", precision, "--prompt", PROMPT, "--runs", 3, "--json"]
         said = self.call(
             "bench", "answer", "--model", self.model(name), *options, *images, suffix="-dev"
@@ -169,6 +191,9 @@ def main():
     chosen.work.mkdir(parents=True, exist_ok=True)
     experiment = Experiment(chosen.comd, chosen.data.resolve(), chosen.work.resolve())
     for step in chosen.steps:
+        if step == "report":
+            shrink_report.write(read_lines(RESULTS), TOP / "docs")
+            continue
         name, precision, what = step.split(":")
         if what == "speed":
             result = experiment.speed(name, precision)

@@ -11,11 +11,14 @@ import xllamacpp
 
 import measuring
 
+VERSION = f"llama.cpp (xllamacpp {xllamacpp.__version__})"
+GREEDY = {"temperature": 0, "cache_prompt": False, "ignore_eos": True}
 
-def start(chosen, slots):
+
+def start(chosen, slots, sees_images):
     settings = xllamacpp.CommonParams()
     settings.model.path = f"{chosen.model}/model.gguf"
-    if chosen.image:
+    if sees_images:
         settings.mmproj.path = f"{chosen.model}/mmproj.gguf"
     settings.n_parallel, settings.n_ctx = slots, max(1024, 256 * slots)
     settings.warmup, settings.verbosity, settings.cache_ram_mib = False, 1, 0
@@ -23,38 +26,36 @@ def start(chosen, slots):
     return xllamacpp.Server(settings)
 
 
+def chat(server, image, text, count):
+    """The reply of `count` tokens to an image and a text."""
+    url = "data:image/jpeg;base64," + base64.b64encode(pathlib.Path(image).read_bytes()).decode()
+    content = [{"type": "image_url", "image_url": {"url": url}}, {"type": "text", "text": text}]
+    return server.handle_chat_completions(
+        {"messages": [{"role": "user", "content": content}], "max_tokens": count} | GREEDY
+    )
+
+
 def main():
     parser = measuring.reading_options(__doc__)
     parser.add_argument("--image")
     chosen = parser.parse_args()
-    server = start(chosen, chosen.requests if chosen.work == "decode" else 1)
-    version = f"llama.cpp (xllamacpp {xllamacpp.__version__})"
-    greedy = {"temperature": 0, "cache_prompt": False, "ignore_eos": True}
+    server = start(chosen, chosen.requests if chosen.work == "decode" else 1, bool(chosen.image))
 
     def read():
-        url = (
-            "data:image/jpeg;base64,"
-            + base64.b64encode(pathlib.Path(chosen.image).read_bytes()).decode()
-        )
-        content = [
-            {"type": "image_url", "image_url": {"url": url}},
-            {"type": "text", "text": "a" * chosen.length},
-        ]
-        reply = server.handle_chat_completions(
-            {"messages": [{"role": "user", "content": content}], "max_tokens": 1} | greedy
-        )
+        reply = chat(server, chosen.image, "a" * chosen.length, 1)
         assert reply["timings"]["prompt_n"] > chosen.length, reply
 
     def answer(prompts, count):
-        replies = server.handle_completions({"prompt": prompts, "max_tokens": count} | greedy)
+        replies = server.handle_completions({"prompt": prompts, "max_tokens": count} | GREEDY)
         assert "error" not in replies, replies
 
     if chosen.work == "prefill":
-        measuring.measure("prefill", "tok/s", chosen.length, chosen, version, read)
+        measuring.measure("prefill", "tok/s", chosen.length, chosen, VERSION, read)
     else:
         # Both models' vocabularies are larger than this.
         chosen.vocabulary = 49_000
-        measuring.measure_answers(chosen, version, answer)
+        measuring.measure_answers(chosen, VERSION, answer)
 
 
-main()
+if __name__ == "__main__":
+    main()

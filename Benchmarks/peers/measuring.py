@@ -101,3 +101,13 @@ def reading_options(description, works=("prefill", "decode")):
         "--check", help="instead of timing, print the greedy continuation of these ids (1,2,3)"
     )
     return parser
+
+
+def answer_options(description):
+    """Options of a peer that benchmarks `answer`."""
+    parser = options(description)
+    parser.add_argument("--model", required=True)
+    parser.add_argument("--prompt", required=True)
+    parser.add_argument("--generate", type=int, default=4, help="tokens for each request")
+    parser.add_argument("images", nargs="+")
+    return parser

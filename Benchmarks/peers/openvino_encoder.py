@@ -15,6 +15,7 @@ from PIL import Image
 import measuring
 
 CALIBRATION_IMAGES = 16
+VERSION = "OpenVINO " + openvino.get_version().split("-")[0]
 
 
 class Encoder(torch.nn.Module):
@@ -64,22 +65,28 @@ def converted(chosen, processor, precision):
     return path
 
 
+def compiled(path, precision, threads):
+    """Whatever is not quantized in int8 is computed in bf16, if the CPU has it."""
+    core = openvino.Core()
+    has_bf16 = "BF16" in core.get_property("CPU", "OPTIMIZATION_CAPABILITIES")
+    floats = "bf16" if precision == "bf16" or (precision == "int8" and has_bf16) else "f32"
+    settings = {"INFERENCE_NUM_THREADS": threads, "INFERENCE_PRECISION_HINT": floats}
+    return core.compile_model(path, "CPU", settings)
+
+
+def compiled_encoder(chosen, processor, precision):
+    path = converted(chosen, processor, "int8" if precision == "int8" else "float")
+    return compiled(path, precision, chosen.threads)
+
+
 def main():
     parser = measuring.options(__doc__)
     parser.add_argument("--model", required=True)
     parser.add_argument("images", nargs="+")
     chosen = parser.parse_args()
     processor = transformers.AutoProcessor.from_pretrained(chosen.model).image_processor
-    core = openvino.Core()
-    has_bf16 = "BF16" in core.get_property("CPU", "OPTIMIZATION_CAPABILITIES")
-
-    def compiled(precision):
-        floats = "bf16" if precision == "bf16" or (precision == "int8" and has_bf16) else "f32"
-        path = converted(chosen, processor, "int8" if precision == "int8" else "float")
-        settings = {"INFERENCE_NUM_THREADS": chosen.threads, "INFERENCE_PRECISION_HINT": floats}
-        return core.compile_model(path, "CPU", settings)
-
-    pixels, model = pixel_values(processor, chosen.images), compiled(chosen.precision)
+    pixels = pixel_values(processor, chosen.images)
+    model = compiled_encoder(chosen, processor, chosen.precision)
 
     def encode(model):
         return numpy.concatenate([model(image)[0] for image in pixels]).astype(numpy.float64)
@@ -87,13 +94,15 @@ def main():
     found = encode(model)
     rates = [len(pixels) / measuring.seconds(encode, model) for _ in range(chosen.runs)]
     memory = measuring.peak_memory_bytes()
-    exact = found if chosen.precision == "f32" else encode(compiled("f32"))
+    exact = (
+        found if chosen.precision == "f32" else encode(compiled_encoder(chosen, processor, "f32"))
+    )
     norms = numpy.linalg.norm(found, axis=-1) * numpy.linalg.norm(exact, axis=-1)
     cosine = float(((found * exact).sum(-1) / norms).mean())
-    version = "OpenVINO " + openvino.get_version().split("-")[0]
     measuring.tell(
-        "encoder", "img/s", rates, chosen, version, cosine=cosine, peak_memory_bytes=memory
+        "encoder", "img/s", rates, chosen, VERSION, cosine=cosine, peak_memory_bytes=memory
     )
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -121,4 +121,5 @@ def main(name, folder, comd):
         quantize_file(file)
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -199,7 +199,7 @@ struct ProblemTests {
       data: { instructions: i.json, images: i }
       """)
     #expect(found.map(\.key) == ["models.student.precision"])
-    #expect(found.first.map { "\($0)".contains("f32 or bf16") } == true)
+    #expect(found.first.map { "\($0)".contains("one of: auto, f32, bf16;") } == true)
   }
 
   @Test("LoRA is rejected in pretraining, with other trainable parts, and for unknown modules")

@@ -1,4 +1,6 @@
 import ArgumentParser
+import BlobStore
+import ChatTemplates
 import CommandLineTool
 import Domain
 import Formats

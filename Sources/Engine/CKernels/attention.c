@@ -17,12 +17,12 @@ static void attention_task(void *context, size_t index, ck_workspace *space) {
   const ck_attention *work = tasks->work;
   const ck_attention_piece *piece = work->pieces;
   for (size_t own; index >= (own = tiles_of(work, piece) * work->kv_heads); piece++) index -= own;
-  const size_t tile = ck_attention_tile(work);
-  const size_t begin = index / work->kv_heads * tile;
-  if (piece->pages && piece->queries <= tile)
-    tasks->kernels->into_pages(work, piece, index % work->kv_heads);
+  const size_t tile = ck_attention_tile(work), tiles = tiles_of(work, piece);
+  // Head by head, so that its keys and values stay in the L2 cache.
+  const size_t kv_head = index / tiles, begin = index % tiles * tile;
+  if (piece->pages && tiles == 1) tasks->kernels->into_pages(work, piece, kv_head);
   tasks->kernels->attention(
-      space, work, piece, index % work->kv_heads, begin, smaller(begin + tile, piece->queries));
+      space, work, piece, kv_head, begin, smaller(begin + tile, piece->queries));
 }
 
 /// Task: writes one key head of a segment into its pages. This runs first for segments with several

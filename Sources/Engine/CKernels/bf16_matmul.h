@@ -30,12 +30,12 @@ enum {
   /// Terms processed at a time, so that two strips stay in the L1 cache.
   BF16_DEPTH = 640,
 #elif defined(DOT_BF16)
-  /// A strip times two panels, with an even and an odd chain for each element, fills the registers.
+  /// Two rows of a strip are multiplied with four panels at a time.
   BF16_ROWS = 6,
-  BF16_SIDE = 2,
+  BF16_SIDE = 4,
   BF16_BYTES = 2,
   /// Terms processed at a time, so that the panels stay in the L1 cache for all strips.
-  BF16_DEPTH = 256,
+  BF16_DEPTH = 192,
 #else
   /// Rows of A that are multiplied together, a "strip", and panels at a time: with an even and an
   /// odd chain for each element they fill the registers.
@@ -283,12 +283,9 @@ static void bf16_strip(
   }
   enum { COLUMNS = BF16_SIDE * BF16_PANEL };
   float whole[BF16_ROWS * COLUMNS] = {0};
-  if (!fresh)
-    for (size_t r = 0; r < rows; r++)
-      memcpy(whole + r * COLUMNS, c + r * ldc, width * sizeof(float));
+  if (!fresh) copy_rows(whole, COLUMNS, c, ldc, rows, width);
   tile(depth, a, b, pair, whole, COLUMNS, fresh);
-  for (size_t r = 0; r < rows; r++)
-    memcpy(c + r * ldc, whole + r * COLUMNS, width * sizeof(float));
+  copy_rows(c, ldc, whole, COLUMNS, rows, width);
 }
 
 /// Multiplies the strips with the panels into C.

@@ -133,11 +133,17 @@ static void pack_rows(
   }
 }
 
+/// Copies `rows` rows of `width` floats. Each matrix has its own distance between rows.
+INLINE void copy_rows(
+    float *to, size_t to_step, const float *from, size_t from_step, size_t rows, size_t width) {
+  for (size_t r = 0; r < rows; r++)
+    memcpy(to + r * to_step, from + r * from_step, width * sizeof(float));
+}
+
 /// Copies the bias into a strip of C, where the sums begin with it.
 INLINE void copy_bias(
     const ck_matmul_args *args, float *c, size_t column, size_t rows, size_t width) {
-  for (size_t r = 0; r < rows; r++)
-    memcpy(c + r * args->ldc, args->bias + column, width * sizeof(float));
+  copy_rows(c, args->ldc, args->bias + column, 0, rows, width);
 }
 
 /// All row tiles of a block for one panel, or for two neighbouring ones (`wide`).
@@ -174,12 +180,9 @@ static void run_strip(const strip *s) {
     } else {
       // An incomplete panel is computed in a full tile and copied.
       float whole[TILE_ROWS * PANEL];
-      if (!s->fresh)
-        for (size_t r = 0; r < rows; r++)
-          memcpy(whole + r * PANEL, c + r * s->ldc, s->width * sizeof(float));
+      if (!s->fresh) copy_rows(whole, PANEL, c, s->ldc, rows, s->width);
       narrow_tiles[rows - 1](s->depth, a, s->b, s->b_step, 0, whole, PANEL, s->fresh, whole);
-      for (size_t r = 0; r < rows; r++)
-        memcpy(c + r * s->ldc, whole + r * PANEL, s->width * sizeof(float));
+      copy_rows(c, s->ldc, whole, PANEL, rows, s->width);
     }
     row += rows;
   }

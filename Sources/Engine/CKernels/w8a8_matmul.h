@@ -219,14 +219,12 @@ INLINE void w8a8_strip(const w8a8_step *s, size_t rows, size_t width) {
     return;
   }
   float whole[W8A8_ROWS * PANEL] = {0};
-  for (size_t r = 0; r < rows; r++)
-    memcpy(whole + r * PANEL, s->from + r * s->step, width * sizeof(float));
+  copy_rows(whole, PANEL, s->from, s->step, rows, width);
   w8a8_step padded = *s;
   padded.from = padded.c = whole;
   padded.step = padded.ldc = PANEL;
   w8a8_tiles[rows - 1](&padded);
-  for (size_t r = 0; r < rows; r++)
-    memcpy(s->c + r * s->ldc, whole + r * PANEL, width * sizeof(float));
+  copy_rows(s->c, s->ldc, whole, PANEL, rows, width);
 }
 
 /// Multiplies the rows [begin, end), which begin a strip, with all columns, panel by panel.

@@ -66,7 +66,7 @@ public struct TinyCluster: Sendable {
     try Data(text.utf8).write(to: URL(filePath: config))
   }
 
-  /// Leaves out projector pretraining.
+  /// Skips projector pretraining.
   public func removeCaptions() throws {
     let text = try String(contentsOfFile: config, encoding: .utf8)
     try Data(text.replacing(", captions: captions.json", with: "").utf8)
