@@ -86,7 +86,7 @@ def main():
     parser.add_argument("images", type=Path, nargs="+")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     parser.add_argument("--peers", nargs="+", choices=PEERS, default=list(PEERS))
-    parser.add_argument("--precisions", nargs="+", default=["f32", "auto"], help="comd's")
+    parser.add_argument("--precisions", nargs="+", default=["f32", "w8a8"], help="comd's")
     options = parser.parse_args()
     ours = {precision: comd_answers(options, precision) for precision in options.precisions}
     for peer in options.peers:

@@ -37,14 +37,14 @@ struct DefaultPrecisionTests {
     ])
   func byCPU(instructionSet: InstructionSet, inference: Precision, training: Precision) throws {
     let outline = try ModelOutline(large)
-    #expect(outline.defaultPrecision(isTrained: false, on: instructionSet) == inference)
-    #expect(outline.defaultPrecision(isTrained: true, on: instructionSet) == training)
+    #expect(outline.defaultPrecision(allows8Bit: true, on: instructionSet) == inference)
+    #expect(outline.defaultPrecision(allows8Bit: false, on: instructionSet) == training)
   }
 
   @Test("is f32 for a small model and for a quantized one")
   func exceptions() throws {
     for outline in [try ModelOutline(small), try ModelOutline(large).quantised(.q80)] {
-      #expect(outline.defaultPrecision(isTrained: false, on: .avx512bf16) == .f32)
+      #expect(outline.defaultPrecision(allows8Bit: true, on: .avx512bf16) == .f32)
     }
   }
 

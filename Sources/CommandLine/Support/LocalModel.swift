@@ -52,9 +52,13 @@ final class LocalModel {
   private let encoder: PromptEncoder
   private let generator: Generator
 
-  /// - Parameter conversation: the chat template's name; nil for the model's own.
-  init(_ path: String, conversation name: String?, _ options: ComputeOptions) throws {
-    let (model, compute, limits, precision) = try options.load(path)
+  /// - Parameters:
+  ///   - name: the chat template's name; nil for the model's own.
+  ///   - allows8Bit: whether the default may be an 8-bit precision.
+  init(
+    _ path: String, conversation name: String?, _ options: ComputeOptions, allows8Bit: Bool = true
+  ) throws {
+    let (model, compute, limits, precision) = try options.load(path, allows8Bit: allows8Bit)
     (self.model, self.precision) = (model, precision)
     encoder = try PromptEncoder(model)
     template =

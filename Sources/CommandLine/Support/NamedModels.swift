@@ -99,7 +99,7 @@ extension ClusterSettings {
       // External programs can use chat templates that comd does not support.
       if isExternal(role) { try? model.findChatTemplate() } else { try model.findChatTemplate() }
       guard model.usesDefaultPrecision, !isExternal(role) else { return }
-      let fastest = defaultPrecision(ofModel: model.path, isTrained: role == .student)
+      let fastest = defaultPrecision(ofModel: model.path, allows8Bit: role != .student)
       model.precision = try store?.pinnedPrecision(of: role, unlessStarted: fastest) ?? fastest
       model.usesDefaultPrecision = false
       if model.precision != .f32 {

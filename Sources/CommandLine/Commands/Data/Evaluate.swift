@@ -112,7 +112,8 @@ struct Evaluate: ParsableCommand {
   ) throws -> [ScoredAnswers] {
     let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
     let path = try modelPath(path)
-    let model = try LocalModel(path, conversation: conversation, computing)
+    // 8-bit precisions change a few replies in a hundred, compared with transformers.
+    let model = try LocalModel(path, conversation: conversation, computing, allows8Bit: false)
     let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
     var kept = try ReplyFile(file, key: \EvaluationAnswer.key)
     let identity = try ModelFiles(path).paths.map(fileIdentity) + [model.precision.rawValue]

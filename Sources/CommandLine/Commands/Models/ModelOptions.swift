@@ -46,11 +46,14 @@ package struct ComputeOptions: ParsableArguments {
 
   /// Loads a model for inference, in the requested precision or in its default one.
   ///
+  /// - Parameter allows8Bit: whether the default may be an 8-bit precision.
   /// - Returns: also `limits`, lowered to fit the available memory.
-  func load(_ path: String, limits: GenerationLimits = GenerationLimits()) throws -> (
-    model: Model, compute: Compute, limits: GenerationLimits, precision: Precision
-  ) {
-    let precision = requested.precision ?? defaultPrecision(ofModel: path)
+  func load(_ path: String, limits: GenerationLimits = GenerationLimits(), allows8Bit: Bool = true)
+    throws -> (
+      model: Model, compute: Compute, limits: GenerationLimits, precision: Precision
+    )
+  {
+    let precision = requested.precision ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
     if requested.precision == nil, precision != .f32 {
       log("comd: computing in \(precision.rawValue); see --precision")
     }

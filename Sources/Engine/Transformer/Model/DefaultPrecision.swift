@@ -9,16 +9,17 @@ extension ModelOutline {
   /// The fastest precision that costs no measurable accuracy; docs/generation.md has the figures.
   ///
   /// - Parameters:
-  ///   - isTrained: the model is also fine-tuned, which needs f32 or bf16.
+  ///   - allows8Bit: false for a model that is fine-tuned, or whose scores are compared with
+  ///     published ones.
   ///   - instructionSet: of the CPU that computes.
   /// - Precondition: this outline is for f32.
-  public func defaultPrecision(isTrained: Bool, on instructionSet: InstructionSet) -> Precision {
+  public func defaultPrecision(allows8Bit: Bool, on instructionSet: InstructionSet) -> Precision {
     // Rounding the activations, too, would add to the error of a quantized file.
     if layout.count < Self.lowPrecisionParametersMin || isQuantized { return .f32 }
     switch instructionSet {
     case .portable: return .f32
-    case .avx2, .avx512, .avx512vnni: return isTrained ? .f32 : .w8a8
-    case .avx512bf16: return isTrained ? .bf16 : .w8a8
+    case .avx2, .avx512, .avx512vnni: return allows8Bit ? .w8a8 : .f32
+    case .avx512bf16: return allows8Bit ? .w8a8 : .bf16
     // w8a8 does not use the matrix unit.
     case .avx512amx: return .bf16
     }
@@ -27,9 +28,9 @@ extension ModelOutline {
 
 /// `ModelOutline.defaultPrecision` of a model on this machine; f32 with the OpenBLAS backend, and
 /// for unreadable files, which are reported when the model is loaded. Reads no weights.
-public func defaultPrecision(ofModel path: String, isTrained: Bool = false) -> Precision {
+public func defaultPrecision(ofModel path: String, allows8Bit: Bool) -> Precision {
   guard (try? Compute())?.canReadQuantized == true, let outline = try? ModelOutline(path) else {
     return .f32
   }
-  return outline.defaultPrecision(isTrained: isTrained, on: .best)
+  return outline.defaultPrecision(allows8Bit: allows8Bit, on: .best)
 }
