@@ -135,7 +135,7 @@ def has_bf16():
 
 
 def encoder_rows(places, threads):
-    """The real SmolVLM-256M at one tile: its vision encoder in each precision, answers, training."""
+    """The real SmolVLM-256M at one tile: its encoder in each precision, answers, training."""
     own, needs = ["--model", places.smolvlm], [places.smolvlm, places.image]
     precisions = [("f32", "f32"), *[("bf16", "bf16")] * has_bf16(), ("w8a8", "int8")]
     encoders = [

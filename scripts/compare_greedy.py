@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares a vision-language model's greedy answers in comd with those in transformers or llama.cpp.
+"""Compares a VLM's greedy answers in comd with those in transformers or llama.cpp.
 
 usage: compare_greedy.py MODEL PROMPT IMAGE... [--peers NAME...] [--precisions NAME...]
 

@@ -10,7 +10,7 @@ labels. Its last images are the validation set.
 A STEP is one of:
   MODEL:PRECISION:validation, MODEL:PRECISION:test   accuracy
   MODEL:PRECISION:speed                              images per second; needs an idle machine
-  report                                             writes the table and the plot of docs/results.md
+  report                                             updates docs/results.md
 MODEL is teacher, original, or a name in STUDENTS; it is made and fine-tuned when first needed.
 Each result is appended to shrink.jsonl. Rerun an interrupted command to resume it.
 """

@@ -9,6 +9,7 @@ import xml.etree.ElementTree
 
 import report
 import run
+import shrink_report
 
 
 def line(arm, seed, accuracy, **others):
@@ -191,6 +192,24 @@ class Trials(unittest.TestCase):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
         self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of CPU time")
         self.assertEqual(run.time_left([("a", 2)], []), "time unknown")
+
+
+class ShrinkReport(unittest.TestCase):
+    def test_shows_the_last_results_and_plots_models_that_have_speed_and_accuracy(self):
+        key = {"model": "small", "precision": "bf16"}
+        lines = [
+            key | {"measure": "validation", "correct": 10, "images": 100},
+            key | {"measure": "validation", "correct": 80, "images": 100},
+            key | {"measure": "speed", "images_per_second": [3, 4, 5]},
+            key | {"model": "untimed", "measure": "validation", "correct": 1, "images": 100},
+        ]
+        rows = shrink_report.latest(lines)
+        self.assertIn(
+            "| small | bf16 | 80.0 (71–87) | – | 4.00 (3.00–5.00) |", shrink_report.table(rows)
+        )
+        labels = list(xml.etree.ElementTree.fromstring(shrink_report.plot(rows)).itertext())
+        self.assertIn("1 small, bf16", labels)
+        self.assertFalse(any("untimed" in label for label in labels))
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ class Decoder(torch.nn.Module):
         super().__init__()
         self.text, self.head = model.model.text_model, model.lm_head
 
-    def forward(self, hidden, cos, sin, mask, *cache):
+    def forward(self, hidden, cos, sin, mask, cache):
         """hidden (batch, new tokens, size) → the last token's logits, then keys and values."""
         size = self.text.config.head_dim
         group = self.text.config.num_attention_heads // self.text.config.num_key_value_heads
@@ -73,11 +73,12 @@ def converted_decoder(chosen, model):
     config = model.config.text_config
     cache = torch.zeros(2, config.num_key_value_heads, 5, config.head_dim)
     example = [torch.zeros(2, 3, config.hidden_size), *map(torch.tensor, positions(model, 5, 3))]
-    example += [cache.clone() for _ in empty_cache(config, 2)]
-    shapes = [[-1, -1, config.hidden_size], *[[1, 1, -1, config.head_dim]] * 2, [1, 1, -1, -1]]
-    shapes += [[-1, config.num_key_value_heads, -1, config.head_dim]] * len(example[4:])
-    traced = torch.jit.trace(Decoder(model).eval(), tuple(example), check_trace=False)
-    converted = openvino.convert_model(traced, example_input=example, input=shapes)
+    example.append([cache.clone() for _ in empty_cache(config, 2)])
+    free = torch.export.Dim.DYNAMIC
+    shapes = [{0: free, 1: free}, {2: free}, {2: free}, {2: free, 3: free}]
+    shapes.append([{0: free, 2: free}] * len(example[-1]))
+    program = torch.export.export(Decoder(model).eval(), tuple(example), dynamic_shapes=shapes)
+    converted = openvino.convert_model(program)
     if chosen.precision == "int8":
         import nncf
 
