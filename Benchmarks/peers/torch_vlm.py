@@ -23,8 +23,10 @@ def inputs(processor, chosen, vocabulary, count):
         + getattr(processor, "vision_end_token", "")
     )
     images = [[Image.open(chosen.image)] for _ in range(count)]
+    # A character that is one token even when it is repeated.
+    filler = next(one for one in "a1" if len(processor.tokenizer.tokenize(one * 4)) >= 4)
     given = processor(
-        text=[marked + "a" * chosen.length] * count, images=images, return_tensors="pt"
+        text=[marked + filler * chosen.length] * count, images=images, return_tensors="pt"
     )
     for row in range(count):
         # The lowest ids are special tokens.

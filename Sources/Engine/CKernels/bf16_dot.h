@@ -7,7 +7,7 @@
 
 enum {
   /// Terms for which a task's strips stay in the L2 cache while all its panels pass.
-  BF16_SPAN = 1024,
+  BF16_SPAN = 4 * BF16_DEPTH,
 };
 
 /// Where a row's pairs of one group are. A strip has them row by row for one group after the other.
@@ -44,9 +44,9 @@ static void bf16_rows(const ck_matmul_args *args, void *strips, size_t begin, si
   }
 }
 
-/// One strip times up to BF16_SIDE panels, which are `stride` words apart.
+/// One strip times one panel, or two that are `pair` words apart.
 typedef struct {
-  size_t rows, depth, stride;
+  size_t depth, pair;
   const uint32_t *a, *b;
   float *c;
   size_t ldc;
@@ -55,70 +55,102 @@ typedef struct {
   size_t step;
 } bf16_step;
 
-/// A statement for each element (r, v) of a tile of `rows` rows and `panels` registers.
-#define EACH_SUM(statement)                                          \
-  _Pragma("clang loop unroll(full)") for (int r = 0; r < rows; r++) \
-  _Pragma("clang loop unroll(full)") for (int v = 0; v < panels; v++) { statement; }
+typedef __m512 bf16_sums[BF16_ROWS][BF16_SIDE];
 
-/// Computes up to two rows of a step. The sums, the even chains and the odd chains each take eight
-/// registers, so C is read and written only once.
-INLINE void bf16_tile(const int rows, const int panels, const bf16_step *s, size_t row) {
-  __m512 sum[2][BF16_SIDE], chains[2][2][BF16_SIDE];
-  const uint32_t *a = s->a + row * LANES, *b[BF16_SIDE];
-  for (int v = 0; v < panels; v++) b[v] = s->b + v * s->stride;
-  EACH_SUM(sum[r][v] = _mm512_loadu_ps(s->from + (row + r) * s->step + v * LANES))
-  for (size_t term = 0; term < s->depth; term += BF16_GROUP, a += BF16_ROWS * LANES) {
+/// Continues a row's chains with one pair.
+INLINE void chain_row(
+    const int panels, __m512 sum[BF16_SIDE], uint32_t pair, const __m512i columns[BF16_SIDE]) {
+  const __m512i terms = _mm512_set1_epi32((int)pair);
 #pragma clang loop unroll(full)
-    for (int i = 0; i < LANES; i++) {
-      // The even chains first, unless one row alone has too few to hide the latency.
-      const int word = rows == 1 ? i : i % 8 * 2 + i / 8, chain = word % 2;
-      __m512i terms[2], columns[BF16_SIDE];
-      for (int r = 0; r < rows; r++) terms[r] = _mm512_set1_epi32((int)a[r * LANES + word]);
-      for (int v = 0; v < panels; v++) columns[v] = _mm512_loadu_si512(b[v] + word * BF16_PANEL);
-      if (word < 2) EACH_SUM(chains[chain][r][v] = _mm512_setzero_ps())
-      // In assembly, so that the compiler keeps the order of the instructions.
-      EACH_SUM(__asm__ volatile(
-          "vdpbf16ps %2, %1, %0" : "+v"(chains[chain][r][v]) : "v"(terms[r]), "v"(columns[v])))
-    }
-    EACH_SUM(sum[r][v] += chains[0][r][v] + chains[1][r][v])
-    for (int v = 0; v < panels; v++) b[v] += BF16_WORDS;
-  }
-  EACH_SUM(_mm512_storeu_ps(s->c + (row + r) * s->ldc + v * LANES, sum[r][v]))
+  for (int v = 0; v < panels; v++)
+    // In assembly, so that the compiler keeps the order of the instructions.
+    __asm__ volatile("vdpbf16ps %2, %1, %0" : "+v"(sum[v]) : "v"(terms), "v"(columns[v]));
 }
-#undef EACH_SUM
 
-#define BF16_TILES(panels)                                             \
-  static void bf16_tiles_##panels(const bf16_step *step) {             \
-    const bf16_step s = *step;                                         \
-    size_t row = 0;                                                    \
-    for (; row + 2 <= s.rows; row += 2) bf16_tile(2, panels, &s, row); \
-    if (row < s.rows) bf16_tile(1, panels, &s, row);                   \
+/// Adds a group's sums of row `r` to C.
+INLINE void finish_row(const int panels, const bf16_step *s, int r, const __m512 sum[BF16_SIDE]) {
+#pragma clang loop unroll(full)
+  for (int v = 0; v < panels; v++)
+    _mm512_storeu_ps(
+        s->c + r * s->ldc + v * LANES, _mm512_loadu_ps(s->from + r * s->step + v * LANES) + sum[v]);
+}
+
+/// Computes a group's even chains, then its odd ones.
+///
+/// - follows: `even` and `odd` hold the previous group's chains. Their additions and stores are
+///   spread over the first multiplications, which otherwise would wait for them.
+INLINE void bf16_group(
+    const int rows, const int panels, const bool follows, bf16_sums even, bf16_sums odd,
+    const bf16_step *s) {
+#pragma clang loop unroll(full)
+  for (int i = 0; i < LANES; i++) {
+    const int chain = i / 8, word = i % 8 * 2 + chain;
+    __m512i columns[BF16_SIDE];
+#pragma clang loop unroll(full)
+    for (int v = 0; v < panels; v++)
+      columns[v] = _mm512_loadu_si512(s->b + (v ? s->pair : 0) + word * BF16_PANEL);
+#pragma clang loop unroll(full)
+    for (int r = 0; r < rows; r++) {
+      __m512 *sum = chain ? odd[r] : even[r];
+#pragma clang loop unroll(full)
+      for (int v = 0; v < panels; v++) {
+        if (follows && i == 0)
+          __asm__ volatile("vaddps %0, %1, %0" : "+v"(odd[r][v]) : "v"(sum[v]));
+        if (i % 8 == 0) sum[v] = _mm512_setzero_ps();
+      }
+      chain_row(panels, sum, s->a[r * LANES + word], columns);
+    }
+    if (follows && i >= 1 && i <= rows) finish_row(panels, s, i - 1, odd[i - 1]);
   }
-BF16_TILES(1) BF16_TILES(2) BF16_TILES(3) BF16_TILES(4)
-#undef BF16_TILES
+}
 
-/// [panels − 1]
-static void (*const bf16_tiles[BF16_SIDE])(const bf16_step *) = {
-    bf16_tiles_1, bf16_tiles_2, bf16_tiles_3, bf16_tiles_4};
+INLINE void bf16_tile(const int rows, const int panels, bf16_step s) {
+  bf16_sums even, odd;
+  bf16_group(rows, panels, false, even, odd, &s);
+  for (size_t term = BF16_GROUP; term < s.depth; term += BF16_GROUP) {
+    s.a += BF16_ROWS * LANES;
+    s.b += BF16_WORDS;
+    bf16_group(rows, panels, true, even, odd, &s);
+    s.from = s.c;
+    s.step = s.ldc;
+  }
+#pragma clang loop unroll(full)
+  for (int r = 0; r < rows; r++) {
+    for (int v = 0; v < panels; v++) odd[r][v] = even[r][v] + odd[r][v];
+    finish_row(panels, &s, r, odd[r]);
+  }
+}
 
-/// Runs a step on `width` columns of C.
-INLINE void bf16_strip(const bf16_step *s, size_t width) {
-  void (*const tiles)(const bf16_step *) = bf16_tiles[(width - 1) / BF16_PANEL];
+#define BF16_TILE(rows, panels) \
+  static void bf16_tile_##rows##_##panels(const bf16_step *s) { bf16_tile(rows, panels, *s); }
+BF16_TILE(1, 1) BF16_TILE(2, 1) BF16_TILE(3, 1) BF16_TILE(4, 1) BF16_TILE(5, 1) BF16_TILE(6, 1)
+BF16_TILE(1, 2) BF16_TILE(2, 2) BF16_TILE(3, 2) BF16_TILE(4, 2) BF16_TILE(5, 2) BF16_TILE(6, 2)
+#undef BF16_TILE
+
+/// [panels − 1][rows − 1]
+static void (*const bf16_tiles[BF16_SIDE][BF16_ROWS])(const bf16_step *) = {
+    {bf16_tile_1_1, bf16_tile_2_1, bf16_tile_3_1, bf16_tile_4_1, bf16_tile_5_1, bf16_tile_6_1},
+    {bf16_tile_1_2, bf16_tile_2_2, bf16_tile_3_2, bf16_tile_4_2, bf16_tile_5_2, bf16_tile_6_2},
+};
+
+/// Runs a step on `rows` rows and `width` columns of C.
+INLINE void bf16_strip(const bf16_step *s, size_t rows, size_t width) {
+  void (*const tile)(const bf16_step *) = bf16_tiles[width > BF16_PANEL][rows - 1];
   if (width % BF16_PANEL == 0) {
-    tiles(s);
+    tile(s);
     return;
   }
   enum { COLUMNS = BF16_SIDE * BF16_PANEL };
   float whole[BF16_ROWS * COLUMNS] = {0};
-  copy_rows(whole, COLUMNS, s->from, s->step, s->rows, width);
+  copy_rows(whole, COLUMNS, s->from, s->step, rows, width);
   bf16_step padded = *s;
   padded.from = padded.c = whole;
   padded.step = padded.ldc = COLUMNS;
-  tiles(&padded);
-  copy_rows(s->c, s->ldc, whole, COLUMNS, s->rows, width);
+  tile(&padded);
+  copy_rows(s->c, s->ldc, whole, COLUMNS, rows, width);
 }
 
-/// Multiplies all strips with the terms [term, term + depth) of up to BF16_SIDE panels.
+/// Multiplies all strips with the terms [term, term + depth) of up to two panels.
 ///
 /// - next: the first panel's words for the following call, which are prefetched.
 static void bf16_block(
@@ -128,7 +160,7 @@ static void bf16_block(
   const ck_matmul_args *args = work->args;
   const size_t words = work->panel_terms / 2 * BF16_PANEL, width = bf16_width(work, panel);
   const size_t strips = work->strips_end - work->strip, column = panel * BF16_PANEL;
-  bf16_step s = {.depth = depth, .stride = words, .ldc = args->ldc};
+  bf16_step s = {.depth = depth, .pair = words, .ldc = args->ldc};
   s.b = (const uint32_t *)work->panels + panel * words + (work->panel_term + term) / 2 * BF16_PANEL;
   // The strips share the prefetching. A few would only be held up by it.
   const size_t lines =
@@ -140,14 +172,17 @@ static void bf16_block(
     const bool continues = term > 0 || args->accumulate;
     s.from = continues ? s.c : args->bias ? args->bias + column : zeros;
     s.step = continues ? s.ldc : 0;
-    for (size_t i = 0; i < lines; i++, next += LANES)
-      for (size_t v = 0; v < BF16_SIDE; v++) __builtin_prefetch(next + v * words, 0, 2);
+    for (size_t i = 0; i < lines; i++, next += LANES) {
+      __builtin_prefetch(next, 0, 2);
+      __builtin_prefetch(next + words, 0, 2);
+    }
     // Later blocks find C in the cache, as do the short sums of attention scores.
     if (term == 0 && depth > 2 * BF16_GROUP)
-      for (size_t r = BF16_ROWS; r < 2 * BF16_ROWS && r < below; r++)
-        for (size_t v = 0; v < BF16_SIDE; v++) __builtin_prefetch(s.c + r * s.ldc + v * LANES, 1);
-    s.rows = below < BF16_ROWS ? below : BF16_ROWS;
-    bf16_strip(&s, width);
+      for (size_t r = BF16_ROWS; r < 2 * BF16_ROWS && r < below; r++) {
+        __builtin_prefetch(s.c + r * s.ldc, 1);
+        __builtin_prefetch(s.c + r * s.ldc + LANES, 1);
+      }
+    bf16_strip(&s, below < BF16_ROWS ? below : BF16_ROWS, width);
   }
 }
 

@@ -98,7 +98,7 @@ static void run_bf16(
                                       block->first_column / CK_BF16_PANEL * plan->panel_bytes
                                 : tasks->packed;
   tasks->strip_parts = parts(strips, smaller(wanted, larger(block->m / TASK_ROWS, 1)), 2);
-  tasks->panel_parts = parts(panels, larger(wanted / tasks->strip_parts.tasks, 1), 4);
+  tasks->panel_parts = parts(panels, larger(wanted / tasks->strip_parts.tasks, 1), 2);
   ck_pool_run_locked(
       pool, tasks->strip_packing.tasks + tasks->panel_packing.tasks, bf16_pack_task, tasks);
   ck_pool_run_locked(pool, tasks->strip_parts.tasks * tasks->panel_parts.tasks, bf16_task, tasks);

@@ -30,12 +30,12 @@ enum {
   /// Terms processed at a time, so that two strips stay in the L1 cache.
   BF16_DEPTH = 640,
 #elif defined(DOT_BF16)
-  /// Two rows of a strip are multiplied with four panels at a time.
+  /// A strip times two panels, with an even and an odd chain for each element, fills the registers.
   BF16_ROWS = 6,
-  BF16_SIDE = 4,
+  BF16_SIDE = 2,
   BF16_BYTES = 2,
   /// Terms processed at a time, so that the panels stay in the L1 cache for all strips.
-  BF16_DEPTH = 192,
+  BF16_DEPTH = 256,
 #else
   /// Rows of A that are multiplied together, a "strip", and panels at a time: with an even and an
   /// odd chain for each element they fill the registers.
