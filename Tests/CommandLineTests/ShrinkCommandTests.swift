@@ -38,5 +38,8 @@ struct ShrinkCommandTests {
     #expect(settings.finetune.trained == .all)
     #expect(try ClusterSettings.load(file: config("8")) == settings)
     #expect(throws: CommandError.self) { try config("4") }
+    // Without its config file, the folder's model may be somebody else's.
+    try FileManager.default.removeItem(atPath: folder.path("run/cluster.yaml"))
+    #expect(throws: ValidationError.self) { try config("8") }
   }
 }

@@ -87,6 +87,7 @@ struct SettingsFromOptions: ParsableArguments {
       for model in [teacher, student] where hubName(model) != nil {
         _ = try ModelConfig(folder: modelPath(model, weights: false))
       }
+      if let shrunk { try requireNew("--resolution", folder: shrunk, isModelFile) }
       let model = try resolution.map {
         try shrunkModel(student, resolution: $0, decoderLayers: nil)
       }
