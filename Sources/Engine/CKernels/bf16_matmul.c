@@ -1,14 +1,15 @@
-// Splits a bf16 matmul into tasks: all threads pack both matrices, then multiply. The larger matrix
-// is packed one block at a time, so that packed data is still in the cache when it is read.
+// Splits a bf16 matmul into tasks. All threads pack the smaller matrix together. The larger one is
+// divided among the tasks: each packs its part, which is thus still in its core's cache when read.
 #include "tasks.h"
 
 enum {
-  /// Most bytes that are packed at a time: of the larger matrix for each thread, of the smaller one
-  /// in total.
-  BF16_BLOCK = 1 << 20,
-  BF16_WHOLE = 1 << 26,
-  /// The fewest rows in a task: it reads each of its panels once for all of them.
-  TASK_ROWS = 96,
+  /// Most terms that are packed at a time. It bounds the memory, also for a sum over a vocabulary.
+  PASS_TERMS = 4096,
+  /// Rows or columns that a task packs. It reads all of the other matrix once for them.
+  TASK_ROWS = 144,
+  TASK_COLUMNS = 128,
+  /// Rows of a shared A that are multiplied at a time, so that they stay in the L2 cache.
+  PASS_ROWS = 192,
   /// Bytes of dequantised panels at a time: NEAR_FEW for up to FEW_ROWS rows, else NEAR_MANY.
   FEW_ROWS = 64,
   NEAR_FEW = 1 << 16,
@@ -17,91 +18,104 @@ enum {
 
 typedef struct {
   const ck_kernels *kernels;
-  ck_matmul_args block;
-  uint8_t *strips, *packed;
-  const uint8_t *panels;                     // `packed`, or what `ck_pack` wrote
-  ck_partition strip_packing, panel_packing;       // no tasks: already packed
-  ck_partition strip_parts, panel_parts;
+  ck_matmul_args args;
+  bool by_rows;  // A is divided and B is shared; else the other way round
+  void *shared;
+  ck_partition packing;  // strips or panels of the shared matrix
+  // Rows or columns of the divided matrix. The last tasks are small, so threads finish together.
+  ck_partition large, small;
+  ck_partition across;  // strips or panels of the shared matrix, if there are too few tasks
 } bf16_tasks;
 
-static void bf16_pack_task(void *context, size_t index, ck_workspace *space) {
+static size_t strip_count(const ck_kernels *kernels, size_t rows) {
+  return (rows + kernels->bf16_strip - 1) / kernels->bf16_strip;
+}
+
+static size_t panel_count(size_t columns) { return bf16_columns(columns) / CK_BF16_PANEL; }
+
+static size_t strips_bytes(const ck_kernels *kernels, size_t rows, size_t k) {
+  return strip_count(kernels, rows) * kernels->bf16_strip * ck_bf16_terms(k) * kernels->bf16_bytes;
+}
+
+static size_t panels_bytes(size_t columns, size_t k) {
+  return bf16_columns(columns) * ck_bf16_terms(k) * sizeof(uint16_t);
+}
+
+static void pack_shared_task(void *context, size_t index, ck_workspace *space) {
   (void)space;
   const bf16_tasks *tasks = context;
-  const ck_partition *cut = &tasks->strip_packing;
-  const bool rows = index < cut->tasks;
-  if (!rows) {
-    index -= cut->tasks;
-    cut = &tasks->panel_packing;
-  }
-  const size_t begin = index * cut->part, end = smaller(begin + cut->part, cut->count);
-  if (rows)
-    tasks->kernels->bf16_rows(&tasks->block, tasks->strips, begin, end);
+  const size_t begin = index * tasks->packing.part;
+  const size_t end = smaller(begin + tasks->packing.part, tasks->packing.count);
+  if (tasks->by_rows)
+    tasks->kernels->bf16_panels(&tasks->args, tasks->shared, begin, end);
   else
-    tasks->kernels->bf16_panels(&tasks->block, tasks->packed, begin, end);
+    tasks->kernels->bf16_rows(&tasks->args, tasks->shared, begin, end);
 }
 
 static void bf16_task(void *context, size_t index, ck_workspace *space) {
-  (void)space;
   const bf16_tasks *tasks = context;
-  const ck_partition *strips = &tasks->strip_parts, *panels = &tasks->panel_parts;
-  const size_t strip = index % strips->tasks * strips->part;
-  const size_t panel = index / strips->tasks * panels->part;
-  const size_t terms = ck_bf16_terms(tasks->block.k);
-  const ck_bf16_matmul_args work = {
-      .args = &tasks->block, .strips = tasks->strips, .panels = tasks->panels,
-      .strip_terms = terms, .panel_terms = terms,
-      .strip = strip, .strips_end = smaller(strip + strips->part, strips->count),
-      .panel = panel, .panels_end = smaller(panel + panels->part, panels->count)};
-  tasks->kernels->bf16_matmul_job(&work);
-}
-
-/// The blocks of a bf16 matmul and their order.
-typedef struct {
-  size_t rows, columns;          // of a block
-  size_t row_bytes, panel_bytes; // of a packed row, of a packed panel
-  bool rows_within;              // for each column block all row blocks; else the other way round
-} bf16_plan;
-
-static bf16_plan plan_bf16(const ck_pool *pool, const ck_matmul_args *args) {
-  const ck_kernels *kernels = ck_pool_kernels(pool);
-  const size_t terms = ck_bf16_terms(args->k), panel = CK_BF16_PANEL;
-  const size_t block = BF16_BLOCK * (size_t)ck_pool_threads(pool);
-  bf16_plan plan = {
-      .row_bytes = terms * kernels->bf16_bytes, .panel_bytes = terms * panel * 2};
-  const size_t a = args->m * plan.row_bytes;
-  const size_t b = bf16_columns(args->n) / panel * plan.panel_bytes;
-  plan.rows_within = args->panels || a > b;
-  const size_t a_most = plan.rows_within ? block : BF16_WHOLE;
-  const size_t b_most = plan.rows_within ? BF16_WHOLE : block;
-  // A block has a multiple of 32 strips, unless it has all rows.
-  const size_t unit = 32 * kernels->bf16_strip;
-  plan.rows = larger(a_most / plan.row_bytes / unit, 1) * unit;
-  if (a <= a_most) plan.rows = args->m;
-  plan.columns = larger(b_most / plan.panel_bytes / 2, 1) * 2 * panel;
-  if (args->panels || b <= b_most) plan.columns = args->n;
-  return plan;
-}
-
-/// Packs the parts of a block that are not packed yet, then multiplies.
-static void run_bf16(
-    ck_pool *pool, bf16_tasks *tasks, const bf16_plan *plan, bool new_rows, bool new_columns) {
   const ck_kernels *kernels = tasks->kernels;
-  const ck_matmul_args *block = &tasks->block;
-  const size_t strips = (block->m + kernels->bf16_strip - 1) / kernels->bf16_strip;
-  const size_t panels = bf16_columns(block->n) / CK_BF16_PANEL;
-  const bool alone = run_single_threaded(pool, block);
-  const size_t wanted = alone ? 1 : 4 * (size_t)ck_pool_threads(pool);
-  const ck_partition none = {0};
-  tasks->strip_packing = new_rows ? parts(strips, wanted, 1) : none;
-  tasks->panel_packing = new_columns && !block->panels ? parts(panels, wanted, 1) : none;
-  tasks->panels = block->panels ? (const uint8_t *)block->panels +
-                                      block->first_column / CK_BF16_PANEL * plan->panel_bytes
-                                : tasks->packed;
-  tasks->strip_parts = parts(strips, smaller(wanted, larger(block->m / TASK_ROWS, 1)), 2);
-  tasks->panel_parts = parts(panels, larger(wanted / tasks->strip_parts.tasks, 1), 2);
-  ck_pool_run_locked(
-      pool, tasks->strip_packing.tasks + tasks->panel_packing.tasks, bf16_pack_task, tasks);
-  ck_pool_run_locked(pool, tasks->strip_parts.tasks * tasks->panel_parts.tasks, bf16_task, tasks);
+  const ck_matmul_args *all = &tasks->args;
+  const size_t first = index % tasks->across.tasks * tasks->across.part;
+  const size_t last = smaller(first + tasks->across.part, tasks->across.count);
+  index /= tasks->across.tasks;
+  const bool large = index < tasks->large.tasks;
+  const ck_partition *cut = large ? &tasks->large : &tasks->small;
+  const size_t offset = (large ? index : index - tasks->large.tasks) * cut->part;
+  const size_t begin = (large ? 0 : tasks->large.count) + offset;
+  const size_t size = smaller(cut->part, cut->count - offset), terms = ck_bf16_terms(all->k);
+  const ck_matmul_args part =
+      tasks->by_rows ? piece(all, begin, size, 0, all->n) : piece(all, 0, all->m, begin, size);
+  ck_bf16_matmul_args work = {
+      .args = &part, .strips = tasks->shared, .panels = tasks->shared,
+      .strips_end = strip_count(kernels, part.m), .panels_end = panel_count(part.n),
+      .strip_terms = terms, .panel_terms = terms};
+  if (part.panels)
+    work.panels = (const uint8_t *)part.panels + panels_bytes(part.first_column, part.k);
+  if (tasks->by_rows) {
+    void *own = ck_buffer_reserve(&space->packed_a, strips_bytes(kernels, size, part.k) / 4);
+    kernels->bf16_rows(&part, own, 0, work.strips_end);
+    work.strips = own, work.panel = first, work.panels_end = last;
+    kernels->bf16_matmul_job(&work);
+    return;
+  }
+  if (!part.panels) {
+    void *own = ck_buffer_reserve(&space->packed_b, panels_bytes(size, part.k) / 4);
+    kernels->bf16_panels(&part, own, 0, work.panels_end);
+    work.panels = own;
+  }
+  const size_t rows = (last - first) * kernels->bf16_strip;
+  const size_t step = parts(last - first, (rows + PASS_ROWS - 1) / PASS_ROWS, 2).part;
+  for (work.strip = first; work.strip < last; work.strip += step) {
+    work.strips_end = smaller(work.strip + step, last);
+    kernels->bf16_matmul_job(&work);
+  }
+}
+
+static void run_bf16(ck_pool *pool, const ck_matmul_args args) {
+  const ck_kernels *kernels = ck_pool_kernels(pool);
+  const size_t a = strips_bytes(kernels, args.m, args.k), b = panels_bytes(args.n, args.k);
+  const size_t threads = run_single_threaded(pool, &args) ? 1 : (size_t)ck_pool_threads(pool);
+  const bool by_rows = args.panels ? args.m >= 2 * TASK_ROWS * threads : a > b;
+  const size_t count = by_rows ? args.m : args.n;
+  const size_t others = by_rows ? panel_count(args.n) : strip_count(kernels, args.m);
+  const size_t unit = 2 * (by_rows ? kernels->bf16_strip : CK_BF16_PANEL);
+  // Columns that are packed in advance need no room in the cache.
+  size_t most =
+      by_rows ? TASK_ROWS : larger(TASK_COLUMNS, args.panels ? count / (4 * threads) : 0);
+  if (threads < (size_t)ck_pool_threads(pool)) most = count;
+  const size_t body = threads == 1 ? count : (count - smaller(count, threads * most)) / unit * unit;
+  bf16_tasks tasks = {.kernels = kernels, .args = args, .by_rows = by_rows};
+  tasks.large = parts(body, larger((body + most - 1) / most, 1), unit);
+  tasks.small = parts(count - body, larger(3 * (count - body) / most, 1), unit);
+  const size_t divided = tasks.large.tasks + tasks.small.tasks;
+  tasks.across = parts(others, threads == 1 ? 1 : (2 * threads + divided - 1) / divided, 2);
+  const bool packs = !by_rows || !args.panels;
+  if (packs) tasks.packing = parts(others, threads == 1 ? 1 : 4 * threads, 1);
+  tasks.shared = ck_pool_lock(pool, (packs ? by_rows ? b : a : 0) / sizeof(float));
+  ck_pool_run_locked(pool, tasks.packing.tasks, pack_shared_task, &tasks);
+  ck_pool_run_locked(pool, divided * tasks.across.tasks, bf16_task, &tasks);
+  ck_pool_unlock(pool);
 }
 
 /// A matmul with quantised weights: each task dequantises some columns and multiplies them.
@@ -144,7 +158,7 @@ static void code_task(void *context, size_t index, ck_workspace *space) {
 
 static void code_matmul(ck_pool *pool, const ck_matmul_args *args) {
   const ck_kernels *kernels = ck_pool_kernels(pool);
-  const size_t strips = (args->m + kernels->bf16_strip - 1) / kernels->bf16_strip;
+  const size_t strips = strip_count(kernels, args->m);
   const size_t unit = larger(kernels->panel, 2 * CK_BF16_PANEL);
   const bool alone = run_single_threaded(pool, args);
   const size_t wanted = alone ? 1 : 8 * (size_t)ck_pool_threads(pool);
@@ -168,28 +182,16 @@ void ck_bf16_matmul(ck_pool *pool, const ck_matmul_args *args) {
     code_matmul(pool, args);
     return;
   }
-  const ck_kernels *kernels = ck_pool_kernels(pool);
-  const bf16_plan plan = plan_bf16(pool, args);
-  bf16_tasks tasks = {.kernels = kernels};
-  const size_t strip = kernels->bf16_strip, panel = CK_BF16_PANEL;
-  const size_t a = (smaller(plan.rows, args->m) + strip - 1) / strip * strip * plan.row_bytes;
-  const size_t columns = bf16_columns(smaller(plan.columns, args->n));
-  const size_t b = args->panels ? 0 : columns / panel * plan.panel_bytes;
-  const size_t start = (a + 63) / 64 * 64;
-  tasks.strips = (uint8_t *)ck_pool_lock(pool, (start + b + 3) / 4);
-  tasks.packed = tasks.strips + start;
-  const size_t row_blocks = (args->m + plan.rows - 1) / plan.rows;
-  const size_t column_blocks = (args->n + plan.columns - 1) / plan.columns;
-  size_t last_row = SIZE_MAX, last_column = SIZE_MAX;
-  for (size_t i = 0; i < row_blocks * column_blocks; i++) {
-    const size_t row = plan.rows * (plan.rows_within ? i % row_blocks : i / column_blocks);
-    const size_t column = plan.columns * (plan.rows_within ? i / row_blocks : i % column_blocks);
-    tasks.block = piece(
-        args, row, smaller(plan.rows, args->m - row), column,
-        smaller(plan.columns, args->n - column));
-    run_bf16(pool, &tasks, &plan, row != last_row, column != last_column);
-    last_row = row;
-    last_column = column;
+  // Groups of terms are added to C one by one, so several passes equal one, bit for bit.
+  const size_t step = args->panels ? args->k : ck_even_depth(args->k, PASS_TERMS);
+  ck_matmul_args pass = *args;
+  for (size_t term = 0; term < args->k; term += step) {
+    if (term > 0) {
+      pass.a += step * (args->transpose_a ? args->lda : 1);
+      pass.b += step * (args->transpose_b ? 1 : args->ldb);
+      pass.accumulate = true, pass.bias = NULL;
+    }
+    pass.k = smaller(step, args->k - term);
+    run_bf16(pool, pass);
   }
-  ck_pool_unlock(pool);
 }

@@ -5,6 +5,9 @@ import Testing
 
 @Suite("A bf16 matmul")
 struct HalfMatMulTests {
+  /// Large and small tasks of rows, and of columns; rows in several passes; terms in three.
+  private static let divided = [(1_250, 40, 70), (20, 1_100, 70), (400, 420, 33), (7, 35, 8_300)]
+
   /// The reference implementation.
   private func expected(
     _ start: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ product: MatMulShape
@@ -18,7 +21,7 @@ struct HalfMatMulTests {
   @Test("is bit-identical to the reference, packed or not, on any instruction set and threads")
   func chain() throws {
     var values = Values(21)
-    for (m, n, k) in MatMulTests.shapes {
+    for (m, n, k) in MatMulTests.shapes + Self.divided {
       let (a, b, start) = (values.floats(m * k), values.floats(k * n), values.floats(m * n))
       for variant in 0..<8 {
         let product = MatMulShape(
