@@ -102,7 +102,7 @@ public struct DispatchTrial: Sendable {
 
 let trialInput = RunInput(
   teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
-  hasCaptions: false, evaluationSets: [])
+  hasPretraining: false, evaluationSets: [])
 
 extension ClusterLoop {
   /// The loop for a run whose jobs need no computation.

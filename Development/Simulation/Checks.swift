@@ -112,7 +112,7 @@ extension Simulator {
 
   /// Every phase that had work has produced something.
   private func checkLessons() {
-    if world.input.hasCaptions, store.losses[.pretraining] == nil {
+    if world.input.hasPretraining, store.losses[.pretraining] == nil {
       violations.append(.learnedNothing(.pretraining))
     }
     let fineTuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }

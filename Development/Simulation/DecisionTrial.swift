@@ -75,7 +75,7 @@ public struct DecisionTrial {
       .prepared(
         RunInput(
           teacher: simulatedDigest("teacher"), student: simulatedDigest("student"),
-          hasCaptions: false, evaluationSets: []), pool: pool))
+          hasPretraining: false, evaluationSets: []), pool: pool))
   }
 
   /// Simulates half a second: every worker sends a heartbeat and reports a job.

@@ -37,7 +37,7 @@ struct World: Sendable {
     captions = random.below(4) == 0 ? 0 : 4 + random.below(6)
     input = RunInput(
       teacher: simulatedDigest("teacher"), student: simulatedDigest("student"),
-      hasCaptions: captions > 0,
+      hasPretraining: captions > 0,
       evaluationSets: [
         EvaluationQuestions(
           name: "examination", items: items,

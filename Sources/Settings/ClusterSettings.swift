@@ -35,6 +35,8 @@ public struct ClusterSettings: Hashable, Sendable {
   public var maxTokens: TokenLimits
   /// Pretraining; trains the projector unless `trainable` says otherwise.
   public var pretrain: TrainingRecipe
+  /// If set, pretraining distills the student's vision encoder, on the images of the instructions.
+  public var encoderDistillation: EncoderDistillationSettings?
   /// The fine-tuning in every iteration.
   public var finetune: TrainingRecipe
   public var nounPhrases: NounPhraseSource
@@ -77,6 +79,16 @@ public struct ClusterSettings: Hashable, Sendable {
   public func name(of role: ModelRole) -> String {
     if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.shownURL)" }
     return model(of: role)?.path ?? name(of: .teacher)
+  }
+
+  /// Whether the student is trained before the first iteration.
+  public var hasPretraining: Bool { data.hasTextForPretraining || encoderDistillation != nil }
+
+  /// Measured with SmolVLM-256M at 256 pixels: docs/results.md.
+  static func encoderDistillationDefault(seed: UInt64) -> TrainingRecipe {
+    TrainingRecipe(
+      batch: 4, learningRate: 5e-5, warmupRatio: 0.05, epochs: 2, trained: .visionAndProjector,
+      virtualRanks: 4, seed: seed)
   }
 
   /// Pretraining as in section 4.1.3: AdamW, batch size 16, learning rate 2e-3, warmup ratio 0.03.
@@ -186,6 +198,13 @@ extension ClusterSettings {
   }
 }
 
+public struct EncoderDistillationSettings: Hashable, Sendable {
+  /// The model whose image tokens are the targets: usually the student before it was shrunk.
+  public var teacher: ModelSettings
+  /// The maximum number of images, sampled with the seed.
+  public var maxImages = 500
+}
+
 public struct DataSettings: Hashable, Sendable {
   /// A file of prompts, with or without reference answers; see `InstructionFile`.
   public var instructions: String
@@ -213,7 +232,7 @@ public struct DataSettings: Hashable, Sendable {
   }
 
   /// Without captions or conversations, projector pretraining is skipped.
-  public var hasPretraining: Bool { captions != nil || conversations != nil }
+  public var hasTextForPretraining: Bool { captions != nil || conversations != nil }
 }
 
 /// How the files under `data` are read.

@@ -35,7 +35,7 @@ extension ClusterSettings {
   /// Whether a role's model runs only on external engines, in which case it may have any
   /// architecture. Projector pretraining always uses the built-in engine.
   public func isExternal(_ role: ModelRole) -> Bool {
-    engine?.serve != nil && (role != .student || engine?.train != nil && !data.hasPretraining)
+    engine?.serve != nil && (role != .student || engine?.train != nil && !hasPretraining)
   }
 
   /// A notice listing the roles whose answers cannot be verified, because servers are

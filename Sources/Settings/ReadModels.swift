@@ -38,13 +38,37 @@ func readModels(_ section: Section, _ places: PathResolver) -> NamedModels? {
     augmentor: augmentor, endpoints: endpoints)
 }
 
+/// A Hub ID, or the path of a file or folder; empty if it is missing.
+private func readModelPath(_ section: Section, _ key: String, _ places: PathResolver) -> (
+  path: String, hubName: HubName?
+) {
+  let hubName = section.entry(key)?.node.scalar.flatMap {
+    HubName($0.string) { FileManager.default.fileExists(atPath: places.resolved($0)) }
+  }
+  return (hubName?.description ?? places.path(section, key, required: true) ?? "", hubName)
+}
+
+/// - Parameter section: `pretrain`.
+func readEncoderDistillation(_ section: Section, _ places: PathResolver, _ data: DataSettings?)
+  -> EncoderDistillationSettings?
+{
+  let key = "encoder_teacher"
+  guard let entry = section.entry(key) else { return nil }
+  if data?.hasTextForPretraining == true {
+    let problem = "pretraining uses either an encoder_teacher, or captions or conversations"
+    section.note(.conflict(problem + "; remove one"), key, line: entry.line)
+  }
+  let (path, hubName) = readModelPath(section, key, places)
+  var settings = EncoderDistillationSettings(teacher: .teacher(path: path))
+  settings.teacher.hubName = hubName
+  section.take("max_images", .integer(1...1_000_000_000), into: &settings.maxImages)
+  return settings
+}
+
 private func readModel(
   _ section: Section, _ places: PathResolver, _ role: ModelRole
 ) -> ModelSettings? {
-  let hubName = section.entry("path")?.node.scalar.flatMap {
-    HubName($0.string) { FileManager.default.fileExists(atPath: places.resolved($0)) }
-  }
-  let path = hubName?.description ?? places.path(section, "path", required: true) ?? ""
+  let (path, hubName) = readModelPath(section, "path", places)
   var model: ModelSettings = role == .student ? .student(path: path) : .teacher(path: path)
   model.hubName = hubName
   if section.entry("chat_template")?.node.scalar?.string != ChatTemplate.ownName,

@@ -40,8 +40,9 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   }
   let filters = root.section("filters") { readFilters($0, places) }
   let limits = root.section("max_new_tokens", readTokenLimits)
-  let pretrain = root.section("pretrain") {
-    readPretraining($0, defaults: ClusterSettings.pretrainDefault(seed: method.seed))
+  let (pretrain, encoderDistillation) = root.section("pretrain") { section in
+    let distillation = readEncoderDistillation(section, places, data)
+    return (readPretraining(section, distillation != nil, seed: method.seed), distillation)
   }
   let finetune = root.section("finetune") {
     readFineTuning($0, defaults: ClusterSettings.finetuneDefault(seed: method.seed))
@@ -69,7 +70,7 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   (settings.trainOn, settings.samples, settings.images) = (trainOn, samples, images)
   (settings.turns, settings.answers, settings.filters) = (turns, answers, filters)
   settings.maxTokens = limits
-  settings.pretrain = pretrain
+  (settings.pretrain, settings.encoderDistillation) = (pretrain, encoderDistillation)
   settings.finetune = finetune
   settings.nounPhrases = nounPhrases
   settings.prompts = prompts
@@ -174,8 +175,16 @@ private func readTraining(_ section: Section, defaults: TrainingRecipe) -> Train
   return recipe
 }
 
-private func readPretraining(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
-  let recipe = readTraining(section, defaults: defaults)
+private func readPretraining(_ section: Section, _ distillsEncoder: Bool, seed: UInt64)
+  -> TrainingRecipe
+{
+  let defaults =
+    distillsEncoder ? ClusterSettings.encoderDistillationDefault : ClusterSettings.pretrainDefault
+  let recipe = readTraining(section, defaults: defaults(seed))
+  if distillsEncoder, recipe.trained != .visionAndProjector {
+    let problem = "with an encoder_teacher, set trainable: vision-and-projector, or remove it"
+    section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
+  }
   if let entry = section.entry("lora") {
     let problem = "projector pretraining does not support LoRA; put lora under finetune"
     section.note(.conflict(problem), "lora", line: entry.line)
@@ -272,8 +281,9 @@ extension ValueParser<ChatTemplate> {
 }
 
 extension ValueParser<TrainedPart> {
-  static let trained = ValueParser(allowed: "one of: projector, projector-and-language, all") {
-    text in
+  static let trained = ValueParser(
+    allowed: "one of: " + TrainedPart.allCases.map(\.written).joined(separator: ", ")
+  ) { text in
     TrainedPart.allCases.first { $0.written == text }
   }
 }
@@ -285,6 +295,7 @@ extension TrainedPart {
     case .projector: "projector"
     case .projectorAndLanguage: "projector-and-language"
     case .all: "all"
+    case .visionAndProjector: "vision-and-projector"
     }
   }
 }

@@ -35,7 +35,12 @@ extension ClusterSettings {
           ("answer", maxTokens.answer), ("judge", maxTokens.judge),
           ("instruction", maxTokens.instruction),
         ]))
-    lines += ["pretrain:", text(of: pretrain), "finetune:", text(of: finetune)]
+    lines += ["pretrain:", text(of: pretrain)]
+    if let distillation = encoderDistillation {
+      let teacher = distillation.teacher.hubName?.description ?? distillation.teacher.path
+      lines += ["  encoder_teacher: \(quoted(teacher))", "  max_images: \(distillation.maxImages)"]
+    }
+    lines += ["finetune:", text(of: finetune)]
     if let adapters = finetune.adapters {
       let targets = adapters.orderedTargets.map(\.rawValue).joined(separator: ", ")
       lines.append(

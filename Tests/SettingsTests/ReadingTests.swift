@@ -25,6 +25,18 @@ struct ReadingTests {
     #expect(settings.evaluate.map(\.path) == ["/there/data/scienceqa"])
   }
 
+  @Test("with an encoder teacher has other defaults for pretraining, and no captions")
+  func encoderDistillation() throws {
+    let pretrain = "pretrain: { encoder_teacher: original, max_images: 9"
+    let settings = try ClusterSettings.parse(least + pretrain + " }", file: "/there/cluster.yaml")
+    let distillation = try #require(settings.encoderDistillation)
+    #expect(distillation.teacher.path == "/there/original" && distillation.maxImages == 9)
+    #expect(settings.pretrain.trained == .visionAndProjector && settings.hasPretraining)
+    #expect(problems(adding: pretrain + ", trainable: all }").count == 1)
+    #expect(problems(adding: "  captions: c.json\n" + pretrain + " }").count == 1)
+    #expect(problems(adding: "pretrain: { max_images: 9 }").count == 1)
+  }
+
   @Test("that is minimal has the paper's defaults")
   func defaults() throws {
     let settings = try ClusterSettings.parse(least, file: "/there/cluster.yaml")

@@ -2,7 +2,7 @@
 /// part of its format. Any other name is returned unchanged.
 func displayName(_ stored: String) -> String {
   switch stored {
-  case "stage 1": "projector pretraining"
+  case "stage 1": "pretraining"
   case "held-out": "validation set"
   case "given up by the workers": "quarantined"
   case "the picture is missing": "missing image"

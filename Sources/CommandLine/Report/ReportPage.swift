@@ -69,7 +69,7 @@ private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
   if let kernelSet = report.kernelSet { facts.append(("kernels", kernelSet)) }
   if let digest = report.configSha256 { facts.append(("settings", digest)) }
   if let first = firstInstructionsText(report) { facts.append(("first instructions", first)) }
-  if let stage = pretrainingText(report) { facts.append(("projector pretraining", stage)) }
+  if let stage = pretrainingText(report) { facts.append(("pretraining", stage)) }
   if let jobs = report.jobs { facts.append(("jobs", jobsText(jobs))) }
   if let manifest {
     facts += [("teacher", manifest.teacher), ("base student", manifest.student)]

@@ -12,7 +12,7 @@ func reportText(_ report: RunReport) -> String {
     if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
   }
   if let first = firstInstructionsText(report) { parts.append("first instructions: " + first) }
-  if let stage = pretrainingText(report) { parts.append("projector pretraining: " + stage) }
+  if let stage = pretrainingText(report) { parts.append("pretraining: " + stage) }
   add(iterationTable(report))
   if let truncated = truncatedText(report) { parts.append(truncated) }
   if let judge = judgeText(report) { parts.append(judge) }
@@ -58,7 +58,7 @@ func firstInstructionsText(_ report: RunReport) -> String? {
 
 func pretrainingText(_ report: RunReport) -> String? {
   guard let stage = report.pretraining, stage.steps > 0 else { return nil }
-  return "\(stage.pairs) pairs, \(stage.steps) steps, loss "
+  return "\(stage.pairs) samples, \(stage.steps) steps, loss "
     + arrow(stage.lossFirst, stage.lossLast)
 }
 

@@ -79,9 +79,8 @@ extension ClusterSettings {
     var settings = self
     var snapshots: [(fact: String, snapshot: HubSnapshot)] = []
     var sources: [ModelRole: ModelSource] = [:]
-    try settings.updateLocalModels { model, role in
-      let source = try ModelSource(model.path, model.hubName, followsAdapter: !isExternal(role)) {
-        named in
+    func findSource(of model: ModelSettings, followsAdapter: Bool) throws -> ModelSource {
+      try ModelSource(model.path, model.hubName, followsAdapter: followsAdapter) { named in
         var name = named
         let fact = "commit_\(name)"
         name.revision = try store?.fact(fact) ?? name.revision
@@ -89,6 +88,12 @@ extension ClusterSettings {
         if !snapshots.contains(where: { $0.fact == fact }) { snapshots.append((fact, snapshot)) }
         return snapshot
       }
+    }
+    let encoder = try encoderDistillation.map {
+      try findSource(of: $0.teacher, followsAdapter: true)
+    }
+    try settings.updateLocalModels { model, role in
+      let source = try findSource(of: model, followsAdapter: !isExternal(role))
       if source.adapter != nil, role == .student, engine != nil {
         throw CommandError.failed(
           "models.student is a PEFT adapter, which an external `engine:` may ignore; merge it with "
@@ -120,6 +125,7 @@ extension ClusterSettings {
     try settings.updateLocalModels { model, role in
       model.path = try sources[role]?.path() ?? model.path
     }
+    if let encoder { settings.encoderDistillation?.teacher.path = try encoder.path() }
     return settings
   }
 }

@@ -1,6 +1,6 @@
 /// Which weights are trainable; all others are frozen and need no backward pass.
 public enum TrainedPart: Int, Hashable, Codable, Sendable, CaseIterable {
-  case projector, projectorAndLanguage, all
+  case projector, projectorAndLanguage, all, visionAndProjector
 }
 
 /// The hyperparameters of one training run: projector pretraining or an iteration's fine-tuning.
@@ -33,6 +33,9 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public var gradientFormat: FloatFormat = .f32
   /// LoRA adapters to train instead of the language model's weights; nil trains the weights.
   public var adapters: LoRAConfig?
+  /// For encoder distillation, the model whose image tokens the student learns to reproduce; nil
+  /// trains on next-token prediction.
+  public var encoderTeacher: Digest?
   public var seed: UInt64
   /// f32 or bf16.
   public var precision: Precision
@@ -67,7 +70,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   private enum CodingKeys: String, CodingKey {
     case batch, learningRate, warmupRatio, epochs, weightDecay, beta1, beta2, epsilon, trained
     case optimizer, virtualRanks, checkpointEvery, optimizerReplicas, gradientCheckpointing
-    case gradientFormat, adapters, seed, precision
+    case gradientFormat, adapters, encoderTeacher, seed, precision
     case maxGradNorm = "clipNorm"
   }
 }

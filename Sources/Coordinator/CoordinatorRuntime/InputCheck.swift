@@ -94,7 +94,8 @@ public final class InputCheck: Sendable {
           student.length(
             of: run.prompts.answer(question.messages, in: settings.models.student.chatTemplate))
         })
-      if settings.data.hasPretraining { conversations = readPretrainingData(student, &report) }
+      _ = attempt { try preparation.encoderTeacher(for: student) }
+      if settings.hasPretraining { conversations = readPretrainingData(student, pool, &report) }
     }
     _ = attempt { try preparation.checkVision(models.map(\.0), asked: pool, evaluationSets) }
     let edges = reader.fileDigests.imageEdges
@@ -148,22 +149,29 @@ public final class InputCheck: Sendable {
     }
   }
 
-  private func readPretrainingData(_ student: CheckedModel, _ report: inout InputReport)
-    -> [[Turn<Digest>]]
-  {
+  private func readPretrainingData(
+    _ student: CheckedModel, _ pool: [Instruction], _ report: inout InputReport
+  ) -> [[Turn<Digest>]] {
     let builder = SampleBuilder(
       settings: settings, run: run, store: store, student: student, reader: reader,
       folder: folder, log: log)
     let file = settings.data.conversations ?? settings.data.captions ?? ""
-    do {
-      var material = try builder.material(for: .pretraining)
-      let samples = try builder.samples(from: &material)
-      report.sources.append(
-        InputReport.Source("stage 1", file, records: material.total, material.skipped))
+    func addTraining(on samples: [TrainingSample]) {
       report.trainings.insert(
         InputReport.Training(
           name: "stage 1", samples: samples.count,
           steps: settings.pretrain.steps(samples: samples.count)), at: 0)
+    }
+    do {
+      if settings.encoderDistillation != nil {
+        addTraining(on: try builder.imageSamples(of: pool))
+        return []
+      }
+      var material = try builder.material(for: .pretraining)
+      let samples = try builder.samples(from: &material)
+      report.sources.append(
+        InputReport.Source("stage 1", file, records: material.total, material.skipped))
+      addTraining(on: samples)
       report.sampleTokens = InputReport.Spread(evenSubset(samples).map { student.length(of: $0) })
       return material.candidates.map(\.turns)
     } catch {
@@ -210,6 +218,7 @@ public final class InputCheck: Sendable {
           ChatRecord($0.map { $0.mapImages(path) })
         }, "conversations.json")
     }
+    trial.encoderDistillation?.maxImages = max(1, conversations)
     trial.reading.encoding = .utf8
     // The records already are what `method.turns` made of them.
     trial.turns = .context

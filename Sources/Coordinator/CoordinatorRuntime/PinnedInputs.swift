@@ -125,6 +125,7 @@ extension ClusterSettings {
       "method.samples": samples, "method.pictures": images, "tokens_max": maxTokens,
       "method.turns": turns, "method.answers": answers,
       "pretrain": pretrain, "tune": finetune, "noun_phrases": nounPhrases,
+      "pretrain.max_images": encoderDistillation?.maxImages as Any,
       "prompts": prompts.map(name) as Any,
       "evaluate": settings.evaluate,
       // The commands themselves may change, so that a broken one can be fixed.

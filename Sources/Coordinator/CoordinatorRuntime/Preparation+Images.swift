@@ -17,7 +17,8 @@ extension Preparation {
   /// - Parameter evaluationSets: their images must not appear in the training data.
   func freshImages(without evaluationSets: [EvaluationQuestions]) throws -> [Digest]? {
     if try store.phase().hasPool { return try store.largeValue(Fact.freshImages) }
-    guard settings.images == .fresh, settings.data.hasPretraining, settings.method.iterations > 1
+    guard settings.images == .fresh, settings.data.hasTextForPretraining,
+      settings.method.iterations > 1
     else { return nil }
     var random = SeededRandom(seed: settings.method.seed, "fresh pictures")
     let names = random.shuffled(pretrainingImages.sorted().map(\.text))

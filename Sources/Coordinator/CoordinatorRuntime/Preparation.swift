@@ -71,7 +71,7 @@ struct Preparation {
     let weighed = evaluationSets.filter { $0.likelihood != nil }
     try fileDigests.save()
     var input = RunInput(
-      teacher: teacher, student: studentDigest, hasCaptions: settings.data.hasPretraining,
+      teacher: teacher, student: studentDigest, hasPretraining: settings.hasPretraining,
       evaluationSets: evaluationSets.map(\.asked) + weighed.compactMap(\.likelihood))
     var scored = (evaluationSets + weighed).map(\.scored)
     if let validation {
@@ -81,6 +81,7 @@ struct Preparation {
     }
     input.freshImages = try freshImages(without: input.evaluationSets)
     (input.judge, input.augmentor) = (digests[.judge], digests[.augmentor])
+    input.encoderTeacher = try encoderTeacher(for: student)
     let served = Set(settings.endpoints.values.map(\.digest)).sorted()
     input.served = served.isEmpty ? nil : served
     input.bootstrap = first?.plan
@@ -129,57 +130,6 @@ struct Preparation {
       pool.contains { !$0.images.isEmpty }
       || evaluationSets.contains { $0.asked.items.contains { !$0.images.isEmpty } }
     if hasImages { for model in models { try model.requireVision() } }
-  }
-
-  /// Opens a model, checks its weights once, and stores the manifest of the files that workers need
-  /// as a blob.
-  ///
-  /// - Returns: the model, and the digest of the manifest. A model that only external engines and
-  ///   trainers load may have any architecture, and is not opened.
-  func model(
-    _ model: ModelSettings, _ role: ModelRole
-  ) throws -> (CheckedModel?, Digest) {
-    let isExternal = settings.isExternal(role)
-    let role = role.rawValue
-    let checked: CheckedModel?
-    let paths: [String]
-    do {
-      checked = isExternal ? nil : try CheckedModel(model.path, model.chatTemplate)
-      paths = try checked?.paths ?? externalFiles(model.path)
-    } catch {
-      throw PreparationError.model(path: "models.\(role)", what: "\(error)")
-    }
-    progress.begin("hashing the \(role)", unit: "files", total: paths.count)
-    defer { progress.end() }
-    let files = try concurrentMap(paths, chunk: 1) { path in
-      Result {
-        let digest = try fileDigests.digest(ofFile: path) {
-          try ChunkLists.digest(ofFile: $0, keepingListIn: folder.chunks)
-        }
-        progress.add(1)
-        return ModelManifest.File(
-          path: lastPart(of: path), size: fileDigests.file(of: digest)?.size ?? 0, sha256: digest)
-      }
-    }.map { try $0.get() }
-    do {
-      let digest = try store.blobs.put(try ModelManifest(files: files).canonicalBytes)
-      try store.pin(digest, as: role, at: model.path, in: folder)
-      if let checked { try checkWeights(checked, role, digest) }
-      try fileDigests.save()
-      return (checked, digest)
-    } catch let error as FormatError {
-      throw PreparationError.model(path: "models.\(role)", what: "\(error)")
-    }
-  }
-
-  /// Checks a model's weights, unless a model with this digest has passed before.
-  private func checkWeights(_ model: CheckedModel, _ role: String, _ digest: Digest) throws {
-    let fact = Fact.checkedModel(digest)
-    if try store.fact(fact) != nil { return }
-    progress.begin("checking the \(role)'s weights", unit: "parameters")
-    try model.checkWeights { done, all in progress.update(done, of: all) }
-    progress.end()
-    try store.setFact(fact, "good")
   }
 
   /// Instructions whose images were changed or removed since the run started are unusable. A few
@@ -315,27 +265,3 @@ extension CheckedModel {
 
 /// The name of a file without its folder.
 func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent }
-
-/// The files of a model for an external engine. Omits hidden files and, if there are safetensors,
-/// weights in other formats.
-private func externalFiles(_ path: String) throws(FormatError) -> [String] {
-  let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
-  if names.isEmpty {
-    let parts = GGUFFile.parts(of: path)
-    let lost =
-      path.hasSuffix("/")
-      ? path : parts.first { !FileManager.default.isReadableFile(atPath: $0) }
-    guard let lost else { return parts }
-    throw FormatError(
-      file: lost, subject: "model", problem: .missing, expected: "a folder with files, or a file",
-      remedy: "check the path")
-  }
-  let hasSafetensors = names.contains { $0.hasSuffix(".safetensors") }
-  let others = [".bin", ".pt", ".pth", ".gguf", ".h5", ".msgpack", ".onnx"]
-  return names.sorted().filter { name in
-    var isFolder: ObjCBool = false
-    return !name.hasPrefix(".") && !(hasSafetensors && others.contains(where: name.hasSuffix))
-      && FileManager.default.fileExists(atPath: path + "/" + name, isDirectory: &isFolder)
-      && !isFolder.boolValue
-  }.map { path + "/" + $0 }
-}

@@ -50,7 +50,7 @@ struct ReportWriter {
     (report.version, report.kernelSet) = (comdVersion, kernelSet)
     report.configSha256 = Digest(hashing: configText.utf8).hex
     report.firstInstructions = try store.value(Fact.firstInstructions)
-    report.pretraining?.pairs = try store.fact(Fact.pairs).flatMap { Int($0) } ?? 0
+    report.pretraining?.pairs = try store.pretrainingSamples()
     report.firstEvaluations = try withReferenceScores(report.firstEvaluations, iteration: 0)
     var trainedOn = 0
     report.iterations = try report.iterations.map { counted in
@@ -134,4 +134,9 @@ extension RunStore {
 extension RunReport {
   /// The name of the evaluation set that compares the student with its teacher.
   package static let validationSet = Preparation.validationTitle
+}
+
+extension RunStore {
+  /// The number of samples that the student was pretrained on.
+  public func pretrainingSamples() throws -> Int { try fact(Fact.pairs).flatMap { Int($0) } ?? 0 }
 }

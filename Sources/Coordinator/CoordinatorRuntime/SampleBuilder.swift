@@ -50,8 +50,26 @@ struct SampleBuilder: Sendable {
 
   /// - Throws: as `samples(from:)`.
   func samples(of training: TrainingID) throws -> [TrainingSample] {
+    if training == .pretraining, settings.encoderDistillation != nil {
+      return try imageSamples(of: store.instructions(iteration: 1))
+    }
     var material = try material(for: training)
     return try samples(from: &material)
+  }
+
+  /// For encoder distillation: a seeded sample of the instructions' images, without any text.
+  ///
+  /// - Throws: `PreparationError` if there is no image.
+  func imageSamples(of instructions: [Instruction]) throws -> [TrainingSample] {
+    var random = SeededRandom(seed: settings.method.seed, "encoder distillation")
+    let images = random.shuffled(Set(instructions.flatMap(\.images)).sorted()).lazy
+      .filter(reader.fileDigests.isAvailable).prefix(settings.encoderDistillation?.maxImages ?? 0)
+    let samples = Array(images.map { TrainingSample([TrainingPart(.image($0), trained: true)]) })
+    if samples.isEmpty {
+      throw PreparationError.model(
+        path: "pretrain.encoder_teacher", what: "no instruction has an image to distill on")
+    }
+    return samples
   }
 
   /// The samples that fit the student's context; the rest are added to the skipped records.
@@ -160,7 +178,7 @@ struct SampleBuilder: Sendable {
     material.total = answered.count
     // The user's own answers are not filtered.
     for iteration in iterations where settings.answers == .references {
-      let given = try store.instructionsWithReference(iteration: iteration)
+      let given = try store.instructions(iteration: iteration).filter { $0.reference != nil }
       accepted += given.map { AnsweredInstruction($0, answer: $0.reference ?? "") }
       material.total += given.count
     }

@@ -81,13 +81,13 @@ extension RunStore {
     }
   }
 
-  /// The instructions in the tuning pool of `iteration` that have a reference answer.
-  public func instructionsWithReference(iteration: Int) throws(StoreError) -> [Instruction] {
+  /// The instructions in the tuning pool of `iteration`.
+  public func instructions(iteration: Int) throws(StoreError) -> [Instruction] {
     try read { db in
       try db.rows(
         """
         SELECT \(Database.instructionColumns) FROM \(Database.instructionTables)
-        WHERE i.tuning = ? AND d.reference NOT NULL ORDER BY i.id
+        WHERE i.tuning = ? ORDER BY i.id
         """, [iteration], db.instruction)
     }
   }

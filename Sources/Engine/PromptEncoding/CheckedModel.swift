@@ -45,6 +45,11 @@ public struct CheckedModel: Sendable {
     if case .visionLanguage = files.config { !files.seesImages } else { false }
   }
 
+  /// - Throws: `EncoderMismatch` unless this model can learn the image tokens of `teacher`.
+  public func checkEncoder(against teacher: CheckedModel) throws {
+    try files.config.checkEncoder(against: teacher.files.config)
+  }
+
   /// Reads every weight once, and checks that each tensor exists in its shape and is finite.
   ///
   /// - Parameter onProgress: called from several threads with the number of parameters read so far

@@ -22,6 +22,7 @@ extension RunPhase {
     case .preparing, .bootstrapping: .pretraining
 
     // Section 3.2. Filtered captions (`CaptionFilter`) → a student with a trained projector.
+    // Or, for a shrunk student (not in the paper): images → `EncoderDistiller`.
     case .pretraining: .evaluating(iteration: 0)
 
     // The student's baseline scores, before any fine-tuning.

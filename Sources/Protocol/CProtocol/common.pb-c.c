@@ -1378,7 +1378,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[19] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[20] =
 {
   {
     "batch",
@@ -1608,6 +1608,18 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[1
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "encoder_teacher",
+    20,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, encoder_teacher),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__training_recipe__field_indices_by_name[] = {
   15,   /* field[15] = adapters */
@@ -1616,6 +1628,7 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   6,   /* field[6] = beta2 */
   11,   /* field[11] = checkpoint_every */
   8,   /* field[8] = clip_norm */
+  19,   /* field[19] = encoder_teacher */
   3,   /* field[3] = epochs */
   7,   /* field[7] = epsilon */
   13,   /* field[13] = gradient_checkpointing */
@@ -1633,7 +1646,7 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__training_recipe__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 19 }
+  { 0, 20 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1643,7 +1656,7 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  19,
+  20,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
   1,  comd__training_recipe__number_ranges,
@@ -2349,22 +2362,24 @@ const ProtobufCEnumDescriptor comd__stop_reason__descriptor =
   comd__stop_reason__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue comd__trained_part__enum_values_by_number[4] =
+static const ProtobufCEnumValue comd__trained_part__enum_values_by_number[5] =
 {
   { "TRAINED_UNSPECIFIED", "COMD__TRAINED_PART__TRAINED_UNSPECIFIED", 0 },
   { "TRAINED_PROJECTOR", "COMD__TRAINED_PART__TRAINED_PROJECTOR", 1 },
   { "TRAINED_PROJECTOR_AND_LANGUAGE", "COMD__TRAINED_PART__TRAINED_PROJECTOR_AND_LANGUAGE", 2 },
   { "TRAINED_ALL", "COMD__TRAINED_PART__TRAINED_ALL", 3 },
+  { "TRAINED_VISION_AND_PROJECTOR", "COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR", 4 },
 };
 static const ProtobufCIntRange comd__trained_part__value_ranges[] = {
-{0, 0},{0, 4}
+{0, 0},{0, 5}
 };
-static const ProtobufCEnumValueIndex comd__trained_part__enum_values_by_name[4] =
+static const ProtobufCEnumValueIndex comd__trained_part__enum_values_by_name[5] =
 {
   { "TRAINED_ALL", 3 },
   { "TRAINED_PROJECTOR", 1 },
   { "TRAINED_PROJECTOR_AND_LANGUAGE", 2 },
   { "TRAINED_UNSPECIFIED", 0 },
+  { "TRAINED_VISION_AND_PROJECTOR", 4 },
 };
 const ProtobufCEnumDescriptor comd__trained_part__descriptor =
 {
@@ -2373,9 +2388,9 @@ const ProtobufCEnumDescriptor comd__trained_part__descriptor =
   "TrainedPart",
   "Comd__TrainedPart",
   "comd",
-  4,
+  5,
   comd__trained_part__enum_values_by_number,
-  4,
+  5,
   comd__trained_part__enum_values_by_name,
   1,
   comd__trained_part__value_ranges,

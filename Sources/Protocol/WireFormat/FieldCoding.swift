@@ -75,6 +75,9 @@ extension Wire {
   // MARK: Bytes and strings
 
   static let digest = bytes("32 bytes", { Digest(bytes: $0) }, \.bytes)
+  static let optionalDigest: FieldCoding<Digest?> = bytes(
+    "0 or 32 bytes", { $0.isEmpty ? .some(nil) : Digest(bytes: $0).map { $0 } },
+    { $0?.bytes ?? [] })
   static let text = utf8(bytes: 0...WireLimits.textBytesMax)
   static let name = utf8(bytes: 1...WireLimits.nameBytesMax)
   /// A CURVE key in Z85.

@@ -20,22 +20,34 @@ struct TrainingLoader: Sendable {
   ) async throws -> TrainingState {
     let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
     let student = try await library.student(plan.model, plan.recipe)
-    let model = student.endingGeneration(asIn: samples)
-    let encoder = try PromptEncoder(model)
-    var inputs: [TrainingInput] = []
-    inputs.reserveCapacity(samples.count)
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = cache.pin(shown)
-    for sample in samples {
-      let (prefix, branches, images) = try encoder.read(sample)
-      inputs.append(
-        TrainingInput(
-          images: images.map { modelImage($0, model, pin) }, prefix: prefix,
-          branches: branches))
+    let state: TrainingState
+    if let digest = plan.recipe.encoderTeacher {
+      // W8A8 halves the time for the targets, and changes them far less than the final error.
+      let precision: Precision = plan.recipe.precision == .bf16 ? .w8a8 : .f32
+      let teacher = try await library.model(digest, for: .generation(precision, on: compute))
+      let images = try samples.map { sample in
+        guard let image = sample.images.first else { throw InputError.empty }
+        return EncoderDistiller.Sample(
+          student: modelImage(image, student.singleTileProcessor, pin),
+          teacher: modelImage(image, teacher.singleTileProcessor, pin))
+      }
+      state = try TrainingState(
+        plan: plan, model: student, teacher: teacher, images: images, compute: compute)
+    } else {
+      let model = student.endingGeneration(asIn: samples)
+      let encoder = try PromptEncoder(model)
+      let inputs = try samples.map { sample in
+        let (prefix, branches, images) = try encoder.read(sample)
+        return TrainingInput(
+          images: images.map { modelImage($0, model.imageProcessor, pin) }, prefix: prefix,
+          branches: branches)
+      }
+      state = TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
     }
     try await blobs.fetch(shown)
-    let state = TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
     if let checkpoint = plan.checkpoint {
       try await SavedState(checkpoint, blobs).restore(state.weights, blobs, cache)
     }
@@ -60,10 +72,9 @@ struct TrainingLoader: Sendable {
   }
 
   private func modelImage(
-    _ digest: Digest, _ model: Model, _ pin: BlobCache.Pin
+    _ digest: Digest, _ processor: ImageProcessor?, _ pin: BlobCache.Pin
   ) -> ModelImage {
     let cache = cache
-    let processor = model.imageProcessor
     return ModelImage(key: digest.hex) {
       guard let processor else { throw PromptEncoder.Mismatch.noVision }
       defer { withExtendedLifetime(pin) {} }

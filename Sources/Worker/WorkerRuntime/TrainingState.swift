@@ -8,12 +8,17 @@ import Transformer
 /// What a worker needs to compute training steps: model, samples and recipe.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
+  private enum Objective {
+    case nextToken(Trainer, [TrainingInput])
+    case imageTokens(EncoderDistiller, [EncoderDistiller.Sample])
+  }
+
   let plan: TrainingPlan
   let model: Model
   /// (N): the trained parameters, in the model's own memory.
   let weights: FloatBuffer
-  private let trainer: Trainer
-  private let inputs: [TrainingInput]
+  private let objective: Objective
+  private let groups: [ParameterGroup]
   private var order: SampleOrder
   private let schedule: LearningRateSchedule
   private let optimizer: Optimizer
@@ -23,16 +28,36 @@ struct TrainingState {
   /// - Parameter model: with the recipe's LoRA adapters. Training modifies it in place, so nothing
   ///   else may use it.
   init(plan: TrainingPlan, model: Model, inputs: [TrainingInput], compute: Compute) {
+    let model = model.with(matmul: plan.recipe.matmulFormat)
+    let trainer = Trainer(
+      model: model, trained: TrainedParts(plan.recipe), compute: compute,
+      gradientCheckpointing: plan.recipe.gradientCheckpointing)
+    self.init(plan, model, .nextToken(trainer, inputs))
+  }
+
+  /// For encoder distillation.
+  init(
+    plan: TrainingPlan, model: Model, teacher: Model, images: [EncoderDistiller.Sample],
+    compute: Compute
+  ) throws(EncoderMismatch) {
+    let model = model.with(matmul: plan.recipe.matmulFormat)
+    let distiller = try EncoderDistiller(student: model, teacher: teacher, compute: compute)
+    self.init(plan, model, .imageTokens(distiller, images))
+  }
+
+  private init(_ plan: TrainingPlan, _ model: Model, _ objective: Objective) {
     let recipe = plan.recipe
-    let model = model.with(matmul: recipe.precision == .bf16 ? .bf16 : .f32)
-    self.plan = plan
-    self.model = model
-    self.inputs = inputs
-    trainer = Trainer(
-      model: model, trained: TrainedParts(recipe), compute: compute,
-      gradientCheckpointing: recipe.gradientCheckpointing)
-    weights = model.parameters[trainer.trainedRange]
-    order = SampleOrder(samples: inputs.count, recipe: recipe)
+    (self.plan, self.model, self.objective) = (plan, model, objective)
+    switch objective {
+    case .nextToken(let trainer, let inputs):
+      weights = model.parameters[trainer.trainedRange]
+      groups = [ParameterGroup(0..<weights.count)]
+      order = SampleOrder(samples: inputs.count, recipe: recipe)
+    case .imageTokens(let distiller, let images):
+      weights = model.parameters[distiller.trainedRange]
+      groups = distiller.parameterGroups
+      order = SampleOrder(samples: images.count, recipe: recipe)
+    }
     schedule = LearningRateSchedule(
       base: recipe.learningRate, warmupRatio: recipe.warmupRatio, stepsTotal: plan.stepsTotal)
     optimizer = Optimizer(
@@ -57,16 +82,25 @@ struct TrainingState {
     finished: ((Range<Int>, FloatBuffer, LossSum) -> Void)? = nil
   ) throws -> LossSum {
     unreportedSince = unreportedSince ?? .now
-    let samples = order.samples(step: step, rank: rank).map { inputs[$0] }
-    return try trainer.gradient(of: samples, into: gradient, finished: finished)
+    let chosen = order.samples(step: step, rank: rank)
+    return switch objective {
+    case .nextToken(let trainer, let inputs):
+      try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
+    case .imageTokens(let distiller, let images):
+      try distiller.gradient(of: chosen.map { images[$0] }, into: gradient, finished: finished)
+    }
   }
 
   /// The training cost since the last call. All time not spent on gradients counts as exchange.
   mutating func takeCost(threads: Int) -> WorkCost {
-    var cost = trainer.cost
+    var cost = WorkCost()
+    switch objective {
+    case .nextToken(let trainer, _): swap(&cost, &trainer.cost)
+    case .imageTokens(let distiller, _): swap(&cost, &distiller.cost)
+    }
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
-    (trainer.cost, unreportedSince) = (WorkCost(), .now)
+    unreportedSince = .now
     return cost.withPeak(plan.recipe.precision == .bf16 ? .bf16 : .f32, threads: threads)
   }
 
@@ -79,9 +113,16 @@ struct TrainingState {
     let (scale, _) = optimizer.gradientScale(
       sumOfSquares: totals.sumOfSquares, tokens: Int(totals.tokens))
     let weights = weights[update.range]
-    optimizer.apply(
-      update.gradient, to: update.state.master ?? weights, moments: update.state.moments,
-      step: step, learningRate: schedule.rate(step: step), scale: scale, on: compute)
+    for group in groups where group.range.overlaps(update.range) {
+      let shared = group.range.clamped(to: update.range)
+      let start = shared.lowerBound - update.range.lowerBound
+      let part = start..<start + shared.count
+      optimizer.apply(
+        update.gradient[part], to: (update.state.master ?? weights)[part],
+        moments: update.state.moments.map { $0[part] }, step: step,
+        learningRate: schedule.rate(step: step) * group.learningRateFactor, scale: scale,
+        on: compute)
+    }
     return update.state.master.map { follow(weights, master: $0, on: compute) }
   }
 }
@@ -114,6 +155,11 @@ extension TrainedParts {
       case .projector: .projector
       case .projectorAndLanguage: .projectorAndLanguage
       case .all: .all
+      case .visionAndProjector: .visionAndProjector
       }
   }
+}
+
+extension TrainingRecipe {
+  fileprivate var matmulFormat: FloatFormat { precision == .bf16 ? .bf16 : .f32 }
 }

@@ -39,7 +39,7 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
     student = try generation(settings.models.student)
     let outline = try ModelOutline(settings.models.student.path)
     let recipes =
-      (settings.data.hasPretraining ? [settings.pretrain] : [])
+      (settings.hasPretraining ? [settings.pretrain] : [])
       + (settings.method.iterations > 0 ? [settings.finetune] : [])
     let needs = recipes.map { recipe in
       outline.trainingMemory(

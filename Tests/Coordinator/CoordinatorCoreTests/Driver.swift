@@ -129,7 +129,7 @@ func testHello(_ worker: WorkerID, kernelSet: String = "k", version: Int = proto
 
 func testInput(captions: Bool = false, items: Int = 0) -> RunInput {
   RunInput(
-    teacher: digest(100), student: digest(200), hasCaptions: captions,
+    teacher: digest(100), student: digest(200), hasPretraining: captions,
     evaluationSets: items == 0
       ? []
       : [

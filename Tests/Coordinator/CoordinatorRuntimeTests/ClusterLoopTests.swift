@@ -43,10 +43,10 @@ private struct Control {
   }
 
   /// Prepares a run with one job to lease.
-  func prepare(hasCaptions: Bool = false) async throws {
+  func prepare(hasPretraining: Bool = false) async throws {
     let input = RunInput(
       teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
-      hasCaptions: hasCaptions, evaluationSets: [])
+      hasPretraining: hasPretraining, evaluationSets: [])
     let instruction = Instruction(
       id: InstructionID(1), images: [], text: "why?", task: .conversation,
       lineage: .imported(record: "r", turn: 0))
@@ -228,7 +228,7 @@ struct ClusterLoopTests {
   @Test("accepts a student only after its upload is complete")
   func uploadedStudent() async throws {
     let control = try Control()
-    try await control.prepare(hasCaptions: true)
+    try await control.prepare(hasPretraining: true)
     let training = TrainingID.pretraining
     try await control.loop.handle(
       .datasetBuilt(training, dataset: Digest(hashing: [4]), samples: 1))

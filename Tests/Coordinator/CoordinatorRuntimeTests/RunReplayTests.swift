@@ -49,7 +49,7 @@ private struct Life {
       .prepared(
         RunInput(
           teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
-          hasCaptions: false, evaluationSets: []), pool: isNew ? pool : []))
+          hasPretraining: false, evaluationSets: []), pool: isNew ? pool : []))
   }
 
   static func settings(kernelSet: String?, credit: Int = 16) throws -> RunSettings {

@@ -159,6 +159,7 @@ package struct RandomMessages: RandomValues {
       nil, LoRAConfig(rank: pick([1, 65_536]), alpha: pick([0.5, 32])),
       LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
     ])
+    recipe.encoderTeacher = pick([nil, digest()])
     return TrainingPlan(
       training: training(), model: digest(), dataset: digest(), recipe: recipe,
       stepsTotal: 1 + upTo(1 << 40), checkpoint: upTo(1) == 0 ? nil : checkpoint())

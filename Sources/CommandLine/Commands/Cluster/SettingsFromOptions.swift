@@ -34,7 +34,7 @@ struct SettingsFromOptions: ParsableArguments {
   var instructionsPerImage = 3
   @Option(
     help: ArgumentHelp(
-      "Shrink the student to this image resolution, and fine-tune its vision encoder, too.",
+      "Shrink the student to this image resolution, and train its vision encoder for it.",
       valueName: "pixels"))
   var resolution: Int?
 
@@ -64,19 +64,24 @@ struct SettingsFromOptions: ParsableArguments {
     }
     let path = folder + "/cluster.yaml"
     // A resumed run does not wait for the teacher's endpoint here.
-    let before = try? ClusterSettings.load(file: path).endpoints[.teacher]
+    let before = try? ClusterSettings.load(file: path)
     var server: String?
     if isServer {
-      let endpoint = try TeacherEndpoint(url: teacher, key: teacherApiKey, savedURL: before?.url)
-      let served = try teacherModel ?? before?.model ?? endpoint.servedModel()
+      let saved = before?.endpoints[.teacher]
+      let endpoint = try TeacherEndpoint(url: teacher, key: teacherApiKey, savedURL: saved?.url)
+      let served = try teacherModel ?? saved?.model ?? endpoint.servedModel()
       server = try [("endpoint", endpoint.url), ("model", served), ("api_key", endpoint.key)]
         .compactMap { key, value in try value.map { "\(key): \(try yamlString($0))" } }
         .joined(separator: ", ")
     }
     let shrunk = resolution.map { "\(folder)/shrunk-\(runName(ofFolder: student))-\($0)" }
-    let text = try settings(
+    var text = try settings(
       teacher, shrunk.map { absolutePath($0) } ?? student, images, in: folder, server: server)
-    if FileManager.default.fileExists(atPath: path) {
+    let isNew = !FileManager.default.fileExists(atPath: path)
+    if isNew ? try distillsEncoder(of: student) : before?.encoderDistillation != nil {
+      text += "pretrain: { encoder_teacher: \(try quoted(model: student)) }\n"
+    }
+    if !isNew {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
       guard try ClusterSettings.load(file: path) == ClusterSettings.parse(text, file: path) else {
         throw CommandError.usage(
@@ -99,16 +104,29 @@ struct SettingsFromOptions: ParsableArguments {
     return path
   }
 
+  /// Whether the shrunk student can start by learning the image tokens of its original.
+  private func distillsEncoder(of student: String) throws -> Bool {
+    guard let resolution, captions == nil else { return false }
+    // If the model cannot be shrunk, `shrunkModel` says why.
+    guard let original = try ModelOutline(modelPath(student, weights: false)).vlm,
+      let shrunk = try? original.shrunk(toResolution: resolution)
+    else { return false }
+    let config = ModelConfig.visionLanguage(shrunk)
+    return (try? config.checkEncoder(against: .visionLanguage(original))) != nil
+  }
+
+  private func quoted(_ path: String) throws -> String { try yamlString(absolutePath(path)) }
+
+  private func quoted(model name: String) throws -> String {
+    try hubName(name) == nil ? quoted(name) : yamlString(name)
+  }
+
   /// - Parameter server: the teacher's settings, if it is an endpoint.
   private func settings(
     _ teacher: String, _ student: String, _ images: String, in folder: String, server: String?
   ) throws -> String {
-    func quoted(_ path: String) throws -> String { try yamlString(absolutePath(path)) }
-    func model(_ name: String) throws -> String {
-      try hubName(name) == nil ? quoted(name) : yamlString(name)
-    }
     let questions = "\(folder)/questions.json"
-    let teacherLine = try server ?? "path: \(model(teacher))"
+    let teacherLine = try server ?? "path: \(quoted(model: teacher))"
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
     let questionsLine =
       instructions == nil ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
@@ -121,7 +139,7 @@ struct SettingsFromOptions: ParsableArguments {
       run: \(try yamlString(runName(ofFolder: folder)))
       models:
         teacher: { \(teacherLine) }
-        student: { path: \(try model(student)) }
+        student: { path: \(try quoted(model: student)) }
       data:
         instructions: \(try quoted(instructions ?? questions))
         images: \(try quoted(images))\(captionsLine)\(questionsLine)\(finetune)

@@ -113,13 +113,15 @@ struct DataCheck: AsyncParsableCommand {
       }
       guard case .finished = end else { throw CancellationError() }
       var seconds: [String: Double] = [:]
-      let phases = try RunStore(reading: run.folder).phases()
+      let store = try RunStore(reading: run.folder)
+      let phases = try store.phases()
       for (phase, next) in zip(phases, phases.dropFirst()) {
         seconds[String(phase.name.prefix { $0 != " " })] = next.at - phase.at
       }
       trials.append(
         TimeEstimate.Trial(
-          conversations: size.conversations, questions: size.questions, seconds: seconds))
+          conversations: try store.pretrainingSamples(), questions: size.questions, seconds: seconds
+        ))
     }
     return TimeEstimate(
       trials: trials.suffix(2), conversations: conversations, questions: inputs.questions,

@@ -40,12 +40,14 @@ struct ModelInformation: ParsableCommand {
 
   enum Trained: String, CaseIterable, ExpressibleByArgument {
     case projector, lora, projectorAndLanguage = "projector-and-language", all
+    case visionAndProjector = "vision-and-projector"
 
     var parts: TrainedParts {
       switch self {
       case .projector: .projector
       case .lora: .projectorAndAdapters
       case .projectorAndLanguage: .projectorAndLanguage
+      case .visionAndProjector: .visionAndProjector
       case .all: .all
       }
     }

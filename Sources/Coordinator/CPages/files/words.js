@@ -51,7 +51,7 @@ export const phaseTitle = text => text?.replace(/(?<![\w-])tuning(?= \d)/g, "fin
 const descriptions = {
   preparing: "Loading models and data",
   bootstrapping: "Generating the first instructions about the images",
-  pretraining: "Pretraining the projector on captions",
+  pretraining: "Pretraining the student",
   answering: "Generating the teacher's answers",
   tuning: "Fine-tuning the student on the teacher's answers",
   evaluating: "Evaluating the student",

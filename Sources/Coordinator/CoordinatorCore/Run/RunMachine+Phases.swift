@@ -26,7 +26,7 @@ extension RunMachine {
       let missing = openBootstrapping(plan)
       enqueueBacklog(missing)
     case .pretraining:
-      if input.hasCaptions {
+      if input.hasPretraining {
         openTraining(.pretraining, at: now, &effects)
       } else {
         state.trainingDone = true

@@ -28,6 +28,7 @@ extension RunMachine {
     var recipe = id == .pretraining ? settings.pretrain : settings.finetune
     recipe.seed = state.seeds.training(id)
     recipe.precision = settings.studentPrecision
+    if id == .pretraining { recipe.encoderTeacher = input.encoderTeacher }
     let steps = recipe.steps(samples: samples)
     if samples == 0 { return abortRun(.noSamples(id), &effects) }
     guard steps > 0 else {

@@ -242,8 +242,8 @@ public struct RunInput: Hashable, Codable, Sendable {
   public var teacher: Digest
   /// The student before projector pretraining.
   public var student: Digest
-  /// Whether there are captions to train on; without them, projector pretraining is skipped.
-  public var hasCaptions: Bool
+  /// Whether there are captions or an `encoderTeacher`; otherwise pretraining is skipped.
+  public var hasPretraining: Bool
   public var evaluationSets: [EvaluationQuestions]
   /// The validation set, taken from the user's own instructions; nil if there is none.
   public var validation: Int?
@@ -252,6 +252,8 @@ public struct RunInput: Hashable, Codable, Sendable {
   /// Judge and augmentor, if they are not the teacher.
   public var judge: Digest?
   public var augmentor: Digest?
+  /// The model whose image tokens the student learns in pretraining, instead of captions.
+  public var encoderTeacher: Digest?
   /// Models that are served by endpoints; nil if there are none.
   public var served: [Digest]?
   /// The first instructions that the teacher has to generate; nil once the run has instructions.
@@ -271,17 +273,18 @@ public struct RunInput: Hashable, Codable, Sendable {
   }
 
   public init(
-    teacher: Digest, student: Digest, hasCaptions: Bool, evaluationSets: [EvaluationQuestions]
+    teacher: Digest, student: Digest, hasPretraining: Bool, evaluationSets: [EvaluationQuestions]
   ) {
     self.teacher = teacher
     self.student = student
-    self.hasCaptions = hasCaptions
+    self.hasPretraining = hasPretraining
     self.evaluationSets = evaluationSets
   }
 
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
-    case teacher, student, hasCaptions, evaluationSets, judge, augmentor, served, bootstrap
+    case teacher, student, evaluationSets, judge, augmentor, encoderTeacher, served, bootstrap
+    case hasPretraining = "hasCaptions"
     case validation = "heldOut"
     case freshImages = "freshPictures"
   }

@@ -338,7 +338,7 @@ extension ModelOutline {
     let images = vlm == nil ? 0 : (rows + plannedImageTokens - 1) / max(1, plannedImageTokens)
     let floats =
       decoderFloats(rows: rows, keeps: keeps, gradientCheckpointing: gradientCheckpointing)
-      + towerFloats(images: images, keepsLayers: trained == .all)
+      + towerFloats(images: images, keepsLayers: trained.contains(.vision))
     return TrainingMemory(
       weights: 4 * layout.count, trainedWeights: 4 * range.count,
       gradientScratch: 4 * (parts.largestLayerCount + parts.othersCount),

@@ -150,11 +150,13 @@ public enum TrainedParts: Int, Hashable, Sendable, CaseIterable {
   /// Includes adapters, if the model has any.
   case projectorAndLanguage
   case all
+  case visionAndProjector
 
   public func contains(_ part: ParameterLayout.Part) -> Bool {
     switch (self, part) {
     case (_, .unused): false
     case (_, .projector): true
+    case (.visionAndProjector, _): part == .vision
     case (.projector, _), (.projectorAndAdapters, .vision), (.projectorAndAdapters, .language):
       false
     case (.projectorAndLanguage, .vision): false

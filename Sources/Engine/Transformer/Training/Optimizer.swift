@@ -74,6 +74,15 @@ public struct Optimizer: Hashable, Sendable {
   }
 }
 
+/// A range of the trained weights with its own learning rate.
+public struct ParameterGroup: Hashable, Sendable {
+  public var range: Range<Int>
+  public var learningRateFactor: Double
+  public init(_ range: Range<Int>, learningRateFactor: Double = 1) {
+    (self.range, self.learningRateFactor) = (range, learningRateFactor)
+  }
+}
+
 /// An optimizer and its state, for single-process training.
 public struct OptimizerState: Sendable {
   public let optimizer: Optimizer

@@ -57,7 +57,8 @@ typedef enum _Comd__TrainedPart {
   COMD__TRAINED_PART__TRAINED_UNSPECIFIED = 0,
   COMD__TRAINED_PART__TRAINED_PROJECTOR = 1,
   COMD__TRAINED_PART__TRAINED_PROJECTOR_AND_LANGUAGE = 2,
-  COMD__TRAINED_PART__TRAINED_ALL = 3
+  COMD__TRAINED_PART__TRAINED_ALL = 3,
+  COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR = 4
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__TRAINED_PART)
 } Comd__TrainedPart;
 /*
@@ -286,10 +287,14 @@ struct  Comd__TrainingRecipe
    */
   Comd__Precision gradient_format;
   Comd__OptimizerKind optimizer;
+  /*
+   * a model, for encoder distillation; empty: next-token prediction
+   */
+  ProtobufCBinaryData encoder_teacher;
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, COMD__OPTIMIZER_KIND__OPTIMIZER_ADAMW }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, COMD__OPTIMIZER_KIND__OPTIMIZER_ADAMW, {0,NULL} }
 
 
 struct  Comd__TrainingPlan

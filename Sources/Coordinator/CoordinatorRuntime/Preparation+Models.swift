@@ -1,0 +1,107 @@
+import ChatTemplates
+import Distillation
+import Domain
+import Executors
+import Formats
+import Foundation
+import BlobStore
+import PromptEncoding
+import Settings
+import Store
+
+extension Preparation {
+  /// Opens a model, checks its weights once, and stores the manifest of the files that workers need
+  /// as a blob.
+  ///
+  /// - Returns: the model, and the digest of the manifest. A model that only external engines and
+  ///   trainers load may have any architecture, and is not opened.
+  func model(
+    _ model: ModelSettings, _ role: ModelRole
+  ) throws -> (CheckedModel?, Digest) {
+    try self.model(model, as: role.rawValue, isExternal: settings.isExternal(role))
+  }
+
+  /// The digest of the model for encoder distillation; nil if the run has none.
+  func encoderTeacher(for student: CheckedModel?) throws -> Digest? {
+    guard var named = settings.encoderDistillation?.teacher, let student else { return nil }
+    // It reads no text, so it needs no special tokens.
+    named.chatTemplate = .messages
+    let (teacher, digest) = try model(named, as: "encoder_teacher", isExternal: false)
+    do {
+      try teacher?.requireVision()
+      if let teacher { try student.checkEncoder(against: teacher) }
+    } catch {
+      throw PreparationError.model(path: "pretrain.encoder_teacher", what: "\(error)")
+    }
+    return digest
+  }
+
+  private func model(_ model: ModelSettings, as role: String, isExternal: Bool) throws -> (
+    CheckedModel?, Digest
+  ) {
+    let key = (ModelRole(rawValue: role) == nil ? "pretrain." : "models.") + role
+    let checked: CheckedModel?
+    let paths: [String]
+    do {
+      checked = isExternal ? nil : try CheckedModel(model.path, model.chatTemplate)
+      paths = try checked?.paths ?? externalFiles(model.path)
+    } catch {
+      throw PreparationError.model(path: key, what: "\(error)")
+    }
+    progress.begin("hashing the \(role)", unit: "files", total: paths.count)
+    defer { progress.end() }
+    let files = try concurrentMap(paths, chunk: 1) { path in
+      Result {
+        let digest = try fileDigests.digest(ofFile: path) {
+          try ChunkLists.digest(ofFile: $0, keepingListIn: folder.chunks)
+        }
+        progress.add(1)
+        return ModelManifest.File(
+          path: lastPart(of: path), size: fileDigests.file(of: digest)?.size ?? 0, sha256: digest)
+      }
+    }.map { try $0.get() }
+    do {
+      let digest = try store.blobs.put(try ModelManifest(files: files).canonicalBytes)
+      try store.pin(digest, as: role, at: model.path, in: folder)
+      if let checked { try checkWeights(checked, role, digest) }
+      try fileDigests.save()
+      return (checked, digest)
+    } catch let error as FormatError {
+      throw PreparationError.model(path: key, what: "\(error)")
+    }
+  }
+
+  /// Checks a model's weights, unless a model with this digest has passed before.
+  private func checkWeights(_ model: CheckedModel, _ role: String, _ digest: Digest) throws {
+    let fact = Fact.checkedModel(digest)
+    if try store.fact(fact) != nil { return }
+    progress.begin("checking the \(role)'s weights", unit: "parameters")
+    try model.checkWeights { done, all in progress.update(done, of: all) }
+    progress.end()
+    try store.setFact(fact, "good")
+  }
+}
+
+/// The files of a model for an external engine. Omits hidden files and, if there are safetensors,
+/// weights in other formats.
+private func externalFiles(_ path: String) throws(FormatError) -> [String] {
+  let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+  if names.isEmpty {
+    let parts = GGUFFile.parts(of: path)
+    let lost =
+      path.hasSuffix("/")
+      ? path : parts.first { !FileManager.default.isReadableFile(atPath: $0) }
+    guard let lost else { return parts }
+    throw FormatError(
+      file: lost, subject: "model", problem: .missing, expected: "a folder with files, or a file",
+      remedy: "check the path")
+  }
+  let hasSafetensors = names.contains { $0.hasSuffix(".safetensors") }
+  let others = [".bin", ".pt", ".pth", ".gguf", ".h5", ".msgpack", ".onnx"]
+  return names.sorted().filter { name in
+    var isFolder: ObjCBool = false
+    return !name.hasPrefix(".") && !(hasSafetensors && others.contains(where: name.hasSuffix))
+      && FileManager.default.fileExists(atPath: path + "/" + name, isDirectory: &isFolder)
+      && !isFolder.boolValue
+  }.map { path + "/" + $0 }
+}
