@@ -102,6 +102,7 @@ let package = Package(
     module("Common", "Locations"),
     module("Common", "Executors", ["Locks"]),
     module("Common", "JSON", settings: strict + optimized),
+    module("Common", "Schemas", ["JSON"], settings: strict + optimized),
     module("Common", "BlobStore", ["Domain", "Locks", "COpenSSL"]),
 
     // Reads and validates `cluster.yaml`.
@@ -136,7 +137,7 @@ let package = Package(
       "Engine", "Formats", ["ModelTypes", "CImages", "JSON", "Locks"],
       settings: unsafeModule + optimized),
     module(
-      "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks"],
+      "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks", "Schemas"],
       settings: strict + optimized),
     module("Engine", "ChatTemplates", ["Domain"]),
     module("Engine", "PromptEncoding", ["Domain", "ChatTemplates", "Formats", "Transformer"]),
@@ -152,7 +153,7 @@ let package = Package(
       "Engine", "ChatServer",
       [
         "Domain", "ChatTemplates", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
-        "PromptEncoding", "Executors", "HTTP", "JSON",
+        "PromptEncoding", "Executors", "HTTP", "JSON", "Locks", "Schemas",
       ], settings: strict + unoptimized),
 
     // Scheduling and storage.
@@ -212,7 +213,7 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
         "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
         "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding",
+        "PromptEncoding", "JSON", "Schemas",
         "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locations", "Locks",
         "COpenFiles", arguments,
         logging,
@@ -282,6 +283,7 @@ let package = Package(
 
     tests("Common", "Domain", ["TestSupport"]),
     tests("Common", "Locations", ["TestSupport"]),
+    tests("Common", "Schemas", ["JSON", "ModelTypes"]),
     tests("Common", "BlobStore", ["TestSupport", "Domain"]),
     .testTarget(
       name: "SettingsTests",
@@ -297,7 +299,9 @@ let package = Package(
     // Their naive twins compute a lot.
     tests("Engine", "Kernels", ["TestSupport", "ModelTypes"], settings: strict),
     tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
-    tests("Engine", "Transformer", ["TestSupport", "ModelTypes", "Kernels", "Formats", "Locks"]),
+    tests(
+      "Engine", "Transformer",
+      ["TestSupport", "ModelTypes", "Kernels", "Formats", "JSON", "Locks", "Schemas"]),
     tests(
       "Engine", "PromptEncoding",
       [

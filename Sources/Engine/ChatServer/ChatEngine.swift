@@ -4,6 +4,7 @@ import Executors
 import Formats
 import Foundation
 import Kernels
+import Locks
 import PromptEncoding
 import Transformer
 
@@ -47,6 +48,8 @@ actor ChatEngine {
   private let defaults: ChatRequest
   private let encoder: PromptEncoder
   private let template: ChatTemplate
+  /// Built for the first request with a schema.
+  private let tokens = Mutex<TokenTable?>(nil)
   private let generator: Generator
   private var running: [Int: Running] = [:]
   private var nextID = 0
@@ -210,6 +213,14 @@ actor ChatEngine {
     }
     // A request has more sampling parameters than a job.
     input.sampling = question.sampling(defaults: defaults)
+    if let schema = question.schema {
+      let table = tokens.withLock { table in
+        let built = table ?? TokenTable(encoder.tokenizer)
+        table = built
+        return built
+      }
+      input.schema = try SchemaConstraint(schema, table)
+    }
     if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }

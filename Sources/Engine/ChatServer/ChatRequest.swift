@@ -3,6 +3,7 @@ import Domain
 import Formats
 import Foundation
 import BlobStore
+import Schemas
 import Transformer
 
 /// A request error, in the format of the OpenAI API.
@@ -46,6 +47,8 @@ struct ChatRequest {
   var includesUsage: Bool?
   var logprobs: Bool?
   var topLogprobs: Int?
+  /// From `response_format`; nil for free text.
+  var schema: JSONSchema?
 
   /// The sampling parameters; a request without a seed gets a random one.
   ///

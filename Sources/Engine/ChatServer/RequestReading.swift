@@ -1,6 +1,7 @@
 import Formats
 import Foundation
 import JSON
+import Schemas
 
 // The members of a request. `RequestObject` rejects every member that is not named here.
 
@@ -56,6 +57,10 @@ extension ChatRequest {
     maxTokens = try ["max_tokens", "max_completion_tokens"]
       .compactMap { try body.integer($0, in: 1...Int.max) }.min()
     stops = try Self.stops(in: &body)
+    schema = try body.object("response_format", Self.schema).flatMap(\.self)
+    if schema != nil, !stops.isEmpty {
+      throw body.problem("stop", "it could truncate the JSON of response_format; remove one")
+    }
     stream = try body.bool("stream")
     includesUsage = try body.object("stream_options") { options in
       try options.accept("include_obfuscation", only: .bool(false))
@@ -79,7 +84,6 @@ extension ChatRequest {
     if let n = try body.integer("n", in: Int.min...Int.max), n != 1 {
       throw body.problem("n", "must be 1, got \(n)")
     }
-    _ = try body.object("response_format") { try $0.accept("type", only: .string("text")) }
     _ = try body.object("chat_template_kwargs") {
       try $0.accept("enable_thinking", only: .bool(false))
     }
@@ -92,6 +96,30 @@ extension ChatRequest {
     try body.accept("reasoning_effort", only: .string("none"))
     try body.accept("service_tier", only: .string("auto"), .string("default"))
     try body.accept("store", only: .bool(false))
+  }
+
+  private static func schema(in format: inout RequestObject) throws -> JSONSchema? {
+    switch try format.requiredString("type") {
+    case "text": return nil
+    case "json_object": return .jsonObject
+    case "json_schema":
+      let schema = try format.object("json_schema") { named in
+        // The schema is always enforced; these do not change the output.
+        _ = try (named.string("name"), named.string("description"), named.bool("strict"))
+        let given = named.value("schema")
+        let document = try named.required("schema", given)
+        do throws(SchemaError) {
+          return try JSONSchema(document)
+        } catch {
+          let path = named.path(of: "schema") + (error.path.isEmpty ? "" : "." + error.path)
+          throw ChatProblem("\(path): \(error.reason)")
+        }
+      }
+      return try format.required("json_schema", schema)
+    case let type:
+      let given = JSONValue.string(type).kind
+      throw format.problem("type", "must be text, json_object or json_schema, got \(given)")
+    }
   }
 
   private static func stops(in body: inout RequestObject) throws -> [String] {

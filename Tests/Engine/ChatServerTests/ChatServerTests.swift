@@ -14,14 +14,14 @@ import Transformer
 
 @Suite("A chat server", .timeLimit(.minutes(5)))
 struct ChatServerTests {
-  /// Serves the teacher of a tiny cluster.
+  /// Serves a model; by default, the teacher of a tiny cluster.
   private func serving(
-    limits: GenerationLimits = GenerationLimits(),
+    model: String? = nil, limits: GenerationLimits = GenerationLimits(),
     _ body: @Sendable (_ url: String, _ model: String) async throws -> Void
   ) async throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
-    let folder = cluster.folder + "/teacher"
+    let folder = model ?? cluster.folder + "/teacher"
     let compute = try Compute(threads: 1)
     let server = try ChatServer(
       try Model.load(folder, for: .generation(.f32, on: compute)), name: "tiny",
@@ -134,6 +134,24 @@ struct ChatServerTests {
     let port = try #require(UInt16(url.split { ":/".contains($0) }[2]))
     let body = #"{"messages": [{"role": "user", "content": \#(content)}], \#(members)}"#
     return try #require(try await exchange(request(body), port: port)).body
+  }
+
+  @Test("answers in the JSON that response_format asks for, or says why it cannot")
+  func responseFormat() async throws {
+    let format = #"""
+      "response_format": {"type": "json_schema", "json_schema": {"name": "n", "strict": true,
+        "schema": {"properties": {"red": {"type": "boolean"}}}}}
+      """#
+    try await serving(model: fixture("Transformer/llava-chat")) { url, _ in
+      let reply = try await Self.post(url, format)
+      #expect(reply.contains(#/"content":" ?\{\\"red\\": (true|false)\}"/#), "\(reply)")
+      #expect(reply.contains(#""finish_reason":"stop""#))
+      #expect(try await Self.post(url, #""max_tokens": 2, "# + format).contains("at least"))
+      let any = #""max_tokens": 2, "response_format": {"type": "json_object"}"#
+      #expect(try await Self.post(url, any).contains(#""content":"{}""#))
+    }
+    // Its vocabulary has only words.
+    try await serving { url, _ in #expect(try await Self.post(url, format).contains("vocabulary")) }
   }
 
   @Test("applies top_k and each penalty")

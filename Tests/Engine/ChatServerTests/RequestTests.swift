@@ -20,7 +20,12 @@ struct RequestMemberTests {
     arguments: [
       (#""typo": 1"#, "typo"), (#""min_p": 0.1"#, "min_p"), (#""store": true"#, "store"),
       (#""tool_choice": "required""#, "tool_choice"), (#""logit_bias": {"1": 2}"#, "logit_bias"),
-      (#""response_format": {"type": "json_object"}"#, "response_format.type"),
+      (#""response_format": {"type": "regex"}"#, "response_format.type"),
+      (#""response_format": {"type": "json_object"}, "stop": "}""#, "stop"),
+      (
+        #""response_format": {"type": "json_schema", "json_schema": {"schema": {"not": {}}}}"#,
+        "response_format.json_schema.schema.not"
+      ),
       (#""response_format": {"type": "text", "schema": {}}"#, "response_format.schema"),
       (#""stream_options": {"usage": true}"#, "stream_options.usage"),
       (#""top_logprobs": 2"#, "top_logprobs"), (#""seed": 1, "seed": 2"#, "seed"),

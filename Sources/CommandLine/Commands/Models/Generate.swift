@@ -2,8 +2,13 @@ import ChatTemplates
 import ArgumentParser
 import Domain
 import Formats
+import Foundation
+import JSON
 import Kernels
+import Logging
+import ModelTypes
 import PromptEncoding
+import Schemas
 import Transformer
 
 struct Generate: ParsableCommand {
@@ -13,6 +18,7 @@ struct Generate: ParsableCommand {
       Example:
         comd generate --model HuggingFaceTB/SmolVLM-256M-Instruct --image cat.jpg --prompt "Who?"
         comd generate --model smollm2.gguf --prompt "Once upon a time" --raw --max-new-tokens 64
+        comd generate --model student --image cat.jpg --prompt "Describe it." --schema animal.json
       """)
 
   @OptionGroup var model: ModelOptions
@@ -20,6 +26,8 @@ struct Generate: ParsableCommand {
   var image: String?
   @Option(help: "The text prompt.")
   var prompt: String
+  @Option(help: ArgumentHelp("A JSON Schema that the output must match.", valueName: "file"))
+  var schema: String?
   @Option(name: .customLong("max-new-tokens"), help: "Maximum number of tokens to generate.")
   var maxTokens = 256
   @Option(help: "The sampling temperature; 0 means greedy decoding.")
@@ -42,9 +50,11 @@ struct Generate: ParsableCommand {
       throw ValidationError("--top-p takes a number above 0, up to 1.")
     }
     if let image { try requireFile("--image", image) }
+    if let schema { try requireFile("--schema", schema) }
   }
 
   func run() throws {
+    let schema = try schema.map(readSchema)
     let (loaded, compute, limits, _) = try computing.load(
       model.path, limits: GenerationLimits(batchMax: 1))
     let tokenizer = try requireTokenizer(of: loaded, at: model.model)
@@ -73,10 +83,14 @@ struct Generate: ParsableCommand {
     if raw {
       request.input.segments.insert(contentsOf: tokenizer.prefixTokens.map { .token($0) }, at: 0)
     }
+    request.schema = try schema.map { try SchemaConstraint($0, TokenTable(tokenizer)) }
     let generator = Generator(
       model: loaded, compute: compute, limits: limits)
     guard let answer = try generator.run([request]).first else { return }
     let text = tokenizer.decode(answer.tokens)
+    if schema != nil, answer.stop != .stopToken {
+      log("comd: the token limit was reached, so comd completed the document", .warning)
+    }
     if facts.json {
       try printJSON(
         Answer(
@@ -93,5 +107,19 @@ struct Generate: ParsableCommand {
     var tokens: [Int32]
     var logprobs: [Float]
     var stop: String
+  }
+}
+
+private func readSchema(_ path: String) throws -> JSONSchema {
+  let bytes = [UInt8](try Data(contentsOf: URL(filePath: path)))
+  do {
+    // Some editors write a byte order mark.
+    let text = Array(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]))
+    return try JSONSchema(JSONParser.parse(text, .strict))
+  } catch let error as JSONParser.Failure {
+    let line = 1 + bytes.prefix(error.place).count { $0 == UInt8(ascii: "\n") }
+    throw CommandError.usage("\(path):\(line): invalid JSON: expected \(error.expected)")
+  } catch {
+    throw CommandError.usage("\(path): \(error)")
   }
 }

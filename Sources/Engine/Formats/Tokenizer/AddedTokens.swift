@@ -21,6 +21,7 @@ struct AddedTokens: Sendable {
   }
 
   let tokens: [AddedToken]
+  let ids: Set<Int32>
   let special: Set<Int32>
   /// The texts of normalised tokens, by id: they are decoded in their normalised form.
   let normalizedTexts: [Int32: String]
@@ -29,6 +30,7 @@ struct AddedTokens: Sendable {
 
   init(_ tokens: [AddedToken], normalize: ([Unicode.Scalar]) -> [Unicode.Scalar]) {
     self.tokens = tokens
+    ids = Set(tokens.map(\.id))
     special = Set(tokens.filter(\.isSpecial).map(\.id))
     var matchers: [(token: AddedToken, scalars: [Unicode.Scalar])] = []
     var normalizedTexts: [Int32: String] = [:]

@@ -55,6 +55,16 @@ extension Tokenizer {
     return String(text)
   }
 
+  /// The bytes that a token adds within a text, with the space that a text's first token may lose.
+  /// Empty for added tokens, which plain text never has.
+  public func textBytes(of token: Int32) -> [UInt8] {
+    guard let name = name(of: token), !added.ids.contains(token) else { return [] }
+    if let decoders, decoders.contains(.byteLevel) || fallbackByte(name) != nil {
+      return bytes(of: token)
+    }
+    return Array(decode([token, token]).utf8.dropFirst(decode([token]).utf8.count))
+  }
+
   /// The bytes of one token, which may be only a part of a UTF-8 sequence.
   public func bytes(of token: Int32) -> [UInt8] {
     if let decoders, let name = name(of: token) {

@@ -37,9 +37,8 @@ public struct Tokenizer: Sendable {
 
   /// The highest id that plain text can become, plus one; plain text never becomes an added token.
   public var textTokenCount: Int {
-    let added = Set(added.tokens.map(\.id))
     let last = vocabulary.texts.indices.last {
-      vocabulary.texts[$0] != nil && !added.contains(Int32($0))
+      vocabulary.texts[$0] != nil && !added.ids.contains(Int32($0))
     }
     return 1 + (last ?? -1)
   }

@@ -10,6 +10,8 @@ public struct GenerationInput: Sendable {
   public var stops: [Int32]
   /// The allowed replies; nil: unconstrained. The result is their probabilities, not a sample.
   public var allowed: TokenTree?
+  /// Restricts the output to a JSON schema. It needs a stop token, and no `allowed`.
+  public var schema: SchemaConstraint?
   /// The number of top logprobs to return at each generated position.
   public var topLogprobsCount = 0
 

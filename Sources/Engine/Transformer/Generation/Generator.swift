@@ -138,6 +138,14 @@ public final class Generator {
     guard new.prompt.rows <= contextMax else {
       throw InputError.tooLong(positions: new.prompt.rows, limit: contextMax)
     }
+    if let schema = new.request.schema {
+      let (size, last) = (model.text.vocabularySize, schema.table.bytes.count - 1)
+      guard last < size else { throw InputError.tokenOutsideVocabulary(Int32(last), vocabulary: size) }
+      guard !new.request.stops.isEmpty else { throw InputError.schemaUnspellable }
+      guard schema.tokensNeeded <= new.tokenBudget else {
+        throw InputError.schemaTooLong(tokens: schema.tokensNeeded, limit: new.tokenBudget)
+      }
+    }
     let bytes = pool.layout.pages(new.rowsMax) * PagePool.pageBytes(pool.layout)
     guard bytes <= limits.keyValueBytesMax else {
       throw InputError.overMemory(bytes: bytes, limit: limits.keyValueBytesMax)

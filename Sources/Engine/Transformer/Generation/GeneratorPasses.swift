@@ -202,7 +202,7 @@ extension Generator {
         ended.append((requests[place].id, .success(answer)))
         continue
       }
-      let token = requests[place].sampler.sample(row, best: best[index], &weights)
+      let token = requests[place].sample(row, best: best[index], &weights)
       requests[place].prompt.removeParts()
       let count = requests[place].request.topLogprobsCount
       if count > 0, !requests[place].request.stops.contains(token) {

@@ -10,7 +10,8 @@ struct RunningRequest {
   /// Its maximum KV cache length; the last output token is not fed back and takes no position.
   let rowsMax: Int
   var prompt: PreparedPrompt
-  var sampler: Sampler
+  private var sampler: Sampler
+  private var schema: SchemaConstraint?
   /// Whether it is running, with its pages reserved.
   var hasBegun = false
   /// In order of positions; `memory` has the content of each page.
@@ -38,6 +39,7 @@ struct RunningRequest {
     self.deadline = deadline
     rowsMax = max(prompt.rows, min(contextMax, prompt.rows + request.maxTokens - 1))
     sampler = Sampler(request.sampling, prompt: request.input.segments)
+    schema = request.schema
   }
 
   /// Whether prefill is still in progress.
@@ -58,6 +60,20 @@ struct RunningRequest {
     cost.operations += config.layerOperations(length - rows..<length)
   }
 
+  /// How many tokens it may write in all.
+  var tokenBudget: Int { rowsMax - prompt.rows + 1 }
+
+  /// The next token; see `Sampler.sample`.
+  mutating func sample(_ logits: FloatBuffer, best: Int32, _ weights: inout [Double]) -> Int32 {
+    guard var constraint = schema else { return sampler.sample(logits, best: best, &weights) }
+    let token = constraint.next(remaining: tokenBudget - tokens.count, stops: request.stops) {
+      sampler.propose(logits, best: best, among: $0, &weights)
+    }
+    sampler.record(token)
+    schema = constraint
+    return token
+  }
+
   /// Adds the next token to the answer.
   /// - Returns: the finish reason; nil if generation continues.
   mutating func accept(_ token: Int32, logprob: Double, contextMax: Int) -> StopReason? {
@@ -65,6 +81,7 @@ struct RunningRequest {
     if request.stops.contains(token) { return .stopToken }
     tokens.append(token)
     logprobs.append(logprob)
+    if let schema, schema.isFinished { return schema.isEnding ? .maxTokens : .stopToken }
     if tokens.count == request.maxTokens { return .maxTokens }
     return length == contextMax ? .contextFull : nil
   }

@@ -57,17 +57,32 @@ struct Sampler {
   ///   - best: the index of the largest logit.
   ///   - weights: scratch, kept by the caller to avoid allocations.
   mutating func sample(_ logits: FloatBuffer, best: Int32, _ weights: inout [Double]) -> Int32 {
-    guard parameters.temperature > 0 || parameters.hasPenalty else { return best }
-    weights.removeAll(keepingCapacity: true)
-    weights.reserveCapacity(logits.count)
-    for id in 0..<logits.count {
-      weights.append(logits[id].isNaN ? -.infinity : Double(logits[id]))
-    }
-    guard parameters.hasPenalty else { return draw(&weights, best: best) }
-    let best = penalize(&weights)
-    let token = parameters.temperature > 0 ? draw(&weights, best: best) : best
-    counts[token, default: 0] += 1
+    let token = propose(logits, best: best, among: nil, &weights)
+    record(token)
     return token
+  }
+
+  /// Like `sample`, but the token does not count for the penalties until it is recorded.
+  /// - Parameter allowed: not empty; nil allows all tokens.
+  mutating func propose(
+    _ logits: FloatBuffer, best: Int32, among allowed: [Int32]?, _ weights: inout [Double]
+  ) -> Int32 {
+    let changesOrder = parameters.hasPenalty || allowed != nil
+    guard parameters.temperature > 0 || changesOrder else { return best }
+    weights.removeAll(keepingCapacity: true)
+    weights.append(contentsOf: repeatElement(-.infinity, count: logits.count))
+    func take(_ id: Int) { if !logits[id].isNaN { weights[id] = Double(logits[id]) } }
+    if let allowed {
+      for id in allowed where id < logits.count { take(Int(id)) }
+    } else {
+      for id in 0..<logits.count { take(id) }
+    }
+    let best = changesOrder ? penalize(&weights) : best
+    return parameters.temperature > 0 ? draw(&weights, best: best) : best
+  }
+
+  mutating func record(_ token: Int32) {
+    if parameters.hasPenalty { counts[token, default: 0] += 1 }
   }
 
   /// - Returns: the index of the largest logit after the penalties.

@@ -16,6 +16,9 @@ public enum InputError: Error, Hashable, Sendable, CustomStringConvertible {
   case imageTokens(found: Int, images: Int, patches: Int)
   /// A single request needs more KV cache memory than the generator's limit.
   case overMemory(bytes: Int, limit: Int)
+  /// A JSON schema's shortest document has more tokens than the request may write.
+  case schemaTooLong(tokens: Int, limit: Int)
+  case schemaUnspellable
 
   public var description: String {
     switch self {
@@ -45,6 +48,13 @@ public enum InputError: Error, Hashable, Sendable, CustomStringConvertible {
       """
     case .overMemory(let bytes, let limit):
       "the request needs \(bytes) bytes of KV cache, but the limit is \(limit); raise it"
+    case .schemaTooLong(let tokens, let limit):
+      """
+      the JSON schema needs at least \(tokens) tokens, but the limit and the context leave \
+      \(limit); raise the maximum number of new tokens
+      """
+    case .schemaUnspellable:
+      "the model's vocabulary lacks a character of the JSON schema, or a stop token"
     }
   }
 }
