@@ -87,13 +87,15 @@ max_new_tokens: { answer: 512, judge: 256, instruction: 128 }
 # Projector pretraining. The same keys apply to finetune (docs/training.md).
 # optimizer: adamw, or lion, which halves the optimizer state.
 # max_grad_norm: 0 disables gradient clipping.
-# trainable: projector, projector-and-language, or all.
+# trainable: projector, projector-and-language, vision-and-projector, or all.
 # virtual_ranks: the number of data-parallel shards of each batch. It is fixed, so that results
 #   do not depend on the number of workers. Use at least the largest number of workers.
 # optimizer_replicas: copies of each optimizer shard; 2 survives losing a worker; 0 keeps a
 #   copy on every worker.
 # gradient_checkpointing: saves memory and takes a third longer; results are bit-identical.
 # gradient_dtype: bf16 rounds the gradients and halves their traffic, for slow networks.
+# encoder_teacher: a model whose image tokens a shrunk student learns to reproduce, instead of
+#   captions: docs/models.md.
 pretrain:
   batch_size: 16
   learning_rate: 0.002

@@ -165,6 +165,7 @@ def encoder_rows(places, threads):
             Side("OpenVINO", "openvino_answer.py", ["float", "int8"], own + asked, 1.3),
             Side("llama.cpp", "llama_answer.py", ["f16", "q8_0"], gguf + asked, 1.3),
         ],
+        runs=1,
         needs=needs,
     )
     step = [*own, "--image", places.image, "--length", "16", "--batch", "2", "--train-vision"]

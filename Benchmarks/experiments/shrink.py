@@ -43,15 +43,20 @@ class Student:
     resolution: int
     decoder_layers: int = 30
     answers: int = 640  # of the teacher; each is trained on once
-    distilled: int = 0  # images for encoder distillation before that, which needs PyTorch
+    freezes_encoder: bool = False  # during fine-tuning, at the default learning rate
+    distilled: int = 0  # images for encoder distillation, instead of fine-tuning
+    in_pytorch: bool = False  # distilled by the prototype, not by comd
+    start: str = ""  # another student that is fine-tuned further
 
 
 STUDENTS = {
     "256px": Student(256),
     "192px": Student(192),
     "256px-20-layers": Student(256, decoder_layers=20),
+    "256px-pytorch": Student(256, answers=0, distilled=320, in_pytorch=True),
+    "256px-pytorch-sft-all": Student(256, answers=320, start="256px-pytorch"),
     "256px-distilled": Student(256, answers=0, distilled=320),
-    "256px-distilled-320-answers": Student(256, answers=320, distilled=320),
+    "256px-distilled-sft": Student(256, answers=320, start="256px-distilled", freezes_encoder=True),
 }
 
 
@@ -84,7 +89,7 @@ class Experiment:
         folder = self.work / name
         if name in STUDENTS:
             student = STUDENTS[name]
-            if not student.answers:
+            if student.in_pytorch:
                 return self.shrunk(student)
             if not (folder / "run/student").exists():
                 self.fine_tune(student, folder)
@@ -98,12 +103,14 @@ class Experiment:
 
     def shrunk(self, student):
         """The folder of the student before fine-tuning."""
+        if student.start:
+            return self.model(student.start)
         original = self.model("original")
         folder = self.work / f"shrunk-{student.resolution}-{student.decoder_layers}"
         if not folder.exists():
             shape = ["--resolution", student.resolution, "--decoder-layers", student.decoder_layers]
             self.call("model", "shrink", original, *shape, "--out", folder)
-        if not student.distilled:
+        if not student.in_pytorch:
             return folder
         distilled = pathlib.Path(f"{folder}-distilled-{student.distilled}")
         if not distilled.exists():
@@ -114,7 +121,7 @@ class Experiment:
 
     def fine_tune(self, student, folder):
         folder.mkdir(exist_ok=True)
-        records = self.training_records(student.answers)
+        records = self.training_records(student.answers or student.distilled)
         question = [{"from": "human", "value": "<image>\n" + PROMPT}]
         instructions = [
             {"id": record["image"], "image": record["image"], "conversations": question}
@@ -132,7 +139,11 @@ class Experiment:
                 "images": str(self.data),
                 "validation_size": 0,
             },
-            "method": {"iterations": 1, "scores": "agreement", "temperature": 0},
+            "method": {
+                "iterations": min(1, student.answers),
+                "scores": "agreement",
+                "temperature": 0,
+            },
             "max_new_tokens": {"answer": 16},
             "finetune": {
                 "trainable": "all",
@@ -142,9 +153,16 @@ class Experiment:
                 "save_steps": 1000,
             },
         }
+        if student.freezes_encoder:
+            config["finetune"] |= {"trainable": "projector-and-language", "learning_rate": 2e-5}
+        if student.distilled:
+            config["pretrain"] = {
+                "encoder_teacher": str(self.model("original")),
+                "max_images": student.distilled,
+            }
         (folder / "cluster.yaml").write_text(json.dumps(config, indent=1))
-        finished = sorted(self.work.glob("*/run/student"), key=lambda path: path.stat().st_mtime)
-        reuse = ["--results-from", finished[-1].parent] if finished else []
+        answered = self.work / "256px/run"
+        reuse = ["--results-from", answered] if (answered / "student").exists() else []
         places = ["--config", folder / "cluster.yaml", "--dir", folder / "run"]
         self.call("run", *places, "--workers", 1, *reuse)
 

@@ -38,7 +38,7 @@ struct ShrinkCommandTests {
     }
     let settings = try ClusterSettings.load(file: config("8"))
     #expect(try Model.load(settings.models.student.path).vlm?.tower.imageSize == 8)
-    #expect(settings.finetune.trained == .all)
+    #expect(settings.finetune.trained == .projectorAndLanguage)
     #expect(settings.encoderDistillation?.teacher.path == model)
     #expect(try ClusterSettings.load(file: config("8")) == settings)
     #expect(throws: CommandError.self) { try config("4") }
@@ -47,13 +47,14 @@ struct ShrinkCommandTests {
     #expect(throws: ValidationError.self) { try config("8") }
   }
 
-  @Test("does not distill an encoder that gives fewer image tokens than its original")
+  @Test("fine-tunes, and does not distill, an encoder with fewer image tokens than its original")
   func fewerTokens() throws {
     let folder = try TemporaryFolder()
     let file = try SettingsFromOptions.parse([
       "--teacher", model, "--student", model, "--images", model, "--resolution", "4",
     ]).write(into: folder.path("run"))
-    #expect(try ClusterSettings.load(file: file).encoderDistillation == nil)
+    let settings = try ClusterSettings.load(file: file)
+    #expect(settings.encoderDistillation == nil && settings.finetune.trained == .all)
   }
 
   @Test("distills the same encoder with one worker as with three of which one is killed")
@@ -61,8 +62,11 @@ struct ShrinkCommandTests {
     let cluster = try TinyCluster(instructions: 24, iterations: 0)
     defer { cluster.remove() }
     try cluster.removeCaptions()
-    let keys = "encoder_teacher: teacher, max_images: 10, num_train_epochs: 8,"
+    let small = cluster.folder + "/small"
+    try Model.load(model).shrunk(toResolution: 8).save(folder: small)
+    let keys = "encoder_teacher: \(model), max_images: 10, num_train_epochs: 8,"
     try String(contentsOfFile: cluster.config, encoding: .utf8)
+      .replacing("path: student, chat_template: plain", with: "path: small")
       .replacing("pretrain: {", with: "pretrain: { " + keys)
       .replacing("batch_size: 8, learning_rate: 1e-2", with: "learning_rate: 3e-3")
       .write(toFile: cluster.config, atomically: true, encoding: .utf8)
@@ -78,9 +82,9 @@ struct ShrinkCommandTests {
     #expect(stage.pairs == 10 && stage.steps == 24)
     #expect(try #require(stage.lossLast) < 0.5 * #require(stage.lossFirst))
     #expect(try TinyCluster.tensorsThatDiffer(runs[0] + "/student", runs[1] + "/student").isEmpty)
-    let changed = try TinyCluster.tensorsThatDiffer(
-      cluster.folder + "/student", runs[0] + "/student")
-    #expect(changed.contains { $0.contains("vision") } && changed.contains { $0.contains("proj") })
-    #expect(!changed.contains { $0.contains("language_model") })
+    let changed = try TinyCluster.tensorsThatDiffer(small, runs[0] + "/student")
+    #expect(
+      changed.contains { $0.contains("vision") } && changed.contains { $0.contains("connector") })
+    #expect(!changed.contains { $0.contains("text_model") })
   }
 }

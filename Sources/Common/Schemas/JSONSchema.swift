@@ -44,7 +44,8 @@ public indirect enum JSONSchema: Hashable, Sendable {
     case .string(let length):
       Array(("\"" + String(repeating: "a", count: length.lowerBound) + "\"").utf8)
     case .array(let item, let count):
-      "[".utf8 + Array(repeatElement(item.example, count: count.lowerBound).joined(separator: comma))
+      "[".utf8
+        + Array(repeatElement(item.example, count: count.lowerBound).joined(separator: comma))
         + "]".utf8
     case .object(let properties):
       "{".utf8 + Array(properties.map { $0.key + $0.schema.example }.joined(separator: comma))

@@ -45,7 +45,7 @@ public struct NumberRange: Hashable, Sendable {
     let whole = unsigned.prefix { $0 != point }
     let fraction = unsigned.dropFirst(whole.count + 1)
     let hasPoint = whole.count < unsigned.count
-    guard (whole + fraction).allSatisfy((48...57).contains), fraction.count <= decimals,
+    guard (whole + fraction).allSatisfy({ (48...57).contains($0) }), fraction.count <= decimals,
       whole.count + decimals <= Self.digitsMax, !hasPoint || !whole.isEmpty && decimals > 0,
       whole.first != 48 || whole.count == 1
     else { return nil }

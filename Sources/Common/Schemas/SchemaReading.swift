@@ -106,7 +106,8 @@ private struct SchemaReader {
     guard case .object(let members) = value, members.count <= Self.itemsMax else {
       throw problem("expected a schema, which is an object, got \(value.kind)")
     }
-    var keywords = Keywords(path: path, unread: Dictionary(members.map { ($0.name, $0.value) }) { $1 })
+    var keywords = Keywords(
+      path: path, unread: Dictionary(members.map { ($0.name, $0.value) }) { $1 })
     for name in Self.annotations { _ = keywords.take(name) }
     let schema = try schema(&keywords, depth: depth)
     if let name = keywords.unread.keys.min() {
@@ -123,7 +124,8 @@ private struct SchemaReader {
   {
     if let reference = keywords.take("$ref") {
       guard case .string(let text) = reference, let target = definition(text) else {
-        throw keywords.problem("$ref", "expected #/$defs/NAME of this schema, got \(reference.kind)")
+        throw keywords.problem(
+          "$ref", "expected #/$defs/NAME of this schema, got \(reference.kind)")
       }
       return try schema(target, at: keywords.path, depth: depth + 1)
     }
@@ -135,7 +137,8 @@ private struct SchemaReader {
       return .nullable(try schema(others[0], at: keywords.path(of: "anyOf"), depth: depth + 1))
     }
     let types = try types(&keywords)
-    if let values = try keywords.take("const").map({ [$0] }) ?? keywords.list("enum") {
+    if let value = keywords.take("const") { return try literals([value], of: types, keywords) }
+    if let values = try keywords.list("enum") {
       return try literals(values, of: types, keywords)
     }
     let others = types.filter { $0 != "null" }

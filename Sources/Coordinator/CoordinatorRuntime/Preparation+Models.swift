@@ -18,15 +18,14 @@ extension Preparation {
   func model(
     _ model: ModelSettings, _ role: ModelRole
   ) throws -> (CheckedModel?, Digest) {
-    try self.model(model, as: role.rawValue, isExternal: settings.isExternal(role))
+    try self.model(
+      model.path, model.chatTemplate, as: role.rawValue, isExternal: settings.isExternal(role))
   }
 
   /// The digest of the model for encoder distillation; nil if the run has none.
   func encoderTeacher(for student: CheckedModel?) throws -> Digest? {
-    guard var named = settings.encoderDistillation?.teacher, let student else { return nil }
-    // It reads no text, so it needs no special tokens.
-    named.chatTemplate = .messages
-    let (teacher, digest) = try model(named, as: "encoder_teacher", isExternal: false)
+    guard let path = settings.encoderDistillation?.teacher.path, let student else { return nil }
+    let (teacher, digest) = try model(path, nil, as: "encoder_teacher", isExternal: false)
     do {
       try teacher?.requireVision()
       if let teacher { try student.checkEncoder(against: teacher) }
@@ -36,15 +35,17 @@ extension Preparation {
     return digest
   }
 
-  private func model(_ model: ModelSettings, as role: String, isExternal: Bool) throws -> (
-    CheckedModel?, Digest
-  ) {
+  private func model(_ path: String, _ template: ChatTemplate?, as role: String, isExternal: Bool)
+    throws -> (
+      CheckedModel?, Digest
+    )
+  {
     let key = (ModelRole(rawValue: role) == nil ? "pretrain." : "models.") + role
     let checked: CheckedModel?
     let paths: [String]
     do {
-      checked = isExternal ? nil : try CheckedModel(model.path, model.chatTemplate)
-      paths = try checked?.paths ?? externalFiles(model.path)
+      checked = isExternal ? nil : try CheckedModel(path, template)
+      paths = try checked?.paths ?? externalFiles(path)
     } catch {
       throw PreparationError.model(path: key, what: "\(error)")
     }
@@ -62,7 +63,7 @@ extension Preparation {
     }.map { try $0.get() }
     do {
       let digest = try store.blobs.put(try ModelManifest(files: files).canonicalBytes)
-      try store.pin(digest, as: role, at: model.path, in: folder)
+      try store.pin(digest, as: role, at: path, in: folder)
       if let checked { try checkWeights(checked, role, digest) }
       try fileDigests.save()
       return (checked, digest)

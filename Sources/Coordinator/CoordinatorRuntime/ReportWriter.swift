@@ -4,7 +4,7 @@ import Domain
 import Foundation
 import BlobStore
 import Settings
-package import Store
+public import Store
 
 /// The version shown by `comd --version` and recorded in reports and manifests.
 public let comdVersion = "1.0.0"

@@ -12,10 +12,10 @@ public struct CheckedModel: Sendable {
   public let contextLength: Int
   private let imageTokens: Int
 
-  /// - Parameter template: how the run formats the model's conversations.
+  /// - Parameter template: how the run formats the model's conversations; nil if it has none.
   /// - Throws: `FormatError` for a file that is corrupt, missing or not supported, or
   ///   `PromptEncoder.Mismatch`.
-  public init(_ path: String, _ template: ChatTemplate) throws {
+  public init(_ path: String, _ template: ChatTemplate?) throws {
     files = try ModelFiles(path)
     encoder = try PromptEncoder(files)
     (contextLength, imageTokens) = (files.contextLength, files.imageTokens)
@@ -24,7 +24,7 @@ public struct CheckedModel: Sendable {
       throw PromptEncoder.Mismatch.otherTokenizer(
         tokens: encoder.tokenizer.textTokenCount, model: size)
     }
-    for name in template.specialTokens {
+    for name in template?.specialTokens ?? [] {
       guard let token = encoder.tokenizer.specialToken(name), token < size else {
         throw PromptEncoder.Mismatch.unknownControl(name)
       }

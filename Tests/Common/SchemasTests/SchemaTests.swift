@@ -31,7 +31,8 @@ struct SchemaTests {
       ],
       [
         #"{"color": "re", "legs": 2, "tags": [true]}"#, #"{"color": "red"}"#,
-        #"{"color": "red", "legs": 1, "tags": [true]}"#, #"{"color": "red", "legs": 2, "tags": []}"#,
+        #"{"color": "red", "legs": 1, "tags": [true]}"#,
+        #"{"color": "red", "legs": 2, "tags": []}"#,
         #"{"color": "red", "legs": 2, "tags": [true, true, true]}"#,
       ]
     ),

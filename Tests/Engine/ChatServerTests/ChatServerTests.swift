@@ -14,7 +14,7 @@ import Transformer
 
 @Suite("A chat server", .timeLimit(.minutes(5)))
 struct ChatServerTests {
-  /// Serves a model; by default, the teacher of a tiny cluster.
+  /// Serves a model with ChatML; by default, the teacher of a tiny cluster.
   private func serving(
     model: String? = nil, limits: GenerationLimits = GenerationLimits(),
     _ body: @Sendable (_ url: String, _ model: String) async throws -> Void
@@ -25,7 +25,8 @@ struct ChatServerTests {
     let compute = try Compute(threads: 1)
     let server = try ChatServer(
       try Model.load(folder, for: .generation(.f32, on: compute)), name: "tiny",
-      template: .plain, compute: compute, limits: limits, host: "127.0.0.1", port: 0)
+      template: model == nil ? .plain : .chatML, compute: compute, limits: limits,
+      host: "127.0.0.1", port: 0)
     let (ports, listening) = AsyncStream.makeStream(of: UInt16.self)
     try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {
@@ -151,7 +152,10 @@ struct ChatServerTests {
       #expect(try await Self.post(url, any).contains(#""content":"{}""#))
     }
     // Its vocabulary has only words.
-    try await serving { url, _ in #expect(try await Self.post(url, format).contains("vocabulary")) }
+    try await serving { url, _ in
+      let reply = try await Self.post(url, format)
+      #expect(reply.contains("vocabulary"))
+    }
   }
 
   @Test("applies top_k and each penalty")

@@ -1,5 +1,6 @@
 import Formats
 import Kernels
+import ModelTypes
 import TestSupport
 import Testing
 

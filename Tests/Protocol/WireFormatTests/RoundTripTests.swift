@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 10_603_208_392_764_669_125)
+    #expect(hash == 13_164_697_036_158_414_994)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

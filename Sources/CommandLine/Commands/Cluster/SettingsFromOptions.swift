@@ -79,7 +79,12 @@ struct SettingsFromOptions: ParsableArguments {
       teacher, shrunk.map { absolutePath($0) } ?? student, images, in: folder, server: server)
     let isNew = !FileManager.default.fileExists(atPath: path)
     if isNew ? try distillsEncoder(of: student) : before?.encoderDistillation != nil {
+      // Fine-tuning a distilled encoder on a few hundred answers made it worse: docs/results.md.
       text += "pretrain: { encoder_teacher: \(try quoted(model: student)) }\n"
+      text += "finetune: { batch_size: 8 }\n"
+    } else if resolution != nil {
+      text += "finetune: { trainable: all, learning_rate: 5e-5, batch_size: 8, "
+      text += "num_train_epochs: 2 }\n"
     }
     if !isNew {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
@@ -130,10 +135,6 @@ struct SettingsFromOptions: ParsableArguments {
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
     let questionsLine =
       instructions == nil ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
-    let finetune =
-      resolution == nil
-      ? ""
-      : "\nfinetune: { trainable: all, learning_rate: 5e-5, batch_size: 8, num_train_epochs: 2 }"
     return """
       # Written by `comd run` from its options. \"comd init\" writes a file with all settings.
       run: \(try yamlString(runName(ofFolder: folder)))
@@ -142,7 +143,7 @@ struct SettingsFromOptions: ParsableArguments {
         student: { path: \(try quoted(model: student)) }
       data:
         instructions: \(try quoted(instructions ?? questions))
-        images: \(try quoted(images))\(captionsLine)\(questionsLine)\(finetune)
+        images: \(try quoted(images))\(captionsLine)\(questionsLine)
 
       """
   }

@@ -140,7 +140,9 @@ public final class Generator {
     }
     if let schema = new.request.schema {
       let (size, last) = (model.text.vocabularySize, schema.table.bytes.count - 1)
-      guard last < size else { throw InputError.tokenOutsideVocabulary(Int32(last), vocabulary: size) }
+      guard last < size else {
+        throw InputError.tokenOutsideVocabulary(Int32(last), vocabulary: size)
+      }
       guard !new.request.stops.isEmpty else { throw InputError.schemaUnspellable }
       guard schema.tokensNeeded <= new.tokenBudget else {
         throw InputError.schemaTooLong(tokens: schema.tokensNeeded, limit: new.tokenBudget)
