@@ -113,6 +113,7 @@ let package = Package(
     // The paper as pure functions, readers of users' datasets, the scorers.
     module("Method", "Distillation", ["Domain", "ChatTemplates"]),
     module("Method", "Datasets", ["Domain", "BlobStore", "Formats", "JSON"]),
+    module("Method", "Tasks", ["Formats", "ModelTypes", "Schemas"], settings: strict + optimized),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
     // The wire format and its transports.
@@ -213,7 +214,7 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
         "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
         "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "JSON", "Schemas",
+        "PromptEncoding", "JSON", "Schemas", "Tasks",
         "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locations", "Locks",
         "COpenFiles", arguments,
         logging,
@@ -291,6 +292,7 @@ let package = Package(
       swiftSettings: strict + unoptimized),
     tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
     tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
+    tests("Method", "Tasks", ["Formats"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),
     tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "Domain"]),
@@ -360,7 +362,7 @@ let package = Package(
         "ChatTemplates",
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
-        "Shapes", "Datasets",
+        "Shapes", "Datasets", "Tasks",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(

@@ -163,7 +163,7 @@ def encoder_rows(places, threads):
         [
             Side(OURS, "answer", ["w8a8"], own + asked),
             Side("OpenVINO", "openvino_answer.py", ["float", "int8"], own + asked, 1.3),
-            Side("llama.cpp", "llama_answer.py", ["f16", "q8_0"], gguf + asked, 1.3),
+            Side("llama.cpp", "llama_answer.py", ["q8_0"], gguf + asked, 1.3),
         ],
         runs=1,
         needs=needs,

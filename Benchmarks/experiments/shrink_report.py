@@ -39,16 +39,22 @@ def table(rows):
 
 def plot(rows):
     """Validation accuracy against throughput, which has a logarithmic axis."""
+
+    def speed(model, precision):
+        """A model's own throughput, or else that of the student with its shape."""
+        own = rows[model, precision].get("speed")
+        return own or rows.get((model.split("-")[0], precision), {}).get("speed")
+
     points = [
-        (*key, row["speed"]["images_per_second"][1], *accuracy(row["validation"]))
+        (*key, speed(*key)["images_per_second"][1], *accuracy(row["validation"]))
         for key, row in rows.items()
-        if {"speed", "validation"} <= row.keys()
+        if "validation" in row and speed(*key)
     ]
     slowest = math.floor(math.log2(min(point[2] for point in points)))
     fastest = math.floor(math.log2(max(point[2] for point in points))) + 1
     least = 5 * math.floor(min(point[4] for point in points) / 5)
     most = 5 * math.ceil(max(point[5] for point in points) / 5)
-    left, right, top, bottom = report.LEFT, report.WIDTH - 270, report.UPPER, report.UPPER + 340
+    left, right, top, bottom = report.LEFT, report.WIDTH - 330, report.UPPER, report.UPPER + 340
 
     def x(speed):
         return left + (right - left) * (math.log2(speed) - slowest) / (fastest - slowest)

@@ -37,7 +37,7 @@ package struct Comd: AsyncParsableCommand {
       CommandGroup(
         name: "Model and data",
         subcommands: [
-          ModelCommand.self, PlanTraining.self, Generate.self, Serve.self,
+          ModelCommand.self, PlanTraining.self, Generate.self, Predict.self, Serve.self,
           Export.self, DataCommand.self, JudgeCommand.self, Batch.self, Evaluate.self,
           ShapesCommand.self,
         ]),

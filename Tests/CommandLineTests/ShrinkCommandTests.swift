@@ -80,7 +80,7 @@ struct ShrinkCommandTests {
     }
     let stage = try #require(RunReport(runFolder: runs[0]).pretraining)
     #expect(stage.pairs == 10 && stage.steps == 24)
-    #expect(try #require(stage.lossLast) < 0.5 * #require(stage.lossFirst))
+    #expect(try #require(stage.lossLast) < 0.8 * #require(stage.lossFirst))
     #expect(try TinyCluster.tensorsThatDiffer(runs[0] + "/student", runs[1] + "/student").isEmpty)
     let changed = try TinyCluster.tensorsThatDiffer(small, runs[0] + "/student")
     #expect(

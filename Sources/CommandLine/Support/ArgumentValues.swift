@@ -5,7 +5,7 @@ import Locations
 
 /// The flags whose values are text. Any other value may be a path.
 private let textFlags: Set = [
-  "--prompt", "--system", "--image-token", "--teacher-model", "--served-model-name",
+  "--prompt", "--choices", "--system", "--image-token", "--teacher-model", "--served-model-name",
 ]
 
 /// The arguments with paths as the shell means them. Shells do not expand `~` in `--dir=~/run`, and

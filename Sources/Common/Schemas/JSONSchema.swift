@@ -43,6 +43,7 @@ public indirect enum JSONSchema: Hashable, Sendable {
     case .number(let range): range.completion(of: []) ?? []
     case .string(let length):
       Array(("\"" + String(repeating: "a", count: length.lowerBound) + "\"").utf8)
+    case .array(_, let count) where count.contains(0): Array("[]".utf8)
     case .array(let item, let count):
       "[".utf8
         + Array(repeatElement(item.example, count: count.lowerBound).joined(separator: comma))

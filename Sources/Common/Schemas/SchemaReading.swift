@@ -14,6 +14,10 @@ extension JSONSchema {
   ///
   /// - Throws: `SchemaError` for the first keyword that is invalid or not supported.
   public init(_ document: JSONValue) throws(SchemaError) {
+    // With the limit on the number of schemas, this bounds the time that `$ref` can multiply.
+    guard document.encoded(indented: false).count <= SchemaReader.documentBytesMax else {
+      throw SchemaError(path: "", reason: "it exceeds \(SchemaReader.documentBytesMax) bytes")
+    }
     var reader = SchemaReader(root: document)
     self = try reader.schema(document, at: "", depth: 0)
   }
@@ -82,10 +86,15 @@ private struct SchemaReader {
   /// The most bytes of a schema's shortest document, and of one value of an enum.
   static let bytesMax = 4_096
   /// The most bytes of all enums, counting each use of a `$ref`.
-  static let literalBytesMax = 1 << 20
+  static let literalBytesMax = 1 << 16
+  static let documentBytesMax = 1 << 16
+  private static let keywordsMax = 32
+  private static let typeNames = [
+    "object", "array", "string", "integer", "number", "boolean", "null",
+  ]
   private static let annotations = [
-    "title", "description", "default", "examples", "$schema", "$id", "$comment", "$defs",
-    "definitions",
+    "title", "description", "default", "examples", "deprecated", "readOnly", "writeOnly", "$schema",
+    "$comment", "$defs", "definitions",
   ]
 
   let root: JSONValue
@@ -103,12 +112,14 @@ private struct SchemaReader {
         "at most \(Self.itemsMax) schemas in \(JSONSchema.depthMax) levels are supported, and no "
           + "recursive $ref")
     }
-    guard case .object(let members) = value, members.count <= Self.itemsMax else {
+    guard case .object(let members) = value, members.count <= Self.keywordsMax else {
       throw problem("expected a schema, which is an object, got \(value.kind)")
     }
     var keywords = Keywords(
       path: path, unread: Dictionary(members.map { ($0.name, $0.value) }) { $1 })
     for name in Self.annotations { _ = keywords.take(name) }
+    // Further down, it would change what a `$ref` refers to.
+    if depth == 0 { _ = keywords.take("$id") }
     let schema = try schema(&keywords, depth: depth)
     if let name = keywords.unread.keys.min() {
       throw keywords.problem(name, "this keyword is not supported here; remove it")
@@ -154,6 +165,8 @@ private struct SchemaReader {
   }
 
   private func definition(_ reference: String) -> JSONValue? {
+    // JSON Pointer's escapes are not decoded.
+    guard reference.utf8.count <= 256, !reference.contains(where: "~%".contains) else { return nil }
     let parts = reference.split(separator: "/", maxSplits: 3).map(String.init)
     guard parts.count == 3, parts[0] == "#", ["$defs", "definitions"].contains(parts[1]) else {
       return nil
@@ -164,9 +177,12 @@ private struct SchemaReader {
   private func types(_ keywords: inout Keywords) throws(SchemaError) -> [String] {
     guard let value = keywords.take("type") else { return [] }
     let values = if case .array(let values) = value { values } else { [value] }
+    guard (1...Self.typeNames.count).contains(values.count) else {
+      throw keywords.problem("type", "expected 1 to \(Self.typeNames.count) names")
+    }
     var types: [String] = []
     for value in values {
-      guard case .string(let name) = value else {
+      guard case .string(let name) = value, Self.typeNames.contains(name) else {
         throw keywords.problem("type", "expected the name of a type, got \(value.kind)")
       }
       types.append(name)
@@ -184,9 +200,10 @@ private struct SchemaReader {
         case .null: ["null"]
         case .bool: ["boolean"]
         case .integer: ["integer", "number"]
-        case .number: ["number"]
+        // A longer integer was rounded when it was parsed.
+        case .number(let number) where abs(number) < 1e15: ["number"]
         case .string: ["string"]
-        case .literal, .array, .object: []
+        case .number, .literal, .array, .object: []
         }
       guard types.isEmpty ? !own.isEmpty : !own.isDisjoint(with: types) else {
         throw keywords.problem("enum", "expected scalars of the schema's type, got \(value.kind)")
@@ -212,15 +229,15 @@ private struct SchemaReader {
         decimals: type == "number" ? 6 : 0, lower: keywords.bounds("minimum", "exclusiveMinimum"),
         upper: keywords.bounds("maximum", "exclusiveMaximum"))
       guard let range else {
-        throw keywords.problem("type", "no \(type) of up to 15 digits is within the bounds")
+        let digits = type == "number" ? "9 digits before the point and 6 after it" : "15 digits"
+        throw keywords.problem("type", "no \(type) of up to \(digits) is within the bounds")
       }
       return .number(range)
-    case "array":
+    default:
       let items = keywords.take("items") ?? .object([])
       return try .array(
         schema(items, at: keywords.path(of: "items"), depth: depth + 1),
         count: keywords.counts("Items"))
-    default: throw keywords.problem("type", "\(JSONValue.string(type).kind) is not a JSON type")
     }
   }
 
@@ -247,8 +264,8 @@ private struct SchemaReader {
         JSONSchema.Property(
           name: member.name, schema: try schema(member.value, at: path, depth: depth + 1)))
     }
-    if let unknown = try keywords.list("required")?.first(where: { !names.contains($0) }) {
-      throw keywords.problem("required", "\(unknown.kind) is not among the properties")
+    if let other = try keywords.list("required")?.first(where: { names.remove($0) == nil }) {
+      throw keywords.problem("required", "\(other.kind) is not a property, or is listed twice")
     }
     return properties.isEmpty && isOpen ? .jsonObject : .object(properties)
   }

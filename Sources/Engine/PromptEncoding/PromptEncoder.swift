@@ -94,11 +94,10 @@ public struct PromptEncoder: Sendable {
 
   /// The token tree of the replies that a format allows; nil if it is unconstrained.
   /// - Throws: `InputError.empty` if the format allows no reply, or an empty one.
-  public func read(_ form: ReplyForm) throws -> TokenTree? {
+  public func read(_ form: ReplyForm, scoring: TokenTree.Scoring = .branches) throws -> TokenTree? {
     guard let texts = form.allowedTexts else { return nil }
-    guard let tree = TokenTree(texts.map { tokenizer.encode($0, continuesText: true) }) else {
-      throw InputError.empty
-    }
+    let replies = texts.map { tokenizer.encode($0, continuesText: true) }
+    guard let tree = TokenTree(replies, scoring: scoring) else { throw InputError.empty }
     return tree
   }
 

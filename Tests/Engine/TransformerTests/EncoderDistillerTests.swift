@@ -102,6 +102,8 @@ struct EncoderDistillerTests {
     #expect(throws: EncoderMismatch.shapes(student: [1, size], teacher: [4, size])) {
       try teacher.shrunk(toResolution: 4).config.checkEncoder(against: teacher.config)
     }
+    let other = try ModelConfig(folder: fixture("Transformer/internvl"))
+    #expect(throws: EncoderMismatch.self) { try student.config.checkEncoder(against: other) }
     for name in ["qwen3-vl", "llama"] {
       let config = try ModelConfig(folder: fixture("Transformer/" + name))
       #expect(throws: EncoderMismatch.noFixedResolution) {

@@ -8,6 +8,29 @@ import Testing
 
 @Suite("The tree of allowed replies")
 struct TokenTreeTests {
+  @Test("scores whole sequences by the likelihood that training assigns to them")
+  func sequences() throws {
+    let (model, compute) = (try Golden("llama").model, try Compute())
+    let (prompt, replies): ([Int32], [[Int32]]) = (
+      [6, 7, 8], [[9], [10, 11, 12], [10, 13], [14, 6]]
+    )
+    let trainer = Trainer(model: model, trained: .all, compute: compute)
+    let likelihoods = try replies.map { reply in
+      let segments = (prompt + reply).enumerated().map {
+        TrainingSegment(.token($1), trained: $0 >= prompt.count)
+      }
+      let sample = TrainingInput(images: [], prefix: segments, branches: [])
+      return exp(-(try trainer.loss(of: [sample]).loss))
+    }
+    let tree = try #require(TokenTree(replies, scoring: .sequences))
+    let answers = try Generator(model: model, compute: compute)
+      .run([GenerationInput(ModelInput(tokens: prompt), allowed: tree)])
+    #expect(answers[0].probabilities.count == replies.count)
+    for (found, likelihood) in zip(answers[0].probabilities, likelihoods) {
+      #expect(abs(found * likelihoods.reduce(0, +) / likelihood - 1) < 1e-3)
+    }
+  }
+
   @Test("runs the model only at branches")
   func branches() throws {
     // 5 9, 6 9 and 6 8: after 5 nothing else can follow.

@@ -2,13 +2,10 @@ import ChatTemplates
 import ArgumentParser
 import Domain
 import Formats
-import Foundation
-import JSON
 import Kernels
 import Logging
 import ModelTypes
 import PromptEncoding
-import Schemas
 import Transformer
 
 struct Generate: ParsableCommand {
@@ -107,19 +104,5 @@ struct Generate: ParsableCommand {
     var tokens: [Int32]
     var logprobs: [Float]
     var stop: String
-  }
-}
-
-private func readSchema(_ path: String) throws -> JSONSchema {
-  let bytes = [UInt8](try Data(contentsOf: URL(filePath: path)))
-  do {
-    // Some editors write a byte order mark.
-    let text = Array(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]))
-    return try JSONSchema(JSONParser.parse(text, .strict))
-  } catch let error as JSONParser.Failure {
-    let line = 1 + bytes.prefix(error.place).count { $0 == UInt8(ascii: "\n") }
-    throw CommandError.usage("\(path):\(line): invalid JSON: expected \(error.expected)")
-  } catch {
-    throw CommandError.usage("\(path): \(error)")
   }
 }

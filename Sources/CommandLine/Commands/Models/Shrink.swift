@@ -10,8 +10,8 @@ struct Shrink: ParsableCommand {
       that size; half the resolution needs about a quarter of the work. SmolVLM, Gemma 3, \
       InternVL and LLaVA are supported.
 
-      The result is inaccurate until it is fine-tuned with its vision encoder \
-      (`finetune.trainable: all`). `comd run --resolution` does both.
+      The result is inaccurate until its vision encoder is trained: by `pretrain.encoder_teacher`, \
+      or with `finetune.trainable: all`. `comd run --resolution` shrinks and trains a student.
 
       Example:
         comd model shrink HuggingFaceTB/SmolVLM-256M-Instruct --resolution 256 --out models/small

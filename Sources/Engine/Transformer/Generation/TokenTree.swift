@@ -7,6 +7,15 @@ import Foundation
 /// end or continue (`7 1` and `7 10`), each continuing token has its probability among all tokens,
 /// and the end has the rest, whatever text the model would write after it.
 public struct TokenTree: Sendable {
+  public enum Scoring: Sendable {
+    /// The probability that constrained decoding writes a reply, as described above.
+    case branches
+    /// The probability of all tokens of a reply, normalized over the replies. The model runs after
+    /// every prefix, so a reply gets no credit for other words that begin with its first token.
+    /// Needs a temperature above 0.
+    case sequences
+  }
+
   /// A point at which more than one continuation is allowed.
   struct Branch: Hashable, Sendable {
     /// The tokens of the reply so far.
@@ -19,12 +28,13 @@ public struct TokenTree: Sendable {
 
   let branches: [Branch]
   private let replies: [[Int32]]
+  private let scoring: Scoring
 
   /// - Parameter replies: the tokens of each.
   /// - Returns: nil if there are no replies, or if one is empty.
-  public init?(_ replies: [[Int32]]) {
+  public init?(_ replies: [[Int32]], scoring: Scoring = .branches) {
     guard let first = replies.first?.first, replies.allSatisfy({ !$0.isEmpty }) else { return nil }
-    self.replies = replies
+    (self.replies, self.scoring) = (replies, scoring)
     var next: [[Int32]: Set<Int32>] = [:]
     for reply in replies {
       for place in reply.indices { next[Array(reply[..<place]), default: []].insert(reply[place]) }
@@ -32,7 +42,7 @@ public struct TokenTree: Sendable {
     let whole = Set(replies)
     let branches = next.compactMap { prefix, tokens -> Branch? in
       let mayEnd = whole.contains(prefix)
-      guard tokens.count > 1 || mayEnd else { return nil }
+      guard tokens.count > 1 || mayEnd || scoring == .sequences else { return nil }
       return Branch(prefix: prefix, next: tokens.sorted(), mayEnd: mayEnd)
     }.sorted { $0.prefix.lexicographicallyPrecedes($1.prefix) }
     // A single reply is certain, but is run anyway, so that every request ends in the same way.
@@ -48,6 +58,8 @@ public struct TokenTree: Sendable {
   /// - Parameter known: log probabilities of earlier branches; an inner nil: it was pruned.
   /// - Returns: nil if an earlier branch on the path is not known yet.
   func chance(of branch: Int, _ known: [Int: [Double]?], _ temperature: Double) -> Double? {
+    // Nothing is pruned; all branches wait for the first, which prefills the prompt.
+    if scoring == .sequences { return branch == 0 || known[0] != nil ? 1 : nil }
     let prefix = branches[branch].prefix
     var chance = 1.0
     for (index, earlier) in branches.enumerated()
@@ -81,12 +93,16 @@ public struct TokenTree: Sendable {
       ending[branch.prefix] = found.end
     }
     let shared = replies.reduce(into: [:]) { $0[$1, default: 0.0] += 1 }
-    return replies.map { reply in
+    let all = replies.map { reply in
       let steps = reply.indices.reduce(1.0) { product, place in
         product * (following[Array(reply[..<place])]?[reply[place]] ?? 1)
       }
       return steps * (ending[reply] ?? 1) / (shared[reply] ?? 1)
     }
+    guard scoring == .sequences else { return all }
+    let positive = all.map { max($0, .leastNormalMagnitude) }
+    let sum = positive.reduce(0, +)
+    return positive.map { $0 / sum }
   }
 
   /// The probabilities of each next token and of the end at this temperature.
@@ -95,6 +111,11 @@ public struct TokenTree: Sendable {
   ) -> (next: [Double], end: Double) {
     let others = 1 - values.reduce(0) { $0 + exp($1) }
     let all = values + (mayEnd ? [log(max(others, .leastNormalMagnitude))] : [])
+    if scoring == .sequences {
+      return (
+        values.map { exp($0 / temperature) }, mayEnd ? exp(all[values.count] / temperature) : 0
+      )
+    }
     // Relative to the largest, so that tokens that are all unlikely do not underflow.
     let largest = all.max() ?? 0
     let weights = all.map { value in

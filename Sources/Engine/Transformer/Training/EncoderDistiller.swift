@@ -138,6 +138,8 @@ public final class EncoderDistiller {
 /// One model's image tokens cannot be the targets for another's.
 public enum EncoderMismatch: Error, Hashable, Sendable, CustomStringConvertible {
   case noFixedResolution
+  /// The `model_type`s differ, so the tokens are meant for another language model.
+  case families(student: String, teacher: String)
   /// (image tokens, hidden size) of one tile.
   case shapes(student: [Int], teacher: [Int])
 
@@ -145,6 +147,9 @@ public enum EncoderMismatch: Error, Hashable, Sendable, CustomStringConvertible 
     switch self {
     case .noFixedResolution:
       "encoder distillation needs two vision-language models with tiles of a fixed resolution"
+    case .families(let student, let teacher):
+      "a \(teacher) model's image tokens mean nothing to a \(student) student; name the model that "
+        + "the student was shrunk from"
     case .shapes(let student, let teacher):
       "encoder distillation needs image tokens of the same number and size, but they are "
         + "\(student) for the student and \(teacher) for the encoder's teacher"
@@ -164,6 +169,11 @@ extension ModelConfig {
     }
     let (own, other) = (try shape(self), try shape(teacher))
     if own != other { throw .shapes(student: own, teacher: other) }
+    if case (.visionLanguage(let a), .visionLanguage(let b)) = (self, teacher),
+      a.modelType != b.modelType
+    {
+      throw .families(student: a.modelType, teacher: b.modelType)
+    }
   }
 }
 

@@ -1,0 +1,68 @@
+import Foundation
+
+/// The classes of a task, and their probabilities given a model's logprobs.
+public struct Choices: Hashable, Sendable {
+  public struct Invalid: Error, Hashable, CustomStringConvertible {
+    public let description: String
+  }
+
+  public static let countRange = 2...200
+
+  /// A full correction favors the rarest words too much: see docs/predict.md.
+  static let priorStrength = 0.8
+
+  public let names: [String]
+  /// The replies that the model may give: each name, and the same with a capital first letter,
+  /// which is how most models begin a reply.
+  public let spellings: [String]
+  /// For each spelling, the index of its name.
+  private let owners: [Int]
+
+  /// - Throws: `Invalid` for too few or too many names, an empty one or a duplicate.
+  public init(_ names: [String]) throws(Invalid) {
+    guard Self.countRange.contains(names.count) else {
+      throw Invalid(
+        description: "expected 2 to \(Self.countRange.upperBound) choices, got \(names.count)")
+    }
+    var seen = Set<String>()
+    for name in names {
+      if name.isEmpty { throw Invalid(description: "a choice is empty; remove it") }
+      guard seen.insert(name).inserted else {
+        throw Invalid(description: "\(name.debugDescription) occurs more than once; keep one")
+      }
+    }
+    let capitalized = names.map { $0.prefix(1).uppercased() + $0.dropFirst() }.enumerated()
+      .filter { seen.insert($0.element).inserted }
+    self.names = names
+    spellings = names + capitalized.map(\.element)
+    owners = names.indices + capitalized.map(\.offset)
+  }
+
+  /// The probability of each class: that of its spellings together, divided by its prior.
+  ///
+  /// - Parameters:
+  ///   - logprobs: one for each spelling.
+  ///   - prior: one for each class, from `prior(from:)`; nil leaves the model's bias in place.
+  /// - Returns: one for each name; their sum is 1.
+  /// - Source: contextual calibration, Zhao et al. 2021, section 5.
+  public func probabilities(_ logprobs: [Float], prior: [Double]? = nil) -> [Double] {
+    precondition(logprobs.count == spellings.count, "\(spellings.count) logprobs expected")
+    var weights = [Double](repeating: 1e-100, count: names.count)
+    for (owner, logprob) in zip(owners, logprobs) { weights[owner] += exp(Double(logprob)) }
+    if let prior { weights = zip(weights, prior).map(/) }
+    let sum = weights.reduce(0, +)
+    return weights.map { $0 / sum }
+  }
+
+  /// The model's bias for each class: the geometric mean of its probability on images that show
+  /// none of them, to the power of `priorStrength`. The user's own images would not do, as their
+  /// classes are rarely balanced.
+  ///
+  /// - Parameter logprobs: (images, spellings), for `calibrationImage`s; not empty.
+  public func prior(from logprobs: [[Float]]) -> [Double] {
+    let rows = logprobs.map { probabilities($0) }
+    return names.indices.map { name in
+      exp(Self.priorStrength * rows.reduce(0) { $0 + log($1[name]) } / Double(rows.count))
+    }
+  }
+}

@@ -1,0 +1,94 @@
+import Formats
+import Foundation
+import Tasks
+import TestSupport
+import Testing
+
+@testable import CommandLineTool
+
+@Suite("comd predict", .timeLimit(.minutes(5)))
+struct PredictTests {
+  private let folder: TemporaryFolder
+  private var out: String { folder.path("answers.jsonl") }
+
+  init() throws {
+    folder = try TemporaryFolder()
+    try FileManager.default.createDirectory(
+      atPath: folder.path("photos/inner"), withIntermediateDirectories: true)
+    for (number, name) in ["a.png", "b.png", "inner/c.png"].enumerated() {
+      try add(name, calibrationImage(100 + number).png())
+    }
+  }
+
+  private func add(_ name: String, _ bytes: some Sequence<UInt8>) throws {
+    try Data(bytes).write(to: URL(filePath: folder.path("photos/" + name)))
+  }
+
+  private func predict(_ options: String...) async -> CommandLineTool.ExitStatus {
+    await execute(
+      ["predict", fixture("Transformer/smolvlm"), folder.path("photos"), "--out", out]
+        + ["--prompt", "What?", "--threads", "1"] + options)
+  }
+
+  private func lines() throws -> [[String: Any]] {
+    try Data(contentsOf: URL(filePath: out)).split(separator: UInt8(ascii: "\n")).map {
+      try #require(JSONSerialization.jsonObject(with: $0) as? [String: Any])
+    }
+  }
+
+  @Test("writes the most probable choice for each readable image, in the order of their names")
+  func choices() async throws {
+    try add("aa.png", calibrationImage(1).png().prefix(100))
+    try add("notes.txt", "text".utf8)
+    var found: [[String: Double]] = []
+    for flag in ["--calibration", "--no-calibration"] {
+      #expect(await predict("--choices", "red, blue,green", flag) == .done)
+      #expect(try lines().map { $0["image"] as? String } == ["a.png", "b.png", "inner/c.png"])
+      for line in try lines() {
+        let all = try #require(line["probabilities"] as? [String: Double])
+        #expect(Set(all.keys) == ["red", "blue", "green"])
+        #expect(all[line["answer"] as? String ?? ""] == all.values.max())
+        #expect(line["confidence"] as? Double == all.values.max())
+        found.append(all)
+      }
+      try FileManager.default.removeItem(atPath: out)
+    }
+    #expect(found[0] != found[1] && found[0] != found[3])
+  }
+
+  @Test("writes a document of the schema as an object, and marks answers that reach the limit")
+  func schemaAndText() async throws {
+    let schema = folder.path("schema.json")
+    try Data(#"{"properties": {"red": {"type": "boolean"}}}"#.utf8).write(to: URL(filePath: schema))
+    #expect(await predict("--schema", schema) == .done)
+    #expect(try lines().count { ($0["answer"] as? [String: Bool])?["red"] != nil } == 3)
+    try FileManager.default.removeItem(atPath: out)
+    #expect(await predict("--max-new-tokens", "2") == .done)
+    #expect(try lines().count { $0["truncated"] as? Bool == true && $0["confidence"] != nil } == 3)
+  }
+
+  @Test("resumes after a cut at any place with the same file, and adds new images")
+  func resumes() async throws {
+    #expect(await predict("--choices", "red,blue") == .done)
+    let whole = try Data(contentsOf: URL(filePath: out))
+    let first = try #require(whole.firstIndex(of: UInt8(ascii: "\n")))
+    for length in [5, first, first + 1, first + 9, whole.count] {
+      try whole.prefix(length).write(to: URL(filePath: out))
+      #expect(await predict("--choices", "red,blue") == .done)
+      #expect(try Data(contentsOf: URL(filePath: out)) == whole, "\(length) bytes")
+    }
+    try add("0.png", calibrationImage(7).png())
+    #expect(await predict("--choices", "red,blue") == .done)
+    #expect(try lines().dropFirst(3).map { $0["image"] as? String } == ["0.png"])
+  }
+
+  @Test("leaves a file alone that has other answers, or other content")
+  func otherFile() async throws {
+    #expect(await predict("--choices", "red,blue") == .done)
+    let before = try Data(contentsOf: URL(filePath: out))
+    #expect(await predict("--choices", "red,green") == .usage)
+    try FileManager.default.removeItem(atPath: out + ".settings")
+    #expect(await predict("--choices", "red,blue") == .usage)
+    #expect(try Data(contentsOf: URL(filePath: out)) == before)
+  }
+}
