@@ -221,6 +221,7 @@ Both sides do the same work:
 - The vision tower stops at the layer that LLaVA uses.
 - SmolVLM-256M's vision encoder has its real weights, and includes the projector. "Cosine" compares
   its image tokens with those of the same program in f32. OpenVINO's int8 is calibrated by NNCF.
+  llama.cpp encodes each image twice for a single-tile SmolVLM.
 - llama.cpp loads the same GGUF file, and CTranslate2 the same weights, dequantized and converted.
 - Complete VLMs have random weights, which llama.cpp loads as Q8_0. Their throughput counts text
   tokens only, but the time includes the image. PyPI's build of llama.cpp's server uses at most

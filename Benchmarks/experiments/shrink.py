@@ -51,6 +51,7 @@ class Student:
 
 STUDENTS = {
     "256px": Student(256),
+    "224px": Student(224),
     "192px": Student(192),
     "256px-20-layers": Student(256, decoder_layers=20),
     "256px-pytorch": Student(256, answers=0, distilled=320, in_pytorch=True),

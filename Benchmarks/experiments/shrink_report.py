@@ -2,6 +2,7 @@
 
 import math
 import re
+import statistics
 
 import report
 
@@ -9,10 +10,20 @@ MARKS = re.compile(r"(<!-- shrink.py -->\n).*?(<!-- end -->)", re.S)
 
 
 def latest(lines):
-    """{(model, precision): {measure: its last result}}, in the order of their first results."""
-    rows = {}
+    """{(model, precision): {measure: its last result}}, in the order of their first results.
+
+    Throughput is noisy, so it is the median and the range of all its measurements.
+    """
+    rows, speeds = {}, {}
     for line in lines:
-        rows.setdefault((line["model"], line["precision"]), {})[line["measure"]] = line
+        key = line["model"], line["precision"]
+        if line["measure"] == "speed":
+            low, middle, high = zip(*speeds.setdefault(key, []), line["images_per_second"])
+            speeds[key].append(line["images_per_second"])
+            line = {"images_per_second": [min(low), statistics.median(middle), max(high)]}
+            rows.setdefault(key, {})["speed"] = line
+        else:
+            rows.setdefault(key, {})[line["measure"]] = line
     return rows
 
 
@@ -77,7 +88,7 @@ def plot(rows):
         parts.append(f'<g stroke="{color}"><path d="M{across} {y(low):.1f}V{y(high):.1f}"/>')
         parts.append(f'<path d="{dots}" stroke-width="8" stroke-linecap="round"/></g>')
         parts.append(report.text(x(speed) + 6, y(mean) + 4, number, "name"))
-        parts.append(report.text(right + 30, line, f"{number} {model}, {precision}", "name"))
+        parts.append(report.text(right + 30, line, f"{number}: {model}, {precision}", "name"))
     return report.SVG.format(width=report.WIDTH, height=bottom + 40, parts="\n".join(parts))
 
 
