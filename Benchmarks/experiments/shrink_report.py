@@ -18,8 +18,8 @@ def latest(lines):
     for line in lines:
         key = line["model"], line["precision"]
         if line["measure"] == "speed":
-            low, middle, high = zip(*speeds.setdefault(key, []), line["images_per_second"])
-            speeds[key].append(line["images_per_second"])
+            speeds.setdefault(key, []).append(line["images_per_second"])
+            low, middle, high = zip(*speeds[key], strict=True)
             line = {"images_per_second": [min(low), statistics.median(middle), max(high)]}
             rows.setdefault(key, {})["speed"] = line
         else:

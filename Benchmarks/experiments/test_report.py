@@ -208,7 +208,7 @@ class ShrinkReport(unittest.TestCase):
             "| small | bf16 | 80.0 (71–87) | – | 4.00 (3.00–5.00) |", shrink_report.table(rows)
         )
         labels = list(xml.etree.ElementTree.fromstring(shrink_report.plot(rows)).itertext())
-        self.assertIn("1 small, bf16", labels)
+        self.assertIn("1: small, bf16", labels)
         self.assertFalse(any("untimed" in label for label in labels))
 
 
