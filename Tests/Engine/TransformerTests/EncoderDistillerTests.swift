@@ -67,6 +67,18 @@ struct EncoderDistillerTests {
     #expect(checked > 10)
   }
 
+  @Test("refuses an image of several tiles")
+  func tiles() throws {
+    let distiller = try EncoderDistiller(student: teacher, teacher: teacher, compute: compute)
+    let image = Image(width: 70, height: 30, pixels: Array(repeating: 9, count: 6_300))
+    let tiled = ModelImage(try #require(teacher.imageProcessor).pixelValues(of: image))
+    let single = try samples(1, for: teacher)[0].student
+    for (student, teacher) in [(tiled, single), (single, tiled)] {
+      let sample = EncoderDistiller.Sample(student: student, teacher: teacher)
+      #expect(throws: InputError.self) { try distiller.gradient(of: [sample], into: nil) }
+    }
+  }
+
   @Test("has nothing to teach the original model")
   func original() throws {
     let distiller = try EncoderDistiller(student: teacher, teacher: teacher, compute: compute)

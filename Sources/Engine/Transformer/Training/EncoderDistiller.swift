@@ -91,6 +91,12 @@ public final class EncoderDistiller {
     return sum
   }
 
+  /// An image processor that does not resize can still make several tiles.
+  private func singleTile(_ pixels: PixelValues) throws(InputError) -> PixelValues {
+    guard pixels.tileCount == 1 else { throw .imageTiles(found: pixels.tileCount, expected: 1) }
+    return pixels
+  }
+
   /// The teacher's tokens, (levels, P, hiddenSize).
   private func target(of image: ModelImage) throws -> FloatBuffer {
     cost.images += 1
@@ -99,7 +105,7 @@ public final class EncoderDistiller {
       return kept.features
     }
     let pixels = try image.load()
-    let tokens = try frozen.tokens(of: pixels)
+    let tokens = try frozen.tokens(of: singleTile(pixels))
     if let key = image.key { targets.keep(tokens, try teacher.arrange(pixels).1, of: key) }
     return tokens
   }
@@ -111,7 +117,7 @@ public final class EncoderDistiller {
       preconditionFailure("the vision tower and the projector are trained")
     }
     arena.reset()
-    let grids = try images.map { try tower.vlm.grid(of: $0) }
+    let grids = try images.map { try tower.vlm.grid(of: singleTile($0)) }
     let tokens = tower.vlm.featureCount(of: grids[0])
     let state = tower.forward(images, grids: grids, keepsLayers: true)
     let features = arena.floats(images.count * tokens * tower.featureColumns)
