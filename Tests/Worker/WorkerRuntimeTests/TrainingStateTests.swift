@@ -1,5 +1,6 @@
 import Domain
 import ExchangePlan
+import Formats
 import Foundation
 import BlobStore
 import Kernels
@@ -68,6 +69,28 @@ struct TrainingStateTests {
           cell: 0, range: range, gradient: gradient[range], state: moments[range]),
         step: step, totals, on: compute)?.array ?? []
     }
+  }
+
+  @Test("of encoder distillation moves only the position embeddings at 40 times the learning rate")
+  func parameterGroups() throws {
+    let teacher = try Model.load(fixture("Transformer/smolvlm"))
+    let small = try teacher.shrunk(toResolution: 8)
+    let image = Image(width: 20, height: 20, pixels: (0..<1_200).map { UInt8($0 % 251) })
+    let views = try [small, teacher].map {
+      ModelImage(try #require($0.singleTileProcessor).pixelValues(of: image))
+    }
+    var state = try TrainingState(
+      plan: plan(nil), model: small, teacher: teacher,
+      images: [EncoderDistiller.Sample(student: views[0], teacher: views[1])], compute: compute)
+    let before = state.model.parameters.array
+    try advance(&state, ReplicaState(zeros: state.weights.count, moments: 2, .f32), step: 0)
+    // Adam's first step moves a weight by its learning rate, unless its gradient is about 0.
+    let moved = zip(before, state.model.parameters.array).map { abs($0 - $1) / 1e-2 }
+    let factors = small.layout.parameters.map { ($0.name, (moved[$0.range].max() ?? 0).rounded()) }
+    for (name, factor) in factors {
+      #expect(name.contains("position_embedding") ? factor == 40 : factor <= 1, "\(name)")
+    }
+    #expect(factors.contains { $0.1 == 1 })
   }
 
   @Test("saves the student's stop tokens, so that other programs stop at them")
