@@ -107,13 +107,19 @@ let package = Package(
 
     // Reads and validates `cluster.yaml`.
     module(
-      "Settings", ["Domain", "ChatTemplates", "Distillation", "Locations", yams],
+      "Settings",
+      ["Domain", "ChatTemplates", "Distillation", "Locations", "Schemas", "Tasks", yams],
       settings: strict + unoptimized),
 
     // The paper as pure functions, readers of users' datasets, the scorers.
     module("Method", "Distillation", ["Domain", "ChatTemplates"]),
     module("Method", "Datasets", ["Domain", "BlobStore", "Formats", "JSON"]),
-    module("Method", "Tasks", ["Formats", "ModelTypes", "Schemas"], settings: strict + optimized),
+    module(
+      "Method", "Tasks",
+      [
+        "ChatTemplates", "Distillation", "Domain", "Evaluation", "Formats", "JSON", "ModelTypes",
+        "Schemas",
+      ], settings: strict + optimized),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
     // The wire format and its transports.
@@ -141,14 +147,16 @@ let package = Package(
       "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks", "Schemas"],
       settings: strict + optimized),
     module("Engine", "ChatTemplates", ["Domain"]),
-    module("Engine", "PromptEncoding", ["Domain", "ChatTemplates", "Formats", "Transformer"]),
+    module(
+      "Engine", "PromptEncoding",
+      ["Domain", "ChatTemplates", "Formats", "Kernels", "Locks", "Schemas", "Transformer"]),
     module(
       "Engine", "Hub",
       ["Domain", "BlobStore", "Formats", "HTTPClient", "Locations", "Locks", "COpenSSL"],
       settings: strict + unoptimized),
     module(
       "Engine", "Endpoints",
-      ["Domain", "Formats", "Executors", "HTTPClient", "Locations", "Locks"],
+      ["Domain", "Formats", "Executors", "HTTPClient", "JSON", "Locations", "Locks", "Schemas"],
       settings: unsafeModule),
     module(
       "Engine", "ChatServer",
@@ -165,14 +173,15 @@ let package = Package(
     module(
       "Coordinator", "Journal", ["Domain", "CoordinatorCore", "WireFormat", "CZlib"],
       settings: unsafeModule),
-    module("Coordinator", "Store", ["Domain", "BlobStore", "WireFormat", "Locks", "CSQLite"]),
+    module(
+      "Coordinator", "Store", ["Domain", "BlobStore", "WireFormat", "Locks", "Tasks", "CSQLite"]),
     module(
       "Coordinator", "CoordinatorRuntime",
       [
         "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "WireFormat", "Journal",
         "Transport", "Store",
         "Settings", "BlobStore", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "Formats", "Endpoints", "Locations", "Locks", logging,
+        "PromptEncoding", "Formats", "Endpoints", "Locations", "Locks", "Tasks", logging,
       ]),
 
     // The dashboard's files are built into the program.
@@ -288,11 +297,13 @@ let package = Package(
     tests("Common", "BlobStore", ["TestSupport", "Domain"]),
     .testTarget(
       name: "SettingsTests",
-      dependencies: ["Settings", "TestSupport", "Domain", "ChatTemplates", "Distillation"],
+      dependencies: [
+        "Settings", "TestSupport", "Domain", "ChatTemplates", "Distillation", "Tasks",
+      ],
       swiftSettings: strict + unoptimized),
     tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
     tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
-    tests("Method", "Tasks", ["Formats"]),
+    tests("Method", "Tasks", ["Domain", "Formats", "ModelTypes", "Schemas"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),
     tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "Domain"]),
@@ -362,7 +373,7 @@ let package = Package(
         "ChatTemplates",
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
-        "Shapes", "Datasets", "Tasks",
+        "Shapes", "Datasets", "HTTPClient", "Tasks",
         "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(

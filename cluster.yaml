@@ -45,6 +45,17 @@ data:
   # encoding: windows-1252              # for files that are neither UTF-8 nor UTF-16
   # image_roots: [/data/images]         # folders in which absolute image paths are allowed
 
+# One prompt for every image, instead of instructions (docs/tasks.md). It has its own defaults:
+# keep only models.teacher and data.images of this file.
+# task:
+#   prompt: Which material is this?
+#   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
+#   labels: labels.csv                  # human labels for some of the images
+#   max_teacher_requests: 1000
+#   group_by: none                      # folder keeps each folder on one side of the split
+#   calibration: true                   # correct the teacher's bias toward some choices
+#   resolution: auto                    # of the student: original, or a number of pixels
+
 method:
   iterations: 4
   # preset: paper                       # follow the paper exactly: docs/results.md
@@ -86,6 +97,7 @@ max_new_tokens: { answer: 512, judge: 256, instruction: 128 }
 
 # Projector pretraining. The same keys apply to finetune (docs/training.md).
 # optimizer: adamw, or lion, which halves the optimizer state.
+# min_steps: raises num_train_epochs, up to 5, until training has this many steps.
 # max_grad_norm: 0 disables gradient clipping.
 # trainable: projector, projector-and-language, vision-and-projector, or all.
 # virtual_ranks: the number of data-parallel shards of each batch. It is fixed, so that results

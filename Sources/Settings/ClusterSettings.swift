@@ -23,6 +23,8 @@ public struct ClusterSettings: Hashable, Sendable {
   /// External commands for inference and training; nil uses the built-in engine.
   public var engine: EngineSettings?
   public var data: DataSettings
+  /// If set, the pool is one instruction for each image, and `data.instructions` is empty.
+  public var task: TaskSettings?
   public var reading = ReadingSettings()
   public var method: Method
   public var scores = ScoreSource.expected
@@ -39,6 +41,7 @@ public struct ClusterSettings: Hashable, Sendable {
   public var encoderDistillation: EncoderDistillationSettings?
   /// The fine-tuning in every iteration.
   public var finetune: TrainingRecipe
+  public var minSteps = MinSteps()
   public var nounPhrases: NounPhraseSource
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
   public var prompts: String?
@@ -203,6 +206,8 @@ public struct EncoderDistillationSettings: Hashable, Sendable {
   public var teacher: ModelSettings
   /// The maximum number of images, sampled with the seed.
   public var maxImages = 500
+
+  public init(teacher: ModelSettings) { self.teacher = teacher }
 }
 
 public struct DataSettings: Hashable, Sendable {

@@ -15,6 +15,10 @@ public struct EndpointSettings: Hashable, Sendable {
   /// The maximum number of concurrent requests.
   public var requestsMax = 512
 
+  public init(url: String, model: String, key: KeySource? = nil) {
+    (self.url, self.model, self.key) = (url, model, key)
+  }
+
   /// The URL without secrets, or its source if that cannot be read.
   public var shownURL: String {
     let whole = try? Self.readURL(url)

@@ -13,7 +13,7 @@ struct NamedModels {
   var endpoints: [ModelRole: EndpointSettings] = [:]
 }
 
-func readModels(_ section: Section, _ places: PathResolver) -> NamedModels? {
+func readModels(_ section: Section, _ places: PathResolver, isTask: Bool) -> NamedModels? {
   var endpoints: [ModelRole: EndpointSettings] = [:]
   func model(_ role: ModelRole, required: Bool = false) -> ModelSettings? {
     if !required, section.entry(role.rawValue) == nil { return nil }
@@ -24,9 +24,14 @@ func readModels(_ section: Section, _ places: PathResolver) -> NamedModels? {
     }
   }
   let teacher = model(.teacher, required: true)
-  let student = model(.student, required: true)
-  let judge = model(.judge)
-  let augmentor = model(.augmentor)
+  var student = model(.student, required: !isTask)
+  if isTask, section.entry("student") == nil {
+    student = .student(path: TaskSettings.defaultStudent)
+    student?.hubName = HubName(TaskSettings.defaultStudent) { _ in false }
+  }
+  // `close` reports them in a task, which has neither.
+  let judge = isTask ? nil : model(.judge)
+  let augmentor = isTask ? nil : model(.augmentor)
   if endpoints[.student] != nil {
     section.note(
       .conflict("the student cannot be an endpoint: set `path` to a model folder or a GGUF file"),

@@ -2,13 +2,16 @@ import ChatTemplates
 import Distillation
 import Domain
 import Foundation
+import Tasks
 import Yams
 
 /// Reads the whole file; reports a problem and returns nil if a required key is missing.
 func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   let run = root.value("run", .name)
   let coordinator = root.section("coordinator", readCoordinator)
-  let models = root.section("models", required: true) { readModels($0, places) }
+  let isTask = root.entry("task") != nil
+  var task = isTask ? root.section("task") { readTask($0, places) } : nil
+  let models = root.section("models", required: true) { readModels($0, places, isTask: isTask) }
   var reading = ReadingSettings()
   let data = root.section("data", required: true) { section in
     section.take("max_invalid_fraction", .number(0...1), into: &reading.badRecords)
@@ -16,7 +19,10 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     reading.imageRoots = places.paths(section, "image_roots")
     reading.instructionsPerImage = section.value(
       "instructions_per_image", .integer(BootstrapPlan.perImageRange))
-    return readData(section, places, generates: reading.instructionsPerImage != nil)
+    if isTask {
+      refuseInTask(section, "instructions", "instructions_per_image", "max_instructions")
+    }
+    return readData(section, places, generates: reading.instructionsPerImage != nil, isTask: isTask)
   }
   var scores = ScoreSource.expected
   var trainOn = TrainingScope.all
@@ -25,6 +31,11 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   var turns = TurnHandling.context
   var answers = AnswerSource.teacher
   let method = root.section("method") { section in
+    if isTask {
+      // Every other key is about the judge, the augmentor or sampling; `close` reports it.
+      (scores, answers) = (.agreement, .references)
+      return Method(iterations: 1, temperature: 0, seed: section.value("seed", .seed) ?? 1)
+    }
     var method = readMethod(section)
     if section.value("preset", .oneOf) == MethodPreset.paper {
       (trainOn, samples, images, turns) = (.new, .multiTurn, .same, .split)
@@ -39,14 +50,22 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     return method
   }
   let filters = root.section("filters") { readFilters($0, places) }
-  let limits = root.section("max_new_tokens", readTokenLimits)
+  let limits = root.section("max_new_tokens") { readTokenLimits($0, isTask: isTask) }
+  task?.definition.maxTokens = limits.answer
+  var minSteps = isTask ? ClusterSettings.taskMinSteps : MinSteps()
   let (pretrain, encoderDistillation) = root.section("pretrain") { section in
+    readMinSteps(section, into: &minSteps.pretrain)
     let distillation = readEncoderDistillation(section, places, data)
-    return (readPretraining(section, distillation != nil, seed: method.seed), distillation)
+    // A task gets an encoder teacher when its student is shrunk.
+    let distills = distillation != nil || isTask && data?.hasTextForPretraining != true
+    return (readPretraining(section, distills, seed: method.seed), distillation)
   }
-  let finetune = root.section("finetune") {
-    readFineTuning($0, defaults: ClusterSettings.finetuneDefault(seed: method.seed))
+  let finetune = root.section("finetune") { section in
+    readMinSteps(section, into: &minSteps.finetune)
+    let defaults = isTask ? ClusterSettings.taskFinetuneDefault : ClusterSettings.finetuneDefault
+    return readFineTuning(section, defaults: defaults(method.seed))
   }
+  if isTask { refuseInTask(root, "prompts") }
   let nounPhrases = readNounPhrases(root)
   let prompts = readPrompts(root, places)
   let timing = root.section("timing", readTiming)
@@ -61,7 +80,7 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     models: models.models, data: data, method: method, evaluate: evaluate)
   (settings.judge, settings.augmentor) = (models.judge, models.augmentor)
   (settings.endpoints, settings.budget) = (models.endpoints, budget)
-  settings.engine = engine
+  (settings.engine, settings.task, settings.minSteps) = (engine, task, minSteps)
   if let verify { settings.verify = verify }
   if let run { settings.run = run }
   settings.coordinator = coordinator
@@ -76,6 +95,20 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   settings.prompts = prompts
   settings.timing = timing
   return settings
+}
+
+private func refuseInTask(_ section: Section, _ keys: String...) {
+  for key in keys {
+    guard let entry = section.entry(key) else { continue }
+    section.note(
+      .conflict("a run with a `task` does not use it; remove one"), key, line: entry.line)
+  }
+}
+
+/// A number of epochs that is given explicitly is not raised by default.
+private func readMinSteps(_ section: Section, into steps: inout Int?) {
+  if section.entry("num_train_epochs") != nil { steps = nil }
+  steps = section.value("min_steps", .integer(0...1_000_000)) ?? steps
 }
 
 private func readCoordinator(_ section: Section) -> CoordinatorSettings {
@@ -102,10 +135,11 @@ private func readCoordinator(_ section: Section) -> CoordinatorSettings {
 }
 
 /// - Parameter generates: whether the teacher generates the instructions if their file is missing.
-private func readData(_ section: Section, _ places: PathResolver, generates: Bool) -> DataSettings?
+private func readData(_ section: Section, _ places: PathResolver, generates: Bool, isTask: Bool)
+  -> DataSettings?
 {
   let resolver = generates ? PathResolver(folder: places.folder, inputs: .unchecked) : places
-  let instructions = resolver.path(section, "instructions", required: true)
+  let instructions = isTask ? "" : resolver.path(section, "instructions", required: true)
   let images = places.path(section, "images", required: true)
   let captions = places.path(section, "captions")
   let conversations = places.path(section, "conversations")
@@ -142,8 +176,9 @@ private func readMethod(_ section: Section) -> Method {
   return method
 }
 
-private func readTokenLimits(_ section: Section) -> TokenLimits {
+private func readTokenLimits(_ section: Section, isTask: Bool) -> TokenLimits {
   var limits = TokenLimits()
+  if isTask { limits.answer = ImageTask.defaultMaxTokens }
   section.take("answer", .integer(1...100_000), into: &limits.answer)
   section.take("judge", .integer(1...100_000), into: &limits.judge)
   section.take("instruction", .integer(1...100_000), into: &limits.instruction)

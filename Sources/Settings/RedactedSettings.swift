@@ -3,6 +3,7 @@ import Distillation
 import Domain
 import Foundation
 import Locations
+import Tasks
 
 extension ClusterSettings {
   /// These settings as a config file that is safe to share.
@@ -27,6 +28,7 @@ extension ClusterSettings {
         ])
     }
     var lines = ["run: \(run)", "models:"] + models
+    if let task { lines.append("task: " + text(of: task)) }
     lines += ["data: " + dataText, "method: " + methodText, "filters:"]
     lines += filters.lines(commented: false)
     lines.append(
@@ -36,11 +38,13 @@ extension ClusterSettings {
           ("instruction", maxTokens.instruction),
         ]))
     lines += ["pretrain:", text(of: pretrain)]
+    if let steps = minSteps.pretrain { lines.append("  min_steps: \(steps)") }
     if let distillation = encoderDistillation {
       let teacher = distillation.teacher.hubName?.description ?? distillation.teacher.path
       lines += ["  encoder_teacher: \(quoted(teacher))", "  max_images: \(distillation.maxImages)"]
     }
     lines += ["finetune:", text(of: finetune)]
+    if let steps = minSteps.finetune { lines.append("  min_steps: \(steps)") }
     if let adapters = finetune.adapters {
       let targets = adapters.orderedTargets.map(\.rawValue).joined(separator: ", ")
       lines.append(
@@ -90,10 +94,23 @@ extension ClusterSettings {
     ])
   }
 
+  private func text(of task: TaskSettings) -> String {
+    func list(_ texts: [String]) -> String { "[" + texts.map(quoted).joined(separator: ", ") + "]" }
+    return mapping([
+      ("prompt", quoted(task.definition.prompt)),
+      ("choices", task.definition.choices.map { list($0.names) }),
+      ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
+      ("max_teacher_requests", task.maxTeacherRequests),
+      ("group_by", task.groupsByFolder ? "folder" : "none"), ("calibration", task.calibrates),
+      ("resolution", task.resolution),
+    ])
+  }
+
   private var dataText: String {
     let roots = reading.imageRoots.map(quoted).joined(separator: ", ")
     return mapping([
-      ("instructions", quoted(data.instructions)), ("images", quoted(data.images)),
+      ("instructions", task == nil ? quoted(data.instructions) : nil),
+      ("images", quoted(data.images)),
       ("captions", data.captions.map(quoted)), ("conversations", data.conversations.map(quoted)),
       ("max_instructions", data.instructionsLimit), ("max_captions", data.captionsLimit),
       ("validation_size", data.validationSize),
@@ -105,7 +122,8 @@ extension ClusterSettings {
   }
 
   private var methodText: String {
-    mapping([
+    if task != nil { return mapping([("seed", method.seed)]) }
+    return mapping([
       ("iterations", method.iterations), ("threshold", method.threshold),
       ("min_new_instructions", method.minNewInstructions), ("max_rouge_l", method.rougeLMax),
       ("temperature", method.temperature),

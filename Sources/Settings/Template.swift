@@ -68,6 +68,17 @@ extension ClusterSettings {
       # encoding: windows-1252              # for files that are neither UTF-8 nor UTF-16
       # image_roots: [/data/images]         # folders in which absolute image paths are allowed
 
+    # One prompt for every image, instead of instructions (docs/tasks.md). It has its own defaults:
+    # keep only models.teacher and data.images of this file.
+    # task:
+    #   prompt: Which material is this?
+    #   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
+    #   labels: labels.csv                  # human labels for some of the images
+    #   max_teacher_requests: \(TaskSettings.defaultMaxTeacherRequests)
+    #   group_by: none                      # folder keeps each folder on one side of the split
+    #   calibration: true                   # correct the teacher's bias toward some choices
+    #   resolution: auto                    # of the student: original, or a number of pixels
+
     method:
       iterations: \(method.iterations)
       # preset: paper                       # follow the paper exactly: docs/results.md
@@ -108,6 +119,8 @@ extension ClusterSettings {
 
     # Projector pretraining. The same keys apply to finetune (docs/training.md).
     # optimizer: adamw, or lion, which halves the optimizer state.
+    # min_steps: raises num_train_epochs, up to \(TrainingRecipe.extendedEpochsMax), until \
+    training has this many steps.
     # max_grad_norm: 0 disables gradient clipping.
     # trainable: projector, projector-and-language, vision-and-projector, or all.
     # virtual_ranks: the number of data-parallel shards of each batch. It is fixed, so that results

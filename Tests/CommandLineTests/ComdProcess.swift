@@ -108,12 +108,14 @@ final class ComdProcess: Sendable {
   deinit { if running.flag.withLock({ $0 }) { kill(pid, SIGKILL) } }
 
   /// Waits for a line of stderr that contains `text`; returns false if the output ends first.
-  func line(containing text: String) async -> Bool {
+  func line(containing text: String) async -> Bool { await firstLine(containing: text) != nil }
+
+  func firstLine(containing text: String) async -> String? {
     for await line in lines {
       passed.withLock { $0.append(line) }
-      if line.contains(text) { return true }
+      if line.contains(text) { return line }
     }
-    return false
+    return nil
   }
 
   /// The exit code (the negated signal number, if a signal killed it) and the output.

@@ -59,11 +59,7 @@ private func article(_ example: JudgedExample, answers: [String], _ run: RunExam
   let images = example.images.compactMap { digest -> String? in
     // The image file may have been moved since the run.
     guard let bytes = try? run.image(digest.hex, edge: 240) else { return nil }
-    let type = bytes.starts(with: [0xff]) ? "jpeg" : "png"
-    return """
-      <img alt="image for instruction \(example.id)" \
-      src="data:image/\(type);base64,\(Data(bytes).base64EncodedString())">
-      """
+    return imageTag(bytes, alt: "image for instruction \(example.id)")
   }
   return """
     <article><div>\(images.joined())</div><div><h3>\(escaped(example.question))</h3>

@@ -1,6 +1,8 @@
 import Store
 import CoordinatorRuntime
+import Domain
 import Foundation
+import Tasks
 
 /// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
 /// and instructions for reproducing the run.
@@ -8,28 +10,41 @@ import Foundation
 /// - Parameters:
 ///   - examples: `exampleSections` of the run.
 ///   - manifest: nil if the run has no manifest.
+///   - image: see `Verdict.html`.
 func reportPage(
-  _ report: RunReport, examples: String = "", manifest: RunManifest? = nil
+  _ report: RunReport, examples: String = "", manifest: RunManifest? = nil,
+  image: (Digest) -> [UInt8]? = { _ in nil }
 ) -> String {
+  let results = """
+    <p class="summary">\(escaped(summary(of: report).joined(separator: " ")))</p>
+    <section class="charts">\(charts(report).joined(separator: "\n"))</section>
+    \(report.evaluationRuns.map(accuracyTable).joined(separator: "\n"))
+    """
+  let body = """
+    <h1>\(escaped(report.run))</h1>
+    \(report.verdict?.html(image: image) ?? results)
+    \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
+    \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
+    \(examples)
+    \(htmlTable("Iterations", iterationTable(report)))
+    \(htmlTable("Tokens and images", CostTables(report.costs ?? []).tokens))
+    \(htmlTable("Time breakdown", CostTables(report.costs ?? []).seconds))
+    \(htmlTable("Workers", workerTable(report.workers ?? [])))
+    \(htmlTable("Endpoint usage", tokenTable(report.tokens ?? [])))
+    <h2>Versions</h2>
+    \(facts(report, manifest))
+    \(manifest?.settings.map(instructionsToRepeat) ?? "")
+    """
+  return htmlPage(title: report.run + titleEnd, body)
+}
+
+/// A self-contained page in the style of the report.
+func htmlPage(title: String, _ body: String) -> String {
   """
   \(pageStart)
-  <title>\(escaped(report.run))\(titleEnd)
+  <title>\(escaped(title))</title>
   <style>\(styleSheet)</style></head>
-  <body><main><h1>\(escaped(report.run))</h1>
-  <p class="summary">\(escaped(summary(of: report).joined(separator: " ")))</p>
-  <section class="charts">\(charts(report).joined(separator: "\n"))</section>
-  \(report.evaluationRuns.map(accuracyTable).joined(separator: "\n"))
-  \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
-  \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
-  \(examples)
-  \(htmlTable("Iterations", iterationTable(report)))
-  \(htmlTable("Tokens and images", CostTables(report.costs ?? []).tokens))
-  \(htmlTable("Time breakdown", CostTables(report.costs ?? []).seconds))
-  \(htmlTable("Workers", workerTable(report.workers ?? [])))
-  \(htmlTable("Endpoint usage", tokenTable(report.tokens ?? [])))
-  <h2>Versions</h2>
-  \(facts(report, manifest))
-  \(manifest?.settings.map(instructionsToRepeat) ?? "")
+  <body><main>\(body)
   </main></body></html>
 
   """
@@ -41,7 +56,7 @@ private let pageStart = """
   <meta name="viewport" content="width=device-width, initial-scale=1">
   <meta name="color-scheme" content="light dark">
   """
-private let titleEnd = ": report</title>"
+private let titleEnd = ": report"
 
 /// Whether `reportPage` generated this file, in which case it is safe to overwrite.
 func isReportPage(_ path: String) -> Bool {
@@ -49,7 +64,7 @@ func isReportPage(_ path: String) -> Bool {
     let start = try? file.read(upToCount: 4_096)
   else { return false }
   let text = String(decoding: start, as: UTF8.self)
-  return text.hasPrefix(pageStart) && text.contains(titleEnd)
+  return text.hasPrefix(pageStart) && text.contains(titleEnd + "</title>")
 }
 
 private func instructionsToRepeat(_ settings: String) -> String {
@@ -155,7 +170,7 @@ private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
       ? "<p>(?): not statistically significant.</p>" : "")
 }
 
-private func htmlTable(_ title: String, _ table: Table) -> String {
+func htmlTable(_ title: String, _ table: Table) -> String {
   if table.rows.isEmpty { return "" }
   let head = table.header.map { "<th>\(escaped($0))</th>" }.joined()
   let body = table.rows.map { row in
@@ -194,6 +209,12 @@ private let styleSheet = """
   h3 { font-size: 15px; margin: 0 0 8px; } article p { margin: 0; white-space: pre-line; }
   .answers { display: grid; grid-template-columns: repeat(auto-fit, minmax(180px, 1fr)); }
   .answers { gap: 16px; overflow-wrap: anywhere; }
+  .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(220px, 1fr)); gap: 24px; }
+  .cards img { width: 100%; height: 180px; object-fit: contain; } .cards dl { margin: 0; }
+  .cards figcaption { color: var(--faint); font-weight: 400; overflow-wrap: anywhere; }
+  .matrix td { text-align: center; padding: 4px; min-width: 2em; }
+  .matrix thead th { padding: 4px; text-align: center; vertical-align: bottom; }
+  .matrix span { writing-mode: vertical-rl; rotate: 180deg; }
   table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
   th, td { padding: 4px 12px 4px 0; text-align: right; border-bottom: 1px solid var(--rule); }
   th:first-child, td:first-child { text-align: left; } th { font-weight: 600; white-space: nowrap; }

@@ -3,11 +3,13 @@ import Store
 import CoordinatorRuntime
 import Evaluation
 import Foundation
+import Tasks
 
 /// The tables of a run, as text.
 func reportText(_ report: RunReport) -> String {
   var parts = ["run \(report.run)" + (report.version.map { ", comd \($0)" } ?? "")]
   if let kernelSet = report.kernelSet { parts[0] += "\nkernels \(kernelSet)" }
+  if let verdict = report.verdict { parts.insert(verdict.text, at: 0) }
   func add(_ table: Table) {
     if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
   }
@@ -26,19 +28,20 @@ func reportText(_ report: RunReport) -> String {
     parts.append(faulty.map(\.reason).joined(separator: "\n"))
   }
   add(tokenTable(report.tokens ?? []))
-  if let skipped = report.skipped, !skipped.isEmpty {
-    let lines = skipped.map {
-      "  \(phaseTitle($0.phase)): \($0.count): \(reasonsText($0.reasons))"
-    }
-    parts.append(
-      "skipped (report.json lists the first few):\n" + lines.joined(separator: "\n"))
-  }
-  if let validation = validationText(report) { parts.append(validation) }
+  if let skipped = skippedText(report) { parts.append(skipped) }
+  if report.verdict == nil, let validation = validationText(report) { parts.append(validation) }
   if let student = report.student {
     parts.append(
       "student: \(student.path)" + (student.weightsSha256.map { "\nweights \($0)" } ?? ""))
   }
   return parts.joined(separator: "\n\n")
+}
+
+/// Nil if nothing was skipped.
+func skippedText(_ report: RunReport) -> String? {
+  guard let skipped = report.skipped, !skipped.isEmpty else { return nil }
+  let lines = skipped.map { "  \(phaseTitle($0.phase)): \($0.count): \(reasonsText($0.reasons))" }
+  return "skipped (report.json lists the first few):\n" + lines.joined(separator: "\n")
 }
 
 /// A table for both the text and the HTML report.

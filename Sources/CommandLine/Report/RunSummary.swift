@@ -91,6 +91,6 @@ func capitalized(_ sentence: String) -> String {
 }
 
 /// Like `12,345`, in every locale.
-private func grouped(_ number: Int) -> String {
+func grouped(_ number: Int) -> String {
   number.formatted(.number.locale(Locale(identifier: "en_US")))
 }

@@ -4,16 +4,12 @@ import Formats
 import BlobStore
 import Kernels
 import PromptEncoding
-import Schemas
 import Transformer
 
 /// A request to a local model.
 struct LocalRequest {
   var prompt: Domain.Prompt
   var form = ReplyForm.text
-  var scoring = TokenTree.Scoring.branches
-  /// Constrains free text.
-  var schema: JSONSchema?
   var maxTokens = 1
   var temperature = 0.0
   var seed: UInt64 = 0
@@ -55,7 +51,6 @@ final class LocalModel {
   private let model: Model
   private let encoder: PromptEncoder
   private let generator: Generator
-  private lazy var tokens = TokenTable(encoder.tokenizer)
 
   /// - Parameters:
   ///   - name: the chat template's name; nil for the model's own.
@@ -110,7 +105,7 @@ final class LocalModel {
   private func input(
     _ question: LocalRequest, _ image: @escaping @Sendable (Digest) throws -> LocalImage
   ) throws -> GenerationInput {
-    var input = try encoder.input(
+    try encoder.input(
       question.prompt, question.sampling, form: question.form,
       endTokens: model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
     ) { digest in
@@ -124,10 +119,5 @@ final class LocalModel {
         }
       }
     }
-    if question.scoring != .branches {
-      input.allowed = try encoder.read(question.form, scoring: question.scoring)
-    }
-    input.schema = try question.schema.map { try SchemaConstraint($0, tokens) }
-    return input
   }
 }

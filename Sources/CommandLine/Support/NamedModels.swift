@@ -72,12 +72,17 @@ extension ClusterSettings {
   /// The settings with Hub IDs and adapters resolved to local folders and the models' chat
   /// templates filled in. Logs the run's estimated cost before downloading weights.
   ///
-  /// - Parameter runFolder: a run keeps the Hub commits and the precisions that it started with.
-  func withModels(of runFolder: String? = nil) throws -> ClusterSettings {
+  /// - Parameters:
+  ///   - runFolder: a run keeps the Hub commits and the precisions that it started with.
+  ///   - earlier: the run of `--results-from`.
+  func withModels(of runFolder: String? = nil, after earlier: String? = nil) throws
+    -> ClusterSettings
+  {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
     var settings = self
     var snapshots: [(fact: String, snapshot: HubSnapshot)] = []
+    var answering: Precision?
     var sources: [ModelRole: ModelSource] = [:]
     func findSource(of model: ModelSettings, followsAdapter: Bool) throws -> ModelSource {
       try ModelSource(model.path, model.hubName, followsAdapter: followsAdapter) { named in
@@ -106,6 +111,11 @@ extension ClusterSettings {
       guard model.usesDefaultPrecision, !isExternal(role) else { return }
       let fastest = defaultPrecision(ofModel: model.path, allows8Bit: role != .student)
       model.precision = try store?.pinnedPrecision(of: role, unlessStarted: fastest) ?? fastest
+      if role == .student, task != nil {
+        // A task's student is validated in the precision in which it will be used.
+        let lowest = defaultPrecision(ofModel: model.path, allows8Bit: true)
+        answering = try store?.pinnedPrecision(named: "answering", unlessStarted: lowest)
+      }
       model.usesDefaultPrecision = false
       if model.precision != .f32 {
         log("comd: the \(role.rawValue) computes in \(model.precision.rawValue) (precision: auto)")
@@ -115,7 +125,9 @@ extension ClusterSettings {
     if bytes > 0 {
       for role in ModelRole.allCases where !isExternal(role) { try sources[role]?.checkSupport() }
       log("comd: \(short(Double(bytes) / 1e9)) GB will be downloaded")
-      if engine == nil { for line in try runForecast(settings) { log("comd: " + line) } }
+      if engine == nil, task == nil {
+        for line in try runForecast(settings) { log("comd: " + line) }
+      }
     }
     for (fact, snapshot) in snapshots {
       try downloadWeights(of: snapshot)
@@ -126,6 +138,8 @@ extension ClusterSettings {
       model.path = try sources[role]?.path() ?? model.path
     }
     if let encoder { settings.encoderDistillation?.teacher.path = try encoder.path() }
+    settings.task?.studentPrecision = answering
+    if let store { try settings.prepareStudent(in: store, after: earlier) }
     return settings
   }
 }
@@ -134,7 +148,13 @@ extension RunStore {
   /// The precision of a model for which none is configured. A run that has not started stores
   /// `fastest`; comd 1.0 stored none, and used f32.
   func pinnedPrecision(of role: ModelRole, unlessStarted fastest: Precision) throws -> Precision {
-    let name = "precision_\(role.rawValue)"
+    try pinnedPrecision(named: role.rawValue, unlessStarted: fastest)
+  }
+
+  fileprivate func pinnedPrecision(named use: String, unlessStarted fastest: Precision) throws
+    -> Precision
+  {
+    let name = "precision_\(use)"
     if try phase() == .preparing { try setFact(name, fastest.rawValue) }
     return try fact(name).flatMap(Precision.init) ?? .f32
   }

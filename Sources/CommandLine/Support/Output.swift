@@ -45,3 +45,13 @@ package func write(_ data: Data, toFile path: String) throws {
     at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
   try data.write(to: url, options: .atomic)
 }
+
+/// Creates a new folder for a command's temporary files; the caller removes it.
+func makeScratchFolder(_ command: String) throws -> String {
+  let scratch = NSTemporaryDirectory() + "comd-\(command)-\(UUID().uuidString)"
+  guard mkdir(scratch, 0o700) == 0 else {
+    throw CommandError.failed(
+      "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
+  }
+  return scratch
+}

@@ -57,10 +57,30 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
   return lines
 }
 
+/// Roughly how long this machine takes to train and validate a task's student, in seconds.
+func studentSeconds(_ settings: ClusterSettings, training: Int, validation: Int) throws -> Double {
+  let student = ModelCost(try ModelOutline(settings.models.student.path))
+  let tokens = 40
+  let epochs = settings.finetune.extended(to: settings.minSteps.finetune, samples: training).epochs
+  var operations =
+    Double(epochs) * student.operations(training, tokens: training * tokens, passes: 3)
+    + 2 * student.operations(validation, tokens: validation * tokens)
+  if let distillation = settings.encoderDistillation {
+    let images = min(training, distillation.maxImages)
+    let teacher = ModelCost(try ModelOutline(distillation.teacher.path))
+    let epochs = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images).epochs
+    operations +=
+      Double(epochs * images) * (3 * student.tower + teacher.tower / Double(max(1, teacher.tiles)))
+  }
+  // Of the CPU's peak FLOP/s in f32.
+  let share = settings.models.student.precision == .bf16 ? 1 : 0.5
+  return operations / (share * 1e9 * peakGigaflops() * Double(availableProcessors()))
+}
+
 /// Floating-point operations of a model, for photographs of 640 × 480 pixels.
 private struct ModelCost {
   private let perToken: Double
-  private var tower = 0.0
+  private(set) var tower = 0.0
   private(set) var tiles = 0
   private(set) var imageTokens = 0
 

@@ -25,6 +25,10 @@ extension GenerationRequest {
     case .choice(let texts, let lead):
       writer.field(17, Array(lead.utf8))
       writer.parts(texts.map(PromptPart.text))
+    case .classification(let texts, let lead):
+      writer.field(19, Array(lead.utf8))
+      writer.parts(texts.map(PromptPart.text))
+    case .json(let schema): writer.field(20, Array(schema.utf8))
     }
     return writer.bytes
   }
@@ -50,6 +54,8 @@ extension GenerationRequest {
     case (16, let lead)?: form = .scores(lead: lead)
     case (17, let lead)?: form = .choice(try texts(), lead: lead)
     case (18, let lead)?: form = .preference(lead: lead)
+    case (19, let lead)?: form = .classification(try texts(), lead: lead)
+    case (20, let schema)?: form = .json(schema: schema)
     default: break
     }
     guard canonicalBytes == bytes else { throw MalformedBytes("not a canonical request") }

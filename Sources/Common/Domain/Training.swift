@@ -66,6 +66,18 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// Optimizer steps over `samples` samples: the last batch of an epoch may be smaller.
   public func steps(samples: Int) -> Int { epochs * ((samples + batch - 1) / batch) }
 
+  /// More epochs on a small dataset would only memorize it.
+  public static let extendedEpochsMax = 5
+
+  /// This recipe with enough epochs for `minSteps` steps, or else with `extendedEpochsMax`.
+  public func extended(to minSteps: Int?, samples: Int) -> TrainingRecipe {
+    var recipe = self
+    while recipe.steps(samples: samples) < minSteps ?? 0, recipe.epochs < Self.extendedEpochsMax {
+      recipe.epochs += 1
+    }
+    return recipe
+  }
+
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case batch, learningRate, warmupRatio, epochs, weightDecay, beta1, beta2, epsilon, trained

@@ -6,6 +6,8 @@ public struct SchemaError: Error, Hashable, Sendable, CustomStringConvertible {
   public var path: String
   public var reason: String
 
+  public init(path: String, reason: String) { (self.path, self.reason) = (path, reason) }
+
   public var description: String { path.isEmpty ? reason : "\(path): \(reason)" }
 }
 

@@ -10,6 +10,7 @@ import Logging
 import PromptEncoding
 import Settings
 package import Store
+import Tasks
 
 /// Prepares the run, then performs the state machine's requests one by one until the run is over.
 /// Has its own thread, because hashing datasets and writing reports blocks on the disk.
@@ -59,13 +60,14 @@ actor BackgroundTasks {
     if let image, self.report == nil {
       try await services.check(showing: image)
     }
+    let task = try TaskResults(cluster, store: store, set: prepared.input.validation)
     let report = ReportWriter(
       folder: folder, settings: cluster, configText: options.configText, input: prepared.input,
-      store: store)
+      store: store, task: task)
     self.report = report
     let samples = SampleBuilder(
       settings: cluster, run: settings, store: store, student: prepared.student, reader: reader,
-      folder: folder, log: log)
+      folder: folder, log: log, task: task)
     let inputs = RequestHandler(
       samples: samples, store: store, evaluationSets: prepared.evaluationSets,
       input: prepared.input, log: log)
@@ -87,6 +89,7 @@ actor BackgroundTasks {
     for await request in requests {
       switch request {
       case .lookUp, .recall, .startAgain: preconditionFailure("ClusterLoop handles these requests")
+      case .deliver: preconditionFailure("a run submits no requests")
       case .importInstructions(let decisions):
         try prepared.first?.save(decisions, in: store, folder, log)
         try store.pin(cluster, in: folder, fileDigests)
@@ -102,8 +105,15 @@ actor BackgroundTasks {
       case .finish(let completion):
         log.info("the run is over: \(completion)")
         tellOfChangedFiles(.warning)
+        var files: [String: [UInt8]] = [:]
+        if let task = report.task, let verdict = try report.write().verdict {
+          files = try task.studentFiles(verdict)
+          try task.writeReviewTable(to: folder.review)
+          if wasFinished { tellOfAddedImages(since: task.plan.split.images) }
+        }
         try saveStudents(
-          best: store.savedStudent(validation: prepared.input.validation), keepsEdits: wasFinished)
+          best: store.savedStudent(validation: prepared.input.validation), with: files,
+          keepsEdits: wasFinished)
         return .finished(report: folder.report)
       case .fail(let failure):
         try report.write()
@@ -134,6 +144,17 @@ actor BackgroundTasks {
       """)
   }
 
+  /// Someone who reruns a finished task after adding images expects a new student.
+  private func tellOfAddedImages(since before: Int) {
+    let now = try? ImageListing(folder: options.settings.data.images) { _ in true }.imageCount
+    guard let now, now > before else { return }
+    log.warning(
+      """
+      \(now - before) images were added after this run started, and it does not use them. To train \
+      the next student, rerun with another --dir and `--results-from \(folder.path)`
+      """)
+  }
+
   /// Writes the final report. Call it after the last write to the store: workers may still join or
   /// leave while the run is ending.
   func writeLastReport() throws { try report?.write() }
@@ -141,9 +162,13 @@ actor BackgroundTasks {
   /// Writes every iteration's student to its own folder, and the best one, or the last, also to
   /// `student`.
   ///
-  /// - Parameter keepsEdits: the run had finished before, so the user may have edited its students.
+  /// - Parameters:
+  ///   - files: further files for `student`, by name.
+  ///   - keepsEdits: the run had finished before, so the user may have edited its students.
   /// - Throws: `BlobError.taken` if a target folder of a first save contains the user's files.
-  private func saveStudents(best: TrainingExport?, keepsEdits: Bool) throws {
+  private func saveStudents(best: TrainingExport?, with files: [String: [UInt8]], keepsEdits: Bool)
+    throws
+  {
     func save(_ manifest: ModelManifest, at place: String) throws {
       do {
         try store.blobs.materialize(manifest, at: place)
@@ -153,20 +178,19 @@ actor BackgroundTasks {
           "\(path) has been changed and is kept; to restore it, move it away and rerun the command")
       }
     }
-    let template = try store.chatTemplate().map { text in
-      ModelManifest.File(
-        path: "chat_template.jinja", size: Int64(text.utf8.count),
-        sha256: try store.blobs.put(Array(text.utf8)))
+    func adding(_ files: [String: [UInt8]], to manifest: ModelManifest) throws -> ModelManifest {
+      let added = try files.map { name, bytes in
+        ModelManifest.File(path: name, size: Int64(bytes.count), sha256: try store.blobs.put(bytes))
+      }
+      return try ModelManifest(files: manifest.files.filter { files[$0.path] == nil } + added)
     }
+    let template = try store.chatTemplate().map { ["chat_template.jinja": Array($0.utf8)] } ?? [:]
     for training in try store.trainings() {
       guard let export = training.export else { continue }
-      var manifest = try ModelManifest(parsing: store.blobs.read(export.model))
-      if let template {
-        manifest = try ModelManifest(
-          files: manifest.files.filter { $0.path != template.path } + [template])
-      }
+      let manifest = try adding(
+        template, to: ModelManifest(parsing: store.blobs.read(export.model)))
       try save(manifest, at: folder.student(iteration: training.plan.training.iteration))
-      if export == best { try save(manifest, at: folder.student) }
+      if export == best { try save(adding(files, to: manifest), at: folder.student) }
     }
   }
 }

@@ -278,7 +278,7 @@ package actor ClusterLoop {
 
   private func commit(_ effects: [Effect]) throws {
     let changes = effects.compactMap { if case .persist(let change) = $0 { change } else { nil } }
-    guard !changes.isEmpty || recorder.isFull else { return }
+    guard !machine.isOpenEnded, !changes.isEmpty || recorder.isFull else { return }
     for case .phase(let phase) in changes {
       forecast.begin(phase, at: Date().timeIntervalSince1970)
     }
@@ -334,6 +334,9 @@ package actor ClusterLoop {
       troubles[faulty.name] = faulty.description
       log.error("\(Note.corruptsResults(faulty))")
       tell(faulty.description)
+      return []
+    // `comd predict` reports the images that it skips itself.
+    case .note(.quarantined) where machine.isOpenEnded, .note(.failed) where machine.isOpenEnded:
       return []
     case .note(let note):
       let words = nameFiles("\(note)")

@@ -66,10 +66,7 @@ public struct CoordinatorService: Sendable {
     let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     try store.pin(settings, in: folder, fileDigests)
     try store.setFact(Fact.config, Digest(hashing: options.configText.utf8).hex)
-    if let other = options.resultsFrom {
-      let count = try store.importResults(from: other)
-      log.info("imported \(count) results from \(other)")
-    }
+    if let other = options.resultsFrom { try store.inherit(from: other, log) }
     let keys = try KeyRing(reading: options.keysFolder)
     let revoked = RevokedWorkers(store: store)
     let allowList = AllowList(keys.allowList(without: try revoked.names()))
@@ -132,7 +129,9 @@ public struct CoordinatorService: Sendable {
       loop: loop, control: control, keys: updates, store: store, ledger: ledger, stop: Signal(),
       log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
-    let services = try ModelServices(settings) { try fileDigests.content(of: $0) }
+    let services = try ModelServices(settings, retriesMax: ledger.retriesLeft(settings)) {
+      try fileDigests.content(of: $0)
+    }
     let background = BackgroundTasks(
       options: options, folder: folder, settings: runSettings, store: store,
       fileDigests: fileDigests, services: services,
@@ -237,7 +236,7 @@ public struct CoordinatorService: Sendable {
 }
 
 /// The address at which processes on this machine reach a bound endpoint.
-private func local(_ endpoint: String) -> String {
+func local(_ endpoint: String) -> String {
   "tcp://127.0.0.1:" + (endpoint.split(separator: ":").last.map(String.init) ?? "")
 }
 
@@ -286,6 +285,10 @@ enum Fact {
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
   static let chatTemplate = "chat_template"
+  /// Digests of the blobs with the `TaskPlan` of this run, and of the run that it follows.
+  static let task = "task"
+  static let previousTask = "previous_task"
+  static let previewAnswers = "preview_answers"
   /// Why journal recording ended early.
   static let journalEnd = "journal_end"
   /// "true" while the operator has paused the run.

@@ -273,6 +273,14 @@ final class FileDigestCache: Sendable {
     }.keys.sorted().map(\.text)
   }
 
+  /// Forgets a file that no worker needs any more.
+  func forget(_ file: String) {
+    state.withLock { state in
+      guard let digest = state.byPath.removeValue(forKey: FileName(file))?.digest else { return }
+      (state.paths[digest], state.lost[digest]) = (nil, nil)
+    }
+  }
+
   /// Forgets the files that have been changed or removed, before a run depends on them.
   func forgetChangedFiles() {
     let changed = changedFiles()

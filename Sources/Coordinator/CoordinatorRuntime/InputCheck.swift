@@ -125,8 +125,10 @@ public final class InputCheck: Sendable {
         pool = try placeholders.readPool(for: models)
       } else {
         pool = try preparation.readPool(for: models)
+        let (name, file) =
+          settings.task == nil ? ("instructions", file) : (pool.skipped.phase, settings.data.images)
         report.sources.append(
-          InputReport.Source("instructions", file, records: pool.total, pool.skipped))
+          InputReport.Source(name, file, records: pool.total, pool.skipped))
       }
       let questions = pool.instructions
       report.questions = questions.count
@@ -140,7 +142,9 @@ public final class InputCheck: Sendable {
         report.trainings.append(
           InputReport.Training(
             name: "iteration 1", samples: conversations.count,
-            steps: settings.finetune.steps(samples: conversations.count)))
+            steps: settings.finetune.extended(
+              to: settings.minSteps.finetune, samples: conversations.count
+            ).steps(samples: conversations.count)))
       }
       return questions
     } catch {
@@ -160,7 +164,8 @@ public final class InputCheck: Sendable {
       report.trainings.insert(
         InputReport.Training(
           name: "stage 1", samples: samples.count,
-          steps: settings.pretrain.steps(samples: samples.count)), at: 0)
+          steps: settings.pretrain.extended(to: settings.minSteps.pretrain, samples: samples.count)
+            .steps(samples: samples.count)), at: 0)
     }
     do {
       if settings.encoderDistillation != nil {
@@ -223,7 +228,7 @@ public final class InputCheck: Sendable {
     // The records already are what `method.turns` made of them.
     trial.turns = .context
     (trial.evaluate, trial.data.validationSize) = ([], 0)
-    trial.method.iterations = 1
+    (trial.method.iterations, trial.task, trial.minSteps) = (1, nil, MinSteps())
     return trial
   }
 }

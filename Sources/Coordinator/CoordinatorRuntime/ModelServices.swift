@@ -17,10 +17,13 @@ struct ModelServices: Sendable {
 
   var services: [Service] = []
 
-  /// - Parameter image: the content of an image's file.
+  /// - Parameters:
+  ///   - retriesMax: see `ChatClient`.
+  ///   - image: the content of an image's file.
   /// - Throws: `PreparationError` if an API key cannot be read.
   init(
-    _ settings: ClusterSettings, image: @escaping @Sendable (Digest) throws -> [UInt8]
+    _ settings: ClusterSettings, retriesMax: Int = .max,
+    image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
     for role in ModelRole.allCases {
       guard let endpoint = settings.endpoints[role],
@@ -29,7 +32,8 @@ struct ModelServices: Sendable {
       do {
         services.append(
           Service(
-            role: role, model: endpoint.digest, client: try endpoint.client(image: image)))
+            role: role, model: endpoint.digest,
+            client: try endpoint.client(retriesMax: retriesMax, image: image)))
       } catch {
         throw PreparationError.model(path: "models.\(role.rawValue)", what: "\(error)")
       }
@@ -101,12 +105,12 @@ extension EndpointSettings {
   /// - Parameter image: the content of an image's file.
   /// - Throws: `KeyError` if the URL or the API key cannot be read.
   public func client(
-    image: @escaping @Sendable (Digest) throws -> [UInt8]
+    retriesMax: Int = .max, image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws -> ChatClient {
     let (url, key) = try readCredentials()
     return ChatClient(
       ChatEndpoint(url: url, model: model, key: key, options: options),
-      requestsMax: requestsMax, image: image)
+      requestsMax: requestsMax, retriesMax: retriesMax, image: image)
   }
 
   /// Identifies the model in result addresses. Independent of the endpoint's URL.

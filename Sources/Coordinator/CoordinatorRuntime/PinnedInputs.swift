@@ -5,6 +5,7 @@ import Foundation
 import BlobStore
 import Settings
 import Store
+import Tasks
 
 // A run pins its inputs when it starts. If one has changed, the run reports it and refuses to
 // resume: otherwise answers to old and new instructions would be mixed.
@@ -88,7 +89,10 @@ extension ClusterSettings {
       data.conversations.map { InputFiles("data.conversations", "conversations", $0) },
       prompts.map { InputFiles("prompts", "prompts", $0, endings: [".txt"]) },
     ]
-    return files.compactMap(\.self)
+    let labels = (task?.labels ?? []).filter { labelFolder($0) != $0 }.enumerated().map {
+      InputFiles("task.labels.\($0)", "labels", $1)
+    }
+    return files.compactMap(\.self) + labels
       + zip(evaluate, evaluationTitles).map { set, title in
         InputFiles(
           "evaluate.\(title)", "questions", set.path, endings: [".json", ".jsonl", ".tsv"])
@@ -127,12 +131,23 @@ extension ClusterSettings {
       "pretrain": pretrain, "tune": finetune, "noun_phrases": nounPhrases,
       "pretrain.max_images": encoderDistillation?.maxImages as Any,
       "prompts": prompts.map(name) as Any,
-      "evaluate": settings.evaluate,
+      "evaluate": settings.evaluate, "task": task?.pinned as Any,
+      "pretrain.min_steps": minSteps.pretrain as Any, "tune.min_steps": minSteps.finetune as Any,
       // The commands themselves may change, so that a broken one can be fixed.
       "engine": [engine?.serve != nil, engine?.train != nil],
     ]
     let values = parts.flatMap { describe($0.value, at: $0.key) }
     return Dictionary(uniqueKeysWithValues: values).mapValues { Digest(hashing: $0.utf8).hex }
+  }
+}
+
+extension TaskSettings {
+  fileprivate var pinned: [String] {
+    [
+      definition.prompt, definition.choices?.names.joined(separator: "\0") ?? "",
+      definition.schema ?? "", labels.map(lastPart).joined(separator: "\0"),
+      "\(maxTeacherRequests) \(groupsByFolder) \(calibrates) \(resolution)",
+    ]
   }
 }
 

@@ -77,12 +77,7 @@ extension Preparation {
       try fileDigests.saveNowAndThen()
     }
     try fileDigests.save()
-    for (reason, files) in listing.skipped.sorted(by: { $0.key < $1.key }) {
-      for file in files {
-        let path = settings.data.images + "/" + file.text
-        first.skipped.add(file: path, topic: reason, reason: reason)
-      }
-    }
+    first.skipped.add(listing, in: settings.data.images)
     // A folder is not a curated dataset: any number of its files may be skipped.
     try first.skipped.finish(of: listing.files, atMost: 1, in: folder, log)
     return first

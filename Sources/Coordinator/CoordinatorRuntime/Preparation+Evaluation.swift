@@ -156,7 +156,9 @@ extension Preparation {
         sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
       try store.setLargeValue(Fact.validation, asked)
       try ValidationReferences(store: store).keep(questions.map(\.instruction))
-      log.info("validation set: \(questions.count) more instructions, evaluated every iteration")
+      if settings.task == nil {
+        log.info("validation set: \(questions.count) more instructions, evaluated every iteration")
+      }
     }
     // The reference answers are unknown until the teacher has answered.
     let items = asked.items.map {

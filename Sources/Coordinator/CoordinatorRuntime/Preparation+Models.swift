@@ -51,18 +51,10 @@ extension Preparation {
     }
     progress.begin("hashing the \(role)", unit: "files", total: paths.count)
     defer { progress.end() }
-    let files = try concurrentMap(paths, chunk: 1) { path in
-      Result {
-        let digest = try fileDigests.digest(ofFile: path) {
-          try ChunkLists.digest(ofFile: $0, keepingListIn: folder.chunks)
-        }
-        progress.add(1)
-        return ModelManifest.File(
-          path: lastPart(of: path), size: fileDigests.file(of: digest)?.size ?? 0, sha256: digest)
-      }
-    }.map { try $0.get() }
     do {
-      let digest = try store.blobs.put(try ModelManifest(files: files).canonicalBytes)
+      let manifest = try fileDigests.manifest(of: paths, in: folder) { [progress] in progress.add(1)
+      }
+      let digest = try store.blobs.put(manifest.canonicalBytes)
       try store.pin(digest, as: role, at: path, in: folder)
       if let checked { try checkWeights(checked, role, digest) }
       try fileDigests.save()
@@ -80,6 +72,27 @@ extension Preparation {
     try model.checkWeights { done, all in progress.update(done, of: all) }
     progress.end()
     try store.setFact(fact, "good")
+  }
+}
+
+extension FileDigestCache {
+  /// Hashes a model's files on all cores, and keeps their chunk lists in a run's folder.
+  func manifest(
+    of paths: [String], in folder: RunFolder, onFile: @escaping @Sendable () -> Void = {}
+  )
+    throws -> ModelManifest
+  {
+    let files = concurrentMap(paths, chunk: 1) { path in
+      Result {
+        let digest = try self.digest(ofFile: path) {
+          try ChunkLists.digest(ofFile: $0, keepingListIn: folder.chunks)
+        }
+        onFile()
+        return ModelManifest.File(
+          path: lastPart(of: path), size: self.file(of: digest)?.size ?? 0, sha256: digest)
+      }
+    }
+    return try ModelManifest(files: files.map { try $0.get() })
   }
 }
 

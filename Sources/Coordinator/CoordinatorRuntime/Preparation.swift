@@ -63,7 +63,7 @@ struct Preparation {
     let pool = imported?.instructions ?? []
     let validation = try validationSet(imported?.validation ?? [])
     try KnownAnswers(store: store).keep(referencesOf: pool)
-    if begun { try checkImages() } else if first == nil { tell(of: pool) }
+    if begun { try checkImages() } else if first == nil, settings.task == nil { tell(of: pool) }
     let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
       try readEvaluationSet($0, titled: $1, for: models)
     }
@@ -162,6 +162,7 @@ struct Preparation {
   ///
   /// - Parameter models: the models that will be prompted, each with its chat template.
   func readPool(for models: [(CheckedModel, ChatTemplate)]) throws -> ImportedPool {
+    if let task = settings.task { return try readPool(of: task, for: models) }
     let file = settings.data.instructions
     var drafts: [InstructionDraft] = []
     var skipped = SkippedRecords(phase: "instructions")

@@ -39,9 +39,11 @@ struct ReportWriter {
   let configText: String
   let input: RunInput
   let store: RunStore
+  var task: TaskResults?
 
   /// Writes the report from the store's current state; during a run, it is partial.
-  func write() throws {
+  @discardableResult
+  func write() throws -> RunReport {
     let kernelSet = try store.kernelSet()
     try writeManifest(kernelSet: kernelSet)
     var report = try store.report(
@@ -78,7 +80,9 @@ struct ReportWriter {
       named.model = ModelRole(rawValue: counted.role).map(settings.name(of:))
       return named
     }.sorted { $0.role < $1.role }
+    report.verdict = try task?.verdict(in: report)
     try write(report, to: folder.report)
+    return report
   }
 
   private func withReferenceScores(

@@ -37,6 +37,9 @@ struct RequestHandler: Sendable {
 
   /// Scores one subject's answers to one evaluation set.
   func score(_ subject: EvaluationSubject, set: Int, iteration: Int) throws -> Event {
+    if let task = samples.task, set == task.set {
+      return .evaluationScored(try task.score(subject, iteration: iteration, log))
+    }
     var items = evaluationSets[set].items
     if set == input.validation {
       let teacher = try store.answers(of: .teacher, set: set, iteration: 0)

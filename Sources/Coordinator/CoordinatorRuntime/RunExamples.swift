@@ -31,9 +31,7 @@ public final class RunExamples: Sendable {
   /// - Parameter edge: the maximum length of the longer side in pixels.
   public func image(_ hex: String, edge: Int = 480) throws -> [UInt8]? {
     guard let digest = Digest(hex: hex) else { return nil }
-    let bytes = try open().files.content(of: digest)
-    let limits = ExportedImage.Limits(bytes: edge * edge / 2, edge: edge)
-    return try ExportedImage(bytes, name: hex, within: limits).bytes
+    return try thumbnail(open().files.content(of: digest), name: hex, edge: edge)
   }
 
   /// Opens the run's files lazily, because a new run has none yet.
@@ -47,4 +45,12 @@ public final class RunExamples: Sendable {
     sources.withLock { $0 = new }
     return new
   }
+}
+
+/// An image file as a small PNG or JPEG file.
+///
+/// - Parameter edge: the maximum length of the longer side in pixels.
+package func thumbnail(_ bytes: [UInt8], name: String, edge: Int = 320) throws -> [UInt8] {
+  let limits = ExportedImage.Limits(bytes: edge * edge / 2, edge: edge)
+  return try ExportedImage(bytes, name: name, within: limits).bytes
 }

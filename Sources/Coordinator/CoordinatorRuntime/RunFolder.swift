@@ -13,6 +13,8 @@ struct RunFolder: Sendable {
   func skipped(_ phase: String) -> String { skipped + "/\(phase).json" }
   /// The running coordinator's process and endpoint, for `comd status` and similar commands.
   var presence: String { path + "/coordinator.json" }
+  /// Both models' answers to a task, for the user to label.
+  var review: String { path + "/review.csv" }
   var student: String { path + "/student" }
   func student(iteration: Int) -> String { path + "/students/\(iteration)" }
 }

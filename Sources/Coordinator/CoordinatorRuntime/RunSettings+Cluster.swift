@@ -3,6 +3,7 @@ import CoordinatorCore
 import Distillation
 import Domain
 import Settings
+import Tasks
 
 extension RunSettings {
   /// The part of `cluster.yaml` that the state machine needs.
@@ -42,5 +43,13 @@ extension RunSettings {
     badRecordShare = settings.reading.badRecords
     scores = settings.scores
     answers = settings.answers
+    (minPretrainSteps, minFinetuneSteps) = (settings.minSteps.pretrain, settings.minSteps.finetune)
+    guard let given = settings.task else { return }
+    let (definition, precision) = (given.definition, given.studentPrecision ?? studentPrecision)
+    prompts.system = ""
+    task = TaskPrompts(
+      teacher: definition.prompt(in: teacherTemplate, teacherPrecision),
+      untrained: definition.prompt(in: studentTemplate, precision),
+      student: definition.prompt(in: studentTemplate, precision, isFineTuned: true))
   }
 }

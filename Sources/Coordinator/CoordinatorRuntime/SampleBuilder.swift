@@ -21,6 +21,7 @@ struct SampleBuilder: Sendable {
   let reader: RecordReader
   let folder: RunFolder
   let log: Logger
+  var task: TaskResults?
 
   /// Candidate training samples, before checking which fit the student's context.
   struct Material {
@@ -166,16 +167,18 @@ struct SampleBuilder: Sendable {
   private func addAnswers(to material: inout Material) throws {
     let iteration = material.training.iteration
     let iterations = settings.trainOn.iterations(upTo: iteration)
-    let answered = try iterations.flatMap { try store.tuningPool(iteration: $0) }.map {
-      // A worker may have left reasoning in the answer.
-      AnsweredInstruction(
-        $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated,
-        logprobs: $0.logprobs)
-    }
+    let answered =
+      try task?.teacherAnswers(skipping: &material.skipped)
+      ?? iterations.flatMap { try store.tuningPool(iteration: $0) }.map {
+        // A worker may have left reasoning in the answer.
+        AnsweredInstruction(
+          $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated,
+          logprobs: $0.logprobs)
+      }
+    material.total = answered.count + material.skipped.count
     var accepted = try AnswerFiltering(settings: settings, files: reader.fileDigests, log: log)
       .accepted(of: answered, skipping: &material.skipped)
     try tell(ofTruncated: accepted.count(where: \.isTruncated), of: accepted.count, in: iteration)
-    material.total = answered.count
     // The user's own answers are not filtered.
     for iteration in iterations where settings.answers == .references {
       let given = try store.instructions(iteration: iteration).filter { $0.reference != nil }

@@ -101,8 +101,9 @@ public final class TeacherBatch: Sendable {
     var replies = Replies()
     var answers: [Digest: GenerationResult] = [:]
     let content = try Data(contentsOf: URL(filePath: path), options: .mappedIfSafe)
+    let form = try RunSettings(settings, kernelSet: nil).task?.teacher.form ?? .text
     for (number, line) in content.split(separator: UInt8(ascii: "\n")).enumerated() {
-      switch BatchLines.read(line) {
+      switch BatchLines.read(line, form: form) {
       case nil:
         replies.problems.append("line \(number + 1): not a reply to a `comd batch` request")
       case (_, .failure(let reason))?: replies.problems.append("line \(number + 1): \(reason)")

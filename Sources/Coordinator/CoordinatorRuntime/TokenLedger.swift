@@ -51,6 +51,15 @@ final class TokenLedger: Sendable {
     }
   }
 
+  /// How many requests may still repeat an invalid answer within a task's limit on requests.
+  func retriesLeft(_ settings: ClusterSettings) throws -> Int {
+    guard settings.task != nil else { return .max }
+    let answers = try store.endpointWork().results + store.previewAnswers()
+    let unanswered = (usage[.teacher]?.requests ?? 0) - answers
+    // Each start also sends up to four probes.
+    return max(0, settings.spareTeacherRequests - max(0, unanswered) - 4)
+  }
+
   /// For the run's status and report; nil if no endpoint was called.
   var servers: [ServerTokens]? {
     let servers = ModelRole.allCases.compactMap { role in

@@ -92,6 +92,7 @@ public struct RecordEncoder {
     case .evaluationScored(let score):
       begin(.evaluationScored, now)
       try json(score)
+    case .submitted: preconditionFailure("predictions have no journal")
     case .command(let command):
       begin(.command, now)
       try json(command)

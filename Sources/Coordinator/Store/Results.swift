@@ -8,6 +8,7 @@ public struct StoredAnswer: Hashable, Sendable {
   public var isTruncated: Bool
   /// See `GenerationResult.logprobs`.
   public var logprobs: [Float] = []
+  public var choiceLogprobs: [Float] = []
 }
 
 /// Both models' answers to one instruction, and the judge's scores.
@@ -73,10 +74,11 @@ extension RunStore {
         ORDER BY i.id
         """, [PurposeColumns.teacherAnswer, iteration]
       ) { fields in
-        StoredAnswer(
+        let stored = try fields.probabilities(12)
+        return StoredAnswer(
           instruction: try db.instruction(fields), answer: try fields.text(10),
           isTruncated: try fields.stop(11).isTruncated,
-          logprobs: try fields.probabilities(12).logprobs)
+          logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs)
       }
     }
   }
@@ -128,14 +130,21 @@ extension RunStore {
   public func answers(
     of subject: EvaluationSubject, set: Int, iteration: Int
   ) throws(StoreError) -> [Int: String] {
+    try results(of: subject, set: set, iteration: iteration).mapValues(\.text)
+  }
+
+  /// A subject's results on an evaluation set, by item.
+  public func results(
+    of subject: EvaluationSubject, set: Int, iteration: Int
+  ) throws(StoreError) -> [Int: GenerationResult] {
     try read { db in
       let found = try db.rows(
         """
-        SELECT j.item, r.text
+        SELECT j.item, \(resultColumns)
         FROM jobs j JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
         WHERE j.iteration = ? AND j.subject = ? AND j.eval_set = ? AND s.state = 2
         """, [iteration, subject.rawValue, set]
-      ) { (try $0.integer(0, in: .counts), try $0.text(1)) }
+      ) { (try $0.integer(0, in: .counts), try $0.result(from: 1)) }
       return Dictionary(found, uniquingKeysWith: { first, _ in first })
     }
   }
@@ -152,6 +161,25 @@ extension RunStore {
       }
       return found
     }
+  }
+
+  /// How many results endpoints have returned, and the seconds during which any of these requests
+  /// was in flight.
+  public func endpointWork() throws(StoreError) -> (results: Int, seconds: Double) {
+    let times = try read { db in
+      try db.rows(
+        """
+        SELECT a.leased, a.ended FROM attempts a JOIN workers w ON w.id = a.worker
+        WHERE a.outcome = 1 AND w.kernel_set = 'none' AND a.ended >= a.leased ORDER BY a.leased
+        """
+      ) { (start: try $0.real(0), end: try $0.real(1)) }
+    }
+    var (milliseconds, reached) = (0.0, 0.0)
+    for (start, end) in times where end > reached {
+      milliseconds += end - max(start, reached)
+      reached = end
+    }
+    return (times.count, milliseconds / 1_000)
   }
 
   public func evaluations() throws(StoreError) -> [EvaluationScore] {

@@ -61,8 +61,10 @@ let processFileNames = [
 /// Whether a backup includes this file. The folder may also contain the user's own files.
 private func isKept(_ name: String) -> Bool {
   let top = name.prefix { $0 != "/" }
-  // The last three are created before the run, by `comd init` or from the options of `comd run`.
-  return (runFileNames + ["keys", "cluster.yaml", "questions.json"]).contains { $0 == top }
+  // The others are created before the run, by `comd init` or from the options of `comd run`, or
+  // are there for the user to fill in.
+  let others = ["keys", "cluster.yaml", "questions.json", "review.csv"]
+  return ((runFileNames + others).contains { $0 == top } || top.hasPrefix("shrunk-"))
     && !name.hasPrefix("blobs/uploads") && !name.hasPrefix("blobs/incoming")
     && !name.hasSuffix(".partial")
 }

@@ -1,5 +1,6 @@
 package import Domain
 package import Foundation
+package import Tasks
 
 /// The content of `report.json`, a stable format for other programs. `RunStore.report` computes it,
 /// `ReportWriter` adds the data that is not in the store, and `comd report` reads it. Keys are in
@@ -165,6 +166,8 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var kernelSet: String?
   package var version: String?
   package var finished: Bool?
+  /// For a task whose student has been evaluated.
+  package var verdict: Verdict?
   package var firstInstructions: FirstInstructions?
   package var pretraining: Pretraining?
   /// Before the first iteration: the student, the student without images, and the teacher.
@@ -202,7 +205,8 @@ package struct RunReport: Codable, Equatable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
-    case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions
+    case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions,
+      verdict
     case faultyWorkers = "wrongWorkers"
   }
 }

@@ -1,12 +1,12 @@
-import ChatTemplates
-import Domain
+import BlobStore
+public import ChatTemplates
+public import Domain
 import Executors
 import Formats
 import Foundation
-import Kernels
-import Locks
+public import Kernels
 import PromptEncoding
-import Transformer
+public import Transformer
 
 /// A streamed chunk of a response.
 struct ChatProgress: Sendable {
@@ -23,9 +23,9 @@ struct ChatProgress: Sendable {
 }
 
 /// Serves requests with continuous batching, on its own thread.
-actor ChatEngine {
+public actor ChatEngine {
   private let executor = ThreadExecutor(label: "generation")
-  nonisolated var unownedExecutor: UnownedSerialExecutor {
+  public nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
   }
 
@@ -48,17 +48,20 @@ actor ChatEngine {
   private let defaults: ChatRequest
   private let encoder: PromptEncoder
   private let template: ChatTemplate
-  /// Built for the first request with a schema.
-  private let tokens = Mutex<TokenTable?>(nil)
   private let generator: Generator
   private var running: [Int: Running] = [:]
+  /// The requests of `answer` that are being generated.
+  private var awaited: [Int: AsyncThrowingStream<GeneratedAnswer, any Error>.Continuation] = [:]
+  /// How many more `answer` may start: each holds a decoded image.
+  private var room = 32
+  private nonisolated let hasRoom = Signal()
   private var nextID = 0
   /// Until then, steps only decode while any request is decoding.
   private var prefillResumes = ContinuousClock.now
   /// Raised when there is work to do.
   private nonisolated let work = Signal()
 
-  init(
+  public init(
     _ model: sending Model, template: ChatTemplate, compute: Compute,
     limits: GenerationLimits
   ) throws {
@@ -72,7 +75,7 @@ actor ChatEngine {
   }
 
   /// Runs until canceled.
-  nonisolated func run() async {
+  public nonisolated func run() async {
     while !Task.isCancelled {
       if await !step() { await work.wait() }
     }
@@ -101,6 +104,49 @@ actor ChatEngine {
       isWatched: question.stream == true || !question.stops.isEmpty)
     work.raise()
     return stream
+  }
+
+  /// Answers a request about one image as a worker would, in a batch with all other requests.
+  ///
+  /// - Parameters:
+  ///   - name: of the image, for errors.
+  ///   - request: the request about the image with this digest.
+  ///   - load: reads the image's file, once there is room for it.
+  /// - Throws: `FormatError` for an unreadable image, `InputError`, or what `load` throws.
+  public func answer(
+    about name: String, _ request: @escaping @Sendable (Digest) -> GenerationRequest,
+    load: @escaping @Sendable () throws -> [UInt8]
+  ) async throws -> GenerationResult {
+    while room == 0 {
+      await hasRoom.wait()
+      try Task.checkCancellation()
+    }
+    room -= 1
+    if room > 0 { hasRoom.raise() }
+    let id = nextID
+    nextID += 1
+    defer {
+      if awaited.removeValue(forKey: id) != nil { generator.cancel(id) }
+      room += 1
+      hasRoom.raise()
+    }
+    let (input, form) = try await preparation.run { [encoder, imageProcessor] in
+      guard let imageProcessor else { throw PromptEncoder.Mismatch.noVision }
+      let bytes = try load()
+      let (pixels, asked) = (
+        try imageProcessor.pixelValues(bytes, name: name), request(Digest(hashing: bytes))
+      )
+      let input = try encoder.input(asked.prompt, asked.sampling, form: asked.form) {
+        ModelImage(pixels, key: $0.hex)
+      }
+      return (input, asked.form)
+    }
+    try generator.admit(input, id: id)
+    let (stream, continuation) = AsyncThrowingStream.makeStream(of: GeneratedAnswer.self)
+    awaited[id] = continuation
+    work.raise()
+    for try await answer in stream { return encoder.result(of: answer, form: form) }
+    throw CancellationError()
   }
 
   /// Tokenizes a request and decodes its images, while generation continues for the others. Stops
@@ -148,6 +194,7 @@ actor ChatEngine {
     let duration = ContinuousClock.now - start
     if prefills, duration > .seconds(1) { prefillResumes = .now + duration }
     for (id, result, _) in ended {
+      awaited.removeValue(forKey: id)?.yield(with: result)
       guard var request = running.removeValue(forKey: id) else { continue }
       switch result {
       case .success(let answer):
@@ -213,14 +260,7 @@ actor ChatEngine {
     }
     // A request has more sampling parameters than a job.
     input.sampling = question.sampling(defaults: defaults)
-    if let schema = question.schema {
-      let table = tokens.withLock { table in
-        let built = table ?? TokenTable(encoder.tokenizer)
-        table = built
-        return built
-      }
-      input.schema = try SchemaConstraint(schema, table)
-    }
+    input.schema = try question.schema.map { try encoder.constraint($0) }
     if question.logprobs == true { input.topLogprobsCount = max(1, question.topLogprobs ?? 0) }
     return input
   }

@@ -8,6 +8,13 @@ struct ChatReplyCoding: Sendable {
   let model: String
   /// The number of top logprobs that the client requested; nil: no logprobs.
   let topLogprobs: Int?
+  var task: ServedTask.Reply?
+
+  private func json(_ object: [String: Any]) -> Data {
+    var object = object
+    object["task"] = task?.members
+    return encoded(object)
+  }
 
   func completion(_ text: String, _ choices: [[String: Any]], _ end: ChatProgress.End) -> Data {
     json([
@@ -72,7 +79,7 @@ struct ChatReplyCoding: Sendable {
   }
 }
 
-func json(_ object: [String: Any]) -> Data {
+func encoded(_ object: [String: Any]) -> Data {
   // All values are strings, numbers, arrays and objects.
   (try? JSONSerialization.data(
     withJSONObject: object, options: [.sortedKeys, .withoutEscapingSlashes])) ?? Data()

@@ -105,7 +105,7 @@ struct ChatRequest {
     return (template.prompt(list), images)
   }
 
-  private func image(_ part: Message.Part) throws -> [UInt8] {
+  func image(_ part: Message.Part) throws -> [UInt8] {
     guard let bytes = try? DataURL.decode(part.imageURL?.url ?? "") else {
       throw ChatProblem("image_url: expected a base64 data URL such as data:image/png;base64,…")
     }

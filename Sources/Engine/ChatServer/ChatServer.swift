@@ -1,14 +1,12 @@
 import Executors
-public import ChatTemplates
 import Foundation
 import HTTP
-public import Kernels
-public import Transformer
 
 /// Serves a model over an OpenAI-compatible API: `GET /v1/models`, `POST /v1/chat/completions`.
 public struct ChatServer: Sendable {
   private let name: String
   private let engine: ChatEngine
+  private let task: ServedTask?
   private let server: HTTPServer
 
   /// Large enough for several full-resolution photos.
@@ -17,12 +15,11 @@ public struct ChatServer: Sendable {
   /// - Parameters:
   ///   - name: the served model name.
   ///   - host: an address of this machine; nil: all of them.
+  ///   - task: what the model was fine-tuned for, if it has one.
   public init(
-    _ model: sending Model, name: String, template: ChatTemplate, compute: Compute,
-    limits: GenerationLimits, host: String?, port: UInt16
-  ) throws {
-    self.name = name
-    engine = try ChatEngine(model, template: template, compute: compute, limits: limits)
+    _ engine: ChatEngine, name: String, host: String?, port: UInt16, task: ServedTask? = nil
+  ) {
+    (self.engine, self.name, self.task) = (engine, name, task)
     server = HTTPServer(host: host, port: port, bodyBytesMax: Self.requestBytesMax)
   }
 
@@ -64,7 +61,7 @@ public struct ChatServer: Sendable {
 
   private func models() -> HTTPResponse {
     reply(
-      json([
+      encoded([
         "object": "list",
         "data": [["id": name, "object": "model", "created": 0, "owned_by": "comd"]],
       ]))
@@ -77,14 +74,20 @@ public struct ChatServer: Sendable {
   private func refusal(_ problem: ChatProblem) -> HTTPResponse {
     let kind = problem.status < 500 ? "invalid_request_error" : "server_error"
     return reply(
-      json(["error": ["message": problem.message, "type": kind, "code": problem.status]]),
+      encoded(["error": ["message": problem.message, "type": kind, "code": problem.status]]),
       status: problem.status)
   }
 
   private func answer(_ question: ChatRequest) async throws -> HTTPResponse {
-    let progress = try await engine.ask(question)
-    let coding = ChatReplyCoding(
+    var coding = ChatReplyCoding(
       model: name, topLogprobs: question.logprobs == true ? question.topLogprobs ?? 0 : nil)
+    let progress: AsyncThrowingStream<ChatProgress, any Error>
+    if let reply = try await task?.reply(to: question) {
+      coding.task = reply
+      progress = reply.progress
+    } else {
+      progress = try await engine.ask(question)
+    }
     if question.stream == true {
       let withUsage = question.includesUsage ?? false
       return HTTPResponse(

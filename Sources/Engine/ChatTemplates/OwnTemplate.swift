@@ -38,7 +38,22 @@ public struct OwnTemplate {
       ).template()
     } catch TemplateProbe.Mismatch.noStop where mayLackStopToken {
       return nil
+    } catch {
+      if let builtIn = builtInTemplate(exportedAs: source) { return builtIn }
+      throw error
     }
+  }
+
+  /// The probe cannot tell the turns of `plain` apart, so a student that was fine-tuned with a
+  /// built-in template is recognized by its source. The first two lines depend on the run.
+  private func builtInTemplate(exportedAs source: String) -> ChatTemplate? {
+    func rules(_ source: String) -> [Substring] {
+      Array(source.split(separator: "\n").dropFirst(2))
+    }
+    let tokens = split(prefix).compactMap { if case .special(let name) = $0 { name } else { nil } }
+    return ChatTemplate.all.first {
+      rules($0.jinja(system: "", placeholder: placeholder ?? "")) == rules(source)
+    }?.beginning(with: tokens)
   }
 
   /// The Jinja source to save with a model fine-tuned with `template` and this system prompt.

@@ -18,22 +18,19 @@ public struct BatchLines {
   public mutating func line(
     _ request: GenerationRequest, address: Digest, image: (Digest) throws -> [UInt8]
   ) throws -> Data {
-    let body = try chatBody(request, to: endpoint, .probabilities) {
+    let body = try chatBody(request, to: endpoint, ScoreRequest(first: request.form)) {
       try images.url(of: $0, in: request.prompt, image)
     }
-    let line: [String: Any] = [
-      "custom_id": address.hex, "method": "POST", "url": "/v1/chat/completions",
-      "body": try JSONSerialization.jsonObject(with: body.json),
-    ]
-    return try JSONSerialization.data(
-      withJSONObject: line, options: [.sortedKeys, .withoutEscapingSlashes])
+    let rest = #","custom_id":"\#(address.hex)","method":"POST","url":"/v1/chat/completions"}"#
+    return Data(#"{"body":"#.utf8) + body.json + rest.utf8
   }
 
   /// Parses one response line.
   ///
+  /// - Parameter form: the format of the requests.
   /// - Returns: the request's address and its answer or error; nil if the line is not a response to
   ///   a request written by `line`.
-  public static func read(_ line: Data) -> (
+  public static func read(_ line: Data, form: ReplyForm = .text) -> (
     address: Digest, answer: Result<GenerationResult, Refusal>
   )? {
     guard let object = (try? JSONSerialization.jsonObject(with: line)) as? [String: Any],
@@ -44,7 +41,8 @@ public struct BatchLines {
     let body =
       (try? JSONSerialization.data(withJSONObject: content, options: .fragmentsAllowed)) ?? Data()
     let asked = GenerationRequest(
-      model: address, prompt: Prompt([]), sampling: Sampling(temperature: 0, maxTokens: 0, seed: 0))
+      model: address, prompt: Prompt([]), sampling: Sampling(temperature: 0, maxTokens: 0, seed: 0),
+      form: form)
     let status = response?["status_code"] as? Int ?? (response == nil ? 500 : 200)
     let reply = HTTPReply(address: "/v1/chat/completions", status: status, data: body)
     switch readReply(reply, to: asked, maxTokens: nil) {

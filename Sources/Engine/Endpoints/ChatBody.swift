@@ -25,17 +25,25 @@ enum ScoreRequest: Int, Comparable {
   /// preamble, or no scores at all.
   case schemaAndProbabilities
   case schema
+  /// For a task at a server that has logprobs, but no `response_format`.
+  case probabilitiesWithoutSchema
   case plain
 
+  /// What is tried first.
+  init(first form: ReplyForm) {
+    self = form.responseSchema == nil ? .probabilities : .schemaAndProbabilities
+  }
+
   var hasSchema: Bool { self == .schema || self == .schemaAndProbabilities }
-  var hasProbabilities: Bool { self == .probabilities || self == .schemaAndProbabilities }
+  var hasProbabilities: Bool { self != .schema && self != .plain }
 
   static func < (a: ScoreRequest, b: ScoreRequest) -> Bool { a.rawValue < b.rawValue }
 
   /// The next, more widely supported fallback; nil if it would not change the request.
   func simpler(for form: ReplyForm) -> ScoreRequest? {
     switch form {
-    case .scores: ScoreRequest(rawValue: rawValue + 1)
+    case .scores: self == .schema ? .plain : ScoreRequest(rawValue: rawValue + 1)
+    case .classification, .json: ScoreRequest(rawValue: rawValue + 1)
     case .preference, .choice: hasProbabilities ? .schema : nil
     case .text: hasProbabilities ? .plain : nil
     }
@@ -48,7 +56,14 @@ func chatBody(
   image: (Digest) throws -> String
 ) throws -> (json: Data, maxTokens: Int?) {
   let sampling = request.sampling
-  let messages = Message.list(from: request.prompt.parts.map { TrainingPart($0, trained: false) })
+  var parts = request.prompt.parts
+  if let instruction = request.form.instruction,
+    let last = parts.lastIndex(where: { if case .text = $0 { true } else { false } }),
+    case .text(let text) = parts[last]
+  {
+    parts[last] = .text(text + "\n" + instruction)
+  }
+  let messages = Message.list(from: parts.map { TrainingPart($0, trained: false) })
   var body: [String: Any] = [
     "model": endpoint.model,
     "messages": try messages.map { try $0.message.mapImages(image).json },
@@ -61,20 +76,31 @@ func chatBody(
     try JSONSerialization.jsonObject(with: Data(endpoint.options.utf8)) as? [String: Any] ?? [:]
   if scores.hasProbabilities, options["logprobs"].map({ $0 as? Bool == true }) ?? true {
     // Free text needs no alternatives, but llama.cpp returns 20 by default and no logprobs for 0.
-    (body["logprobs"], body["top_logprobs"]) = (true, request.form == .text ? 1 : 20)
+    (body["logprobs"], body["top_logprobs"]) = (true, request.form.allowedCount == 0 ? 1 : 20)
   }
   if case .scores = request.form, scores.hasSchema {
     body["response_format"] = scoresFormat
     // The JSON is longer than two numbers.
     body["max_tokens"] = max(sampling.maxTokens, 64)
   }
+  let schema = scores.hasSchema ? request.form.responseSchema : nil
+  if schema != nil {
+    let named: [String: Any] = ["name": "answer", "strict": true, "schema": schemaMark]
+    body["response_format"] = ["type": "json_schema", "json_schema": named]
+  }
   for (name, value) in options {
     body[name] = value is NSNull ? nil : value
   }
-  let json = try JSONSerialization.data(
+  var json = try JSONSerialization.data(
     withJSONObject: body, options: [.sortedKeys, .withoutEscapingSlashes])
+  if let schema, let mark = json.range(of: Data(#""schema":"\#(schemaMark)""#.utf8)) {
+    json.replaceSubrange(mark, with: (#""schema":"# + schema).utf8)
+  }
   return (json, (body["max_tokens"] ?? body["max_completion_tokens"]) as? Int)
 }
+
+/// Stands for a task's schema while the body is serialized, which would sort its properties.
+private let schemaMark = "SCHEMA"
 
 /// Two integer scores, with the keys that `parseJudgement` expects.
 private var scoresFormat: [String: Any] {

@@ -30,6 +30,9 @@ public actor ChatClient {
   private var sentAgain = 0
   /// How scores are requested from this server, after any fallbacks that proved necessary.
   private var scores = ScoreRequest.probabilities
+  /// Whether the server has answered a task in the form of `scores`, so that a refusal is about
+  /// the image, and a simpler request would be wasted.
+  private var acceptsTask = false
   /// Whether the server has answered a free-text request that asked for logprobs.
   private var acceptsLogprobs = false
   /// Why free text is requested without logprobs: the error of a request that then succeeded
@@ -45,16 +48,18 @@ public actor ChatClient {
   private var heardAt = Moment.zero
   /// Since when the server has rejected all requests as overloaded, and its message.
   private var busy: (since: Moment, reason: String)?
+  var retriesLeft: Int
 
   /// - Parameters:
   ///   - requestsMax: the maximum number of concurrent requests.
+  ///   - retriesMax: the maximum number of requests, in total, that repeat an invalid answer.
   ///   - image: loads the bytes of an image file.
   public init(
-    _ endpoint: ChatEndpoint, requestsMax: Int = 512,
+    _ endpoint: ChatEndpoint, requestsMax: Int = 512, retriesMax: Int = .max,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) {
     self.endpoint = endpoint
-    self.image = image
+    (self.image, retriesLeft) = (image, retriesMax)
     limit = ConcurrencyLimit(first: min(8, requestsMax), most: requestsMax)
   }
 
@@ -80,18 +85,15 @@ public actor ChatClient {
   /// The maximum backoff between probes during an outage.
   private static let pauseMax = Duration.seconds(60)
 
-  /// Sends one request, with retries.
-  ///
-  /// - Returns: the result, and the token usage of all attempts together.
-  /// - Throws: `CancellationError`
-  public func answer(
+  /// Like `answer`, but does not check the reply's format.
+  func anyAnswer(
     _ request: GenerationRequest
   ) async throws -> (outcome: JobOutcome, usage: TokenUsage) {
     var usage = TokenUsage()
     var failures = RequestFailures()
     var refusals = RequestRefusals()
-    let isText = request.form == .text
-    var scores = ScoreRequest.probabilities
+    let (isText, isTask) = (request.form == .text, request.form.responseSchema != nil)
+    var scores = ScoreRequest(first: request.form)
     var lastError = ""
     while true {
       try await takeRoom()
@@ -120,6 +122,7 @@ public actor ChatClient {
         usage += counted
         if !isText {
           self.scores = max(self.scores, scores)
+          acceptsTask = acceptsTask || isTask
         } else if scores.hasProbabilities {
           acceptsLogprobs = true
         } else if !acceptsLogprobs {
@@ -134,7 +137,8 @@ public actor ChatClient {
       case .refused(let reason, let counted):
         served()
         usage += counted
-        if let simpler = scores.simpler(for: request.form), !(isText && acceptsLogprobs) {
+        let isAccepted = isText ? acceptsLogprobs : isTask && acceptsTask && scores >= self.scores
+        if let simpler = scores.simpler(for: request.form), !isAccepted {
           (scores, lastError) = (simpler, reason)
           continue
         }

@@ -122,7 +122,11 @@ private func readAnswer(
     promptTokens: usage.promptTokens)
   let (tokens, form) = (choice.logprobs?.content ?? [], asked.form)
   let temperature = asked.sampling.temperature
-  if let probabilities = replyProbabilities(tokens, form, temperature: temperature) {
+  result.text = form.canonical(text) ?? text
+  if case .classification(let names, _) = form {
+    let probabilities = classProbabilities(tokens, of: names, chosen: result.text) ?? []
+    result.choiceLogprobs = probabilities.map { Float(logprob: log($0)) }
+  } else if let probabilities = replyProbabilities(tokens, form, temperature: temperature) {
     (result.text, result.scores) = form.reply(probabilities)
     let reported =
       temperature > 0 ? probabilities : replyProbabilities(tokens, form, temperature: 1)

@@ -1,6 +1,7 @@
 public import ChatTemplates
 public import Domain
 public import Formats
+import Kernels
 import Transformer
 
 /// A run's model whose files the coordinator has validated: it has a tokenizer that contains the
@@ -32,6 +33,11 @@ public struct CheckedModel: Sendable {
   }
 
   public var path: String { files.path }
+  /// The bytes that its weights take in memory, for inference in this precision.
+  public func weightBytes(_ precision: Precision) throws -> Int {
+    try ModelOutline(path, precision).generationMemory(GenerationLimits(), on: Compute(threads: 1))
+      .weights
+  }
   /// The files that workers need.
   public var paths: [String] { files.paths }
   public var ownTemplate: OwnTemplate { OwnTemplate(encoder.tokenizer, files.config) }

@@ -1,5 +1,7 @@
 public import Domain
 public import Formats
+import Locks
+public import Schemas
 public import Transformer
 
 /// Encodes prompts and samples as model input. Workers run the model on it; the coordinator uses it
@@ -32,6 +34,10 @@ public struct PromptEncoder: Sendable {
 
   public let tokenizer: Tokenizer
   let sees: Bool
+  private let table = TableCache()
+
+  /// Built for the first request with a schema.
+  private final class TableCache: Sendable { let table = Mutex<TokenTable?>(nil) }
 
   public init(_ model: Model) throws(Mismatch) {
     guard let tokenizer = model.tokenizer else { throw .noTokenizer }
@@ -94,11 +100,24 @@ public struct PromptEncoder: Sendable {
 
   /// The token tree of the replies that a format allows; nil if it is unconstrained.
   /// - Throws: `InputError.empty` if the format allows no reply, or an empty one.
-  public func read(_ form: ReplyForm, scoring: TokenTree.Scoring = .branches) throws -> TokenTree? {
+  public func read(_ form: ReplyForm) throws -> TokenTree? {
     guard let texts = form.allowedTexts else { return nil }
     let replies = texts.map { tokenizer.encode($0, continuesText: true) }
+    let scoring: TokenTree.Scoring =
+      if case .classification = form { .sequences } else { .branches }
     guard let tree = TokenTree(replies, scoring: scoring) else { throw InputError.empty }
     return tree
+  }
+
+  /// Constrained decoding for a schema, in this model's vocabulary.
+  /// - Throws: `InputError.schemaUnspellable`.
+  public func constraint(_ schema: JSONSchema) throws(InputError) -> SchemaConstraint {
+    let tokens = table.table.withLock { table in
+      let built = table ?? TokenTable(tokenizer)
+      table = built
+      return built
+    }
+    return try SchemaConstraint(schema, tokens)
   }
 
   /// Encodes a training sample with its loss mask; also returns its images.

@@ -28,7 +28,7 @@ public struct CaptionFile: Sequence, IteratorProtocol {
 
   private static let expected =
     #"JSON such as {"image": "1.jpg", "caption": "A dog"}, or CSV with the header image,caption"#
-  private static let imageNames = [
+  static let imageNames = [
     "image", "images", "image_path", "image_name", "file_name", "filename", "path",
   ]
   private static let captionNames = ["caption", "text", "blip_caption", "caption_text", "comment"]

@@ -13,6 +13,10 @@ public struct ImageListing: Sendable {
   public private(set) var skipped: [String: [FileName]] = [:]
 
   private let folder: String
+  /// Of all images, and of all skipped files by reason, also where their names are not kept.
+  public private(set) var imageCount = 0
+  private var skippedCounts: [String: Int] = [:]
+  private let keepsNames: Bool
   private static let namesShown = 3
   /// Most are TIFF files whose first page is only a thumbnail.
   private static let cameraRawExtensions: Set = [
@@ -22,24 +26,46 @@ public struct ImageListing: Sendable {
 
   /// - Throws: `unreadable` if the folder cannot be listed or has no image.
   public init(folder: String) throws(DataProblem) {
-    self.folder = folder
+    (self.folder, keepsNames) = (folder, true)
+    var found: [FileName] = []
+    try walk {
+      found.append($0)
+      return true
+    }
+    images = found.sorted()
+    skipped = skipped.mapValues { $0.sorted() }
+  }
+
+  /// Lists a folder in memory that does not grow with its files: `images` stays empty, and
+  /// `skipped` has only the names that `warnings` shows.
+  ///
+  /// - Parameter visit: called for each image, in no particular order, until it returns false.
+  /// - Throws: `unreadable` if the folder cannot be listed or has no image.
+  public init(folder: String, visit: (FileName) -> Bool) throws(DataProblem) {
+    (self.folder, keepsNames) = (folder, false)
+    try walk(visit)
+  }
+
+  private mutating func walk(_ visit: (FileName) -> Bool) throws(DataProblem) {
     var listed: Set<[UInt64]> = []
     // Linked folders come last, so that a folder with two paths is listed under its own.
     var (pending, linked) = ([""], [String]())
     while let prefix = pending.popLast() ?? linked.popLast() {
       var status = stat()
-      guard stat(folder + "/" + prefix, &status) == 0, let names = entries(folder + "/" + prefix)
+      guard stat(folder + "/" + prefix, &status) == 0, let entries = opendir(folder + "/" + prefix)
       else {
         let reason = String(cString: strerror(errno))
         if prefix.isEmpty { throw DataProblem(file: folder, .unreadable(reason)) }
         skip(prefix, "unreadable: \(reason)")
         continue
       }
+      defer { closedir(entries) }
       guard listed.insert([UInt64(status.st_dev), UInt64(status.st_ino)]).inserted else {
         skip(prefix, "a link to a folder that is already listed")
         continue
       }
-      for bytes in names {
+      var folders: [FileName] = []
+      while let bytes = nextName(in: entries) {
         let name = prefix + String(decoding: bytes, as: UTF8.self)
         let path = folder + "/" + name
         let isFolder = stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
@@ -47,43 +73,46 @@ public struct ImageListing: Sendable {
           skip(isFolder ? name + "/" : name, "hidden")
         } else if String(validating: bytes, as: UTF8.self) == nil {
           skip(name, "the name is not UTF-8: rename it")
-        } else if !isFolder {
-          if let reason = Self.problem(with: path) {
-            skip(name, reason)
-          } else {
-            images.append(FileName(name))
-          }
-        } else if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFLNK {
-          linked.append(name + "/")
+        } else if isFolder {
+          folders.append(FileName(name))
+        } else if let reason = Self.problem(with: path) {
+          skip(name, reason)
         } else {
-          pending.append(name + "/")
+          imageCount += 1
+          guard visit(FileName(name)) else { return }
         }
       }
+      for name in folders.sorted().map(\.text) {
+        let isLink = lstat(folder + "/" + name, &status) == 0 && status.st_mode & S_IFMT == S_IFLNK
+        if isLink { linked.append(name + "/") } else { pending.append(name + "/") }
+      }
     }
-    images.sort()
-    skipped = skipped.mapValues { $0.sorted() }
-    if images.isEmpty {
+    if imageCount == 0 {
       let lines = ["it has no images (\(ImageFormat.names))"] + warnings
       throw DataProblem(file: folder, .unreadable(lines.joined(separator: "\n")))
     }
   }
 
   /// The number of entries, used or skipped.
-  public var files: Int { images.count + skipped.values.reduce(0) { $0 + $1.count } }
+  public var files: Int { imageCount + skippedCounts.values.reduce(0, +) }
 
   /// One line for each reason, the most frequent first: how many files were skipped, and the first
   /// of them.
   public var warnings: [String] {
-    skipped.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }.map {
-      reason, names in
+    skippedCounts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { reason, count in
+      let names = skipped[reason, default: []].sorted()
       let shown = names.prefix(Self.namesShown).map(\.text.debugDescription)
-      return "\(folder): skipped \(names.count) of \(files) files, \(reason) ("
-        + (shown + (names.count > shown.count ? ["…"] : [])).joined(separator: ", ") + ")"
+      return "\(folder): skipped \(count) of \(files) files, \(reason) ("
+        + (shown + (count > shown.count ? ["…"] : [])).joined(separator: ", ") + ")"
     }
   }
 
   private mutating func skip(_ name: String, _ reason: String) {
+    skippedCounts[reason, default: 0] += 1
     skipped[reason, default: []].append(FileName(name))
+    if !keepsNames {
+      skipped[reason] = skipped[reason].map { Array($0.sorted().prefix(Self.namesShown)) }
+    }
   }
 
   /// Why a file is not an image to use; nil if it is one.
@@ -111,18 +140,15 @@ public struct ImageListing: Sendable {
   }
 }
 
-/// The names in a folder as bytes, in byte order; nil with `errno` set if it cannot be listed.
-private func entries(_ path: String) -> [[UInt8]]? {
-  guard let folder = opendir(path) else { return nil }
-  defer { closedir(folder) }
-  var names: [[UInt8]] = []
+/// The next name in an open folder as bytes, other than `.` and `..`.
+private func nextName(in folder: OpaquePointer) -> [UInt8]? {
   let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
   while let entry = readdir(folder) {
     // In place: an entry may be shorter than its type.
     let start = UnsafeRawPointer(entry) + nameOffset
     let count = strlen(start.assumingMemoryBound(to: CChar.self))
     let name = Array(UnsafeRawBufferPointer(start: start, count: count))
-    if name != Array(".".utf8), name != Array("..".utf8) { names.append(name) }
+    if name != Array(".".utf8), name != Array("..".utf8) { return name }
   }
-  return names.sorted { $0.lexicographicallyPrecedes($1) }
+  return nil
 }

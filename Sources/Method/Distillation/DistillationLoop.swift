@@ -10,6 +10,9 @@ public import Domain
 // Where the defaults differ from the paper, the paper's choice is in parentheses; `preset: paper`
 // selects it.
 //
+// A task (not in the paper) has one prompt for all images, so there is nothing to augment: its
+// run ends with the evaluation of the first iteration.
+//
 // Instructions live in two pools (section 3.3, `Pools`): the tuning pool D_T holds those that are
 // new in this iteration, and the cache pool D_C holds all so far.
 
@@ -64,8 +67,10 @@ extension Method {
   ///   - scores: all evaluation scores so far.
   ///   - validationSet: its index among the evaluation sets; nil if the run has none.
   public func phase(
-    after phase: RunPhase, pools: Pools, scores: [EvaluationScore], validationSet: Int?
+    after phase: RunPhase, pools: Pools, scores: [EvaluationScore], validationSet: Int?,
+    isTask: Bool = false
   ) -> RunPhase {
+    if isTask, phase == .evaluating(iteration: 1) { return .finished }
     if phase == .preparing, pools.cache.isEmpty { return .bootstrapping }
     // No new instruction passed the filter.
     if case .augmenting = phase, pools.tuning.isEmpty { return .finished }

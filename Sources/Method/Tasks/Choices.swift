@@ -38,15 +38,19 @@ public struct Choices: Hashable, Sendable {
     owners = names.indices + capitalized.map(\.offset)
   }
 
+  func isDistribution(_ logprobs: [Float]) -> Bool {
+    [names.count, spellings.count].contains(logprobs.count)
+  }
+
   /// The probability of each class: that of its spellings together, divided by its prior.
   ///
   /// - Parameters:
-  ///   - logprobs: one for each spelling.
+  ///   - logprobs: one for each spelling, or only for each name.
   ///   - prior: one for each class, from `prior(from:)`; nil leaves the model's bias in place.
   /// - Returns: one for each name; their sum is 1.
   /// - Source: contextual calibration, Zhao et al. 2021, section 5.
   public func probabilities(_ logprobs: [Float], prior: [Double]? = nil) -> [Double] {
-    precondition(logprobs.count == spellings.count, "\(spellings.count) logprobs expected")
+    precondition(isDistribution(logprobs), "\(spellings.count) logprobs expected")
     var weights = [Double](repeating: 1e-100, count: names.count)
     for (owner, logprob) in zip(owners, logprobs) { weights[owner] += exp(Double(logprob)) }
     if let prior { weights = zip(weights, prior).map(/) }
@@ -58,9 +62,12 @@ public struct Choices: Hashable, Sendable {
   /// none of them, to the power of `priorStrength`. The user's own images would not do, as their
   /// classes are rarely balanced.
   ///
-  /// - Parameter logprobs: (images, spellings), for `calibrationImage`s; not empty.
-  public func prior(from logprobs: [[Float]]) -> [Double] {
-    let rows = logprobs.map { probabilities($0) }
+  /// - Parameter logprobs: (images, spellings), for `calibrationImage`s. A row is empty where an
+  ///   endpoint gave no probabilities.
+  /// - Returns: nil if more than half of the rows are empty.
+  public func prior(from logprobs: [[Float]]) -> [Double]? {
+    let rows = logprobs.filter(isDistribution).map { probabilities($0) }
+    guard !rows.isEmpty, 2 * rows.count >= logprobs.count else { return nil }
     return names.indices.map { name in
       exp(Self.priorStrength * rows.reduce(0) { $0 + log($1[name]) } / Double(rows.count))
     }

@@ -1,3 +1,8 @@
+public import ChatTemplates
+public import Distillation
+public import Domain
+import Foundation
+public import JSON
 public import Schemas
 
 /// One prompt that is asked about every image, and the type of its answer.
@@ -5,11 +10,191 @@ public struct ImageTask: Hashable, Sendable {
   public enum AnswerType: Hashable, Sendable {
     case text
     case choice(Choices)
-    case json(JSONSchema)
+    /// `source` is the schema's JSON text, as models are sent it.
+    case json(JSONSchema, source: String)
   }
 
   public var prompt: String
   public var answer: AnswerType
+  /// The token limit of an answer.
+  public var maxTokens: Int
 
-  public init(prompt: String, answer: AnswerType) { (self.prompt, self.answer) = (prompt, answer) }
+  public static let defaultMaxTokens = 256
+
+  public init(prompt: String, answer: AnswerType, maxTokens: Int = defaultMaxTokens) {
+    (self.prompt, self.answer, self.maxTokens) = (prompt, answer, maxTokens)
+  }
+
+  public var choices: Choices? { if case .choice(let choices) = answer { choices } else { nil } }
+  public var schema: String? { if case .json(_, let source) = answer { source } else { nil } }
+
+  /// The task for a model with this chat template.
+  ///
+  /// - Parameter isFineTuned: the model was fine-tuned on this task. It then writes the choices as
+  ///   they are, and only the tokens that tell them apart have to be scored.
+  public func prompt(in template: ChatTemplate, _ precision: Precision, isFineTuned: Bool = false)
+    -> TaskPrompt
+  {
+    let form: ReplyForm =
+      switch answer {
+      case .text: .text
+      case .json(_, let source): .json(schema: source)
+      case .choice(let choices) where template == .messages:
+        .classification(choices.names, lead: "")
+      case .choice(let choices) where isFineTuned: template.choice(of: choices.names)
+      case .choice(let choices): .classification(choices.spellings, lead: template.answerLead)
+      }
+    return TaskPrompt(
+      text: prompt, form: form, maxTokens: maxTokens, template: template, precision: precision)
+  }
+}
+
+extension ImageTask.AnswerType {
+  /// Reads a file with a JSON Schema for the answers.
+  ///
+  /// - Throws: `SchemaError` if it is unreadable, or as `init(schema:)`.
+  public init(schemaFile path: String) throws(SchemaError) {
+    var status = stat()
+    // Opening a pipe would block.
+    guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size <= 1 << 20,
+      let bytes = FileManager.default.contents(atPath: path)
+    else { throw SchemaError(path: "", reason: "expected a readable file of at most 1 MB") }
+    try self.init(schema: [UInt8](bytes))
+  }
+
+  /// Reads a JSON Schema for the answers.
+  ///
+  /// - Throws: `SchemaError` for invalid JSON, an unsupported keyword or an unbounded array.
+  public init(schema bytes: [UInt8]) throws(SchemaError) {
+    // Some editors write a byte order mark.
+    let text = Array(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]))
+    let document: JSONValue
+    do {
+      document = try JSONParser.parse(text, .strict)
+    } catch {
+      let line = 1 + text.prefix(error.place).count { $0 == UInt8(ascii: "\n") }
+      throw SchemaError(path: "line \(line)", reason: "invalid JSON: expected \(error.expected)")
+    }
+    if let path = try JSONSchema(document).unboundedArray {
+      throw SchemaError(path: path, reason: "the array is unbounded; add maxItems")
+    }
+    let source = String(decoding: strictSchema(document).encoded(indented: false), as: UTF8.self)
+    self = .json(try JSONSchema(text: source), source: source)
+  }
+}
+
+/// A model's valid answer to a task.
+public struct TaskAnswer: Hashable, Sendable {
+  /// What a student is trained to write: free text, a choice, or a JSON document.
+  public var text: String
+  /// The probability of the choice, or of the least probable token; nil without logprobs.
+  public var confidence: Double?
+  /// Of each choice; empty if they are unknown.
+  public var probabilities: [Double] = []
+  /// It reached the token limit. A JSON document is complete even then.
+  public var isTruncated = false
+
+  public init(text: String, confidence: Double? = nil) {
+    (self.text, self.confidence) = (text, confidence)
+  }
+}
+
+// MARK: - Reading answers
+
+extension ImageTask {
+  /// The answer in a model's reply; nil if it has none of the task's type.
+  ///
+  /// - Parameter prior: from `Choices.prior(from:)`; nil leaves the model's bias in place.
+  public func answer(in reply: GenerationResult, prior: [Double]? = nil) -> TaskAnswer? {
+    if let choices, choices.isDistribution(reply.choiceLogprobs) {
+      let all = choices.probabilities(reply.choiceLogprobs, prior: prior)
+      let best = all.indices.reduce(0) { all[$1] > all[$0] ? $1 : $0 }
+      var answer = TaskAnswer(text: choices.names[best], confidence: all[best])
+      answer.probabilities = all
+      return answer
+    }
+    guard let text = withoutReasoning(reply.text).flatMap(canonical) else { return nil }
+    var answer = TaskAnswer(text: text, confidence: reply.logprobs.min().map { exp(Double($0)) })
+    answer.isTruncated = reply.stop.isTruncated
+    return answer
+  }
+
+  /// The confidence of a model that is not fine-tuned on the task. It has none for a schema: its
+  /// least probable token is one that the schema has forced on it.
+  public func zeroShotConfidence(of answer: TaskAnswer) -> Double? {
+    schema == nil ? answer.confidence : nil
+  }
+
+  /// A label or a reply as `TaskAnswer.text`; nil if it is not of the task's type.
+  public func canonical(_ text: String) -> String? {
+    switch answer {
+    case .text: trimmed(text).isEmpty ? nil : trimmed(text)
+    case .choice(let choices): matchingChoice(text, among: choices.names).map { choices.names[$0] }
+    case .json(let schema, _): schema.canonical(text)
+    }
+  }
+
+  /// An answer's text as a member of a JSON document.
+  public func value(of text: String) -> JSONValue {
+    (schema == nil ? nil : try? JSONParser.parse(Array(text.utf8), .strict)) ?? .string(text)
+  }
+}
+
+// MARK: - Comparing answers
+
+extension ImageTask {
+  /// Texts of more words than this are compared by ROUGE-L, and agree from `rougeLMin` on.
+  private static let shortWordsMax = 5
+  private static let rougeLMin = 0.7
+
+  /// Whether two answers agree; JSON documents do if all their fields agree.
+  public func agree(_ a: String, _ b: String) -> Bool {
+    choices == nil ? Self.agree(value(of: a), value(of: b)) : a == b
+  }
+
+  /// The paths of the schema's properties that are not objects themselves; empty without any.
+  var fields: [[String]] {
+    func paths(_ schema: JSONSchema) -> [[String]] {
+      guard case .object(let properties) = schema else { return [[]] }
+      return properties.flatMap { property in paths(property.schema).map { [property.name] + $0 } }
+    }
+    guard case .json(let schema, _) = answer else { return [] }
+    return paths(schema).filter { !$0.isEmpty }
+  }
+
+  /// Each field of an answer as `name: value`; the answer itself if it has no fields.
+  public func fieldValues(of text: String) -> [String] {
+    let values = fields.map { field in
+      let value = value(of: text, at: field).encoded(indented: false)
+      return field.joined(separator: ".") + ": " + String(decoding: value, as: UTF8.self)
+    }
+    return values.isEmpty ? [text] : values
+  }
+
+  func value(of text: String, at field: [String]) -> JSONValue {
+    field.reduce(value(of: text)) { $0.member($1) ?? .null }
+  }
+
+  static func agree(_ a: JSONValue, _ b: JSONValue) -> Bool {
+    switch (a, b) {
+    case (.string(let a), .string(let b)):
+      if comparable(a) == comparable(b) { return true }
+      return [a, b].allSatisfy { words(of: $0).count > shortWordsMax } && rougeL(a, b) >= rougeLMin
+    case (.object(let members), .object(let others)):
+      return members.count == others.count
+        && members.allSatisfy { member in
+          b.member(member.name).map { agree(member.value, $0) } == true
+        }
+    case (.array(let a), .array(let b)):
+      // Tags have no order; numbers, such as coordinates, have one.
+      let texts = [a, b].map { values in
+        values.compactMap { if case .string(let text) = $0 { comparable(text) } else { nil } }
+      }
+      if texts[0].count == a.count, texts[1].count == b.count {
+        return texts[0].sorted() == texts[1].sorted()
+      }
+      return a.elementsEqual(b, by: agree)
+    default: return a == b
+    }
+  }
 }

@@ -878,7 +878,7 @@ const ProtobufCMessageDescriptor comd__sampling__descriptor =
   (ProtobufCMessageInit) comd__sampling__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[3] =
+static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[5] =
 {
   {
     "lead",
@@ -916,16 +916,42 @@ static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[3] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "classification",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ReplyForm, classification),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "schema",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ReplyForm, schema),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__reply_form__field_indices_by_name[] = {
   1,   /* field[1] = choices */
+  3,   /* field[3] = classification */
   0,   /* field[0] = lead */
   2,   /* field[2] = preference */
+  4,   /* field[4] = schema */
 };
 static const ProtobufCIntRange comd__reply_form__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor comd__reply_form__descriptor =
 {
@@ -935,7 +961,7 @@ const ProtobufCMessageDescriptor comd__reply_form__descriptor =
   "Comd__ReplyForm",
   "comd",
   sizeof(Comd__ReplyForm),
-  3,
+  5,
   comd__reply_form__field_descriptors,
   comd__reply_form__field_indices_by_name,
   1,  comd__reply_form__number_ranges,

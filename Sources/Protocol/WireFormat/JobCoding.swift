@@ -67,8 +67,13 @@ extension Wire {
     let lead = try field("lead", \.lead, text)
     let choices = try field("choices", \.choices, list(text, max: WireLimits.choicesMax))
     let isPreference = try field("preference", { $0 == .preference(lead: lead) }, flag)
+    let isClassification = try field(
+      "classification", { $0 == .classification(choices, lead: lead) }, flag)
+    let schema = try field("schema", { $0.schema ?? "" }, text)
     if isPreference { return .preference(lead: lead) }
-    return choices.isEmpty ? .scores(lead: lead) : .choice(choices, lead: lead)
+    if !schema.isEmpty { return .json(schema: schema) }
+    if choices.isEmpty { return .scores(lead: lead) }
+    return isClassification ? .classification(choices, lead: lead) : .choice(choices, lead: lead)
   }
 
   static let report = message(JobReport.self) { field in

@@ -96,7 +96,9 @@ struct Conductor {
               subject: subject.rawValue, set: set, iteration: iteration, items: 100,
               correct: scores.indices.contains(iteration) ? scores[iteration] : 1,
               categories: []))))
-    case .lookUp, .recall, .writeManifest, .finish, .fail, .startAgain, .importInstructions: break
+    case .lookUp, .recall, .writeManifest, .finish, .fail, .startAgain, .importInstructions,
+      .deliver:
+      break
     }
   }
 }

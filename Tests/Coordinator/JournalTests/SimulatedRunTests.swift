@@ -115,7 +115,7 @@ struct SimulatedRunTests {
             address: Digest(words: (0, 0, 0, 0)), attempt: 0, givenTo: [], result: known.result)
         }
       case .received, .disconnected, .tick, .datasetBuilt, .manifestWritten, .evaluationScored,
-        .command:
+        .command, .submitted:
         break
       }
       for case .persist(.accepted(let report, _)) in turn.effects {

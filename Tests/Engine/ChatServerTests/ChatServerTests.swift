@@ -23,10 +23,10 @@ struct ChatServerTests {
     defer { cluster.remove() }
     let folder = model ?? cluster.folder + "/teacher"
     let compute = try Compute(threads: 1)
-    let server = try ChatServer(
-      try Model.load(folder, for: .generation(.f32, on: compute)), name: "tiny",
-      template: model == nil ? .plain : .chatML, compute: compute, limits: limits,
-      host: "127.0.0.1", port: 0)
+    let engine = try ChatEngine(
+      try Model.load(folder, for: .generation(.f32, on: compute)),
+      template: model == nil ? .plain : .chatML, compute: compute, limits: limits)
+    let server = ChatServer(engine, name: "tiny", host: "127.0.0.1", port: 0)
     let (ports, listening) = AsyncStream.makeStream(of: UInt16.self)
     try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 13_164_697_036_158_414_994)
+    #expect(hash == 9_750_449_737_540_023_611)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

@@ -104,7 +104,8 @@ package struct RandomMessages: RandomValues {
       precision: pick(Precision.allCases),
       form: pick([
         .text, .scores(lead: text()), .preference(lead: text()),
-        .choice([name(), name()], lead: text()),
+        .choice([name(), name()], lead: text()), .classification([name(), name()], lead: text()),
+        .json(schema: name()),
       ]))
   }
 

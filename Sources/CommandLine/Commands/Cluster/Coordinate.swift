@@ -28,7 +28,7 @@ struct Coordinate: AsyncParsableCommand {
   @OptionGroup var facts: FactOptions
 
   func run() async throws {
-    let settings = try loadRunSettings(config, runFolder: folder)
+    let settings = try loadRunSettings(config, runFolder: folder, after: others.resultsFrom)
     let besideConfig = URL(fileURLWithPath: config).deletingLastPathComponent()
       .appendingPathComponent("keys").path
     let service = CoordinatorService(
@@ -56,10 +56,13 @@ struct Coordinate: AsyncParsableCommand {
 }
 
 /// Loads a run's settings, downloads its models and creates its folder.
-func loadRunSettings(_ file: String, runFolder: String) throws -> ClusterSettings {
+func loadRunSettings(_ file: String, runFolder: String, after earlier: String?) throws
+  -> ClusterSettings
+{
   let settings = try ClusterSettings.load(file: file, inputs: .mustExist)
+  try settings.requireEnoughImages()
   try makeRunFolder(runFolder)
-  return try settings.withModels(of: runFolder)
+  return try settings.withModels(of: runFolder, after: earlier)
 }
 
 /// Creates the run folder, or briefly opens an existing one, so that nothing is written to a folder
@@ -79,7 +82,7 @@ func conclude(_ end: RunEnd, runFolder: String, json: Bool) throws {
     if json {
       try printJSON(report)
     } else {
-      printFact(reportText(report))
+      printFact(report.verdict == nil ? reportText(report) : taskText(report))
     }
     let page = runFolder + "/report.html"
     do {

@@ -1,6 +1,7 @@
 import Store
 import ArgumentParser
 import CoordinatorRuntime
+import Domain
 import Foundation
 
 struct Report: ParsableCommand {
@@ -55,7 +56,9 @@ struct Report: ParsableCommand {
 
 /// Writes a run's report as a single HTML file, with examples if the run's store is there.
 func writeReportPage(_ report: RunReport, runFolder: String, toFile path: String) throws {
-  let examples = (try? exampleSections(RunExamples(runFolder: runFolder))) ?? ""
-  let manifest = RunManifest(runFolder: runFolder)
-  try write(Data(reportPage(report, examples: examples, manifest: manifest).utf8), toFile: path)
+  let run = RunExamples(runFolder: runFolder)
+  let page = reportPage(
+    report, examples: (try? exampleSections(run)) ?? "", manifest: RunManifest(runFolder: runFolder)
+  ) { try? run.image($0.hex, edge: 320) }
+  try write(Data(page.utf8), toFile: path)
 }

@@ -12,10 +12,14 @@ struct Run: AsyncParsableCommand {
       iteration is printed at the end. To add a worker mid-run, use the spare access file in \
       keys/workers of the run's folder.
 
-      Without a config file, pass --teacher, --student and --images. If you provide no \
-      instructions, the teacher generates them.
+      Without a config file, pass --teacher and --images. With --prompt, the student learns that \
+      one task, and the run ends with a verdict on whether it can replace the teacher. Without it, \
+      pass --student too: the student learns to follow instructions, which the teacher generates \
+      unless you provide them.
 
       Example:
+        comd run --teacher http://gpu-box:8000/v1 --images photos \\
+          --prompt "Which material is this?" --choices glass,paper,metal
         comd run --config cluster.yaml --dir runs/first --workers 3
         comd run --student HuggingFaceTB/SmolVLM-256M-Instruct \
       --teacher http://gpu-box:8000/v1 --images photos
@@ -32,6 +36,8 @@ struct Run: AsyncParsableCommand {
   var workers = 2
   @Option(help: "Threads per worker (default: an equal share of the machine's cores).")
   var threads: Int?
+  @Flag(help: "For a task: show the teacher's answers about 20 images and a forecast, and stop.")
+  var preview = false
   @OptionGroup var others: OtherResults
   @OptionGroup var facts: FactOptions
 
@@ -39,17 +45,25 @@ struct Run: AsyncParsableCommand {
     try require("--workers", workers, in: 1...256)
     if let threads { try require("--threads", threads, in: 1...256) }
     if config == nil, !inPlaceOfSettings.isUsed {
-      throw ValidationError("Pass either --config, or --teacher, --student and --images.")
+      throw ValidationError("Pass either --config, or --teacher and --images.")
     }
     if config != nil, inPlaceOfSettings.isUsed {
       throw ValidationError(
-        "--config cannot be combined with --teacher, --student or --images.")
+        "--config cannot be combined with --teacher, --student, --images or a task's options.")
     }
   }
 
   func run() async throws {
     let config = try config ?? inPlaceOfSettings.write(into: folder)
-    let settings = try loadRunSettings(config, runFolder: folder)
+    if preview, try ClusterSettings.load(file: config).task == nil {
+      throw CommandError.usage("--preview needs a task: pass --prompt, or set `task:` in \(config)")
+    }
+    let settings = try loadRunSettings(config, runFolder: folder, after: others.resultsFrom)
+    if preview {
+      defer { liveLine.clear() }
+      let preview = try Preview(settings, runFolder: folder, resultsFrom: others.resultsFrom)
+      return try await untilStopped { try await preview.run(json: facts.json) }
+    }
     let cores = availableProcessors()
     let run = LocalRun(
       settings: settings, configText: try configText(config), folder: folder, workers: workers,
@@ -69,7 +83,8 @@ struct Run: AsyncParsableCommand {
 struct OtherResults: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Reuse another run's results wherever models, prompts and seeds match.",
+      "Reuse another run's results wherever models, prompts and seeds match. A task also keeps "
+        + "that run's validation set.",
       valueName: "run"))
   var resultsFrom: String?
 

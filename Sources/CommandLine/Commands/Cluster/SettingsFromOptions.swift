@@ -1,27 +1,49 @@
-import ArgumentParser
+public import ArgumentParser
 import Distillation
 import Domain
 import Formats
 import Foundation
 import Locations
-import Settings
+public import Settings
+import Store
+import Tasks
 import Transformer
 
 /// Options for a run without a config file: models and images are given on the command line.
 struct SettingsFromOptions: ParsableArguments {
   @Option(help: "The teacher: a model folder, GGUF file, Hub model ID or OpenAI-compatible URL.")
   var teacher: String?
+  @OptionGroup var endpoint: EndpointOptions
   @Option(
-    help: ArgumentHelp("The model name, if the endpoint serves several.", valueName: "name"))
-  var teacherModel: String?
+    help: ArgumentHelp(
+      "The endpoint's prices for a million input and output tokens.", valueName: "in,out"))
+  var teacherPrice: String?
   @Option(
-    help: ArgumentHelp("The endpoint's API key, as env:NAME or file:PATH.", valueName: "source")
-  )
-  var teacherApiKey: String?
-  @Option(help: "The student: a model folder, GGUF file or Hub model ID.", completion: .file())
+    help: """
+      The student: a model folder, GGUF file or Hub model ID (with --prompt, default: \
+      \(TaskSettings.defaultStudent)).
+      """,
+    completion: .file())
   var student: String?
   @Option(help: "The folder of images.", completion: .directory)
   var images: String?
+  @OptionGroup var asked: TaskOptions
+  @Option(
+    help: ArgumentHelp(
+      "Human labels for some images: CSV, JSON Lines, or a folder of class folders. May be "
+        + "repeated.",
+      valueName: "path"), completion: .file())
+  var labels: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "The most requests that the teacher gets for a task (default: "
+        + "\(TaskSettings.defaultMaxTeacherRequests)).",
+      valueName: "count"))
+  var maxTeacherRequests: Int?
+  @Option(
+    help: ArgumentHelp(
+      "Keep the images of each folder on one side of the validation split.", valueName: "folder"))
+  var groupBy: String?
   @Option(
     help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
   var instructions: String?
@@ -34,14 +56,24 @@ struct SettingsFromOptions: ParsableArguments {
   var instructionsPerImage = 3
   @Option(
     help: ArgumentHelp(
-      "Shrink the student to this image resolution, and train its vision encoder for it.",
+      "Shrink the student to this image resolution, and train its vision encoder for it; or "
+        + "`original`. With --prompt, the default is half its own, where possible.",
       valueName: "pixels"))
-  var resolution: Int?
+  var resolution: TaskSettings.Resolution?
 
-  var isUsed: Bool { teacher != nil || student != nil || images != nil || resolution != nil }
+  var isUsed: Bool {
+    teacher != nil || student != nil || images != nil || resolution != nil || asked.prompt != nil
+      || hasTaskOptions
+  }
 
-  private var isServer: Bool {
-    teacher.map { $0.contains("://") || KeySource(written: $0) != nil } == true
+  private var hasTaskOptions: Bool {
+    !labels.isEmpty || maxTeacherRequests != nil || groupBy != nil || asked.maxTokens != nil
+      || !asked.calibration
+  }
+  private var isServer: Bool { teacher.map(isEndpoint) == true }
+  private var pixels: Int? { if case .pixels(let pixels) = resolution { pixels } else { nil } }
+  private var prices: [Double]? {
+    teacherPrice?.components(separatedBy: ",").map { Double($0) ?? -1 }
   }
 
   func validate() throws {
@@ -53,14 +85,36 @@ struct SettingsFromOptions: ParsableArguments {
     ] {
       if let path { try requireFile(option, path) }
     }
+    for path in labels { try requireFile("--labels", path) }
+    if let maxTeacherRequests {
+      try require(
+        "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
+    }
+    if let groupBy, groupBy != "folder" { throw ValidationError("--group-by takes only `folder`.") }
+    if let prices, !isServer || prices.count != 2 || !prices.allSatisfy((0...1e9).contains) {
+      throw ValidationError(
+        "--teacher-price takes two prices, such as 2.5,10, and needs a URL as --teacher.")
+    }
+    if asked.prompt != nil, instructions != nil {
+      throw ValidationError("Pass --prompt or --instructions, not both.")
+    }
+    if asked.prompt == nil, hasTaskOptions {
+      throw ValidationError(
+        "--labels, --max-teacher-requests, --group-by, --max-new-tokens and --no-calibration "
+          + "need --prompt."
+      )
+    }
   }
 
   /// Writes a config file equivalent to the options into the run's folder.
   ///
   /// - Returns: the path of the config file.
   func write(into folder: String) throws -> String {
-    guard let teacher, let student, let images else {
-      throw CommandError.usage("pass either --config, or --teacher, --student and --images")
+    let task = try asked.task()
+    guard let teacher, let images,
+      let student = student ?? (task == nil ? nil : TaskSettings.defaultStudent)
+    else {
+      throw CommandError.usage("pass --teacher and --images, and also --prompt or --student")
     }
     let path = folder + "/cluster.yaml"
     // A resumed run does not wait for the teacher's endpoint here.
@@ -68,13 +122,22 @@ struct SettingsFromOptions: ParsableArguments {
     var server: String?
     if isServer {
       let saved = before?.endpoints[.teacher]
-      let endpoint = try TeacherEndpoint(url: teacher, key: teacherApiKey, savedURL: saved?.url)
-      let served = try teacherModel ?? saved?.model ?? endpoint.servedModel()
+      let named = endpoint.teacherModel
+      let endpoint = try TeacherEndpoint(
+        url: teacher, key: endpoint.teacherApiKey, savedURL: saved?.url)
+      let served = try named ?? saved?.model ?? endpoint.servedModel()
       server = try [("endpoint", endpoint.url), ("model", served), ("api_key", endpoint.key)]
         .compactMap { key, value in try value.map { "\(key): \(try yamlString($0))" } }
         .joined(separator: ", ")
+      if let prices { server? += ", price: { input: \(prices[0]), output: \(prices[1]) }" }
     }
-    let shrunk = resolution.map { "\(folder)/shrunk-\(runName(ofFolder: student))-\($0)" }
+    if let task {
+      let text =
+        try settings(teacher, student, images, in: folder, server: server) + text(of: task, student)
+      try save(text, ofTask: path, in: folder, models: [teacher, student])
+      return path
+    }
+    let shrunk = pixels.map { "\(folder)/shrunk-\(runName(ofFolder: student))-\($0)" }
     var text = try settings(
       teacher, shrunk.map { absolutePath($0) } ?? student, images, in: folder, server: server)
     let isNew = !FileManager.default.fileExists(atPath: path)
@@ -82,9 +145,8 @@ struct SettingsFromOptions: ParsableArguments {
       // Fine-tuning a distilled encoder on a few hundred answers made it worse: docs/results.md.
       text += "pretrain: { encoder_teacher: \(try quoted(model: student)) }\n"
       text += "finetune: { batch_size: 8 }\n"
-    } else if resolution != nil {
-      text += "finetune: { trainable: all, learning_rate: 5e-5, batch_size: 8, "
-      text += "num_train_epochs: 2 }\n"
+    } else if pixels != nil {
+      text += Self.fullFineTuning
     }
     if !isNew {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
@@ -93,12 +155,9 @@ struct SettingsFromOptions: ParsableArguments {
           "\(path) has other settings than these options; pass `--config \(path)` to use them")
       }
     } else {
-      // Otherwise a misspelled or unsupported model name would be saved in the config file.
-      for model in [teacher, student] where hubName(model) != nil {
-        _ = try ModelConfig(folder: modelPath(model, weights: false))
-      }
+      try requireSupported([teacher, student])
       if let shrunk { try requireNew("--resolution", folder: shrunk, isModelFile) }
-      let model = try resolution.map {
+      let model = try pixels.map {
         try shrunkModel(student, resolution: $0, decoderLayers: nil)
       }
       try makeRunFolder(folder)
@@ -109,15 +168,74 @@ struct SettingsFromOptions: ParsableArguments {
     return path
   }
 
+  /// For a shrunk student whose encoder cannot be distilled.
+  private static let fullFineTuning =
+    "finetune: { trainable: all, learning_rate: 5e-5, batch_size: 8, num_train_epochs: 2 }\n"
+
+  /// Otherwise a misspelled or unsupported model name would be saved in the config file.
+  private func requireSupported(_ models: [String]) throws {
+    for model in models where hubName(model) != nil {
+      _ = try ModelConfig(folder: modelPath(model, weights: false))
+    }
+  }
+
+  /// Until a task's run has started, as after `--preview`, its options may change.
+  private func save(_ text: String, ofTask path: String, in folder: String, models: [String]) throws
+  {
+    let settings = try ClusterSettings.parse(text, file: path)
+    let fact = "options_config"
+    if FileManager.default.fileExists(atPath: path) {
+      if try ClusterSettings.load(file: path) == settings { return }
+      let store = try? RunStore(reading: folder)
+      guard try store?.phase() ?? .preparing == .preparing else {
+        throw CommandError.usage(
+          "\(folder) was started with other options. To resume it, pass `--config \(path)`. To "
+            + "train the next student with its answers and its validation set, add "
+            + "`--results-from \(folder)` and another --dir")
+      }
+      guard try store?.fact(fact) == configText(path) else {
+        throw CommandError.usage(
+          "\(path) has other settings than these options; pass `--config \(path)` to use them")
+      }
+    }
+    try settings.requireEnoughImages()
+    try requireSupported(models)
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    try store.setFact(fact, text)
+    try CommandLineTool.write(Data(text.utf8), toFile: path)
+    log("comd: saved these options as \(path)")
+  }
+
+  private func text(of task: ImageTask, _ student: String) throws -> String {
+    func list(_ texts: [String]) -> String? {
+      texts.isEmpty ? nil : "[\(texts.joined(separator: ", "))]"
+    }
+    let choices = try list((task.choices?.names ?? []).map { try yamlString($0) })
+    let (schema, files) = try (
+      asked.schema.map { try quoted($0) }, list(labels.map { try quoted($0) })
+    )
+    let keys: [(String, String?)] = [
+      ("prompt", try yamlString(task.prompt)), ("choices", choices), ("schema", schema),
+      ("labels", files),
+      ("max_teacher_requests", maxTeacherRequests?.description), ("group_by", groupBy),
+      ("calibration", asked.calibration ? nil : "false"), ("resolution", resolution?.description),
+    ]
+    var text =
+      "task:\n" + keys.compactMap { key, value in value.map { "  \(key): \($0)\n" } }.joined()
+    if let tokens = asked.maxTokens { text += "max_new_tokens: { answer: \(tokens) }\n" }
+    if let pixels, try !distillsEncoder(of: student),
+      try pixels < ModelOutline(modelPath(student, weights: false)).vlm?.tower.imageSize ?? 0
+    {
+      text += Self.fullFineTuning
+    }
+    return text
+  }
+
   /// Whether the shrunk student can start by learning the image tokens of its original.
   private func distillsEncoder(of student: String) throws -> Bool {
-    guard let resolution, captions == nil else { return false }
-    // If the model cannot be shrunk, `shrunkModel` says why.
-    guard let original = try ModelOutline(modelPath(student, weights: false)).vlm,
-      let shrunk = try? original.shrunk(toResolution: resolution)
-    else { return false }
-    let config = ModelConfig.visionLanguage(shrunk)
-    return (try? config.checkEncoder(against: .visionLanguage(original))) != nil
+    guard let pixels, captions == nil else { return false }
+    return try canDistillEncoder(of: modelPath(student, weights: false), at: pixels)
   }
 
   private func quoted(_ path: String) throws -> String { try yamlString(absolutePath(path)) }
@@ -134,19 +252,25 @@ struct SettingsFromOptions: ParsableArguments {
     let teacherLine = try server ?? "path: \(quoted(model: teacher))"
     let captionsLine = try captions.map { "\n  captions: \(try quoted($0))" } ?? ""
     let questionsLine =
-      instructions == nil ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
+      instructions == nil && asked.prompt == nil
+      ? "\n  instructions_per_image: \(instructionsPerImage)" : ""
+    let instructionsLine =
+      asked.prompt == nil ? "\n  instructions: \(try quoted(instructions ?? questions))" : ""
     return """
       # Written by `comd run` from its options. \"comd init\" writes a file with all settings.
       run: \(try yamlString(runName(ofFolder: folder)))
       models:
         teacher: { \(teacherLine) }
         student: { path: \(try quoted(model: student)) }
-      data:
-        instructions: \(try quoted(instructions ?? questions))
+      data:\(instructionsLine)
         images: \(try quoted(images))\(captionsLine)\(questionsLine)
 
       """
   }
+}
+
+extension TaskSettings.Resolution: ExpressibleByArgument {
+  public init?(argument: String) { self.init(argument) }
 }
 
 /// A valid run name for a folder of any name: `Ubung-2` for `Übung 2`.

@@ -47,7 +47,9 @@ struct TeacherEndpoint {
   }
 
   /// The name of the only model that the endpoint serves.
-  func servedModel() throws -> String {
+  ///
+  /// - Parameter ifAway: the name to use if the endpoint does not answer.
+  func servedModel(ifAway: String? = nil) throws -> String {
     struct Listing: Decodable {
       struct Model: Decodable { var id: String }
       var data: [Model]
@@ -58,6 +60,7 @@ struct TeacherEndpoint {
     let names =
       (try? JSONDecoder().decode(Listing.self, from: reply?.data ?? Data()))?.data.map(\.id) ?? []
     if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
+    if reply == nil, let ifAway { return ifAway }
     let found =
       reply == nil
       ? "does not answer"

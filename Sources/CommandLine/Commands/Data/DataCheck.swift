@@ -35,15 +35,10 @@ struct DataCheck: AsyncParsableCommand {
 
   func run() async throws {
     var settings = try ClusterSettings.load(file: config, inputs: .mustExist)
-    let scratch = NSTemporaryDirectory() + "comd-check-\(UUID().uuidString)"
-    do {
-      try makeFolder(scratch)
-    } catch {
-      throw CommandError.failed(
-        "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
-    }
+    let scratch = try makeScratchFolder("check")
     defer { try? FileManager.default.removeItem(atPath: scratch) }
-    settings = try settings.withModels(of: folder)
+    settings = try settings.withModels(
+      of: folder ?? (settings.task == nil ? nil : scratch + "/run"))
     let found = try await untilStopped { [settings] in try await check(settings, scratch: scratch) }
     if facts.json { try printJSON(found) }
     if !found.inputs.problems.isEmpty {

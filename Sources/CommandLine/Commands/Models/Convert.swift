@@ -1,6 +1,7 @@
 import ArgumentParser
 import Formats
 import Foundation
+import Tasks
 import Transformer
 
 /// The dtype of stored weights.
@@ -78,6 +79,11 @@ struct Convert: ParsableCommand {
       try FileManager.default.createDirectory(atPath: out, withIntermediateDirectories: true)
       try model.save(
         gguf: out + "/model.gguf", mmproj: out + "/mmproj.gguf", precision: precision.precision)
+    }
+    // A student keeps its task.
+    let card = try modelPath(source) + "/" + TaskCard.fileName
+    if to != .gguf, let content = FileManager.default.contents(atPath: card) {
+      try write(content, toFile: out + "/" + TaskCard.fileName)
     }
     printFact(out)
   }

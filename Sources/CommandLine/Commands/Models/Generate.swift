@@ -80,7 +80,7 @@ struct Generate: ParsableCommand {
     if raw {
       request.input.segments.insert(contentsOf: tokenizer.prefixTokens.map { .token($0) }, at: 0)
     }
-    request.schema = try schema.map { try SchemaConstraint($0, TokenTable(tokenizer)) }
+    request.schema = try schema.map { try encoder.constraint($0) }
     let generator = Generator(
       model: loaded, compute: compute, limits: limits)
     guard let answer = try generator.run([request]).first else { return }

@@ -44,6 +44,18 @@ package struct ComputeOptions: ParsableArguments {
     }
   }
 
+  /// The requested precision, or else the model's default one.
+  ///
+  /// - Parameter validated: the precision in which a student was validated, which is its default.
+  func precision(of path: String, unless validated: Precision? = nil, allows8Bit: Bool = true)
+    -> Precision
+  {
+    if let precision = requested.precision { return precision }
+    let precision = validated ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
+    if precision != .f32 { log("comd: computing in \(precision.rawValue); see --precision") }
+    return precision
+  }
+
   /// Loads a model for inference, in the requested precision or in its default one.
   ///
   /// - Parameter allows8Bit: whether the default may be an 8-bit precision.
@@ -53,10 +65,7 @@ package struct ComputeOptions: ParsableArguments {
       model: Model, compute: Compute, limits: GenerationLimits, precision: Precision
     )
   {
-    let precision = requested.precision ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
-    if requested.precision == nil, precision != .f32 {
-      log("comd: computing in \(precision.rawValue); see --precision")
-    }
+    let precision = precision(of: path, allows8Bit: allows8Bit)
     let compute = try Compute(threads: threads, isPinned: pinsThreads)
     let limits = try ModelOutline(path, precision)
       .fitting(limits, into: availableMemoryBytes(), on: compute)

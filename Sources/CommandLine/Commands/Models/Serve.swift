@@ -4,6 +4,8 @@ import ChatServer
 import Domain
 import Foundation
 import Kernels
+import Locks
+import Tasks
 import Transformer
 
 struct Serve: AsyncParsableCommand {
@@ -12,8 +14,12 @@ struct Serve: AsyncParsableCommand {
     discussion: """
       Accepts chat completion requests with text and images. Stop it with Ctrl-C.
 
+      A student of `comd run --prompt` answers its task if the message is only an image. The \
+      response then also has `task`, with the confidence and who answered.
+
       Example:
         comd serve runs/first/student --port 8000
+        comd serve runs/first/student --fallback http://gpu-box:8000/v1 --agreement 0.95
         curl localhost:8000/v1/chat/completions -d \\
           '{"messages": [{"role": "user", "content": "How many legs does a horse have?"}]}'
       """)
@@ -39,23 +45,58 @@ struct Serve: AsyncParsableCommand {
       discussion: "One of: \(ChatTemplate.names.joined(separator: ", ")) "
         + "(default: the model's own).", valueName: "template"))
   var conversation: String?
+  @OptionGroup(title: "Teacher") var teacher: FallbackOptions
   @OptionGroup var computing: ComputeOptions
 
   func validate() throws { try requireModel("MODEL", model) }
 
   func run() async throws {
-    let (loaded, compute, limits, _) = try computing.load(modelPath(model))
-    let template =
-      try chatTemplate(named: conversation, for: loaded, at: model)
+    let path = try modelPath(model)
+    let student = try TaskCard.read(inModel: path)
+    var computing = computing
+    computing.requested.precision = computing.precision(of: path, unless: student?.card.precision)
+    let (loaded, compute, limits, precision) = try computing.load(path)
+    let template = try chatTemplate(named: conversation, for: loaded, at: model)
+    let engine = try ChatEngine(loaded, template: template, compute: compute, limits: limits)
+    let fallback = try teacher.make(for: student, on: compute, keepingIn: "teacher-answers.jsonl")
+    let task = student.map { card, task in
+      let generate = engine.generate(task.prompt(in: template, precision, isFineTuned: true))
+      let model = TaskModel(task, calibrates: false, generate)
+      return ServedTask(Predictor(model, card: card, fallback: fallback), card: card)
+    }
     let name =
       name ?? hubName(model)?.repository
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent
-    let server = try ChatServer(
-      loaded, name: name, template: template, compute: compute, limits: limits,
-      host: host == "all" ? nil : host, port: port)
+    let server = ChatServer(
+      engine, name: name, host: host == "all" ? nil : host, port: port, task: task)
     let host = host == "all" ? "HOST" : host
     try await untilStopped {
+      async let _: Void? = fallback?.engine?.run()
       try await server.run { log("comd: serving \(name) at http://\(host):\($0)/v1") }
+    }
+  }
+}
+
+extension ServedTask {
+  fileprivate init(_ predictor: Predictor, card: TaskCard) {
+    final class Tally: Sendable {
+      let counts: Mutex<PredictionTally>
+      init(_ counts: PredictionTally) { self.counts = Mutex(counts) }
+    }
+    let tally = Tally(PredictionTally(expecting: card.validation, predictor.calibration))
+    self.init(prompt: predictor.model.task.prompt) { bytes in
+      do {
+        let prediction = try await predictor.predict(
+          InputImage(name: "the image", content: .bytes(bytes)))
+        tally.counts.withLock { _ = $0.add(.success(prediction)) }
+        var reply = prediction.reply
+        reply.text = prediction.answer.text
+        return Reply(
+          reply, confidence: prediction.confidence, source: prediction.source.rawValue,
+          fallback: prediction.fallback)
+      } catch let problem as Unanswered {
+        throw Refusal("\(problem)")
+      }
     }
   }
 }

@@ -9,11 +9,14 @@ struct SettledJob: Hashable, Sendable {
   var scores: JudgeScores?
   /// The result of a fine-tuning job.
   var student: Digest?
+  /// The whole outcome, or the job's id if it was quarantined; neither after a restart.
+  var outcome: JobOutcome?
+  var quarantined: JobID?
 }
 
 extension SettledJob {
   init(_ purpose: JobKind, _ outcome: JobOutcome) {
-    self.init(purpose: purpose)
+    self.init(purpose: purpose, outcome: outcome)
     if purpose.isFineTuning {
       student = outcome.student
     } else if case .success(let result) = outcome {

@@ -198,7 +198,7 @@ extension JobBoard {
     settle(id)
     entries[id]?.state = .quarantined(reason)
     entries[id]?.followers = []
-    effects.settled.append(SettledJob(purpose: entry.job.purpose, text: nil))
+    effects.settled.append(SettledJob(purpose: entry.job.purpose, quarantined: id))
     for follower in entry.followers { quarantine(follower, .sameRequest(as: id), &effects) }
   }
 

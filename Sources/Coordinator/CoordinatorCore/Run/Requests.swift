@@ -88,7 +88,10 @@ extension RunMachine {
   private func teacherAnswerRequest(
     _ instruction: Instruction, of input: RunInput
   ) -> GenerationRequest {
-    request(
+    if let task = settings.task, let image = instruction.images.first {
+      return task.teacher.request(about: image, to: input.teacher)
+    }
+    return request(
       .teacherAnswer(instruction.id), model: input.teacher,
       prompt: settings.prompts.answer(instruction.messages, in: settings.teacherTemplate),
       settings.teacher)
@@ -140,6 +143,12 @@ extension RunMachine {
     let question = (isTeacher ? set.teacherItems ?? set.items : set.items)[item]
     let template = isTeacher ? settings.teacherTemplate : settings.studentTemplate
     let model = isTeacher ? input.teacher : state.student(after: iteration, base: input.student)
+    if let task = settings.task, evaluation.set == input.validation,
+      let image = question.images.first
+    {
+      let prompt = isTeacher ? task.teacher : iteration == 0 ? task.untrained : task.student
+      return prompt.request(about: image, to: model)
+    }
     var messages = question.messages
     for index in messages.indices where evaluation.subject == .studentBlind {
       messages[index].parts = messages[index].texts.map { .text($0) }

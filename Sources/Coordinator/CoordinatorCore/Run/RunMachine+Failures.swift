@@ -14,7 +14,7 @@ extension RunMachine {
 
   /// Aborts the run if no worker can use a model, or if too many jobs were quarantined.
   mutating func abortIfJobsFail(at now: Moment, _ effects: inout Effects) {
-    if board.quarantined > RunSettings.badRecordsMin {
+    if board.quarantined > RunSettings.badRecordsMin, !isOpenEnded {
       let all = board.counts.settled + board.counts.unsettled + backlog.count
       let allowed = max(RunSettings.badRecordsMin, Int(Double(all) * settings.badRecordShare))
       if board.quarantined > allowed {

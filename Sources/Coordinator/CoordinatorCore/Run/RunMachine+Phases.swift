@@ -102,6 +102,8 @@ extension RunMachine {
       for subject in EvaluationSubject.allCases {
         // The teacher does not change, so it is evaluated once.
         if subject == .teacher, iteration > 0 { continue }
+        // Without its image, every question of a task is the same.
+        if subject == .studentBlind, settings.task != nil, set == input.validation { continue }
         let evaluation = EvaluationRun(subject: subject, set: set)
         guard items > 0, !state.hasScore(evaluation, iteration: iteration) else { continue }
         state.answersMissing[evaluation] = items
@@ -143,6 +145,7 @@ extension RunMachine {
         state.proposals[from] = Proposal(
           from: from, images: state.freshImages[from].map { [$0] }, reply: job.text,
           isTruncated: job.isTruncated)
+      case .evaluation(_, _, let number, _) where isOpenEnded: deliver(job, number, &effects)
       case .evaluation(let subject, let set, _, let iteration):
         answered(EvaluationRun(subject: subject, set: set), iteration: iteration, &effects)
       case .fineTuning(let iteration): fineTuned(iteration, student: job.student, &effects)
@@ -232,7 +235,8 @@ extension RunMachine {
   /// Ends the phase when all its work is done, and begins the next.
   /// - Returns: whether it did.
   mutating func endPhase(at now: Moment, _ effects: inout Effects) -> Bool {
-    guard backlog.isEmpty, board.isSettled, state.answersMissing.isEmpty, state.scoring.isEmpty
+    guard backlog.isEmpty, board.isSettled, state.answersMissing.isEmpty, state.scoring.isEmpty,
+      !isOpenEnded
     else { return false }
     if hasNoUsableResults {
       abortRun(
@@ -256,7 +260,7 @@ extension RunMachine {
     }
     let next = settings.method.phase(
       after: state.phase, pools: state.pools, scores: state.evaluations,
-      validationSet: input?.validation)
+      validationSet: input?.validation, isTask: settings.task != nil)
     begin(next, at: now, &effects)
     return true
   }

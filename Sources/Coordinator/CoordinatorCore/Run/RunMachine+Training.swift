@@ -25,7 +25,10 @@ extension RunMachine {
   ) {
     guard state.awaitingDataset == id, let input else { return }
     state.awaitingDataset = nil
-    var recipe = id == .pretraining ? settings.pretrain : settings.finetune
+    var recipe =
+      id == .pretraining
+      ? settings.pretrain.extended(to: settings.minPretrainSteps, samples: samples)
+      : settings.finetune.extended(to: settings.minFinetuneSteps, samples: samples)
     recipe.seed = state.seeds.training(id)
     recipe.precision = settings.studentPrecision
     if id == .pretraining { recipe.encoderTeacher = input.encoderTeacher }

@@ -24,6 +24,8 @@ public struct RunMachine: Sendable {
   /// Nil until the first `.prepared` event.
   public internal(set) var input: RunInput?
   var isPaused = false
+  /// Whether the process submits the jobs; see `init(predictingWith:)`.
+  public internal(set) var isOpenEnded = false
   /// Draining members that have not been told to leave yet, because training may still need them.
   var leaving: Set<WorkerID> = []
   /// Names of workers that were lost, or have not reconnected since the coordinator restarted. They
@@ -96,6 +98,7 @@ public struct RunMachine: Sendable {
     case .manifestWritten(let id, let checkpoint):
       if training?.plan.training == id { training?.saved(checkpoint, &effects) }
     case .evaluationScored(let score): evaluationScored(score, &effects)
+    case .submitted(let request, let number): submit(request, number: number, &effects)
     case .command(let command): perform(command, at: now, &effects)
     }
     if effects.wrong.isEmpty { advance(at: now, &effects) }

@@ -51,6 +51,11 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var fineTuningCommand: String?
   /// Nil in runs of 1.0, which always ask the teacher.
   public var answers: AnswerSource?
+  /// Set if the run has one prompt for all images.
+  public var task: TaskPrompts?
+  /// The fewest steps of each training run; see `TrainingRecipe.extended`.
+  public var minPretrainSteps: Int?
+  public var minFinetuneSteps: Int?
   /// This many jobs of a phase may always be quarantined, however small the phase is.
   static let badRecordsMin = 10
 
@@ -84,7 +89,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
     case run, method, prompts, teacherTemplate, studentTemplate, judgeFormat, augmentorFormat
     case teacherPrecision, studentPrecision, teacher, student, judge, augmentor, pretrain
     case kernelSet, reuse, timing, limits, badRecordShare, scores, protocolVersion
-    case dependsOnKernels, verification, answers
+    case dependsOnKernels, verification, answers, task, minPretrainSteps, minFinetuneSteps
     case finetune = "tune"
     case hasExternalEngine = "hasOutsideAnswers"
     case fineTuningCommand = "tuningCommand"
@@ -96,8 +101,9 @@ extension RunSettings {
   /// untrusted input.
   public var isSound: Bool {
     let roles = [teacher, student, judge, augmentor]
+    let prompts = task.map { [$0.teacher, $0.untrained, $0.student] } ?? []
     return [pretrain, finetune].allSatisfy(\.isSound) && timing.isSound && limits.isSound
-      && roles.allSatisfy { ClosedRange.tokens.contains($0.maxTokens) }
+      && (roles.map(\.maxTokens) + prompts.map(\.maxTokens)).allSatisfy(ClosedRange.tokens.contains)
       && ClosedRange.iterations.contains(method.iterations)
       && [method.judgeAttempts, method.turnsMax].allSatisfy(ClosedRange.attempts.contains)
       && ClosedRange.counts.contains(method.instructionCharactersMax)

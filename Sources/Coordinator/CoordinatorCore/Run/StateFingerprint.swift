@@ -158,6 +158,7 @@ public struct EffectsHash: Hashable, Sendable {
     case .finish: combine(64)
     case .fail: combine(66)
     case .startAgain: combine(67)
+    case .deliver(let number, _): combine(69, 0, number)
     case .importInstructions(let decisions): combine(68, 0, decisions.count)
     }
   }

@@ -53,7 +53,7 @@ public final class Generator {
     contextMax = min(limits.contextMax ?? model.contextLength, model.contextLength)
     let parts = ModelParts(model, trained: nil, positions: contextMax, on: compute, arena)
     (tower, projector, decoder) = (parts.tower, parts.projector, parts.decoder)
-    features = FeatureCache(bytesMax: limits.featureBytesMax)
+    features = FeatureCache(bytesMax: limits.featureBytesMax, countMax: ImageNumbers.keysMax)
     let layout = PageLayout(
       layers: model.text.layerCount, rows: limits.pageRows,
       keyValueHeads: model.text.keyValueHeadCount, headSize: model.text.headSize,

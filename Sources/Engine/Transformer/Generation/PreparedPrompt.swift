@@ -62,7 +62,7 @@ extension PreparedPrompt.Part {
 /// Assigns ids to images; equal keys get equal ids.
 struct ImageNumbers {
   /// The table is cleared at this size, which is safe because ids are never reused.
-  private static let keysMax = 4_096
+  static let keysMax = 4_096
 
   private var numbers: [String: Int] = [:]
   private var next = 0

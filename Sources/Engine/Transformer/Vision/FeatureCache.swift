@@ -9,11 +9,15 @@ struct FeatureCache {
   }
 
   private let bytesMax: Int
+  private let countMax: Int
   private var bytes = 0
   private var uses: UInt64 = 0
   private var entries: [String: Entry] = [:]
 
-  init(bytesMax: Int) { self.bytesMax = bytesMax }
+  /// - Parameter countMax: bounds the overhead per entry, which dominates for tiny features.
+  init(bytesMax: Int, countMax: Int = .max) {
+    (self.bytesMax, self.countMax) = (bytesMax, countMax)
+  }
 
   mutating func features(of key: String) -> (features: FloatBuffer, layout: ImageLayout)? {
     guard var entry = entries[key] else { return nil }
@@ -27,7 +31,7 @@ struct FeatureCache {
   mutating func keep(_ features: FloatBuffer, _ layout: ImageLayout, of key: String) {
     let size = 4 * features.count
     guard size <= bytesMax, entries[key] == nil else { return }
-    while bytes + size > bytesMax { removeOldest() }
+    while bytes + size > bytesMax || entries.count == countMax { removeOldest() }
     let own = FloatBuffer(zeros: features.count)
     own.copy(from: features)
     uses += 1

@@ -154,10 +154,18 @@ struct  Comd__ReplyForm
    * The two scores express which of two answers is better.
    */
   protobuf_c_boolean preference;
+  /*
+   * Each of the choices is scored by all its tokens.
+   */
+  protobuf_c_boolean classification;
+  /*
+   * A JSON Schema; if it is not empty, the reply is a document of it.
+   */
+  ProtobufCBinaryData schema;
 };
 #define COMD__REPLY_FORM__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__reply_form__descriptor) \
-    , {0,NULL}, 0,NULL, 0 }
+    , {0,NULL}, 0,NULL, 0, 0, {0,NULL} }
 
 
 struct  Comd__GenerationRequest

@@ -1,4 +1,3 @@
-import Datasets
 import Executors
 import Foundation
 import JSON
@@ -8,13 +7,13 @@ import JSON
 /// A file beside it has the settings of its answers: those of different models or prompts are never
 /// mixed.
 struct PredictionFile {
-  /// The images that it had when it was opened.
-  private(set) var answered: Set<FileName> = []
   private let file: FileHandle
 
-  /// - Parameter settings: by the names that users know them by.
+  /// - Parameters:
+  ///   - settings: by the names that users know them by.
+  ///   - answered: called with each image that the file has.
   /// - Throws: `CommandError` if the file is in use, or has other answers or other content.
-  init(_ path: String, settings: [String: String]) throws {
+  init(_ path: String, settings: [String: String], answered: (String) throws -> Void) throws {
     var status = stat()
     guard stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
       throw CommandError.usage("--out: \(path) is not a regular file; name one")
@@ -23,9 +22,9 @@ struct PredictionFile {
     guard flock(file.fileDescriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
       throw CommandError.failed("another process is writing \(path); wait for it, or stop it")
     }
-    let saved = try Data(contentsOf: URL(filePath: path), options: .mappedIfSafe)
+    let size = try file.seekToEnd()
     let settingsPath = path + ".settings"
-    guard !saved.isEmpty else {
+    guard size > 0 else {
       let encoder = JSONEncoder()
       encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
       try write(encoder.encode(settings), toFile: settingsPath)
@@ -35,27 +34,45 @@ struct PredictionFile {
     guard let text = FileManager.default.contents(atPath: settingsPath),
       let before = try? JSONDecoder().decode([String: String].self, from: text)
     else { throw CommandError.usage("\(path) exists, but \(settingsPath) does not; \(remedy)") }
-    let changed = settings.keys.filter { before[$0] != settings[$0] }.sorted()
+    let changed = Set(settings.keys).union(before.keys).filter { before[$0] != settings[$0] }
+      .sorted()
     guard changed.isEmpty else {
       throw CommandError.usage(
         "\(path) was written with other settings (\(changed.joined(separator: ", "))); \(remedy)")
     }
-    // The piece after the last line break is empty, unless a write was interrupted.
-    let lines = saved.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-    for (index, line) in lines.enumerated() where !line.isEmpty {
-      let isLast = index == lines.count - 1
+    let reader = try FileHandle(forReadingFrom: URL(filePath: path))
+    defer { try? reader.close() }
+    func image(in line: ArraySlice<UInt8>) -> String? {
       if case .string(let name) = try? JSONParser.parse(Array(line), .strict)["image"] {
-        answered.insert(FileName(name))
-        if isLast { try file.write(contentsOf: Data("\n".utf8)) }
-      } else if isLast {
-        try file.truncate(atOffset: UInt64(saved.count - line.count))
+        name
       } else {
-        throw CommandError.usage("\(path):\(index + 1): not a prediction; remove the line")
+        nil
       }
+    }
+    var (rest, number) = (ArraySlice<UInt8>(), 0)
+    while let chunk = try reader.read(upToCount: 1 << 16), !chunk.isEmpty {
+      let lines = (Array(rest) + chunk).split(
+        separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+      rest = lines.last ?? []
+      for line in lines.dropLast() {
+        number += 1
+        if line.isEmpty { continue }
+        guard let name = image(in: line) else {
+          throw CommandError.usage("\(path):\(number): not a prediction; remove the line")
+        }
+        try answered(name)
+      }
+    }
+    // Nothing follows the last line break, unless a write was interrupted.
+    if let name = image(in: rest) {
+      try answered(name)
+      try file.write(contentsOf: Data("\n".utf8))
+    } else {
+      try file.truncate(atOffset: size - UInt64(rest.count))
     }
   }
 
-  func append(_ prediction: Prediction) throws {
-    try file.write(contentsOf: prediction.json.encoded(indented: false) + "\n".utf8)
+  func append(_ prediction: JSONValue) throws {
+    try file.write(contentsOf: prediction.encoded(indented: false) + "\n".utf8)
   }
 }

@@ -1,0 +1,69 @@
+import Domain
+import Foundation
+import Tasks
+
+extension Verdict {
+  /// The first sections of a task's report page.
+  ///
+  /// - Parameter image: an image of the run as a thumbnail; nil if its file is gone.
+  func html(image: (Digest) -> [UInt8]?) -> String {
+    let cards = disagreements.map {
+      imageCard(
+        image($0.digest), name: $0.image,
+        [
+          ("teacher", $0.teacher), ("student", $0.student), ("confidence", percent($0.confidence)),
+          ("label", $0.label),
+        ])
+    }
+    let changes = advice.map { "<li>\(escaped($0))</li>" }.joined()
+    return """
+      <p class="summary"><b>\(escaped(headline))</b> \(escaped(reasons.joined(separator: " ")))</p>
+      <p>The task: \(escaped(prompt))</p>
+      \(advice.isEmpty ? "" : "<h2>What to change</h2><ul>\(changes)</ul>")
+      \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
+      \(htmlTable("Accuracy on human labels", accuracyTable))
+      \(htmlTable("Speed, memory and cost", speedTable))
+      \(remarks.map { "<p>\(escaped($0))</p>" }.joined())
+      \(confusionMatrix)
+      \(cards.isEmpty ? "" : "<h2>The most confident disagreements</h2>")
+      <section class="cards">\(cards.joined(separator: "\n"))</section>
+      """
+  }
+
+  /// Each cell is shaded by its share of the row.
+  private var confusionMatrix: String {
+    if confusion.isEmpty { return "" }
+    let head = classes.map { "<th><span>\(escaped(shortened($0.name)))</span></th>" }.joined()
+    let rows = zip(classes, confusion).map { own, counts in
+      let cells = counts.map { count in
+        let share = Double(count) / Double(max(1, own.student.total))
+        let shade = String(format: "background:rgba(0,114,178,%.2f)", 0.1 + 0.6 * share)
+        return count == 0 ? "<td></td>" : "<td style=\"\(shade)\">\(count)</td>"
+      }
+      return "<tr><th>\(escaped(shortened(own.name)))</th>\(cells.joined())</tr>"
+    }
+    return """
+      <h2>Confusion matrix</h2><p>Rows are the teacher's answers, columns the student's.</p>
+      <div class="wide"><table class="matrix"><thead><tr><th></th>\(head)</tr></thead>
+      <tbody>\(rows.joined(separator: "\n"))</tbody></table></div>
+      """
+  }
+}
+
+/// An image with facts about it; those without a value are omitted.
+func imageCard(_ image: [UInt8]?, name: String, _ facts: [(String, String?)]) -> String {
+  let rows = facts.compactMap { key, value in value.map { "<dt>\(key)</dt><dd>\(escaped($0))</dd>" }
+  }
+  return """
+    <figure>\(image.map { imageTag($0, alt: name) } ?? "")\
+    <figcaption>\(escaped(name))</figcaption><dl>\(rows.joined())</dl></figure>
+    """
+}
+
+/// - Parameter bytes: a PNG or JPEG file.
+func imageTag(_ bytes: [UInt8], alt: String) -> String {
+  let type = bytes.starts(with: [0xff]) ? "jpeg" : "png"
+  return
+    "<img alt=\"\(escaped(alt))\" "
+    + "src=\"data:image/\(type);base64,\(Data(bytes).base64EncodedString())\">"
+}

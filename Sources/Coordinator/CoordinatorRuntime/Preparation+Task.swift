@@ -1,0 +1,232 @@
+import ChatTemplates
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Executors
+import Formats
+import Foundation
+import BlobStore
+import Logging
+import PromptEncoding
+import Settings
+import Store
+import Tasks
+
+/// What a task's run decides when it starts.
+struct TaskPlan: Codable, Sendable {
+  var split: TaskSplit
+  /// The generated images that measure a model's bias; empty if there is no calibration.
+  var calibration: [Digest]
+  /// From an earlier run, for the case that this one has only stored answers.
+  var teacherSpeed: Verdict.Speed?
+
+  /// The images of the validation phase, in the order of its items.
+  var evaluated: [Digest] { split.evaluation.map(\.digest) + calibration }
+}
+
+extension RunStore {
+  /// Imports the results of another run. If that has a task, this run keeps its validation images.
+  func inherit(from other: String, _ log: Logger) throws {
+    let count = try importResults(from: other)
+    log.info("imported \(count) results from \(other)")
+    guard try phase() == .preparing,
+      var plan: TaskPlan = try RunStore(reading: other).largeValue(Fact.task)
+    else { return }
+    let report = FileManager.default.contents(atPath: RunFolder(path: other).report)
+      .flatMap { try? RunReport.decoder().decode(RunReport.self, from: $0) }
+    plan.teacherSpeed = report?.verdict?.teacher
+    try setLargeValue(Fact.previousTask, plan)
+  }
+}
+
+extension Preparation {
+  /// With fewer training images than this, a run is refused; with fewer than the second, it warns.
+  private static let trainingImages = (min: 12, few: 100)
+
+  /// The pool of a task: one instruction for each training image, with its label as the reference.
+  func readPool(of task: TaskSettings, for models: [(CheckedModel, ChatTemplate)]) throws
+    -> ImportedPool
+  {
+    for (model, _) in models { try model.requireVision() }
+    var skipped = SkippedRecords(phase: Self.imageFolderTitle)
+    let plan: TaskPlan
+    if try store.phase().hasPool, let kept: TaskPlan = try store.largeValue(Fact.task) {
+      plan = kept
+      // The inventory was lost.
+      _ = fileDigests.digests(
+        ofImages: (kept.split.evaluation + kept.split.training).map(\.name),
+        in: imageFolder(of: task))
+    } else {
+      plan = try makePlan(task, skipping: &skipped)
+      try store.setLargeValue(Fact.task, plan)
+    }
+    try fileDigests.save()
+    func draft(_ image: Digest, name: String = "", label: String? = nil) -> InstructionDraft {
+      InstructionDraft(
+        messages: [.user(task.definition.prompt, images: [image])], reference: label,
+        task: .conversation, lineage: .imported(record: name, turn: 0))
+    }
+    let drafts = plan.split.training.map { draft($0.digest, name: $0.name, label: $0.label?.text) }
+    if let problem = drafts.first.flatMap({ tooLong($0.instruction.messages, for: models) }) {
+      throw PreparationError.model(path: "task.prompt", what: "\(problem)")
+    }
+    return ImportedPool(
+      instructions: Pools(imported: drafts).cache, validation: plan.evaluated.map { draft($0) },
+      total: plan.split.images, skipped: skipped)
+  }
+
+  /// Labeled images may also be beside their labels.
+  private func imageFolder(of task: TaskSettings) -> ImageFolder {
+    ImageFolder(
+      settings.data.images, roots: settings.reading.imageRoots + task.labels.map(labelFolder))
+  }
+
+  private func makePlan(_ task: TaskSettings, skipping skipped: inout SkippedRecords) throws
+    -> TaskPlan
+  {
+    let listing = try ImageListing(folder: settings.data.images)
+    let previous: TaskPlan? = try store.largeValue(Fact.previousTask)
+    let teacher =
+      try settings.endpoints[.teacher]?.digest ?? model(settings.models.teacher, .teacher).1
+    let calibration =
+      task.calibrates && task.definition.choices != nil
+      ? try (0..<calibrationImageCount).map { try store.blobs.put(calibrationImage($0).png()) } : []
+    // Answers from a preview are paid for by this run, so they must not make its sample larger.
+    let known = Set(previous.map { $0.evaluated + $0.split.training.map(\.digest) } ?? [])
+    func isAnswered(_ image: Digest) throws -> Bool {
+      guard known.contains(image), let prompt = run.task?.teacher else { return false }
+      let address = Digest(of: .generation(prompt.request(about: image, to: teacher)))
+      return try !store.results(for: [address]).isEmpty
+    }
+    let calibrating = try calibration.count { try !isAnswered($0) }
+    var problems: [DataProblem.Kind] = []
+    var sampler = TaskSampler(
+      names: listing.images.map(\.text),
+      requestsMax: task.maxTeacherRequests - settings.spareTeacherRequests - calibrating,
+      seed: settings.method.seed
+    ) { names in
+      try contents(of: names, in: imageFolder(of: task)).map { result in
+        if case .failure(let problem) = result { problems.append(problem) }
+        return try? result.get()
+      }
+    }
+    sampler.labels = try TaskLabels(
+      task, settings, images: listing.images, in: imageFolder(of: task)
+    )
+    .read(reportingIn: folder, log)
+    (sampler.previous, sampler.groupsByFolder) = (previous?.split, task.groupsByFolder)
+    sampler.validationSize = settings.data.validationSize
+    progress.begin("reading images", unit: "images")
+    defer { progress.end() }
+    var split = try sampler.split(isAnswered: isAnswered)
+    split.requests += calibrating
+    for problem in problems { skipped.add(DataProblem(file: settings.data.images, problem)) }
+    skipped.add(sampler.excluded, in: settings.data.images)
+    skipped.add(listing, in: settings.data.images)
+    // A folder is not a curated dataset: any number of its files may be skipped.
+    try skipped.finish(of: listing.files, atMost: 1, in: folder, log)
+    if sampler.lookalikes > 0 {
+      log.warning(
+        """
+        \(sampler.lookalikes) validation images look like many others, so only their exact copies \
+        are kept out of training. If they are frames of a few sources, use --group-by folder
+        """)
+    }
+    try check(split, of: task, after: previous?.split)
+    let isSameTeacher = try known.contains(where: isAnswered)
+    let teacherSpeed = isSameTeacher ? previous?.teacherSpeed : nil
+    return TaskPlan(split: split, calibration: calibration, teacherSpeed: teacherSpeed)
+  }
+
+  private func contents(of names: [String], in images: ImageFolder) throws
+    -> [Result<TaskSampler.Content, DataProblem.Kind>]
+  {
+    let results = concurrentMap(names, chunk: 1) { [fileDigests, progress] name in
+      defer { progress.add(1) }
+      do throws(DataProblem.Kind) {
+        let digest = try fileDigests.digest(ofImage: name, in: images)
+        guard let image = try? Image.decode(fileDigests.content(of: digest), name: name) else {
+          throw .imageUnreadable(name, "it changed while it was read")
+        }
+        return Result<TaskSampler.Content, DataProblem.Kind>.success((digest, Thumbnail(image)))
+      } catch {
+        return .failure(error)
+      }
+    }
+    try fileDigests.saveNowAndThen()
+    return results
+  }
+
+  /// Says what the run will do, and whether that is too little to learn from.
+  private func check(_ split: TaskSplit, of task: TaskSettings, after previous: TaskSplit?) throws {
+    let (training, validation) = (split.training.count, split.validation.count)
+    let more = split.unused > 0 ? "raise --max-teacher-requests" : "add images"
+    if validation == 0 {
+      throw PreparationError.model(
+        path: settings.data.images,
+        what: "no image can be used for validation"
+          + (task.groupsByFolder ? ": --group-by folder needs several subfolders" : ""))
+    }
+    guard training >= Self.trainingImages.min else {
+      throw PreparationError.model(
+        path: settings.data.images,
+        what: "\(training) images for training are too few to learn from: \(more)")
+    }
+    let steps = settings.finetune.extended(to: settings.minSteps.finetune, samples: training)
+      .steps(samples: training)
+    let labeled = [split.training, split.evaluation].map { $0.count { $0.label != nil } }
+    log.info(
+      """
+      \(training) images for training (\(steps) steps), \(validation) for validation\
+      \(split.labeled.isEmpty ? "" : ", \(split.labeled.count) more for their labels"); \
+      the teacher gets \(split.requests) requests
+      """)
+    if !task.labels.isEmpty {
+      log.info("\(labeled[0]) labels take the teacher's place, \(labeled[1]) measure accuracy")
+    }
+    if split.unused > 0 {
+      log.info("\(split.unused) more images are not used: see --max-teacher-requests")
+    }
+    if let previous {
+      let kept = Set(previous.validation.map(\.digest)).intersection(split.validation.map(\.digest))
+      log.log(
+        level: kept.count < previous.validation.count ? .warning : .info,
+        "\(kept.count) of the earlier run's \(previous.validation.count) validation images are kept"
+      )
+    }
+    let classes = task.definition.choices?.names.count ?? 0
+    if training < max(Self.trainingImages.few, Verdict.examplesMin * classes) {
+      log.warning("\(training) training images are probably too few for this task: \(more)")
+    } else if steps < 20 {
+      log.warning("\(steps) steps are probably too few: raise finetune.num_train_epochs")
+    }
+    if validation < ConfidenceRecord.imagesNeeded(for: Verdict.fallbackAgreement) {
+      let remedy = previous == nil ? more : "they are the earlier run's; raise data.validation_size"
+      log.warning("\(validation) validation images give only a rough verdict: \(remedy)")
+    }
+  }
+}
+
+extension SkippedRecords {
+  mutating func add(_ listing: ImageListing, in folder: String) {
+    for (reason, files) in listing.skipped.sorted(by: { $0.key < $1.key }) {
+      for file in files { add(file: folder + "/" + file.text, topic: reason, reason: reason) }
+    }
+  }
+
+  fileprivate mutating func add(
+    _ excluded: [(name: String, reason: TaskSampler.Exclusion)], in folder: String
+  ) {
+    for (name, reason) in excluded {
+      let (topic, details) =
+        switch reason {
+        case .copy(let other): ("duplicate image", "is a copy of \(other)")
+        case .nearDuplicate(let other):
+          ("near duplicate", "looks like the validation image \(other)")
+        case .validationFolder: ("in a validation folder", "is in a folder of the validation set")
+        }
+      add(file: folder, topic: topic, reason: "image \(name) \(details)")
+    }
+  }
+}

@@ -1,0 +1,108 @@
+import Datasets
+import Domain
+import Foundation
+import Logging
+import Settings
+import Store
+import Tasks
+
+/// Reads the labels of a task, and finds the image that each one is for.
+struct TaskLabels {
+  private let task: TaskSettings
+  private let settings: ClusterSettings
+  private let images: ImageFolder
+  /// The names of the folder's images: by their real path, and by their file name alone.
+  private let byPath: [String: String]
+  private let byFileName: [String: [String]]
+
+  init(
+    _ task: TaskSettings, _ settings: ClusterSettings, images names: [FileName],
+    in images: ImageFolder
+  ) {
+    (self.task, self.settings, self.images) = (task, settings, images)
+    let names = task.labels.isEmpty ? [] : names.map(\.text)
+    let root = realPath(images.path)
+    byPath = Dictionary(names.map { (root + "/" + $0, $0) }) { first, _ in first }
+    byFileName = Dictionary(grouping: names, by: lastPart)
+  }
+
+  /// The labels by the name of their image. A later file overrides an earlier one, but the
+  /// teacher's answer never overrides a human's.
+  ///
+  /// - Throws: `DataProblem` for an unreadable file; `PreparationError` if too many labels, or all,
+  ///   are invalid.
+  func read(reportingIn folder: RunFolder, _ log: Logger) throws -> [String: TaskSplit.Label] {
+    var labels: [String: TaskSplit.Label] = [:]
+    var (skipped, total) = (SkippedRecords(phase: "labels"), 0)
+    for path in task.labels {
+      let records = readLabels(path, encoding: settings.reading.encoding)
+      if records.isEmpty { log.warning("\(path) has no labels: is the column `label` filled in?") }
+      total += records.count
+      var own: [String: TaskSplit.Label] = [:]
+      for result in records {
+        switch result {
+        case .failure(let problem) where problem.isRecordProblem: skipped.add(problem)
+        case .failure(let problem): throw problem
+        case .success(let record):
+          do throws(DataProblem.Kind) {
+            let (name, label) = try (name(of: record.image, in: path), label(of: record))
+            if label.isHuman, let other = own[name], other.isHuman, other != label {
+              throw .unexpected("the label of \(name)", "\(other.text), as further up")
+            }
+            if label.isHuman || own[name] == nil { own[name] = label }
+          } catch {
+            skipped.add(DataProblem(file: path, line: record.line, error))
+          }
+        }
+      }
+      labels.merge(own) { $0.isHuman && !$1.isHuman ? $0 : $1 }
+    }
+    try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
+    if labels.isEmpty, let first = skipped.records.first {
+      throw PreparationError.model(path: "task.labels", what: "no label is valid; \(first)")
+    }
+    return labels
+  }
+
+  private func label(of record: LabelRecord) throws(DataProblem.Kind) -> TaskSplit.Label {
+    guard let text = task.definition.canonical(record.label) else {
+      let allowed = task.definition.choices.map {
+        "one of " + $0.names.prefix(20).joined(separator: ", ")
+      }
+      throw .unexpected(
+        "the label \(String(record.label.prefix(60)).debugDescription)",
+        allowed ?? "a complete document of the schema")
+    }
+    return TaskSplit.Label(text: text, isHuman: record.isHuman)
+  }
+
+  /// A path may start at the folder of images or at that of the labels. A file name alone is enough
+  /// if only one image has it.
+  private func name(of written: String, in labels: String) throws(DataProblem.Kind) -> String {
+    let file: String
+    do {
+      file = try images.file(String(written.trimmingPrefix("./")))
+    } catch {
+      if let beside = try? images.file(labelFolder(labels) + "/" + written) {
+        file = beside
+      } else if let names = byFileName[written], names.count == 1 {
+        return names[0]
+      } else {
+        throw error
+      }
+    }
+    let inside = file.hasPrefix(images.path + "/") ? file.dropFirst(images.path.count) : nil
+    return byPath[inside.map { realPath(images.path) + $0 } ?? realPath(file)] ?? file
+  }
+}
+
+/// The folder of a file of labels, or the folder of class folders itself.
+func labelFolder(_ path: String) -> String {
+  var isFolder: ObjCBool = false
+  _ = FileManager.default.fileExists(atPath: path, isDirectory: &isFolder)
+  return isFolder.boolValue ? path : (path as NSString).deletingLastPathComponent
+}
+
+private func realPath(_ path: String) -> String {
+  URL(filePath: path).resolvingSymlinksInPath().path
+}

@@ -1,0 +1,76 @@
+public import Domain
+
+/// The task of a served student. A request that is one image, alone or with the task's prompt, gets
+/// the answer that `comd predict` would write; any other request is ordinary chat.
+public struct ServedTask: Sendable {
+  public struct Reply: Sendable {
+    var result: GenerationResult
+    var confidence: Double?
+    var source: String
+    var fallback: String?
+
+    /// - Parameters:
+    ///   - result: its text is the answer.
+    ///   - source: `student` or `teacher`.
+    ///   - fallback: why the teacher did not answer, although it was needed.
+    public init(_ result: GenerationResult, confidence: Double?, source: String, fallback: String?)
+    {
+      (self.result, self.confidence) = (result, confidence)
+      (self.source, self.fallback) = (source, fallback)
+    }
+  }
+
+  /// The request cannot be answered; the client gets status 400.
+  public struct Refusal: Error {
+    var reason: String
+    public init(_ reason: String) { self.reason = reason }
+  }
+
+  private let prompt: String
+  private let answer: @Sendable ([UInt8]) async throws -> Reply
+
+  /// - Parameter answer: gets the image's file; it may throw `Refusal`.
+  public init(prompt: String, answer: @escaping @Sendable ([UInt8]) async throws -> Reply) {
+    (self.prompt, self.answer) = (prompt, answer)
+  }
+
+  /// Nil for ordinary chat.
+  ///
+  /// - Throws: `ChatProblem`.
+  func reply(to request: ChatRequest) async throws -> Reply? {
+    guard request.messages.count == 1, let message = request.messages.first, message.role == "user"
+    else { return nil }
+    let images = message.parts.filter { $0.imageURL != nil }
+    let text = trimmed(message.parts.compactMap(\.text).joined())
+    guard images.count == 1, text.isEmpty || text == trimmed(prompt) else { return nil }
+    if request.schema != nil || request.logprobs == true || !request.stops.isEmpty {
+      if !text.isEmpty { return nil }
+      throw ChatProblem(
+        "messages: with response_format, logprobs or stop, the message needs a text; an image "
+          + "alone asks the model's task, which has its own format")
+    }
+    do {
+      return try await answer(request.image(images[0]))
+    } catch let refusal as Refusal {
+      throw ChatProblem(refusal.reason)
+    }
+  }
+}
+
+extension ServedTask.Reply {
+  var progress: AsyncThrowingStream<ChatProgress, any Error> {
+    let end = ChatProgress.End(
+      reason: result.stop.isTruncated ? "length" : "stop", promptTokens: result.promptTokens,
+      replyTokens: max(1, result.tokens.count))
+    return AsyncThrowingStream {
+      $0.yield(ChatProgress(text: result.text, end: end))
+      $0.finish()
+    }
+  }
+
+  /// The member `task` of a response.
+  var members: [String: Any] {
+    let all: [String: Any?] = ["confidence": confidence, "source": source, "fallback": fallback]
+    return all.compactMapValues(\.self)
+  }
+}

@@ -1,0 +1,81 @@
+public import Domain
+import Foundation
+import JSON
+
+/// The answer that is given for an image.
+public struct LabelRecord: Hashable, Sendable {
+  /// Nil for an image in a class folder.
+  public var line: Int?
+  public var image: String
+  /// Text; for a JSON object or array, its JSON text.
+  public var label: String
+  /// False for an answer of the teacher that `--fallback` has kept.
+  public var isHuman = true
+}
+
+/// Reads labels from CSV, JSON Lines, a JSON array, or a folder that has one folder for each class.
+///
+/// Records with an empty label are omitted: they are not labeled yet. So are the student's own
+/// answers in a file of predictions.
+///
+/// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
+/// - Returns: a record or a problem for each label. Images of class folders have absolute paths.
+public func readLabels(_ path: String, encoding: TextEncoding = .utf8)
+  -> [Result<LabelRecord, DataProblem>]
+{
+  var status = stat()
+  if stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR { return classFolders(path) }
+  let expected =
+    #"CSV with the header image,label, or JSON such as {"image": "1.jpg", "label": "a"}"#
+  var bytes = BufferedFile(path, encoding: encoding)
+  // The first record reports a file that cannot be read.
+  let first = try? bytes.peekVisible()
+  let records: [Result<LabelRecord, DataProblem>]
+  if first == UInt8(ascii: "[") || first == UInt8(ascii: "{") {
+    records = JSONRecords(bytes, expected: expected).map { read in
+      read.flatMap { record in
+        do throws(DataProblem.Kind) {
+          return .success(try LabelRecord(record.value, line: record.line))
+        } catch {
+          return .failure(DataProblem(file: path, record: record.number, line: record.line, error))
+        }
+      }
+    }
+  } else {
+    records = CSVRecords(bytes, columns: [CaptionFile.imageNames, labelNames], expected: expected)
+      .map { $0.map { LabelRecord(line: $0.line, image: $0.fields[0], label: $0.fields[1]) } }
+  }
+  return records.filter { (try? $0.get()).map { !trimmed($0.label).isEmpty } ?? true }
+}
+
+private let labelNames = ["label", "answer", "class", "category", "text"]
+
+extension LabelRecord {
+  fileprivate init(_ record: JSONValue, line: Int) throws(DataProblem.Kind) {
+    guard let image = try record.image(in: CaptionFile.imageNames) else { throw .missing("image") }
+    guard let name = labelNames.first(where: { record.member($0) != nil }) else {
+      throw .missing("label")
+    }
+    let text = record[name].map {
+      $0.name ?? String(decoding: $0.encoded(indented: false), as: UTF8.self)
+    }
+    // A label that someone has added to a prediction overrides its answer.
+    let source = name == "answer" ? record["source"]?.text : nil
+    self.init(
+      line: line, image: image, label: source == "student" ? "" : text ?? "",
+      isHuman: source != "teacher")
+  }
+}
+
+private func classFolders(_ path: String) -> [Result<LabelRecord, DataProblem>] {
+  do {
+    // Images beside the class folders have no label.
+    return try ImageListing(folder: path).images.compactMap { name in
+      let parts = name.text.split(separator: "/")
+      if parts.count == 1 { return nil }
+      return .success(LabelRecord(image: path + "/" + name.text, label: String(parts[0])))
+    }
+  } catch {
+    return [.failure(error)]
+  }
+}

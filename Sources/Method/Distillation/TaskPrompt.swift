@@ -1,0 +1,44 @@
+public import ChatTemplates
+public import Domain
+
+/// A task's prompt and the format of its answer, as one model is asked them.
+///
+/// Runs, previews, `comd predict` and `comd serve` all make their requests here, so a model gives
+/// the same answer to each of them, and a stored answer is found again.
+public struct TaskPrompt: Hashable, Codable, Sendable {
+  public var text: String
+  public var form: ReplyForm
+  public var maxTokens: Int
+  public var template: ChatTemplate
+  public var precision: Precision
+
+  public init(
+    text: String, form: ReplyForm, maxTokens: Int, template: ChatTemplate, precision: Precision
+  ) {
+    (self.text, self.form, self.maxTokens) = (text, form, maxTokens)
+    (self.template, self.precision) = (template, precision)
+  }
+
+  /// The request about one image: greedy, and without a system prompt.
+  public func request(about image: Digest, to model: Digest) -> GenerationRequest {
+    // The built-in engine does not sample choices: it computes their distribution.
+    let isScored = form.allowedCount > 0 && template != .messages
+    return GenerationRequest(
+      model: model, prompt: template.prompt([.user(text, images: [image])]),
+      sampling: Sampling(
+        temperature: isScored ? 1 : 0, maxTokens: maxTokens, seed: 0, stops: template.stops),
+      precision: precision, form: form)
+  }
+}
+
+/// How a run asks its task.
+public struct TaskPrompts: Hashable, Codable, Sendable {
+  public var teacher: TaskPrompt
+  /// The student before fine-tuning, which is asked like a teacher.
+  public var untrained: TaskPrompt
+  public var student: TaskPrompt
+
+  public init(teacher: TaskPrompt, untrained: TaskPrompt, student: TaskPrompt) {
+    (self.teacher, self.untrained, self.student) = (teacher, untrained, student)
+  }
+}

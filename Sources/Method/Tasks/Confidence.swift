@@ -1,0 +1,89 @@
+import Foundation
+
+/// How a student's confidence relates to its agreement with the teacher, on the validation set.
+public struct ConfidenceRecord: Hashable, Codable, Sendable {
+  /// `TaskAnswer.confidence` of the answers that agreed with the teacher's, and of the others.
+  public var agreed: [Double]
+  public var disagreed: [Double]
+
+  public init(agreed: [Double], disagreed: [Double]) {
+    (self.agreed, self.disagreed) = (agreed, disagreed)
+  }
+
+  public var count: Int { agreed.count + disagreed.count }
+
+  /// The bound on the agreement is one-sided, at this confidence level.
+  private static let level = 0.9
+
+  /// The fewest validation images that can show this agreement, even without a disagreement.
+  public static func imagesNeeded(for agreement: Double) -> Int {
+    Int((log(1 - level) / log(agreement)).rounded(.up))
+  }
+
+  /// The confidence below which images go to the teacher: the lowest at which the one-sided 90 %
+  /// bound on the resulting agreement reaches `agreement`.
+  ///
+  /// - Parameter agreement: above 0 and below 1. The teacher's own answers count as agreeing.
+  /// - Returns: nil with fewer images than `imagesNeeded(for:)`.
+  /// - Source: the exact binomial bound, Clopper and Pearson 1934.
+  public func threshold(for agreement: Double) -> Double? {
+    // In logarithms: the first terms underflow for thousands of images.
+    var (term, tail, allowed) = (Double(count) * log(agreement), 0.0, -1)
+    for errors in 0..<count {
+      tail += exp(term)
+      if tail > 1 - Self.level { break }
+      allowed = errors
+      term += log(Double(count - errors) / Double(errors + 1) * (1 - agreement) / agreement)
+    }
+    if allowed < 0 { return nil }
+    return disagreed.sorted(by: >).dropFirst(allowed).first?.nextUp ?? 0
+  }
+
+  /// The fraction of the validation set whose confidence is below a threshold.
+  public func share(below threshold: Double) -> Double {
+    Double((agreed + disagreed).count { $0 < threshold }) / Double(max(1, count))
+  }
+}
+
+/// Turns a student's confidence into the probability that the teacher gives the same answer.
+///
+/// - Source: logistic regression on the logit, Platt 1999. A weak prior toward the identity keeps
+///   it finite for a validation set without disagreements.
+public struct ConfidenceCalibration: Hashable, Sendable {
+  private var slope = 1.0
+  private var offset = 0.0
+
+  private static let prior = 0.25
+  /// Keeps the order of the answers even where the confidence predicts nothing.
+  private static let slopeMin = 0.01
+
+  public init(_ record: ConfidenceRecord) {
+    let samples =
+      record.agreed.map { (x: logit($0), y: 1.0) } + record.disagreed.map { (x: logit($0), y: 0.0) }
+    // Coordinate descent, by Newton steps of at most `step`.
+    let step = 0.25
+    for _ in 0..<400 {
+      for isSlope in [true, false] {
+        var (gradient, curvature) = (Self.prior * (isSlope ? slope - 1 : offset), Self.prior)
+        for (x, y) in samples {
+          let (p, feature) = (sigmoid(slope * x + offset), isSlope ? x : 1)
+          gradient += (p - y) * feature
+          curvature += p * (1 - p) * feature * feature
+        }
+        let change = max(-step, min(step, gradient / curvature))
+        if isSlope { slope = max(Self.slopeMin, slope - change) } else { offset -= change }
+      }
+    }
+  }
+
+  public func callAsFunction(_ confidence: Double) -> Double {
+    sigmoid(slope * logit(confidence) + offset)
+  }
+}
+
+private func sigmoid(_ x: Double) -> Double { 1 / (1 + exp(-x)) }
+
+private func logit(_ probability: Double) -> Double {
+  let p = max(1e-6, min(1 - 1e-6, probability))
+  return log(p / (1 - p))
+}

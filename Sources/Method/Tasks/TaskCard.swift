@@ -1,0 +1,66 @@
+import Foundation
+public import ModelTypes
+import Schemas
+
+/// The file in a student's folder that says what it was trained for, and how far it can be trusted.
+public struct TaskCard: Hashable, Codable, Sendable {
+  public struct Invalid: Error, CustomStringConvertible {
+    public let description: String
+  }
+
+  public static let fileName = "comd_task.json"
+  private static let fileBytesMax = 16 << 20
+
+  private var prompt: String
+  private var choices: [String]?
+  private var schema: String?
+  private var maxNewTokens: Int
+  /// The precision in which the student was validated.
+  public var precision: Precision
+  /// Whether the teacher's choices were calibrated; a fallback is asked in the same way.
+  public var teacherCalibration: Bool
+  public var validation: ConfidenceRecord
+
+  public init(
+    _ task: ImageTask, precision: Precision, teacherCalibration: Bool, validation: ConfidenceRecord
+  ) {
+    (prompt, choices, schema) = (task.prompt, task.choices?.names, task.schema)
+    (maxNewTokens, self.precision) = (task.maxTokens, precision)
+    (self.teacherCalibration, self.validation) = (teacherCalibration, validation)
+  }
+
+  /// Reads the card and the task in a model's folder; nil if it has none.
+  ///
+  /// - Throws: `Invalid`, with the file's path.
+  public static func read(inModel folder: String) throws(Invalid) -> (
+    card: TaskCard, task: ImageTask
+  )? {
+    let file = URL(filePath: folder + "/" + fileName).resolvingSymlinksInPath()
+    guard let found = try? FileManager.default.attributesOfItem(atPath: file.path) else {
+      return nil
+    }
+    do {
+      guard found[.type] as? FileAttributeType == .typeRegular,
+        found[.size] as? Int ?? 0 <= fileBytesMax
+      else { throw Invalid(description: "expected a file of at most \(fileBytesMax) bytes") }
+      let decoder = JSONDecoder()
+      decoder.keyDecodingStrategy = .convertFromSnakeCase
+      guard let card = try? decoder.decode(TaskCard.self, from: Data(contentsOf: file)) else {
+        throw Invalid(description: "it is unreadable or incomplete")
+      }
+      return (card, try card.task())
+    } catch {
+      throw Invalid(description: "\(folder)/\(fileName): \(error); copy it from its run again")
+    }
+  }
+
+  private func task() throws -> ImageTask {
+    guard (1...100_000).contains(maxNewTokens),
+      (validation.agreed + validation.disagreed).allSatisfy((0...1).contains)
+    else { throw Invalid(description: "a number is out of range") }
+    let answer: ImageTask.AnswerType =
+      try choices.map { .choice(try Choices($0)) }
+      ?? schema.map { try .init(schema: Array($0.utf8)) } ?? .text
+    return ImageTask(prompt: prompt, answer: answer, maxTokens: maxNewTokens)
+  }
+}

@@ -1,0 +1,238 @@
+public import Domain
+
+/// The images that a task's run uses, and what for. It is fixed when the run starts.
+public struct TaskSplit: Hashable, Codable, Sendable {
+  /// An answer that is given with the images.
+  public struct Label: Hashable, Codable, Sendable {
+    /// As `TaskAnswer.text`.
+    public var text: String
+    /// False for an answer that the teacher gave as a fallback: it trains, but measures nothing.
+    public var isHuman: Bool
+
+    public init(text: String, isHuman: Bool) { (self.text, self.isHuman) = (text, isHuman) }
+  }
+
+  public struct Item: Hashable, Codable, Sendable {
+    /// Relative to the folder of images, or absolute for a labeled image outside it.
+    public var name: String
+    public var digest: Digest
+    public var label: Label?
+  }
+
+  /// A random sample, on which agreement is measured.
+  public var validation: [Item] = []
+  /// Further labeled images that are not trained on, to measure accuracy.
+  public var labeled: [Item] = []
+  public var training: [Item] = []
+  /// The images of the folder, and how many of them the limit on requests leaves unused.
+  public var images = 0
+  public var unused = 0
+  /// The requests that the teacher gets for these images.
+  public var requests = 0
+
+  /// All images that are not trained on.
+  public var evaluation: [Item] { validation + labeled }
+}
+
+/// Draws a `TaskSplit`. It reads only the images that it may use, however large the folder is.
+///
+/// Images are taken in the order of a seeded hash of their names, so adding some to the folder does
+/// not reshuffle the others.
+public struct TaskSampler {
+  /// What is known about a readable image.
+  public typealias Content = (digest: Digest, thumbnail: Thumbnail)
+
+  /// Why an image that was read is not used.
+  public enum Exclusion: Hashable, Sendable {
+    /// It has the same bytes as this image.
+    case copy(of: String)
+    /// It looks the same as this validation image.
+    case nearDuplicate(of: String)
+    /// It is in a folder of the validation set.
+    case validationFolder
+  }
+
+  /// By the name of the image.
+  public var labels: [String: TaskSplit.Label] = [:]
+  /// The split of an earlier run: its validation images stay out of training.
+  public var previous: TaskSplit?
+  /// Nil chooses it from the number of images, or keeps the previous one.
+  public var validationSize: Int?
+  /// Whether the images of one folder stay on the same side of the split.
+  public var groupsByFolder = false
+
+  /// The images that were read but are not used, in the order in which they were met.
+  public private(set) var excluded: [(name: String, reason: Exclusion)] = []
+  /// The validation images that look like so many others, as forms do, that only copies of their
+  /// bytes count as duplicates.
+  public private(set) var lookalikes = 0
+
+  private let names: [String]
+  private let requestsMax: Int
+  private let seed: UInt64
+  private let read: ([String]) throws -> [Content?]
+  private var contents: [String: Content?] = [:]
+  private var labelOf: [Digest: TaskSplit.Label] = [:]
+  /// The name under which each image is used.
+  private var taken: [Digest: String] = [:]
+  private var decided: Set<String> = []
+
+  /// - Parameters:
+  ///   - names: of all images in the folder.
+  ///   - requestsMax: how many images the teacher may be asked about.
+  ///   - read: the content of each of these images; nil for an unreadable one.
+  public init(
+    names: [String], requestsMax: Int, seed: UInt64,
+    read: @escaping ([String]) throws -> [Content?]
+  ) {
+    (self.names, self.requestsMax, self.seed, self.read) = (names, requestsMax, seed, read)
+  }
+
+  /// A quarter of a small sample; 200 for 800 to 2,000 images; then a tenth, up to 1,000.
+  public static func defaultValidationSize(of images: Int) -> Int {
+    min(images / 4, max(200, min(images / 10, 1_000)))
+  }
+
+  /// - Parameter isAnswered: whether the previous run has the teacher's answer about an image.
+  public mutating func split(isAnswered: (Digest) throws -> Bool) throws -> TaskSplit {
+    let (order, labeled) = (shuffled(names), shuffled(labels.keys.sorted()))
+    try load(labeled)
+    // A label belongs to the content, so that it also applies to a copy under another name.
+    for name in labeled.sorted() {
+      guard let digest = content(name)?.digest, labelOf[digest]?.isHuman != true else { continue }
+      labelOf[digest] = labels[name]
+    }
+    var split = TaskSplit()
+    split.images = names.count
+    let trainedBefore = Set(previous?.training.map(\.digest) ?? [])
+    let size =
+      validationSize ?? previous?.validation.count
+      ?? Self.defaultValidationSize(of: min(names.count, requestsMax))
+    split.validation = try take(.max, from: previous?.validation.map(\.name) ?? [])
+    split.labeled = try take(.max, from: previous?.labeled.map(\.name) ?? [])
+    let folders = groupsByFolder ? validationFolders(split.evaluation, size: size) : []
+    func mayValidate(_ name: String) -> Bool { !groupsByFolder || folders.contains(folder(name)) }
+    if previous == nil || validationSize != nil {
+      split.validation += try take(size - split.validation.count, from: order.filter(mayValidate)) {
+        !trainedBefore.contains($0.digest)
+      }
+    }
+    let human = labeled.filter { labels[$0]?.isHuman == true }
+    let measured = split.evaluation.count { $0.label?.isHuman == true }
+    let wanted = min(
+      min(size, human.count / 2) - measured, requestsMax / 2 - split.evaluation.count)
+    split.labeled += try take(wanted, from: human.filter(mayValidate)) {
+      !trainedBefore.contains($0.digest)
+    }
+    split.requests = try split.evaluation.count { try !isAnswered($0.digest) }
+    try addTraining(
+      to: &split, free: labeled + (previous?.training.map(\.name) ?? []), others: order,
+      outside: folders, isAnswered: isAnswered)
+    split.unused = names.count { !decided.contains($0) && (contents[$0].map { $0 != nil } ?? true) }
+    return split
+  }
+
+  /// - Parameter free: images that probably cost no request.
+  private mutating func addTraining(
+    to split: inout TaskSplit, free: [String], others: [String], outside folders: Set<String>,
+    isAnswered: (Digest) throws -> Bool
+  ) throws {
+    let held = split.evaluation.compactMap { item in content(item.name).map { (item.name, $0.1) } }
+    let distinct = held.filter { _, thumbnail in
+      held.count { thumbnail.resembles($0.1) } <= max(4, held.count / 10)
+    }
+    lookalikes = held.count - distinct.count
+    for (candidates, isFree) in [(free, true), (others, false)] {
+      var rest = candidates.filter { name in
+        guard folders.contains(folder(name)) else { return true }
+        if decided.insert(name).inserted { excluded.append((name, .validationFolder)) }
+        return false
+      }[...]
+      while !rest.isEmpty, isFree || split.requests < requestsMax {
+        let batch = Array(rest.prefix(isFree ? .max : requestsMax - split.requests))
+        rest = rest.dropFirst(batch.count)
+        try load(batch)
+        for name in batch where !decided.contains(name) {
+          guard let (digest, thumbnail) = content(name) else { continue }
+          if taken[digest] == nil, let twin = distinct.first(where: { thumbnail.resembles($0.1) }) {
+            decided.insert(name)
+            excluded.append((name, .nearDuplicate(of: twin.0)))
+            continue
+          }
+          let cost = try labelOf[digest] != nil || isAnswered(digest) ? 0 : 1
+          guard cost == 0 || split.requests < requestsMax, let item = use(name, digest) else {
+            continue
+          }
+          split.requests += cost
+          split.training.append(item)
+        }
+      }
+    }
+  }
+
+  /// The folders of the earlier validation images, or else random ones that have at least
+  /// `size` images. A quarter of the folders is used, so that no single source decides the result;
+  /// one always stays for training.
+  private func validationFolders(_ held: [TaskSplit.Item], size: Int) -> Set<String> {
+    if !held.isEmpty { return Set(held.map { folder($0.name) }) }
+    let counts = names.reduce(into: [String: Int]()) { $0[folder($1), default: 0] += 1 }
+    var (chosen, images) = (Set<String>(), 0)
+    for name in shuffled(counts.keys.sorted()).dropLast()
+    where (images < size || chosen.count < counts.count / 4)
+      && 2 * (images + counts[name, default: 0]) <= names.count
+    {
+      chosen.insert(name)
+      images += counts[name, default: 0]
+    }
+    return chosen
+  }
+
+  /// The first `count` readable images that are not used yet.
+  private mutating func take(
+    _ count: Int, from names: [String], where isAllowed: (Content) -> Bool = { _ in true }
+  ) throws -> [TaskSplit.Item] {
+    var (items, rest) = ([TaskSplit.Item](), names[...])
+    while items.count < count, !rest.isEmpty {
+      let batch = Array(rest.prefix(count - items.count))
+      rest = rest.dropFirst(batch.count)
+      try load(batch)
+      for name in batch where !decided.contains(name) {
+        guard let content = content(name), isAllowed(content) else { continue }
+        if let item = use(name, content.digest) { items.append(item) }
+      }
+    }
+    return items
+  }
+
+  /// Nil for a copy of an image that is used already.
+  private mutating func use(_ name: String, _ digest: Digest) -> TaskSplit.Item? {
+    decided.insert(name)
+    if let original = taken[digest] {
+      excluded.append((name, .copy(of: original)))
+      return nil
+    }
+    taken[digest] = name
+    return TaskSplit.Item(name: name, digest: digest, label: labelOf[digest])
+  }
+
+  private mutating func load(_ names: [String]) throws {
+    let new = Set(names.filter { contents[$0] == nil }).sorted()
+    for (name, content) in zip(new, try read(new)) { contents[name] = .some(content) }
+  }
+
+  private func content(_ name: String) -> Content? { contents[name] ?? nil }
+
+  private func shuffled(_ names: [String]) -> [String] {
+    names.map { name in
+      let key = name.utf8.reduce(seed) { state, byte in
+        var random = SeededRandom(seed: state ^ UInt64(byte))
+        return random.next()
+      }
+      return (key, name)
+    }.sorted(by: <).map(\.1)
+  }
+}
+
+private func folder(_ name: String) -> String {
+  String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
+}

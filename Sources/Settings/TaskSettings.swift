@@ -1,0 +1,118 @@
+public import Domain
+import Foundation
+import Schemas
+public import Tasks
+import Yams
+
+/// `task:` in `cluster.yaml`: one prompt for every image of `data.images`.
+public struct TaskSettings: Hashable, Sendable {
+  /// The side of the student's input.
+  public enum Resolution: Hashable, Sendable, CustomStringConvertible {
+    /// Half the model's own, if its vision encoder can be distilled for that; else `original`.
+    case auto
+    /// The student is not changed, and keeps its tiles.
+    case original
+    case pixels(Int)
+
+    public init?(_ text: String) {
+      switch (text, Int(text)) {
+      case ("auto", _): self = .auto
+      case ("original", _): self = .original
+      case (_, let pixels?) where (1...16_384).contains(pixels): self = .pixels(pixels)
+      default: return nil
+      }
+    }
+
+    public var description: String {
+      switch self {
+      case .auto: "auto"
+      case .original: "original"
+      case .pixels(let pixels): "\(pixels)"
+      }
+    }
+  }
+
+  public static let defaultStudent = "HuggingFaceTB/SmolVLM-256M-Instruct"
+  public static let defaultMaxTeacherRequests = 1_000
+  public static let maxTeacherRequestsRange = 40...10_000_000
+
+  public var definition: ImageTask
+  /// The file that the schema was read from.
+  public var schemaFile: String?
+  /// Files of labels, and folders of class folders.
+  public var labels: [String] = []
+  public var maxTeacherRequests = defaultMaxTeacherRequests
+  /// Whether the images of one folder stay on the same side of the split.
+  public var groupsByFolder = false
+  /// Whether the teacher's choices may be corrected for its bias.
+  public var calibrates = true
+  public var resolution = Resolution.auto
+  /// Set when the models are resolved: the student's resolution before it was shrunk, and the
+  /// precision in which it answers, which may be too low to train in.
+  public var fullResolution: Int?
+  public var studentPrecision: Precision?
+}
+
+/// The fewest steps of a training run; nil for no minimum. See `TrainingRecipe.extended`.
+public struct MinSteps: Hashable, Sendable {
+  public var pretrain: Int?
+  public var finetune: Int?
+
+  public init(pretrain: Int? = nil, finetune: Int? = nil) {
+    (self.pretrain, self.finetune) = (pretrain, finetune)
+  }
+}
+
+extension ClusterSettings {
+  /// Measured with SmolVLM-256M: docs/results.md.
+  static func taskFinetuneDefault(seed: UInt64) -> TrainingRecipe {
+    TrainingRecipe(
+      batch: 8, learningRate: 2e-5, warmupRatio: 0.05, trained: .projectorAndLanguage,
+      virtualRanks: 4, seed: seed)
+  }
+
+  static let taskMinSteps = MinSteps(pretrain: 150, finetune: 60)
+
+  /// The requests that are kept back from a task's sample: an endpoint is also sent probes, and is
+  /// asked again after an invalid answer.
+  public var spareTeacherRequests: Int {
+    guard let task, endpoints[.teacher] != nil else { return 0 }
+    return max(8, task.maxTeacherRequests / 25)
+  }
+}
+
+/// Reads `task:`; nil if it has a problem.
+func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
+  let prompt = section.required("prompt", .text)
+  var answer = ImageTask.AnswerType.text
+  func note(_ problem: String, _ key: String) {
+    section.note(.conflict(problem), key, line: section.line(of: key))
+  }
+  if section.entry("choices") != nil {
+    do { answer = .choice(try Choices(section.texts("choices"))) } catch {
+      note("\(error)", "choices")
+    }
+  }
+  let schemaFile = places.path(section, "schema")
+  if let schemaFile {
+    if answer != .text { note("a task has either choices or a schema; remove one", "schema") }
+    do { answer = try ImageTask.AnswerType(schemaFile: schemaFile) } catch {
+      note("\(schemaFile): \(error)", "schema")
+    }
+  }
+  var task = TaskSettings(
+    definition: ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
+  task.labels =
+    section.entry("labels")?.node.scalar == nil
+    ? places.paths(section, "labels") : [places.path(section, "labels")].compactMap(\.self)
+  section.take(
+    "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange),
+    into: &task.maxTeacherRequests)
+  let groups = ValueParser(allowed: "folder or none") { ["folder": true, "none": false][$0] }
+  section.take("group_by", groups, into: &task.groupsByFolder)
+  section.take("calibration", .flag, into: &task.calibrates)
+  section.take(
+    "resolution", ValueParser(allowed: "auto, original, or a number of pixels") { .init($0) },
+    into: &task.resolution)
+  return prompt == nil ? nil : task
+}

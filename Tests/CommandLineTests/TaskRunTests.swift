@@ -1,0 +1,209 @@
+import Domain
+import Foundation
+import Store
+import Tasks
+import TestSupport
+import Testing
+
+@testable import CommandLineTool
+
+/// A folder of Shapes images, and commands for a task about them.
+struct TaskTrial {
+  static let models = repository.appending(path: "Models/shapes").path
+
+  let folder: TemporaryFolder
+  var images: String { folder.path("data/images") }
+
+  init(images count: Int) async throws {
+    folder = try TemporaryFolder()
+    try await comd(
+      "shapes", "sample", "--count", "\(count)", "--captions", "0", "--evaluation", "0", "--out",
+      folder.path("data"))
+  }
+
+  @discardableResult
+  func comd(
+    _ arguments: String..., more: [String] = [], status: Int32 = 0, reaction: Reaction? = nil
+  )
+    async throws -> (output: String, log: String)
+  {
+    let process = try ComdProcess(
+      arguments + more, in: folder.path, log: reaction == nil ? "info" : "trace", reaction: reaction
+    )
+    let (end, log) = (await process.end(), await process.said().joined(separator: "\n"))
+    #expect(end.status == status, "\(log.suffix(1_500))")
+    return (end.output, log)
+  }
+
+  /// Writes the settings of a task with choices, for the built-in models.
+  func config(_ name: String = "task", teacher: String? = nil, task: String = "") throws -> String {
+    let local = "path: \(Self.models)/teacher, chat_template: plain"
+    return try folder.write(
+      name + ".yaml",
+      """
+      coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
+      models:
+        teacher: { \(teacher ?? local) }
+        student: { path: \(Self.models)/student, chat_template: plain }
+      data: { images: \(images) }
+      task: { \(task) prompt: "what covers the ground ?", choices: [sand, water, grass, stars] }
+      finetune: { learning_rate: 1e-3, save_steps: 10 }
+      """)
+  }
+
+  func report(_ run: String) throws -> RunReport { try RunReport(runFolder: folder.path(run)) }
+
+  func lines(_ name: String) throws -> [[String: Any]] {
+    try Data(contentsOf: URL(filePath: folder.path(name))).split(separator: UInt8(ascii: "\n")).map
+    {
+      try #require(JSONSerialization.jsonObject(with: $0) as? [String: Any])
+    }
+  }
+
+  func text(_ name: String) throws -> String {
+    try String(contentsOfFile: folder.path(name), encoding: .utf8)
+  }
+}
+
+@Suite("A run with a task", .timeLimit(.minutes(5)))
+struct TaskRunTests {
+  @Test(
+    "gives the same student and predictions with one worker, and with three of which one is killed")
+  func workers() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let (config, one, three) = (
+      try trial.config(), trial.folder.path("one"), trial.folder.path("three")
+    )
+    let (output, _) = try await trial.comd(
+      "run", "--config", config, "--dir", one, "--workers", "1")
+    let verdict = try #require(try trial.report("one").verdict)
+    #expect(output.hasPrefix(verdict.headline))
+    #expect(verdict.agreement.student.total == 75 && verdict.beatsMajority)
+    #expect(verdict.student?.imagesPerSecond ?? 0 > 0 && verdict.teacher?.weightBytes ?? 0 > 0)
+    #expect(try trial.text("one/report.html").contains("Confusion matrix"))
+
+    let training = Reaction(texts: ["opened for w2", "durable: fine-tuning 1 step"]) { _ in
+      killWorker("w2", of: three)
+    }
+    let run = try await trial.comd(
+      "run", "--config", config, "--dir", three, "--workers", "3", reaction: training)
+    #expect(run.log.contains("worker w2 was ended"))
+    #expect(try Student(of: three) == Student(of: one))
+
+    // The student needs no prompt, and answers as it did on the validation set.
+    let predict = ["predict", one + "/student", trial.images, "--out"]
+    try await trial.comd(more: predict + [trial.folder.path("local.jsonl")])
+    let lines = try trial.lines("local.jsonl")
+    #expect(lines.count == 300 && lines.allSatisfy { $0["source"] as? String == "student" })
+    let answers = lines.map {
+      #""\#($0["image"] ?? "")","validation",.*,"\#($0["answer"] ?? "")",$"#
+    }
+    let held = try trial.text("one/review.csv").split(separator: "\n").filter {
+      $0.contains("validation")
+    }
+    let patterns = try answers.map { try Regex($0) }
+    #expect(held.count == 75 && held.allSatisfy { row in patterns.contains { row.contains($0) } })
+
+    let scratch = trial.folder.path("scratch")
+    try FileManager.default.createDirectory(atPath: scratch, withIntermediateDirectories: true)
+    let process = try ComdProcess(
+      predict + [trial.folder.path("cluster.jsonl"), "--workers", "3"], in: trial.folder.path,
+      variables: ["TMPDIR": scratch],
+      reaction: Reaction(texts: ["joined", "joined"]) { _ in
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: scratch)) ?? []
+        for name in names { killWorker("w1", of: "\(scratch)/\(name)/run") }
+      })
+    #expect(await process.end().status == 0)
+    #expect(await process.said().contains { $0.contains("worker w1 was ended") })
+    #expect(try trial.text("cluster.jsonl") == trial.text("local.jsonl"))
+    #expect(try FileManager.default.contentsOfDirectory(atPath: scratch).isEmpty)
+  }
+
+  @Test("pays for no answer twice: not after a preview, nor after corrections and new images")
+  func nextStudent() async throws {
+    let trial = try await TaskTrial(images: 80)
+    // The teacher has no logprobs, and one answer in 16 is never valid.
+    let server = try ScriptedServer { _, body in
+      let image = body.components(separatedBy: "base64,").last?.prefix { $0 != "\"" } ?? ""
+      let number = image.utf8.reduce(0) { $0 + Int($1) } % 16
+      return .json(completion(number == 15 ? "No idea." : "Water."))
+    }
+    defer { server.close() }
+    let teacher = "endpoint: \(server.url), model: m, price: { input: 1000, output: 0 }"
+    let first = [
+      "run", "--config", try trial.config(teacher: teacher, task: "max_teacher_requests: 80,"),
+      "--dir", trial.folder.path("first"),
+    ]
+    let preview = try await trial.comd(more: first + ["--preview"])
+    #expect(preview.output.contains("72 requests") && preview.output.contains("cost about"))
+    #expect(preview.log.contains("does not give the probability of every choice"))
+    #expect(try trial.text("first/preview.html").components(separatedBy: "<img").count == 14 + 1)
+    #expect(!FileManager.default.fileExists(atPath: trial.folder.path("first/student")))
+    try await trial.comd(more: first)
+    func firstTries() -> [String] { server.questions.filter { $0.contains(#""seed":0"#) } }
+    #expect(firstTries().count == 72 && Set(firstTries()).count == 72)
+    #expect(try trial.report("first").tokens?.first?.requests == server.questions.count)
+    #expect(server.questions.count <= 80)
+    #expect(
+      try trial.report("first").verdict?.notes.contains { $0.contains("no valid answer") } == true)
+
+    // Every answer in the table is corrected, and the limit now allows the remaining images.
+    let review = try trial.text("first/review.csv")
+    try trial.folder.write("first/review.csv", review.replacing(",\n", with: ",Stars\n"))
+    let config = try trial.config("second", teacher: teacher, task: "labels: first/review.csv,")
+    try await trial.comd(
+      "run", "--config", config, "--dir", trial.folder.path("second"), "--results-from",
+      trial.folder.path("first"))
+    #expect(firstTries().count == 80 + 16 && Set(firstTries()).count == 96)
+    func validation(_ table: String) -> [Substring] {
+      table.split(separator: "\n").filter { $0.contains("validation") }.map {
+        $0.prefix { $0 != "," }
+      }
+    }
+    #expect(validation(try trial.text("second/review.csv")) == validation(review))
+    let verdict = try #require(try trial.report("second").verdict)
+    #expect(verdict.accuracy?.teacher.count == 0 && verdict.accuracy?.student.total == 14)
+    #expect(verdict.accuracy?.student.count ?? 0 > 7, "it has learned the corrections")
+  }
+
+  @Test("with a schema shrinks the student, whose answers are valid and whose encoder is reused")
+  func schema() async throws {
+    let trial = try await TaskTrial(images: 24)
+    let schema = try trial.folder.write("s.json", #"{"properties": {"red": {"type": "boolean"}}}"#)
+    let model = fixture("Transformer/smolvlm")
+    let options = [
+      "--teacher", model, "--student", model, "--images", trial.images, "--prompt", "What?",
+      "--schema", schema, "--resolution", "8", "--workers", "1",
+    ]
+    let first = trial.folder.path("first")
+    let (output, log) = try await trial.comd("run", "--dir", first, more: options)
+    #expect(
+      log.contains("18 training images are probably too few") && output.contains("--resolution 16"))
+    let report = try trial.report("first")
+    #expect(report.pretraining?.steps == 25 && report.verdict?.fields.map(\.name) == ["red"])
+    try await trial.comd(
+      "predict", first + "/student", trial.images, "--out", trial.folder.path("a.jsonl"))
+    #expect(
+      try trial.lines("a.jsonl").count { ($0["answer"] as? [String: Bool])?["red"] != nil } == 24)
+    let unsure = try await trial.comd(
+      "predict", first + "/student", trial.images, "--out", trial.folder.path("b.jsonl"),
+      "--fallback", model, status: 2)
+    #expect(unsure.log.contains("6 validation images; it needs 45"))
+
+    let changed = try await trial.comd(
+      "run", "--dir", first, "--max-new-tokens", "99", more: options, status: 2)
+    #expect(changed.log.contains("--results-from"))
+    try await trial.comd(
+      "run", "--dir", trial.folder.path("second"), "--results-from", first, more: options)
+    #expect(try trial.report("second").pretraining == nil)
+    #expect(try Student(of: trial.folder.path("second")) == Student(of: first))
+  }
+
+  @Test("with too few images is refused before anything is created")
+  func tooFew() async throws {
+    let trial = try await TaskTrial(images: 12)
+    let run = trial.folder.path("run")
+    let (_, log) = try await trial.comd("run", "--config", trial.config(), "--dir", run, status: 2)
+    #expect(log.contains("12 images, too few") && !FileManager.default.fileExists(atPath: run))
+  }
+}

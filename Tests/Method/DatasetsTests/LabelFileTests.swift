@@ -1,0 +1,44 @@
+import Datasets
+import Domain
+import Foundation
+import TestSupport
+import Testing
+
+@Suite("Labels")
+struct LabelFileTests {
+  private let folder: TemporaryFolder
+
+  init() throws { folder = try TemporaryFolder() }
+
+  private func labels(_ path: String) throws -> [String] {
+    try readLabels(path).map { try $0.get() }.map {
+      "\($0.image.replacing(folder.path, with: "")) \($0.label)\($0.isHuman ? "" : " (teacher)")"
+    }
+  }
+
+  @Test("are read from a table, without its rows that have none")
+  func table() throws {
+    let text = "Image;teacher;label\r\na.png;dog;cat\r\nb.png;dog;\r\n"
+    #expect(try labels(folder.write("labels.csv", text)) == ["a.png cat"])
+  }
+
+  @Test("are read from predictions: the teacher's answers and added labels, not the student's")
+  func predictions() throws {
+    let text = """
+      {"image": "a", "answer": "cat", "source": "student"}
+      {"image": "b", "answer": "cat", "source": "student", "label": "dog"}
+      {"image": "c", "answer": {"legs": 4}, "source": "teacher"}
+      {"image": "d", "label": 7}
+      """
+    #expect(
+      try labels(folder.write("p.jsonl", text)) == ["b dog", #"c {"legs":4} (teacher)"#, "d 7"])
+  }
+
+  @Test("are the names of class folders")
+  func classFolders() throws {
+    try FileManager.default.createDirectory(
+      atPath: folder.path("cat/old"), withIntermediateDirectories: true)
+    for name in ["cat/old/a.jpg", "b.jpg"] { try folder.write(name, jpegStart) }
+    #expect(try labels(folder.path) == ["/cat/old/a.jpg cat"])
+  }
+}

@@ -1,0 +1,98 @@
+import Domain
+import Formats
+import ModelTypes
+import Tasks
+import Testing
+
+@Suite("The split of a task's images")
+struct TaskSplitTests {
+  /// A file's content is the number in its name: `a/7` and `b/7` are copies, `7~` is another
+  /// encoding of 7, and `7!` is unreadable.
+  private func sampler(
+    _ names: [String], requests: Int = 1_000, onRead: @escaping (Int) -> Void = { _ in }
+  ) -> TaskSampler {
+    TaskSampler(names: names, requestsMax: requests, seed: 1) { names in
+      onRead(names.count)
+      return names.map { name in
+        if name.hasSuffix("!") { return nil }
+        let number = UInt64(name.split(separator: "/").last?.filter(\.isNumber) ?? "") ?? 0
+        var random = SeededRandom(seed: number)
+        let shift = name.hasSuffix("~") ? 2 : 0
+        let pixels = (0..<12).map { _ in UInt8(random.below(250) + shift) }
+        let image = Image(width: 2, height: 2, pixels: pixels)
+        return (Digest(words: (number, UInt64(shift), 0, 0)), Thumbnail(image))
+      }
+    }
+  }
+
+  private func names(_ range: Range<Int>) -> [String] { range.map { "\($0)" } }
+  private func human(_ text: String) -> TaskSplit.Label { .init(text: text, isHuman: true) }
+
+  @Test("stays within the limit on requests, and reads no more of a large folder than it uses")
+  func limit() throws {
+    var read = 0
+    var sampler = sampler(names(0..<5_000), requests: 100) { read += $0 }
+    let split = try sampler.split { _ in false }
+    #expect((split.validation.count, split.training.count, split.requests) == (25, 75, 100))
+    #expect(read == 100 && split.unused == 4_900)
+    #expect(split.validation.contains { Int($0.name) ?? 0 > 2_500 }, "a sample of all")
+  }
+
+  @Test("replaces unreadable images, and has no copy or other encoding on both sides")
+  func duplicates() throws {
+    var sampler = sampler((0..<60).flatMap { ["a/\($0)", "b/\($0)", "\($0)~", "\($0)!"] })
+    let split = try sampler.split { _ in false }
+    let (held, trained) = (split.evaluation.map(\.digest), split.training.map(\.digest))
+    #expect(Set(held + trained).count == held.count + trained.count)
+    #expect(held.count == 60 && !trained.isEmpty && split.unused == 0)
+    #expect(Set(held.map(\.words.0)).isDisjoint(with: trained.map(\.words.0)))
+    #expect(held.count + trained.count + sampler.excluded.count == 180)
+  }
+
+  @Test("does not take images that all look alike for duplicates")
+  func lookalikes() throws {
+    let page = Thumbnail(Image(width: 1, height: 1, pixels: [255, 255, 255]))
+    var sampler = TaskSampler(names: names(0..<80), requestsMax: 100, seed: 1) { names in
+      names.map { (Digest(words: (UInt64($0) ?? 0, 0, 0, 0)), page) }
+    }
+    #expect(try sampler.split { _ in false }.training.count == 60)
+    #expect(sampler.lookalikes == 20)
+  }
+
+  @Test("keeps each folder on one side")
+  func folders() throws {
+    var sampler = sampler((0..<240).map { "clip\($0 % 12)/\($0)" })
+    sampler.groupsByFolder = true
+    let split = try sampler.split { _ in false }
+    let sides = [split.validation, split.training].map { side in
+      Set(side.map { $0.name.prefix { $0 != "/" } })
+    }
+    #expect(sides[0].count == 3 && sides[1].count == 9 && sides[0].isDisjoint(with: sides[1]))
+  }
+
+  @Test("holds out half of a few labels, and trains on the others without a request")
+  func labels() throws {
+    var plain = sampler(names(0..<5_000), requests: 400)
+    var sampler = plain
+    for name in names(100..<160) { sampler.labels[name] = human("a") }
+    let split = try sampler.split { _ in false }
+    #expect(try split.validation.map(\.name) == plain.split { _ in false }.validation.map(\.name))
+    #expect(split.evaluation.count { $0.label != nil } == 30)
+    #expect(split.training.count { $0.label != nil } == 30)
+    #expect(split.evaluation.count + split.training.count == 430 && split.requests == 400)
+  }
+
+  @Test(
+    "of the next run keeps the validation set, trains on corrections, and pays only for new images")
+  func nextRun() throws {
+    var first = sampler(names(0..<100))
+    let before = try first.split { _ in false }
+    var next = sampler(names(0..<500), requests: 50)
+    next.previous = before
+    for item in before.training.prefix(10) { next.labels[item.name] = human("a") }
+    let split = try next.split { $0.words.0 < 100 }
+    #expect(split.validation == before.validation && split.labeled.isEmpty)
+    #expect(split.training.count { $0.label != nil } == 10)
+    #expect(split.training.count == 75 + 50 && split.requests == 50)
+  }
+}
