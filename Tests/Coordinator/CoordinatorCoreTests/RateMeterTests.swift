@@ -5,10 +5,11 @@ import Testing
 
 @Suite("Job throughput")
 struct RateMeterTests {
-  static func rate(_ samples: [(second: Int, settled: Int)]) -> Double? {
-    var meter = RateMeter()
-    for sample in samples {
-      meter.sample(settled: sample.settled, at: .zero + .seconds(sample.second))
+  static func rate(_ samples: [(second: Int, settled: Int)], stored: Int = 0) -> Double? {
+    var (meter, computed) = (RateMeter(), 0)
+    for (second, settled) in samples {
+      if settled > stored { computed += 1 }
+      meter.sample(settled: settled, computed: computed, at: .zero + .seconds(second))
     }
     return meter.perSecond
   }
@@ -31,6 +32,12 @@ struct RateMeterTests {
     let before = (0..<100).map { (second: $0, settled: $0) }
     let after = (0..<100).map { (second: 100 + $0, settled: 100 + 5 * $0) }
     #expect(Self.rate(before + after) == 5)
+  }
+
+  @Test("does not count the results that a resumed run finds in its store")
+  func resumed() {
+    #expect(Self.rate([(0, 0), (1, 350)], stored: 350) == nil)
+    #expect(Self.rate([(0, 0), (1, 350), (60, 380)], stored: 350) == 0.5)
   }
 
   @Test("is reset when the count is reset")

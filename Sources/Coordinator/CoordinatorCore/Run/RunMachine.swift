@@ -170,7 +170,7 @@ public struct RunMachine: Sendable {
     }
     speculate(at: now, &effects)
     decideUnconfirmed(at: now, &effects)
-    rates.sample(settled: board.counts.settled, at: now)
+    rates.sample(settled: board.counts.settled, computed: board.counts.accepted, at: now)
     workersWantingJobs.formUnion(registry.names)
   }
 

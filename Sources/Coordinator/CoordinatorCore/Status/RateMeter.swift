@@ -11,11 +11,18 @@ struct RateMeter: Sendable {
   }
   private var samples: [Sample] = []
   private var latest = Moment.zero
+  private var computedBefore: Int?
   private static let samplesMax = 64
   private static let sampleEvery = Duration.seconds(1)
 
-  mutating func sample(settled: Int, at now: Moment) {
+  /// - Parameter computed: results from workers, counted from any moment. Jobs that end before the
+  ///   next of those reuse stored results, as after a resume, and say nothing about the rate.
+  mutating func sample(settled: Int, computed: Int, at now: Moment) {
     latest = now
+    computedBefore = computedBefore ?? computed
+    if computed == computedBefore {
+      samples = [Sample(at: samples.first?.at ?? now, settled: settled)]
+    }
     if let last = samples.last {
       if settled < last.settled {
         samples = []
