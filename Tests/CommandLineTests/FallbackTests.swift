@@ -69,6 +69,16 @@ struct FallbackTests {
     #expect(log.components(separatedBy: "the teacher is away").count == 2)
   }
 
+  @Test("starts while the teacher's server is still loading its model")
+  func loading() throws {
+    let server = try ScriptedServer { _, _ in .json("{}", status: 503) }
+    defer { server.close() }
+    let endpoint = try TeacherEndpoint(url: server.url, key: nil, savedURL: nil)
+    #expect(try endpoint.servedModel(ifAway: "default") == "default")
+    let error = #expect(throws: CommandError.self) { try endpoint.servedModel() }
+    #expect(error.map { "\($0)" }?.contains("is not ready (HTTP 503)") == true)
+  }
+
   @Test("is served without a prompt, and keeps the images that the teacher has answered")
   func served() async throws {
     try writeCard(disagreed: 1)

@@ -48,7 +48,7 @@ struct TeacherEndpoint {
 
   /// The name of the only model that the endpoint serves.
   ///
-  /// - Parameter ifAway: the name to use if the endpoint does not answer.
+  /// - Parameter ifAway: the name to use if the endpoint does not answer, or is not ready.
   func servedModel(ifAway: String? = nil) throws -> String {
     struct Listing: Decodable {
       struct Model: Decodable { var id: String }
@@ -56,16 +56,21 @@ struct TeacherEndpoint {
     }
     let key = try key.flatMap(KeySource.init(written:))?.read()
     let address = appending(route: "/models", to: try EndpointSettings.readURL(url))
-    let reply = try? httpGet(address, key: key)
-    let names =
-      (try? JSONDecoder().decode(Listing.self, from: reply?.data ?? Data()))?.data.map(\.id) ?? []
+    let reply = Result { try httpGet(address, key: key) }
+    let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
+    let names = (try? JSONDecoder().decode(Listing.self, from: data))?.data.map(\.id) ?? []
     if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
-    if reply == nil, let ifAway { return ifAway }
-    let found =
-      reply == nil
-      ? "does not answer"
-      : names.isEmpty ? "lists none" : "has " + names.joined(separator: ", ").prefix(300)
-    throw CommandError.usage(
-      "choose a model with --teacher-model: the teacher's endpoint \(found)")
+    if status == 0 || status >= 500, let ifAway { return ifAway }
+    let problem =
+      switch (reply, status) {
+      case (.failure(let error), _): "does not answer (\(error)); check its URL"
+      case (_, 401), (_, 403):
+        "refuses to list its models (HTTP \(status)); check --teacher-api-key"
+      case (_, 500...): "is not ready (HTTP \(status)); try again when it has loaded its model"
+      case _ where names.isEmpty:
+        "lists no model; check that its URL ends in /v1, or name one with --teacher-model"
+      default: "has \(names.joined(separator: ", ").prefix(300)); choose one with --teacher-model"
+      }
+    throw CommandError.usage("the teacher's endpoint \(problem)")
   }
 }
