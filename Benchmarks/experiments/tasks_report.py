@@ -1,0 +1,104 @@
+"""The tables of tasks.py's results."""
+
+import math
+import re
+import statistics
+
+import report
+
+MARKS = re.compile(r"(<!-- tasks.py -->\n).*?(<!-- end -->)", re.S)
+
+
+def percent(count, total):
+    shares = report.interval([count / total], total)
+    return "{:.1f} ({:.0f}–{:.0f})".format(*(100 * share for share in shares))
+
+
+def difference(line):
+    """The paired difference of the accuracies in points, with its 95 % interval."""
+    mean = (line["correct"] - line["teacher_correct"]) / line["images"]
+    variance = line["only_one_correct"] / line["images"] - mean**2
+    return f"{100 * mean:+.1f} ± {100 * report.NORMAL * math.sqrt(variance / line['images']):.1f}"
+
+
+def spread(values):
+    return f"{statistics.median(values):.2f} ({min(values):.2f}–{max(values):.2f})"
+
+
+def table(header, rows):
+    lines = [header, ["---"] * len(header), *rows]
+    return "".join("| " + " | ".join(map(str, line)) + " |\n" for line in lines) if rows else ""
+
+
+def accuracy_rows(task, lines):
+    def row(model, line, speed):
+        shares = [percent(line[key], line["images"]) for key in ("correct", "agreed")]
+        return [task, model, shares[0], difference(line), shares[1], speed]
+
+    test, speed = lines.get("test", {}), lines.get("speed")
+    if "correct" not in test:
+        return []
+    slow = fast = "–"
+    if speed:
+        ratios = [a / b for a, b in zip(speed["student"], speed["teacher"], strict=True)]
+        slow, fast = spread(speed["teacher"]), f"{spread(speed['student'])}; × {spread(ratios)}"
+    rows = [
+        [task, "teacher", percent(test["teacher_correct"], test["images"]), "", "", slow],
+        row("student", test, fast),
+    ]
+    if line := lines.get("fallback"):
+        sent, least = (f"{100 * line[key] / line['images']:.0f} %" for key in ("sent", "least"))
+        rows.append(row(f"with fallback: {sent} sent, {least} would do", line, "–"))
+    if line := lines.get("probe"):
+        rows.append(row("linear probe, f32", line, line["images_per_second"]))
+    if line := lines.get("endpoint"):
+        rows.append(row(f"teacher behind llama.cpp, {line['images']} images", line, "–"))
+    return rows
+
+
+def field_rows(task, lines):
+    test = lines.get("test", {})
+    return [
+        [task, field, *(percent(counts[key], test["images"]) for key in ("student", "majority"))]
+        for field, counts in test.get("fields", {}).items()
+    ]
+
+
+def run_rows(task, lines):
+    if "run" not in lines:
+        return []
+    verdict = lines["run"]["verdict"]
+    shares = [verdict["agreement"][key] for key in ("student", "untrained", "majority")]
+    images = f"{verdict['training_images']} + {shares[0]['total']}"
+    cells = [percent(share["count"], share["total"]) for share in shares]
+    minutes = round(sum(lines["run"]["worker_seconds"].values()) / 60)
+    return [[task, images, *cells, verdict["outcome"], minutes]]
+
+
+TABLES = [
+    (
+        accuracy_rows,
+        ["task", "model", "test accuracy, %", "against the teacher", "agreement, %", "images/s"],
+    ),
+    (field_rows, ["task", "field", "test agreement, %", "of the majority answer"]),
+    (
+        run_rows,
+        [
+            *("task", "training + validation images", "validation agreement, %"),
+            *("before fine-tuning", "of the majority answer", "verdict", "worker minutes"),
+        ],
+    ),
+]
+
+
+def write(lines, page):
+    """Fills the page's marked section with the last result of each step."""
+    tasks = {}
+    for line in lines:
+        tasks.setdefault(line["task"], {})[line["measure"]] = line
+    tables = [
+        table(header, [row for task in tasks.items() for row in rows(*task)])
+        for rows, header in TABLES
+    ]
+    text = "\n".join(filter(None, tables))
+    page.write_text(MARKS.sub(lambda match: match[1] + text + match[2], page.read_text()))
