@@ -67,7 +67,7 @@ struct FolderPrediction: Sendable {
           }
           tally.add(result)
         }
-        progress.update(tally.images)
+        progress.update(tally.images + early.count)
       }
     }
     progress.finish(tally.images)

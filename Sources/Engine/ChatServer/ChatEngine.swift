@@ -52,9 +52,8 @@ public actor ChatEngine {
   private var running: [Int: Running] = [:]
   /// The requests of `answer` that are being generated.
   private var awaited: [Int: AsyncThrowingStream<GeneratedAnswer, any Error>.Continuation] = [:]
-  /// How many more `answer` may start: each holds a decoded image.
-  private var room = 32
-  private nonisolated let hasRoom = Signal()
+  /// Limits the requests of `answer` that have started: each holds a decoded image.
+  private var slots = Slots(32)
   private var nextID = 0
   /// Until then, steps only decode while any request is decoding.
   private var prefillResumes = ContinuousClock.now
@@ -117,18 +116,15 @@ public actor ChatEngine {
     about name: String, _ request: @escaping @Sendable (Digest) -> GenerationRequest,
     load: @escaping @Sendable () throws -> [UInt8]
   ) async throws -> GenerationResult {
-    while room == 0 {
-      await hasRoom.wait()
-      try Task.checkCancellation()
+    if let turn = slots.request() {
+      await turn.wait()
+      if slots.withdraw(turn) { throw CancellationError() }
     }
-    room -= 1
-    if room > 0 { hasRoom.raise() }
     let id = nextID
     nextID += 1
     defer {
       if awaited.removeValue(forKey: id) != nil { generator.cancel(id) }
-      room += 1
-      hasRoom.raise()
+      slots.release()
     }
     let (input, form) = try await preparation.run { [encoder, imageProcessor] in
       guard let imageProcessor else { throw PromptEncoder.Mismatch.noVision }
