@@ -9,7 +9,7 @@ DATA has the folders scene_words and imagenette, each with train/, test/ and tes
 A STEP is `report`, which updates docs/results.md, or TASK:WHAT. TASK is a name in TASKS; WHAT is:
   run        trains the student, and records its verdict
   test       accuracy of teacher and student on the test images, and their agreement
-  fallback   `comd predict --fallback` for 95 % agreement, on the test images
+  fallback   `comd predict --fallback` for 95 % agreement, with the teacher's stored answers
   speed      images per second of both, in turns; needs an idle machine
   probe      a linear probe on DINOv2-small, trained on the same answers; needs transformers
   endpoint   100 test images, with the teacher behind llama.cpp's server; needs xllamacpp
@@ -27,6 +27,7 @@ import statistics
 import sys
 import time
 
+import replay
 import shrink
 import tasks_report
 from shrink import machine, read_lines, word
@@ -157,7 +158,9 @@ class Task:
 
     def fallback(self):
         teacher, alone = self.teacher_answers(), self.predict(self.student, "student")
-        lines = self.predict(self.student, "fallback", "--fallback", self.teacher)
+        stored = {(self.images("test") / name).read_bytes(): teacher[name] for name in teacher}
+        with replay.serving(stored) as url:
+            lines = self.predict(self.student, "fallback", "--fallback", url)
         answers = {image: line["answer"] for image, line in lines.items()}
         # In hindsight: how many of the least confident images have to go to the teacher.
         order = sorted(alone, key=lambda image: alone[image]["confidence"])
