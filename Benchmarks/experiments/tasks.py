@@ -27,8 +27,8 @@ import statistics
 import sys
 import time
 
-import replay
 import shrink
+import stored_teacher
 import tasks_report
 from shrink import machine, read_lines, word
 
@@ -159,7 +159,7 @@ class Task:
     def fallback(self):
         teacher, alone = self.teacher_answers(), self.predict(self.student, "student")
         stored = {(self.images("test") / name).read_bytes(): teacher[name] for name in teacher}
-        with replay.serving(stored) as url:
+        with stored_teacher.serving(stored) as url:
             lines = self.predict(self.student, "fallback", "--fallback", url)
         answers = {image: line["answer"] for image, line in lines.items()}
         # In hindsight: how many of the least confident images have to go to the teacher.
