@@ -16,12 +16,13 @@ struct FallbackTests {
   init() async throws { trial = try await TaskTrial(images: 40) }
 
   /// Makes a model the student of a task, with a validation set that had this disagreement.
-  private func writeCard(disagreed: Double) throws {
+  private func writeCard(disagreed: Double, choices: [String]? = ["red", "blue"]) throws {
     if !FileManager.default.fileExists(atPath: student) {
       try FileManager.default.copyItem(atPath: fixture("Transformer/smolvlm"), toPath: student)
     }
     let card = TaskCard(
-      ImageTask(prompt: "What?", answer: .choice(try Choices(["red", "blue"]))), precision: .f32,
+      ImageTask(prompt: "What?", answer: try choices.map { .choice(try Choices($0)) } ?? .text),
+      precision: .f32,
       teacherCalibration: false,
       validation: ConfidenceRecord(agreed: Array(repeating: 1, count: 49), disagreed: [disagreed]))
     try trial.folder.write("student/" + TaskCard.fileName, JSONEncoder().encode(card))
@@ -60,6 +61,29 @@ struct FallbackTests {
     #expect(local.lines.map { $0["source"] as? String } == lines.map { $0["source"] as? String })
   }
 
+  @Test("returns a truncated answer of the teacher, but does not keep it as a label")
+  func truncated() async throws {
+    try writeCard(disagreed: 1, choices: nil)
+    let server = try ScriptedServer { _, _ in .json(completion("It is a", finish: "length")) }
+    defer { server.close() }
+    let (lines, log) = try await predict(
+      "cut.jsonl", "--fallback", server.url, "--teacher-model", "m")
+    #expect(lines.count { $0["answer"] as? String == "It is a" && $0["truncated"] != nil } == 40)
+    #expect(try trial.lines("cut.teacher.jsonl").isEmpty && log.contains("are not kept"))
+  }
+
+  @Test("keeps answers that are valid labels, after an interrupted write and in another folder")
+  func keptElsewhere() async throws {
+    try writeCard(disagreed: 1)
+    let server = try ScriptedServer { _, _ in .json(completion("blue")) }
+    defer { server.close() }
+    try trial.folder.write("out/a.teacher.jsonl", #"{"image":"/interr"#)
+    try await predict("out/a.jsonl", "--fallback", server.url, "--teacher-model", "m")
+    let images = try trial.lines("out/a.teacher.jsonl").compactMap { $0["image"] as? String }
+    #expect(
+      images.count { FileManager.default.fileExists(atPath: trial.folder.path("out/" + $0)) } == 40)
+  }
+
   @Test("gives its own answers, marked, while the teacher is away")
   func away() async throws {
     try writeCard(disagreed: 1)
@@ -67,6 +91,7 @@ struct FallbackTests {
     #expect(lines.count == 40 && lines.allSatisfy { $0["fallback"] as? String == "unavailable" })
     #expect(lines.allSatisfy { $0["source"] as? String == "student" })
     #expect(log.components(separatedBy: "the teacher is away").count == 2)
+    #expect(log.contains("restart with --teacher-model"))
   }
 
   @Test("starts while the teacher's server is still loading its model")

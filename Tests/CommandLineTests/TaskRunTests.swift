@@ -1,4 +1,5 @@
 import Domain
+import Formats
 import Foundation
 import Store
 import Tasks
@@ -79,7 +80,9 @@ struct TaskRunTests {
     let verdict = try #require(try trial.report("one").verdict)
     #expect(output.hasPrefix(verdict.headline))
     #expect(verdict.agreement.student.total == 75 && verdict.beatsMajority)
-    #expect(verdict.student?.imagesPerSecond ?? 0 > 0 && verdict.teacher?.weightBytes ?? 0 > 0)
+    #expect(verdict.student?.imagesPerSecond ?? 0 > 0)
+    let memory = try [verdict.student, verdict.teacher].map { try #require($0?.peakBytes) }
+    #expect(0 < memory[0] && memory[0] < memory[1])
     #expect(try trial.text("one/report.html").contains("Confusion matrix"))
 
     let training = Reaction(texts: ["opened for w2", "durable: fine-tuning 1 step"]) { _ in
@@ -137,7 +140,7 @@ struct TaskRunTests {
     let preview = try await trial.comd(more: first + ["--preview"])
     #expect(preview.output.contains("72 requests") && preview.output.contains("cost about"))
     #expect(preview.log.contains("does not give the probability of every choice"))
-    #expect(try trial.text("first/preview.html").components(separatedBy: "<img").count == 14 + 1)
+    #expect(try trial.text("first/preview.html").components(separatedBy: "<img").count == 20 + 1)
     #expect(!FileManager.default.fileExists(atPath: trial.folder.path("first/student")))
     try await trial.comd(more: first)
     func firstTries() -> [String] { server.questions.filter { $0.contains(#""seed":0"#) } }
@@ -164,6 +167,19 @@ struct TaskRunTests {
     let verdict = try #require(try trial.report("second").verdict)
     #expect(verdict.accuracy?.teacher.count == 0 && verdict.accuracy?.student.total == 14)
     #expect(verdict.accuracy?.student.count ?? 0 > 7, "it has learned the corrections")
+    #expect(!verdict.remarks.contains { $0.contains("not faster") })
+
+    // The second table has the labels, so a third run that is given it loses none.
+    #expect(
+      try trial.text("second/review.csv").ranges(of: ",\"stars\"\n").count
+        == review.ranges(of: ",\n").count)
+    for (labels, isLost) in [("labels: second/review.csv,", false), ("", true)] {
+      let third = try await trial.comd(
+        "run", "--config", trial.config("third", teacher: teacher, task: labels), "--preview",
+        "--dir", trial.folder.path("third-\(isLost)"), "--results-from", trial.folder.path("second")
+      )
+      #expect(third.log.contains("labels of the earlier run are not used") == isLost)
+    }
   }
 
   @Test("with a schema shrinks the student, whose answers are valid and whose encoder is reused")
@@ -190,6 +206,9 @@ struct TaskRunTests {
       "--fallback", model, status: 2)
     #expect(unsure.log.contains("6 validation images; it needs 45"))
 
+    let page = try trial.text("first/report.html")
+    #expect(page.contains("set <code>data.validation_size</code> to"))
+
     let changed = try await trial.comd(
       "run", "--dir", first, "--max-new-tokens", "99", more: options, status: 2)
     #expect(changed.log.contains("--results-from"))
@@ -197,6 +216,22 @@ struct TaskRunTests {
       "run", "--dir", trial.folder.path("second"), "--results-from", first, more: options)
     #expect(try trial.report("second").pretraining == nil)
     #expect(try Student(of: trial.folder.path("second")) == Student(of: first))
+  }
+
+  @Test("does not blame the resolution if the images are no larger than the student's input")
+  func smallImages() async throws {
+    let trial = try await TaskTrial(images: 1)
+    var generator = SeededRandom(seed: 1)
+    for number in 0..<20 {
+      let pixels = (0..<3 * 64).map { _ in UInt8.random(in: 0...255, using: &generator) }
+      let image = Image(width: 8, height: 8, pixels: pixels)
+      try trial.folder.write("small/\(number).png", image.png())
+    }
+    let model = fixture("Transformer/smolvlm")
+    let (output, _) = try await trial.comd(
+      "run", "--teacher", model, "--student", model, "--images", trial.folder.path("small"),
+      "--prompt", "What?", "--choices", "red,blue", "--resolution", "8", "--workers", "1")
+    #expect(output.contains("a larger --student") && !output.contains("--resolution"))
   }
 
   @Test("with too few images is refused before anything is created")

@@ -13,6 +13,8 @@ struct FolderPrediction: Sendable {
   private let file: PredictionFile
   private let answered: Int
   let missing: Int
+  /// Entries of the folder that are not images.
+  private let unlisted: Int
 
   /// - Parameters:
   ///   - settings: see `PredictionFile`.
@@ -33,7 +35,7 @@ struct FolderPrediction: Sendable {
     file = try PredictionFile(out, settings: settings) { answered += try names.remove($0) ? 1 : 0 }
     if answered > 0 { log("comd: \(out) already has \(answered) of the images") }
     (self.folder, self.out, self.names) = (folder, out, names)
-    (self.answered, missing) = (answered, listed - answered)
+    (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
   }
 
   /// - Parameters:
@@ -74,7 +76,7 @@ struct FolderPrediction: Sendable {
     if tally.skipped == tally.images, answered == 0 {
       throw CommandError.failed("no image got an answer")
     }
-    tally.conclude(out: out, hasFallback: predictor.fallback != nil)
+    tally.conclude(out: out, hasFallback: predictor.fallback != nil, unlisted: unlisted)
   }
 }
 
@@ -130,7 +132,7 @@ struct PredictionTally {
     return warning
   }
 
-  mutating func conclude(out: String, hasFallback: Bool) {
+  mutating func conclude(out: String, hasFallback: Bool, unlisted: Int) {
     _ = checkConfidence()
     if truncated > 0 {
       log("comd: \(truncated) answers reached the token limit; see --max-new-tokens", .warning)
@@ -141,6 +143,8 @@ struct PredictionTally {
           + "\(out). To ask the teacher again, delete their lines and rerun the command", .warning)
     }
     let teacher = hasFallback ? ", \(fromTeacher) of them the teacher's" : ""
-    log("comd: wrote \(images - skipped) answers to \(out)\(teacher); skipped \(skipped) images")
+    log(
+      "comd: wrote \(images - skipped) answers to \(out)\(teacher); skipped \(skipped) images"
+        + (unlisted > 0 ? " and \(unlisted) other files" : ""))
   }
 }

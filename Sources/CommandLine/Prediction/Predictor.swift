@@ -106,7 +106,11 @@ actor Fallback {
       let (answer, reply) = try await teacher.answer(image)
       if away != nil { log("comd: the teacher is responding again") }
       away = nil
-      kept.add(teacher.task.value(of: answer.text), about: image)
+      if answer.isTruncated {
+        kept.skipTruncated()
+      } else {
+        kept.add(teacher.task.value(of: answer.text), about: image)
+      }
       return (answer, reply)
     } catch let reason as TaskEndpoint.Away {
       if away == nil {
@@ -205,8 +209,8 @@ extension ImageTask {
   }
 }
 
-/// A file of labels to which the answers of a fallback are appended. Images that are not files are
-/// saved beside it.
+/// A file of labels to which the answers of a fallback are appended. Labels may name only images
+/// below their own folder, so any other image is copied there.
 final class TeacherAnswers {
   /// Clients of `comd serve` must not fill the disk.
   private static let imageBytesMax = 4 << 30
@@ -216,11 +220,20 @@ final class TeacherAnswers {
   private var imageFolder: String { (path as NSString).deletingPathExtension + "-images" }
   private var imageBytes = 0
   private var hasStopped = false
+  private var hasSkipped = false
 
   init(_ path: String) throws {
     self.path = path
     try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
     file = try openToAppend(path)
+    // Nothing follows the last line break, unless a write was interrupted.
+    let saved = try Data(contentsOf: URL(filePath: path), options: .alwaysMapped)
+    let end = saved.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0
+    if saved[end...].starts(with: #"{"image":"#.utf8), saved.last != UInt8(ascii: "}") {
+      try file.truncate(atOffset: UInt64(end))
+    } else if end < saved.count {
+      try file.write(contentsOf: Data("\n".utf8))
+    }
     for name in (try? FileManager.default.contentsOfDirectory(atPath: imageFolder)) ?? [] {
       let found = try? FileManager.default.attributesOfItem(atPath: imageFolder + "/" + name)
       imageBytes += found?[.size] as? Int ?? 0
@@ -241,19 +254,28 @@ final class TeacherAnswers {
     }
   }
 
+  /// As a label, a truncated answer would teach the next student to stop in mid-sentence.
+  func skipTruncated() {
+    if hasSkipped { return }
+    hasSkipped = true
+    log("comd: the teacher's answers that reach the token limit are not kept in \(path)", .warning)
+  }
+
   private func name(of image: InputImage) throws -> String {
-    switch image.content {
-    case .file(let path): return URL(filePath: path).standardizedFileURL.path
-    case .bytes(let bytes):
-      let name = "/\(Digest(hashing: bytes).hex).\(try ImageFormat(of: bytes))"
-      if !FileManager.default.fileExists(atPath: imageFolder + name) {
-        imageBytes += bytes.count
-        guard imageBytes <= Self.imageBytesMax else {
-          throw CommandError.failed("\(imageFolder) has reached \(Self.imageBytesMax >> 30) GiB")
-        }
-        try write(Data(bytes), toFile: imageFolder + name)
-      }
-      return (imageFolder as NSString).lastPathComponent + name
+    if case .file(let original) = image.content {
+      let whole = URL(filePath: original).standardizedFileURL.path
+      let folder = URL(filePath: path).standardizedFileURL.deletingLastPathComponent()
+      if whole.hasPrefix(folder.path + "/") { return whole }
     }
+    let bytes = try image.bytes()
+    let name = "/\(Digest(hashing: bytes).hex).\(try ImageFormat(of: bytes))"
+    if !FileManager.default.fileExists(atPath: imageFolder + name) {
+      imageBytes += bytes.count
+      guard imageBytes <= Self.imageBytesMax else {
+        throw CommandError.failed("\(imageFolder) has reached \(Self.imageBytesMax >> 30) GiB")
+      }
+      try write(Data(bytes), toFile: imageFolder + name)
+    }
+    return (imageFolder as NSString).lastPathComponent + name
   }
 }

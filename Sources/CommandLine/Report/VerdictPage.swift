@@ -15,7 +15,7 @@ extension Verdict {
           ("label", $0.label),
         ])
     }
-    let changes = advice.map { "<li>\(escaped($0))</li>" }.joined()
+    let changes = advice.map { "<li>\(withCode($0))</li>" }.joined()
     return """
       <p class="summary"><b>\(escaped(headline))</b> \(escaped(reasons.joined(separator: " ")))</p>
       <p>The task: \(escaped(prompt))</p>
@@ -66,4 +66,9 @@ func imageTag(_ bytes: [UInt8], alt: String) -> String {
   return
     "<img alt=\"\(escaped(alt))\" "
     + "src=\"data:image/\(type);base64,\(Data(bytes).base64EncodedString())\">"
+}
+
+/// HTML for a sentence, in which backticks mark code.
+private func withCode(_ text: String) -> String {
+  escaped(text).replacing(/`([^`]+)`/) { "<code>\($0.1)</code>" }
 }

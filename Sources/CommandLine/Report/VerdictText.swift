@@ -49,6 +49,10 @@ extension Verdict {
         + (restsOnLabels
           ? "." : "; without labels, \(percent(Self.agreementMin)) counts as good enough.")
     ]
+    if let unmeasuredImages {
+      all.append(
+        "Another \(unmeasuredImages) are not measured, because the teacher gave no valid answer.")
+    }
     if !beatsMajority {
       all.append(
         "That is not clearly better than always giving the most frequent answer, which agrees on "
@@ -79,6 +83,12 @@ extension Verdict {
 
   var advice: [String] {
     var all: [String] = []
+    if 20 * (unmeasuredImages ?? 0) > agreement.student.total {
+      all.append(
+        "The student has not learned the images that the teacher did not answer, and they may be "
+          + "of one kind. Its replies are in the run's folder `skipped`. Change the prompt, or "
+          + "pass --labels for these images.")
+    }
     let rare = classes.filter { $0.examples ?? 0 < Self.examplesMin }
     if !rare.isEmpty {
       let names = rare.prefix(Self.rowsMax).map { "\($0.name) (\($0.examples ?? 0))" }
@@ -113,6 +123,7 @@ extension Verdict {
         ? "It had \(trainingImages) training images, and \(unusedImages) more are unused: raise "
           + "--max-teacher-requests."
         : "It had \(trainingImages) training images: add more.")
+    all.append("If that does not help, try a larger --student, which is slower.")
     if agreement.student.total < Self.labelsMin {
       all.append(
         "For a reliable verdict, set `data.validation_size` to \(Self.labelsMin) or more.")
@@ -123,18 +134,19 @@ extension Verdict {
           + "where the teacher is right, and pass it as --labels.")
     }
     return all + [
-      "Give the next run another --dir and `--results-from` this one: no answer is paid for twice."
+      "Give the next run another --dir and --results-from this one: no answer is paid for twice."
     ]
   }
 
   /// What the run has saved, and the notes.
   var remarks: [String] {
     guard let teacher, outcome == .goodEnough || outcome == .needsFallback else { return notes }
+    let isSlower = student?.imagesPerSecond ?? .infinity <= teacher.imagesPerSecond ?? 0
     let payback =
       breakEvenImages.map {
         "The run has paid for itself after the student has answered \(grouped($0)) images, in "
           + (teacher.isEndpoint ? "requests to the teacher." : "compute time.")
-      } ?? (teacher.imagesPerSecond == nil ? nil : "The student is not faster than the teacher.")
+      } ?? (isSlower ? "The student is not faster than the teacher." : nil)
     return [payback].compactMap(\.self) + notes
   }
 
@@ -172,11 +184,11 @@ extension Verdict {
       let rate = speed.imagesPerSecond
       return [
         name + (speed.isEndpoint ? " (endpoint)" : " (per worker)"), rate.map(short) ?? "–",
-        speed.weightBytes.map { "\(short(Double($0) / 0x1p20)) MiB" } ?? "–",
+        speed.peakBytes.map { "\(short(Double($0) / 0x1p20)) MiB" } ?? "–",
         rate.map { clock(1_000 / $0) } ?? "–", speed.costPerImage.map { short(1_000 * $0) } ?? "–",
       ]
     }
-    return (["", "images/s", "weights", "time for 1,000", "cost of 1,000"], rows)
+    return (["", "images/s", "memory", "time for 1,000", "cost of 1,000"], rows)
   }
 
   private func text(_ share: Proportion) -> String {

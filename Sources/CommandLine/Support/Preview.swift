@@ -13,7 +13,7 @@ import Locks
 import Settings
 import Tasks
 
-/// `comd run --preview`: the teacher's answers about a few validation images, and a forecast.
+/// `comd run --preview`: the teacher's answers about a few images, and a forecast.
 final class Preview: Sendable {
   /// What `--json` prints.
   private struct Findings: Encodable {
@@ -101,7 +101,11 @@ final class Preview: Sendable {
     )
   }
 
-  private var shown: [TaskSplit.Item] { Array(stored.split.validation.prefix(Self.images)) }
+  /// Images that the run asks the teacher about anyway.
+  private var shown: [TaskSplit.Item] {
+    let (validation, training) = (stored.split.validation, stored.split.training)
+    return Array((validation + training.filter { $0.label == nil }).prefix(Self.images))
+  }
 
   private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
     _ = try await model.prior()

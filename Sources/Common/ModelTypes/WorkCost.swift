@@ -30,6 +30,9 @@ public struct WorkCost: Hashable, Codable, Sendable {
   public var operations = 0.0
   /// The FLOPs that the CPUs could have done in the same time at peak throughput.
   public var peakOperations = 0.0
+  /// The engine's peak memory for inference with the model, in bytes; nil if it was not measured.
+  /// A sum of costs has the maximum.
+  public var peakBytes: Int?
 
   public static var counts: [WritableKeyPath<WorkCost, Int>] {
     [\.tokensRead, \.tokensCached, \.tokensWritten, \.images, \.imagesCached]
@@ -59,12 +62,13 @@ public struct WorkCost: Hashable, Codable, Sendable {
     for field in amounts {
       sum[keyPath: field] = min(sum[keyPath: field] + more[keyPath: field], amountRange.upperBound)
     }
+    if let bytes = more.peakBytes { sum.peakBytes = max(sum.peakBytes ?? 0, bytes) }
   }
 
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case tokensRead, tokensCached, tokensWritten, prefillSeconds, decodeSeconds, headSeconds
-    case towerSeconds, trainingSeconds, exchangeSeconds, operations, peakOperations
+    case towerSeconds, trainingSeconds, exchangeSeconds, operations, peakOperations, peakBytes
     case images = "pictures"
     case imagesCached = "picturesCached"
   }

@@ -20,6 +20,8 @@ struct TaskPlan: Codable, Sendable {
   var calibration: [Digest]
   /// From an earlier run, for the case that this one has only stored answers.
   var teacherSpeed: Verdict.Speed?
+  /// The longer side, in pixels, that nine in ten of the sampled images do not exceed.
+  var imageSide: Int?
 
   /// The images of the validation phase, in the order of its items.
   var evaluated: [Digest] { split.evaluation.map(\.digest) + calibration }
@@ -100,15 +102,18 @@ extension Preparation {
       return try !store.results(for: [address]).isEmpty
     }
     let calibrating = try calibration.count { try !isAnswered($0) }
-    var problems: [DataProblem.Kind] = []
+    var (problems, sides) = ([DataProblem.Kind](), [Int]())
     var sampler = TaskSampler(
       names: listing.images.map(\.text),
       requestsMax: task.maxTeacherRequests - settings.spareTeacherRequests - calibrating,
       seed: settings.method.seed
     ) { names in
       try contents(of: names, in: imageFolder(of: task)).map { result in
-        if case .failure(let problem) = result { problems.append(problem) }
-        return try? result.get()
+        switch result {
+        case .failure(let problem): problems.append(problem)
+        case .success(let image): sides.append(image.side)
+        }
+        return try? result.get().content
       }
     }
     sampler.labels = try TaskLabels(
@@ -126,6 +131,9 @@ extension Preparation {
     skipped.add(listing, in: settings.data.images)
     // A folder is not a curated dataset: any number of its files may be skipped.
     try skipped.finish(of: listing.files, atMost: 1, in: folder, log)
+    for (name, other) in sampler.conflicts.prefix(20) {
+      log.warning("\(name) is a copy of \(other) with another label, which is ignored")
+    }
     if sampler.lookalikes > 0 {
       log.warning(
         """
@@ -136,11 +144,15 @@ extension Preparation {
     try check(split, of: task, after: previous?.split)
     let isSameTeacher = try known.contains(where: isAnswered)
     let teacherSpeed = isSameTeacher ? previous?.teacherSpeed : nil
-    return TaskPlan(split: split, calibration: calibration, teacherSpeed: teacherSpeed)
+    return TaskPlan(
+      split: split, calibration: calibration, teacherSpeed: teacherSpeed,
+      imageSide: sides.sorted().dropLast(sides.count / 10).last)
   }
 
+  private typealias SampledImage = (content: TaskSampler.Content, side: Int)
+
   private func contents(of names: [String], in images: ImageFolder) throws
-    -> [Result<TaskSampler.Content, DataProblem.Kind>]
+    -> [Result<SampledImage, DataProblem.Kind>]
   {
     let results = concurrentMap(names, chunk: 1) { [fileDigests, progress] name in
       defer { progress.add(1) }
@@ -149,7 +161,8 @@ extension Preparation {
         guard let image = try? Image.decode(fileDigests.content(of: digest), name: name) else {
           throw .imageUnreadable(name, "it changed while it was read")
         }
-        return Result<TaskSampler.Content, DataProblem.Kind>.success((digest, Thumbnail(image)))
+        return Result<SampledImage, DataProblem.Kind>.success(
+          ((digest, Thumbnail(image)), max(image.width, image.height)))
       } catch {
         return .failure(error)
       }
@@ -175,7 +188,10 @@ extension Preparation {
     }
     let steps = settings.finetune.extended(to: settings.minSteps.finetune, samples: training)
       .steps(samples: training)
-    let labeled = [split.training, split.evaluation].map { $0.count { $0.label != nil } }
+    let labeled = [
+      split.training.count { $0.label != nil },
+      split.evaluation.count { $0.label?.isHuman == true },
+    ]
     log.info(
       """
       \(training) images for training (\(steps) steps), \(validation) for validation\
@@ -194,6 +210,13 @@ extension Preparation {
         level: kept.count < previous.validation.count ? .warning : .info,
         "\(kept.count) of the earlier run's \(previous.validation.count) validation images are kept"
       )
+      let labels = [previous, split].map { split in
+        Set((split.evaluation + split.training).filter { $0.label != nil }.map(\.digest))
+      }
+      if case let lost = labels[0].subtracting(labels[1]).count, lost > 0 {
+        log.warning(
+          "\(lost) labels of the earlier run are not used; --labels can be given several times")
+      }
     }
     let classes = task.definition.choices?.names.count ?? 0
     if training < max(Self.trainingImages.few, Verdict.examplesMin * classes) {

@@ -77,28 +77,36 @@ extension TaskResults {
       """
   }
 
-  /// Writes both models' answers as a table with an empty column `label`, which `--labels` reads.
+  /// Writes both models' answers as a table with a column `label`, which `--labels` reads. That
+  /// has this run's human labels for the images of its folder, so that the next run keeps them.
+  ///
   /// An existing file is kept: the user may have filled it in.
   func writeReviewTable(to path: String) throws {
     if FileManager.default.fileExists(atPath: path) { return }
     func quoted(_ text: String) -> String { "\"" + text.replacing("\"", with: "\"\"") + "\"" }
-    func line(_ image: String, _ split: String, _ answers: String?...) -> String {
+    func line(
+      _ image: String, _ split: String, _ answers: String?..., label: TaskSplit.Label? = nil
+    ) -> String {
       // A spreadsheet would run a name or an answer that looks like a formula.
       func escaped(_ text: String, with prefix: String) -> String {
         text.unicodeScalars.first.map("=+-@\t\r".unicodeScalars.contains) == true
           ? prefix + text : text
       }
       let shown = answers.map { escaped($0 ?? "", with: " ") }
+      let human = label.flatMap { $0.isHuman && !image.hasPrefix("/") ? $0.text : nil }
       return ([escaped(image, with: "./"), split] + shown).map(quoted).joined(separator: ",")
-        + ",\n"
+        + "," + (human.map { quoted(escaped($0, with: " ")) } ?? "") + "\n"
     }
     var invalid = SkippedRecords(phase: "")
     let lines =
       try evaluatedImages(iteration: 1).map {
-        line($0.image.name, "validation", $0.teacher, $0.student?.text)
+        line($0.image.name, "validation", $0.teacher, $0.student?.text, label: $0.image.label)
       }
       + teacherAnswers(skipping: &invalid).map {
         line(name(of: $0.instruction), "training", $0.answer, nil)
+      }
+      + plan.split.training.compactMap { image in
+        image.label.map { line(image.name, "training", $0.isHuman ? nil : $0.text, nil, label: $0) }
       }
     try Data(("image,split,teacher,student,label\n" + lines.joined()).utf8)
       .write(to: URL(filePath: path), options: .atomic)

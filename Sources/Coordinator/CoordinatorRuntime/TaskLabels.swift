@@ -35,8 +35,16 @@ struct TaskLabels {
     var labels: [String: TaskSplit.Label] = [:]
     var (skipped, total) = (SkippedRecords(phase: "labels"), 0)
     for path in task.labels {
-      let records = readLabels(path, encoding: settings.reading.encoding)
-      if records.isEmpty { log.warning("\(path) has no labels: is the column `label` filled in?") }
+      let all = readLabels(path, encoding: settings.reading.encoding)
+      if all.isEmpty { log.warning("\(path) has no labels: is the column `label` filled in?") }
+      let records = all.filter { (try? $0.get())?.source != .student }
+      if records.count < all.count {
+        log.warning(
+          """
+          \(path): \(all.count - records.count) answers are the student's own, and are ignored; to \
+          correct one, add a member `label` to its line
+          """)
+      }
       total += records.count
       var own: [String: TaskSplit.Label] = [:]
       for result in records {
@@ -47,7 +55,7 @@ struct TaskLabels {
           do throws(DataProblem.Kind) {
             let (name, label) = try (name(of: record.image, in: path), label(of: record))
             if label.isHuman, let other = own[name], other.isHuman, other != label {
-              throw .unexpected("the label of \(name)", "\(other.text), as further up")
+              throw .unexpected("label for \(name)", "\(other.text), as further up")
             }
             if label.isHuman || own[name] == nil { own[name] = label }
           } catch {
@@ -70,10 +78,10 @@ struct TaskLabels {
         "one of " + $0.names.prefix(20).joined(separator: ", ")
       }
       throw .unexpected(
-        "the label \(String(record.label.prefix(60)).debugDescription)",
+        "label \(String(record.label.prefix(60)).debugDescription)",
         allowed ?? "a complete document of the schema")
     }
-    return TaskSplit.Label(text: text, isHuman: record.isHuman)
+    return TaskSplit.Label(text: text, isHuman: record.source == .human)
   }
 
   /// A path may start at the folder of images or at that of the labels. A file name alone is enough

@@ -2,7 +2,6 @@ import Datasets
 import Distillation
 import Domain
 import Logging
-import PromptEncoding
 import Settings
 import Store
 import Tasks
@@ -153,7 +152,10 @@ extension TaskResults {
       + plan.split.training.compactMap(\.label?.text)
     let answers = try evaluatedImages(iteration: 1)
     var verdict = Verdict(definition, answers, training: training)
-    (verdict.unusedImages, verdict.fullResolution) = (plan.split.unused, task.fullResolution)
+    verdict.unusedImages = plan.split.unused
+    if case .pixels(let side) = task.resolution, side < plan.imageSide ?? .max {
+      verdict.fullResolution = task.fullResolution
+    }
     verdict.notes = [try teacherCalibration().note].compactMap(\.self)
     let unanswered =
       plan.split.training.count - training.count + answers.count { $0.teacher == nil }
@@ -162,7 +164,7 @@ extension TaskResults {
     }
     let costs = report.costs ?? []
     let evaluating = costs.filter { $0.phase == RunPhase.evaluating(iteration: 1).name }
-    let student = speed(of: .student, in: evaluating, precision: studentPrecision)
+    let student = speed(of: .student, in: evaluating)
     let measured = try teacherSpeed(in: report)
     let teacher = measured.imagesPerSecond == nil ? plan.teacherSpeed ?? measured : measured
     (verdict.teacher, verdict.student) = (teacher, student)
@@ -179,27 +181,23 @@ extension TaskResults {
 
   private func teacherSpeed(in report: RunReport) throws -> Verdict.Speed {
     guard settings.endpoints[.teacher] != nil else {
-      return speed(
-        of: .teacher, in: report.costs ?? [], precision: settings.models.teacher.precision)
+      return speed(of: .teacher, in: report.costs ?? [])
     }
     let (results, seconds) = try store.endpointWork()
     let answers = try results + store.previewAnswers()
     return Verdict.Speed(
-      imagesPerSecond: seconds > 0 ? Double(results) / seconds : nil, weightBytes: nil,
+      imagesPerSecond: seconds > 0 ? Double(results) / seconds : nil, peakBytes: nil,
       costPerImage: report.tokens?.first?.cost.map { $0 / Double(max(1, answers)) },
       isEndpoint: true)
   }
 
-  /// From the compute times that workers report with their results.
-  private func speed(of role: ModelRole, in phases: [RunReport.PhaseCost], precision: Precision)
-    -> Verdict.Speed
-  {
+  /// From the compute times and the memory that workers report with their results.
+  private func speed(of role: ModelRole, in phases: [RunReport.PhaseCost]) -> Verdict.Speed {
     var cost = WorkCost()
     for phase in phases { cost += phase.models[role.rawValue] ?? WorkCost() }
-    let model = settings.model(of: role).flatMap { try? CheckedModel($0.path, nil) }
     return Verdict.Speed(
       imagesPerSecond: cost.seconds > 1e-6 && cost.images > 0
         ? Double(cost.images) / cost.seconds : nil,
-      weightBytes: try? model?.weightBytes(precision), costPerImage: nil, isEndpoint: false)
+      peakBytes: cost.peakBytes, costPerImage: nil, isEndpoint: false)
   }
 }

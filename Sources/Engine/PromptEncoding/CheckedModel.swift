@@ -33,11 +33,6 @@ public struct CheckedModel: Sendable {
   }
 
   public var path: String { files.path }
-  /// The bytes that its weights take in memory, for inference in this precision.
-  public func weightBytes(_ precision: Precision) throws -> Int {
-    try ModelOutline(path, precision).generationMemory(GenerationLimits(), on: Compute(threads: 1))
-      .weights
-  }
   /// The files that workers need.
   public var paths: [String] { files.paths }
   public var ownTemplate: OwnTemplate { OwnTemplate(encoder.tokenizer, files.config) }

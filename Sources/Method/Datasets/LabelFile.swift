@@ -4,19 +4,20 @@ import JSON
 
 /// The answer that is given for an image.
 public struct LabelRecord: Hashable, Sendable {
+  /// Who gave it: a model if it is the `answer` of a prediction.
+  public enum Source: String, Sendable { case human, teacher, student }
+
   /// Nil for an image in a class folder.
   public var line: Int?
   public var image: String
   /// Text; for a JSON object or array, its JSON text.
   public var label: String
-  /// False for an answer of the teacher that `--fallback` has kept.
-  public var isHuman = true
+  public var source = Source.human
 }
 
 /// Reads labels from CSV, JSON Lines, a JSON array, or a folder that has one folder for each class.
 ///
-/// Records with an empty label are omitted: they are not labeled yet. So are the student's own
-/// answers in a file of predictions.
+/// Records with an empty label are omitted: they are not labeled yet.
 ///
 /// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
 /// - Returns: a record or a problem for each label. Images of class folders have absolute paths.
@@ -62,8 +63,7 @@ extension LabelRecord {
     // A label that someone has added to a prediction overrides its answer.
     let source = name == "answer" ? record["source"]?.text : nil
     self.init(
-      line: line, image: image, label: source == "student" ? "" : text ?? "",
-      isHuman: source != "teacher")
+      line: line, image: image, label: text ?? "", source: source.flatMap(Source.init) ?? .human)
   }
 }
 

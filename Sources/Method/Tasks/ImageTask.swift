@@ -18,6 +18,8 @@ public struct ImageTask: Hashable, Sendable {
   public var answer: AnswerType
   /// The token limit of an answer.
   public var maxTokens: Int
+  /// Words that do not count when long texts are compared: see `discountingWords(sharedBy:)`.
+  private var sharedWords: Set<String> = []
 
   public static let defaultMaxTokens = 256
 
@@ -147,9 +149,20 @@ extension ImageTask {
   private static let shortWordsMax = 5
   private static let rougeLMin = 0.7
 
+  /// The same task, in which long texts are compared without the words that nine in ten of these
+  /// answers have. Otherwise all answers of the form "The ground in the image is …" would agree.
+  func discountingWords(sharedBy answers: [String]) -> ImageTask {
+    guard answers.count >= 10 else { return self }
+    let counts = answers.flatMap { Set(words(of: $0)) }
+      .reduce(into: [String: Int]()) { $0[$1, default: 0] += 1 }
+    var task = self
+    task.sharedWords = Set(counts.filter { 10 * $0.value >= 9 * answers.count }.keys)
+    return task
+  }
+
   /// Whether two answers agree; JSON documents do if all their fields agree.
   public func agree(_ a: String, _ b: String) -> Bool {
-    choices == nil ? Self.agree(value(of: a), value(of: b)) : a == b
+    choices == nil ? agree(value(of: a), value(of: b)) : a == b
   }
 
   /// The paths of the schema's properties that are not objects themselves; empty without any.
@@ -175,11 +188,14 @@ extension ImageTask {
     field.reduce(value(of: text)) { $0.member($1) ?? .null }
   }
 
-  static func agree(_ a: JSONValue, _ b: JSONValue) -> Bool {
+  func agree(_ a: JSONValue, _ b: JSONValue) -> Bool {
     switch (a, b) {
     case (.string(let a), .string(let b)):
       if comparable(a) == comparable(b) { return true }
-      return [a, b].allSatisfy { words(of: $0).count > shortWordsMax } && rougeL(a, b) >= rougeLMin
+      let texts = [a, b].map(words(of:))
+      guard texts.allSatisfy({ $0.count > Self.shortWordsMax }) else { return false }
+      let rest = texts.map { $0.filter { !sharedWords.contains($0) }.joined(separator: " ") }
+      return similarity(of: rest[0], to: rest[1]) >= Self.rougeLMin
     case (.object(let members), .object(let others)):
       return members.count == others.count
         && members.allSatisfy { member in

@@ -32,6 +32,10 @@ public struct TaskSplit: Hashable, Codable, Sendable {
 
   /// All images that are not trained on.
   public var evaluation: [Item] { validation + labeled }
+
+  fileprivate var mixesFolders: Bool {
+    !Set(evaluation.map { folder($0.name) }).isDisjoint(with: training.map { folder($0.name) })
+  }
 }
 
 /// Draws a `TaskSplit`. It reads only the images that it may use, however large the folder is.
@@ -66,6 +70,8 @@ public struct TaskSampler {
   /// The validation images that look like so many others, as forms do, that only copies of their
   /// bytes count as duplicates.
   public private(set) var lookalikes = 0
+  /// The images whose human label is ignored, because a copy of them has another one.
+  public private(set) var conflicts: [(name: String, copy: String)] = []
 
   private let names: [String]
   private let requestsMax: Int
@@ -97,22 +103,25 @@ public struct TaskSampler {
   public mutating func split(isAnswered: (Digest) throws -> Bool) throws -> TaskSplit {
     let (order, labeled) = (shuffled(names), shuffled(labels.keys.sorted()))
     try load(labeled)
-    // A label belongs to the content, so that it also applies to a copy under another name.
-    for name in labeled.sorted() {
-      guard let digest = content(name)?.digest, labelOf[digest]?.isHuman != true else { continue }
-      labelOf[digest] = labels[name]
-    }
+    assignLabels()
+    let previous = try previous.map { try located($0, among: order) }
+    // A split that has a folder on both sides cannot be kept if folders are now to stay together.
+    let kept = previous.flatMap { groupsByFolder && $0.mixesFolders ? nil : $0 }
     var split = TaskSplit()
     split.images = names.count
-    let trainedBefore = Set(previous?.training.map(\.digest) ?? [])
+    let trainedBefore = Set(kept?.training.map(\.digest) ?? [])
     let size =
-      validationSize ?? previous?.validation.count
+      validationSize ?? self.previous?.validation.count
       ?? Self.defaultValidationSize(of: min(names.count, requestsMax))
-    split.validation = try take(.max, from: previous?.validation.map(\.name) ?? [])
-    split.labeled = try take(.max, from: previous?.labeled.map(\.name) ?? [])
+    split.validation = try take(.max, from: kept?.validation.map(\.name) ?? [])
+    split.labeled = try take(.max, from: kept?.labeled.map(\.name) ?? [])
+    // Nor is an earlier validation image trained on that was not found under its new name.
+    for item in kept == nil ? [] : self.previous?.evaluation ?? [] where taken[item.digest] == nil {
+      taken[item.digest] = item.name
+    }
     let folders = groupsByFolder ? validationFolders(split.evaluation, size: size) : []
     func mayValidate(_ name: String) -> Bool { !groupsByFolder || folders.contains(folder(name)) }
-    if previous == nil || validationSize != nil {
+    if kept == nil || validationSize != nil {
       split.validation += try take(size - split.validation.count, from: order.filter(mayValidate)) {
         !trainedBefore.contains($0.digest)
       }
@@ -126,10 +135,51 @@ public struct TaskSampler {
     }
     split.requests = try split.evaluation.count { try !isAnswered($0.digest) }
     try addTraining(
-      to: &split, free: labeled + (previous?.training.map(\.name) ?? []), others: order,
+      to: &split, free: labeled + (previous.map { $0.training + $0.evaluation } ?? []).map(\.name),
+      others: order,
       outside: folders, isAnswered: isAnswered)
     split.unused = names.count { !decided.contains($0) && (contents[$0].map { $0 != nil } ?? true) }
     return split
+  }
+
+  /// A label belongs to the content, so that it also applies to a copy under another name.
+  private mutating func assignLabels() {
+    var sources: [Digest: String] = [:]
+    for (name, label) in labels.sorted(by: { $0.key < $1.key }) {
+      guard let digest = content(name)?.digest else { continue }
+      if let source = sources[digest], labelOf[digest]?.isHuman == true {
+        if label.isHuman, label != labelOf[digest] { conflicts.append((name, source)) }
+      } else {
+        (labelOf[digest], sources[digest]) = (label, name)
+      }
+    }
+  }
+
+  /// An earlier split under the present names of its images, without those that are gone.
+  ///
+  /// An image that was moved or renamed is recognized by its digest: among the files of the same
+  /// name, and among as many others as the run may read anyway.
+  private mutating func located(_ split: TaskSplit, among order: [String]) throws -> TaskSplit {
+    let (present, items) = (Set(names), split.evaluation + split.training)
+    func isPresent(_ name: String) -> Bool { name.hasPrefix("/") || present.contains(name) }
+    let missing = Set(items.map(\.name).filter { !isPresent($0) }.map(fileName))
+    if missing.isEmpty { return split }
+    let known = Set(items.map(\.name))
+    let new = order.filter { !known.contains($0) }
+    let count = requestsMax + items.count
+    let candidates = new.filter { missing.contains(fileName($0)) }.prefix(count) + new.prefix(count)
+    try load(Array(candidates))
+    let nameOf = Dictionary(candidates.compactMap { name in content(name).map { ($0.0, name) } }) {
+      first, _ in first
+    }
+    var located = split
+    for side in [\TaskSplit.validation, \.labeled, \.training] {
+      located[keyPath: side] = split[keyPath: side].compactMap { item in
+        isPresent(item.name)
+          ? item : nameOf[item.digest].map { TaskSplit.Item(name: $0, digest: item.digest) }
+      }
+    }
+    return located
   }
 
   /// - Parameter free: images that probably cost no request.
@@ -232,6 +282,8 @@ public struct TaskSampler {
     }.sorted(by: <).map(\.1)
   }
 }
+
+private func fileName(_ name: String) -> Substring { name.split(separator: "/").last ?? "" }
 
 private func folder(_ name: String) -> String {
   String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])

@@ -64,14 +64,15 @@ public struct Verdict: Codable, Equatable, Sendable {
   public struct Speed: Codable, Equatable, Sendable {
     /// Of one worker, or of an endpoint at the concurrency that the run reached.
     public var imagesPerSecond: Double?
-    public var weightBytes: Int?
+    /// Of one worker: weights, KV cache and activations.
+    public var peakBytes: Int?
     public var costPerImage: Double?
     public var isEndpoint: Bool
 
     public init(
-      imagesPerSecond: Double?, weightBytes: Int?, costPerImage: Double?, isEndpoint: Bool
+      imagesPerSecond: Double?, peakBytes: Int?, costPerImage: Double?, isEndpoint: Bool
     ) {
-      (self.imagesPerSecond, self.weightBytes) = (imagesPerSecond, weightBytes)
+      (self.imagesPerSecond, self.peakBytes) = (imagesPerSecond, peakBytes)
       (self.costPerImage, self.isEndpoint) = (costPerImage, isEndpoint)
     }
   }
@@ -102,10 +103,13 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var fallbackShare: Double?
   /// The most confident first.
   public var disagreements: [Disagreement]
+  /// Validation images without a valid answer of the teacher; absent if there is none.
+  public var unmeasuredImages: Int?
   public var trainingImages: Int
   /// Images of the folder that `max_teacher_requests` left unused.
   public var unusedImages = 0
-  /// The resolution that the student had before it was shrunk; absent if it was not.
+  /// The resolution that the student had before it was shrunk; absent if it was not, or if the
+  /// images are so small that it still sees all their pixels.
   public var fullResolution: Int?
   public var teacher: Speed?
   public var student: Speed?
@@ -145,8 +149,9 @@ extension ImageTask {
   /// count as disagreements without any confidence.
   public func confidenceRecord(_ answers: [EvaluatedImage]) -> ConfidenceRecord {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
+    let task = discountingWords(sharedBy: rows.compactMap(\.teacher))
     func confidences(_ agrees: Bool) -> [Double] {
-      rows.filter { agree($0.student?.text, $0.teacher) == agrees }
+      rows.filter { task.agree($0.student?.text, $0.teacher) == agrees }
         .map { $0.student?.confidence ?? 0 }.sorted()
     }
     return ConfidenceRecord(agreed: confidences(true), disagreed: confidences(false))
@@ -178,6 +183,7 @@ extension Verdict {
   /// - Parameter training: the answers that the student was fine-tuned on.
   public init(_ task: ImageTask, _ answers: [EvaluatedImage], training: [String]) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
+    let task = task.discountingWords(sharedBy: rows.compactMap(\.teacher))
     func agreement(_ name: String, _ rows: [EvaluatedImage], at field: [String] = []) -> Agreement {
       let majority = mostFrequent(training, by: { task.value(of: $0, at: field) })
       func share(_ answer: (EvaluatedImage) -> String?) -> Proportion {
@@ -185,7 +191,7 @@ extension Verdict {
           guard let given = answer(row), let teacher = row.teacher else { return false }
           return field.isEmpty
             ? task.agree(given, teacher)
-            : ImageTask.agree(task.value(of: given, at: field), task.value(of: teacher, at: field))
+            : task.agree(task.value(of: given, at: field), task.value(of: teacher, at: field))
         }
         return Proportion(count: count, total: rows.count)
       }
@@ -201,6 +207,8 @@ extension Verdict {
     self.init(
       prompt: task.prompt, agreement: agreement("all", rows),
       disagreements: Array(different.prefix(Self.disagreementsMax)), trainingImages: training.count)
+    let unmeasured = answers.count(where: \.isValidation) - rows.count
+    unmeasuredImages = unmeasured > 0 ? unmeasured : nil
     let names = task.choices?.names ?? []
     for name in names {
       let own = rows.filter { $0.teacher == name }

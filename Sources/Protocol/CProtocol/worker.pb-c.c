@@ -945,7 +945,7 @@ const ProtobufCMessageDescriptor comd__heartbeat__descriptor =
   (ProtobufCMessageInit) comd__heartbeat__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[13] =
+static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[14] =
 {
   {
     "tokens_read",
@@ -1103,12 +1103,25 @@ static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[13] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "peak_bytes",
+    14,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, peak_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__work_cost__field_indices_by_name[] = {
   6,   /* field[6] = decode_seconds */
   10,   /* field[10] = exchange_seconds */
   7,   /* field[7] = head_seconds */
   11,   /* field[11] = operations */
+  13,   /* field[13] = peak_bytes */
   12,   /* field[12] = peak_operations */
   3,   /* field[3] = pictures */
   4,   /* field[4] = pictures_cached */
@@ -1122,7 +1135,7 @@ static const unsigned comd__work_cost__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__work_cost__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 13 }
+  { 0, 14 }
 };
 const ProtobufCMessageDescriptor comd__work_cost__descriptor =
 {
@@ -1132,7 +1145,7 @@ const ProtobufCMessageDescriptor comd__work_cost__descriptor =
   "Comd__WorkCost",
   "comd",
   sizeof(Comd__WorkCost),
-  13,
+  14,
   comd__work_cost__field_descriptors,
   comd__work_cost__field_indices_by_name,
   1,  comd__work_cost__number_ranges,

@@ -102,6 +102,8 @@ extension Wire {
     cost.exchangeSeconds = try field("exchange_seconds", \.exchangeSeconds, amount)
     cost.operations = try field("operations", \.operations, amount)
     cost.peakOperations = try field("peak_operations", \.peakOperations, amount)
+    cost.peakBytes = try field(
+      "peak_bytes", \.peakBytes, count.map({ $0 == 0 ? nil : $0 }, { $0 ?? 0 }))
     return cost
   }
 

@@ -107,9 +107,10 @@ actor GenerationEngine: JobEngine {
       switch result {
       case .success(let answer):
         let form = assignment.request.generation?.form ?? .text
+        var cost = cost.withPeak(current.served.precision, threads: compute.threads)
+        cost.peakBytes = current.generator.peakBytes
         return JobReport(
-          assignment, .success(current.encoder.result(of: answer, form: form)),
-          cost: cost.withPeak(current.served.precision, threads: compute.threads))
+          assignment, .success(current.encoder.result(of: answer, form: form)), cost: cost)
       case .failure(let error):
         return JobReport(
           assignment, .failure(JobFailure(error, model: assignment.request.model)))

@@ -34,6 +34,23 @@ struct MemoryPlanTests {
     #expect(try ModelOutline(path).parameterCount == Model.load(path).parameters.count)
   }
 
+  @Test("bounds the peak that a generator measures, which grows with the batch")
+  func measured() throws {
+    let (compute, path) = (try Compute(), "\(fixtures)/llama")
+    let model = try Model.load(path, for: .generation(.f32, on: compute))
+    let plan = try ModelOutline(path).generationMemory(GenerationLimits(), on: compute)
+    let peaks = try [1, 8].map { (batch: Int32) -> Int in
+      let generator = Generator(model: model, compute: compute)
+      _ = try generator.run(
+        (1...batch).map { token in
+          let input = ModelInput(tokens: Array(repeating: token, count: 20))
+          return GenerationInput(input, maxTokens: 2)
+        })
+      return generator.peakBytes
+    }
+    #expect(plan.weights < peaks[0] && peaks[0] < peaks[1] && peaks[1] <= plan.total)
+  }
+
   @Test("counts the quantized weights of a GGUF file at their in-memory size")
   func codes() throws {
     let compute = try Compute()

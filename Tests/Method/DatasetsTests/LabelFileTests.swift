@@ -12,7 +12,8 @@ struct LabelFileTests {
 
   private func labels(_ path: String) throws -> [String] {
     try readLabels(path).map { try $0.get() }.map {
-      "\($0.image.replacing(folder.path, with: "")) \($0.label)\($0.isHuman ? "" : " (teacher)")"
+      "\($0.image.replacing(folder.path, with: "")) \($0.label)"
+        + ($0.source == .human ? "" : " (\($0.source))")
     }
   }
 
@@ -22,7 +23,7 @@ struct LabelFileTests {
     #expect(try labels(folder.write("labels.csv", text)) == ["a.png cat"])
   }
 
-  @Test("are read from predictions: the teacher's answers and added labels, not the student's")
+  @Test("are read from predictions, with who gave them; an added label overrides the answer")
   func predictions() throws {
     let text = """
       {"image": "a", "answer": "cat", "source": "student"}
@@ -31,7 +32,9 @@ struct LabelFileTests {
       {"image": "d", "label": 7}
       """
     #expect(
-      try labels(folder.write("p.jsonl", text)) == ["b dog", #"c {"legs":4} (teacher)"#, "d 7"])
+      try labels(folder.write("p.jsonl", text)) == [
+        "a cat (student)", "b dog", #"c {"legs":4} (teacher)"#, "d 7",
+      ])
   }
 
   @Test("are the names of class folders")

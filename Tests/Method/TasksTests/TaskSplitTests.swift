@@ -95,4 +95,32 @@ struct TaskSplitTests {
     #expect(split.training.count { $0.label != nil } == 10)
     #expect(split.training.count == 75 + 50 && split.requests == 50)
   }
+
+  @Test("of the next run recognizes images that were moved or renamed", arguments: ["a/", "b"])
+  func renamed(prefix: String) throws {
+    var first = sampler(names(0..<100))
+    let before = try first.split { _ in false }
+    var next = sampler(names(0..<100).map { prefix + $0 })
+    next.previous = before
+    let split = try next.split { _ in true }
+    #expect(split.validation.map(\.digest) == before.validation.map(\.digest))
+    #expect(split.training.map(\.digest) == before.training.map(\.digest))
+  }
+
+  @Test("of the next run draws a new validation set if folders are now to stay together")
+  func regrouped() throws {
+    var first = sampler((0..<240).map { "clip\($0 % 12)/\($0)" })
+    var next = first
+    (next.previous, next.groupsByFolder) = (try first.split { _ in false }, true)
+    let split = try next.split { _ in true }
+    #expect((split.validation.count, split.training.count) == (60, 180))
+  }
+
+  @Test("reports copies of an image that have different labels")
+  func conflict() throws {
+    var sampler = sampler(["a/1", "b/1", "c/1"])
+    sampler.labels = ["a/1": human("x"), "b/1": human("y"), "c/1": human("x")]
+    _ = try sampler.split { _ in false }
+    #expect(sampler.conflicts.map { [$0.name, $0.copy] } == [["b/1", "a/1"]])
+  }
 }

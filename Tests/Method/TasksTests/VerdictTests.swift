@@ -40,6 +40,7 @@ struct VerdictTests {
     #expect(found.outcome == .goodEnough)
     #expect(found.agreement.student == .init(count: 95, total: 100))
     #expect(found.agreement.majority.count == 50 && found.agreement.untrained.count == 0)
+    #expect(found.unmeasuredImages == 9)
     #expect(found.confusion == [[50, 0, 0], [4, 45, 1], [0, 0, 0]])
     #expect(found.classes.map(\.examples) == [2, 1, 0])
     #expect(found.disagreements.map(\.student) == ["c", "a", "a", "a", "a"])
@@ -118,6 +119,18 @@ struct VerdictTests {
     #expect(task.agree("Open  door.", "\"open door\""))
     #expect(!task.agree("-3", "3") && !task.agree("1.5", "15") && !task.agree("red car", "red cat"))
     #expect(task.agree("a brown dog runs over a green field", "a brown dog runs on a green field"))
+  }
+
+  @Test("compares sentences without the words that nearly all of the teacher's answers share")
+  func sentences() {
+    let task = ImageTask(prompt: "?", answer: .text)
+    let (sand, water) = ("The ground in the image is sand.", "The ground in the image is water.")
+    let answers =
+      rows(20, teacher: sand, student: "The ground in the image is the sand")
+      + rows(30, teacher: water, student: sand)
+    let found = Verdict(task, answers, training: [sand])
+    #expect(found.agreement.student.count == 20 && found.agreement.majority.count == 20)
+    #expect(task.confidenceRecord(answers).agreed.count == 20)
   }
 
   @Test("drops the teacher's calibration if enough labels show that it does not help")

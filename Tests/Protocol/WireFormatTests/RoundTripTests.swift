@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 9_750_449_737_540_023_611)
+    #expect(hash == 5_470_781_120_429_950_347)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

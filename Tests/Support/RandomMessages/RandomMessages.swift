@@ -84,6 +84,7 @@ package struct RandomMessages: RandomValues {
     for amount in WorkCost.amounts {
       cost[keyPath: amount] = pick([0, 0.25, WorkCost.amountRange.upperBound])
     }
+    cost.peakBytes = pick([nil, 1, WorkCost.countRange.upperBound])
     return pick([cost, nil])
   }
 

@@ -101,7 +101,7 @@ struct SettingsFromOptions: ParsableArguments {
     if asked.prompt == nil, hasTaskOptions {
       throw ValidationError(
         "--labels, --max-teacher-requests, --group-by, --max-new-tokens and --no-calibration "
-          + "need --prompt."
+          + "need --prompt. With --config, set them in that file, under `task:`."
       )
     }
   }

@@ -79,6 +79,13 @@ public final class Generator {
   /// The capacity of the KV cache in tokens, for all requests together.
   public var cacheTokens: Int { pool.capacity * pool.layout.rows }
 
+  /// The most memory that was in use so far, in bytes: weights, KV cache, activations and cached
+  /// image features. The tokenizer and the rest of the process are not included.
+  public var peakBytes: Int {
+    let weights = 4 * model.parameters.count + model.coded.values.reduce(0) { $0 + $1.bytes }
+    return weights + pool.allocatedBytes + 4 * arena.peakCount + features.bytes
+  }
+
   /// The number of positions that an image takes in a prompt.
   public func positions(of image: PixelValues) throws(InputError) -> Int {
     try model.arrange(image).layout.rows

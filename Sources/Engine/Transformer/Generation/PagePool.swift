@@ -29,6 +29,8 @@ struct PagePool {
 
   static func pageBytes(_ layout: PageLayout) -> Int { 4 * layout.words }
 
+  var allocatedBytes: Int { entries.count * Self.pageBytes(layout) }
+
   /// Whether a page must be released before `take` can return one.
   var isEmpty: Bool { free.isEmpty && entries.count == capacity }
 

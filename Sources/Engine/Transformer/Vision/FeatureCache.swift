@@ -10,7 +10,7 @@ struct FeatureCache {
 
   private let bytesMax: Int
   private let countMax: Int
-  private var bytes = 0
+  private(set) var bytes = 0
   private var uses: UInt64 = 0
   private var entries: [String: Entry] = [:]
 

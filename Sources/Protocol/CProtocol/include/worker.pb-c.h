@@ -111,10 +111,14 @@ struct  Comd__WorkCost
   double exchange_seconds;
   double operations;
   double peak_operations;
+  /*
+   * 0: not measured
+   */
+  uint64_t peak_bytes;
 };
 #define COMD__WORK_COST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__work_cost__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 
 typedef enum {
