@@ -75,6 +75,32 @@ def run_rows(task, lines):
     return [[task, images, *cells, verdict["outcome"], minutes]]
 
 
+def imbalance_rows(task, lines):
+    """An answer does not depend on the other images, so a pool only reweights the classes."""
+    own = lines.get("test", {}).get("teacher_by_class")
+    if not own:
+        return []
+    total = sum(own.values())
+    pools = {name: 80 * a + 20 * (total - a) / (len(own) - 1) for name, a in own.items()}
+    ends = [pick(pools, key=pools.get) for pick in (min, max)]
+    cells = [f"{pools[name]:.1f} ({name})" for name in ends]
+    reached = f"{sum(value >= 85 for value in pools.values())} of {len(pools)}"
+    return [[task, f"{statistics.median(pools.values()):.1f}", *cells, reached]]
+
+
+def recipe_rows(task, lines):
+    """The trials of task_recipes.py; `correct` has a digit for each image."""
+    rows = []
+    for recipe in ("hard", "soft", "augmented"):
+        if recipe in lines and "hard" in lines:
+            own, base = lines[recipe]["correct"], lines["hard"]["correct"]
+            paired = {"correct": own.count("1"), "teacher_correct": base.count("1")}
+            paired |= {"images": len(own), "only_one_correct": sum(map(str.__ne__, own, base))}
+            change = "" if recipe == "hard" else difference(paired)
+            rows.append([task, recipe, percent(paired["correct"], len(own)), change])
+    return rows
+
+
 TABLES = [
     (
         accuracy_rows,
@@ -88,6 +114,14 @@ TABLES = [
             *("before fine-tuning", "of the majority answer", "verdict", "worker minutes"),
         ],
     ),
+    (
+        imbalance_rows,
+        [
+            *("task", "teacher's accuracy if one class is 80 % of the pool: median, %"),
+            *("worst", "best", "classes at 85 % or more"),
+        ],
+    ),
+    (recipe_rows, ["task", "recipe, 320 answers", "validation accuracy, %", "against hard"]),
 ]
 
 
