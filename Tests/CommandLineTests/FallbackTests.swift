@@ -74,14 +74,30 @@ struct FallbackTests {
 
   @Test("keeps answers that are valid labels, after an interrupted write and in another folder")
   func keptElsewhere() async throws {
-    try writeCard(disagreed: 1)
-    let server = try ScriptedServer { _, _ in .json(completion("blue")) }
+    try writeCard(disagreed: 1, choices: ["sand", "water"])
+    let server = try ScriptedServer { _, _ in .json(completion("water")) }
     defer { server.close() }
-    try trial.folder.write("out/a.teacher.jsonl", #"{"image":"/interr"#)
+    try trial.folder.write("out/a.teacher.jsonl", #"{"image":"a.png","answer":{"legs":4}"#)
     try await predict("out/a.jsonl", "--fallback", server.url, "--teacher-model", "m")
-    let images = try trial.lines("out/a.teacher.jsonl").compactMap { $0["image"] as? String }
-    #expect(
-      images.count { FileManager.default.fileExists(atPath: trial.folder.path("out/" + $0)) } == 40)
+    try FileManager.default.moveItem(atPath: trial.images, toPath: trial.folder.path("gone"))
+    try await trial.comd(
+      "shapes", "sample", "--count", "20", "--captions", "0", "--evaluation", "0", "--out",
+      trial.folder.path("new"))
+    try FileManager.default.moveItem(atPath: trial.folder.path("new/images"), toPath: trial.images)
+    let config = try trial.config(task: "labels: out/a.teacher.jsonl,")
+    let (_, log) = try await trial.comd(
+      "run", "--config", config, "--preview", "--dir", trial.folder.path("run"))
+    #expect(try trial.lines("out/a.teacher.jsonl").count == 40)
+    #expect(log.contains(/[34]\d labels take the teacher's place/), "\(log)")
+  }
+
+  @Test("refuses to keep the teacher's answers in a device")
+  func device() async throws {
+    try writeCard(disagreed: 0)
+    let (_, log) = try await trial.comd(
+      "predict", student, trial.images, "--out", trial.folder.path("a.jsonl"), "--fallback",
+      fixture("Transformer/smolvlm"), "--teacher-answers", "/dev/null", status: 2)
+    #expect(log.contains("not a regular file"))
   }
 
   @Test("gives its own answers, marked, while the teacher is away")

@@ -167,7 +167,6 @@ struct TaskRunTests {
     let verdict = try #require(try trial.report("second").verdict)
     #expect(verdict.accuracy?.teacher.count == 0 && verdict.accuracy?.student.total == 14)
     #expect(verdict.accuracy?.student.count ?? 0 > 7, "it has learned the corrections")
-    #expect(!verdict.remarks.contains { $0.contains("not faster") })
 
     // The second table has the labels, so a third run that is given it loses none.
     #expect(
@@ -230,8 +229,19 @@ struct TaskRunTests {
     let model = fixture("Transformer/smolvlm")
     let (output, _) = try await trial.comd(
       "run", "--teacher", model, "--student", model, "--images", trial.folder.path("small"),
-      "--prompt", "What?", "--choices", "red,blue", "--resolution", "8", "--workers", "1")
+      "--prompt", "What?", "--choices", "red,blue", "--resolution", "8", "--workers", "1", "--dir",
+      trial.folder.path("run"))
     #expect(output.contains("a larger --student") && !output.contains("--resolution"))
+  }
+
+  @Test("calls its student slow only if it is, also without a break-even point", arguments: [1, 9])
+  func slowStudent(rate: Double) {
+    var verdict = Verdict(ImageTask(prompt: "?", answer: .text), [], training: [])
+    verdict.outcome = .goodEnough
+    verdict.teacher = .init(imagesPerSecond: 2, peakBytes: nil, costPerImage: nil, isEndpoint: true)
+    verdict.student = verdict.teacher
+    verdict.student?.imagesPerSecond = rate
+    #expect(verdict.remarks.contains { $0.contains("not faster") } == (rate < 2))
   }
 
   @Test("with too few images is refused before anything is created")

@@ -14,10 +14,7 @@ struct PredictionFile {
   ///   - answered: called with each image that the file has.
   /// - Throws: `CommandError` if the file is in use, or has other answers or other content.
   init(_ path: String, settings: [String: String], answered: (String) throws -> Void) throws {
-    var status = stat()
-    guard stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
-      throw CommandError.usage("--out: \(path) is not a regular file; name one")
-    }
+    try requireRegularOrAbsent("--out", path)
     file = try openToAppend(path)
     guard flock(file.fileDescriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
       throw CommandError.failed("another process is writing \(path); wait for it, or stop it")
@@ -74,5 +71,13 @@ struct PredictionFile {
 
   func append(_ prediction: JSONValue) throws {
     try file.write(contentsOf: prediction.encoded(indented: false) + "\n".utf8)
+  }
+}
+
+/// Refuses a folder, a pipe or a device as an output file that is read again when resuming.
+func requireRegularOrAbsent(_ option: String, _ path: String) throws {
+  var status = stat()
+  guard stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
+    throw CommandError.usage("\(option): \(path) is not a regular file; name one")
   }
 }

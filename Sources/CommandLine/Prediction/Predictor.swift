@@ -224,14 +224,16 @@ final class TeacherAnswers {
 
   init(_ path: String) throws {
     self.path = path
+    try requireRegularOrAbsent("--teacher-answers", path)
     try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
     file = try openToAppend(path)
     // Nothing follows the last line break, unless a write was interrupted.
     let saved = try Data(contentsOf: URL(filePath: path), options: .alwaysMapped)
     let end = saved.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0
-    if saved[end...].starts(with: #"{"image":"#.utf8), saved.last != UInt8(ascii: "}") {
+    let rest = [UInt8](saved[end...])
+    if rest.first == UInt8(ascii: "{"), (try? JSONParser.parse(rest, .strict)) == nil {
       try file.truncate(atOffset: UInt64(end))
-    } else if end < saved.count {
+    } else if !rest.isEmpty {
       try file.write(contentsOf: Data("\n".utf8))
     }
     for name in (try? FileManager.default.contentsOfDirectory(atPath: imageFolder)) ?? [] {

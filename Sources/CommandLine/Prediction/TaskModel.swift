@@ -273,15 +273,7 @@ extension EndpointSettings {
   ///   `default`, which servers with one model accept.
   init(_ url: String, _ options: EndpointOptions, mayBeAway: Bool = false) throws {
     let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey, savedURL: nil)
-    let name = try options.teacherModel ?? endpoint.servedModel(ifAway: mayBeAway ? "" : nil)
-    if name.isEmpty {
-      log(
-        "comd: the teacher's endpoint does not list its models yet, so it will be asked for "
-          + "`default`. If it checks the name, as vLLM does, restart with --teacher-model", .warning
-      )
-    }
-    self.init(
-      url: endpoint.url, model: name.isEmpty ? "default" : name,
-      key: endpoint.key.flatMap(KeySource.init(written:)))
+    let name = try options.teacherModel ?? endpoint.servedModel(ifAway: mayBeAway ? "default" : nil)
+    self.init(url: endpoint.url, model: name, key: endpoint.key.flatMap(KeySource.init(written:)))
   }
 }

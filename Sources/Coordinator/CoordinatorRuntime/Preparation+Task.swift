@@ -131,8 +131,12 @@ extension Preparation {
     skipped.add(listing, in: settings.data.images)
     // A folder is not a curated dataset: any number of its files may be skipped.
     try skipped.finish(of: listing.files, atMost: 1, in: folder, log)
-    for (name, other) in sampler.conflicts.prefix(20) {
-      log.warning("\(name) is a copy of \(other) with another label, which is ignored")
+    if let (name, other) = sampler.conflicts.first {
+      log.warning(
+        """
+        \(sampler.conflicts.count) labels are ignored, because a copy of their image has another \
+        label; for example, \(name) is a copy of \(other)
+        """)
     }
     if sampler.lookalikes > 0 {
       log.warning(

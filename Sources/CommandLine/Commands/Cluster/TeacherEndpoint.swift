@@ -1,4 +1,5 @@
 import Foundation
+import Logging
 import HTTPClient
 import Locations
 import Settings
@@ -60,7 +61,12 @@ struct TeacherEndpoint {
     let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
     let names = (try? JSONDecoder().decode(Listing.self, from: data))?.data.map(\.id) ?? []
     if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
-    if status == 0 || status >= 500, let ifAway { return ifAway }
+    if status == 0 || status >= 500, let ifAway {
+      log(
+        "comd: the teacher's endpoint does not list its models yet, so it will be asked for "
+          + "`\(ifAway)`. If it checks the name, restart with --teacher-model", .warning)
+      return ifAway
+    }
     let problem =
       switch (reply, status) {
       case (.failure(let error), _): "does not answer (\(error)); check its URL"
