@@ -60,6 +60,10 @@ method:
   iterations: 4
   # preset: paper                       # follow the paper exactly: docs/results.md
   # min_new_instructions: 6000          # requested per iteration; default: dataset size
+  # A limit on the requests of the whole run. If there are more instructions, each iteration
+  # selects those on which the student is least sure: docs/selection.md.
+  # max_teacher_requests: 5000          # needs scores: agreement
+  # selection: margin                   # or random
   # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
   # this threshold (eq. 6).
   threshold: 0.33
@@ -68,6 +72,7 @@ method:
   # expected (from the judge's logprobs), written (parsed from its reply), preference
   # (pairwise), or agreement (word overlap, no judge): docs/judging.md.
   scores: expected
+  check_judge: true     # use agreement instead of a judge that is no better than chance
   judge_attempts: 3     # maximum attempts to get a parsable reply
   train_on: all         # all instructions so far; or only the new ones (paper: new)
   samples: single-turn  # or one conversation per image (paper: multi-turn)

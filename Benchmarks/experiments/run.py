@@ -149,7 +149,7 @@ def say(line):
     print(line, file=sys.stderr, flush=True)
 
 
-def places(example, comd, work):
+def places(example, comd, work, size=SIZE):
     """The settings that are file paths."""
     if example == "real-text":
         data = TOP / "models" / example
@@ -162,7 +162,7 @@ def places(example, comd, work):
             "evaluate": [{"name": "exact-match", "path": f"{data}/short/letters.jsonl"}],
         }
     if example == "shapes":
-        data = make_data(comd, work)
+        data = make_data(comd, work, size)
         models = {
             f"models.{role}.path": f"{TOP}/Models/shapes/{role}" for role in ("teacher", "student")
         }
@@ -195,13 +195,13 @@ def patched(settings, patch):
     return settings
 
 
-def make_data(comd, work):
+def make_data(comd, work, size):
     """Creates the Shapes dataset that all trials share, and returns its folder."""
-    data = work / "-".join(["data", *map(str, SIZE.values())])
+    data = work / "-".join(["data", *map(str, size.values())])
     # evaluation.jsonl is written last, so it is missing after an interruption.
     if not (data / "evaluation.jsonl").exists():
         shutil.rmtree(data, ignore_errors=True)
-        options = [f"--{name}={value}" for name, value in SIZE.items()]
+        options = [f"--{name}={value}" for name, value in size.items()]
         try:
             subprocess.run([comd, "shapes", "sample", *options, "--out", str(data)], check=True)
         except (OSError, subprocess.CalledProcessError) as problem:
@@ -277,6 +277,16 @@ def results(run):
         "student_sha256": run["student"]["weights_sha256"],
         "version": run["version"],
     }
+
+
+def validation_agreement(run):
+    """The student's agreement with the teacher after each iteration, from report.json."""
+    return [
+        round(score["accuracy"], 4)
+        for iteration in run["iterations"]
+        for score in iteration["evaluations"]
+        if (score["set"], score["subject"]) == ("held-out", "student")
+    ]
 
 
 def graded_by_letter(run, questions):

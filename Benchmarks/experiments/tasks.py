@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Full runs of `comd run --prompt` with default settings, tested on images that they never saw.
 
-usage: tasks.py DATA [--comd FILE] [--work DIR] STEP...
+usage: tasks.py DATA [--comd FILE] [--work DIR] [--student DIR] STEP...
 
 DATA has the folders scene_words and imagenette, each with train/, test/ and test.jsonl (lines like
 {"image": "test/0.jpg", "answer": "church"}), and flickr8k_1000/images.
@@ -12,7 +12,8 @@ A STEP is `report`, which updates docs/results.md, or TASK:WHAT. TASK is a name 
   fallback   `comd predict --fallback` for 95 % agreement, with the teacher's stored answers
   speed      images per second of both, in turns; needs an idle machine
   probe      a linear probe on DINOv2-small, trained on the same answers; needs transformers
-  endpoint   100 test images, with the teacher behind llama.cpp's server; needs xllamacpp
+  endpoint   a run on 100 test images, with the teacher behind llama.cpp's server; needs xllamacpp
+--student, relative to --work, is the model that `speed` times or that `endpoint` fine-tunes.
 Each result is appended to tasks.jsonl. Rerun an interrupted command to resume it.
 """
 
@@ -54,6 +55,7 @@ TASKS = {
     "pasted_words": ["--prompt", shrink.PROMPT],
 }
 MEASURES = ("run", "test", "fallback", "speed", "probe", "endpoint")
+LLAMA_PORT = 8099  # fixed, so that an interrupted run can resume
 
 
 def paste_words(data, folder):
@@ -74,6 +76,7 @@ def paste_words(data, folder):
 class Task:
     name: str
     experiment: shrink.Experiment
+    other_student: str | None
 
     def __post_init__(self):
         self.call, self.data = self.experiment.call, self.experiment.data
@@ -127,11 +130,13 @@ class Task:
         return {pathlib.Path(record["image"]).name: record["answer"] for record in records}
 
     def run(self):
-        places = ["--teacher", self.teacher, "--images", self.images("train")]
+        return self.train("run", "--teacher", self.teacher, "--images", self.images("train"))
+
+    def train(self, name, *options):
         # The number of workers does not change the weights.
-        places += ["--dir", self.work / "run", "--workers", 1]
-        print(self.call("run", *places, *TASKS[self.name]))
-        report = json.loads((self.work / "run/report.json").read_text())
+        options += ("--dir", self.work / name, "--workers", 1)
+        print(self.call("run", *options, *TASKS[self.name]))
+        report = json.loads((self.work / name / "report.json").read_text())
         verdict = {key: value for key, value in report["verdict"].items() if key != "disagreements"}
         seconds = {cost["phase"]: busy_seconds(cost) for cost in report["costs"]}
         return {"verdict": verdict, "worker_seconds": seconds, "machine": machine.description()}
@@ -152,8 +157,7 @@ class Task:
 
     def training(self):
         """The run's training images, with the teacher's answers."""
-        with (self.work / "run/review.csv").open(newline="") as file:
-            rows = [row for row in csv.DictReader(file) if row["split"] == "training"]
+        rows = [row for row in review(self.work / "run") if row["split"] == "training"]
         return [(self.images("train") / row["image"], row["teacher"]) for row in rows]
 
     def fallback(self):
@@ -181,7 +185,7 @@ class Task:
         folder = self.sample(96)
         models = {
             "teacher": [self.teacher, *TASKS[self.name], "--no-calibration"],
-            "student": [self.student],
+            "student": [self.experiment.work / (self.other_student or self.student)],
         }
         rates = {name: [] for name in models}
         for name in list(models) * 3:
@@ -190,24 +194,27 @@ class Task:
             out, start = self.work / "timed.jsonl", time.monotonic()
             self.call("predict", *models[name], folder, "--precision", "w8a8", "--out", out)
             rates[name].append(round(len(read_lines(out)) / (time.monotonic() - start), 3))
-        return rates | {"machine": machine.description()}
+        return rates | {"other_student": self.other_student, "machine": machine.description()}
 
     def endpoint(self):
         import xllamacpp
 
-        gguf, out = self.experiment.work / "teacher-gguf", self.work / "endpoint.jsonl"
+        gguf = self.experiment.work / "teacher-gguf"
         if not gguf.exists():
             self.call("model", "convert", self.teacher, "--gguf", "--precision=f16", "--out", gguf)
         settings = xllamacpp.CommonParams()
         settings.model.path, settings.mmproj.path = f"{gguf}/model.gguf", f"{gguf}/mmproj.gguf"
         settings.n_ctx, settings.n_parallel, settings.verbosity = 4096, 4, 1
+        settings.port = LLAMA_PORT
         server = xllamacpp.Server(settings)
-        url = server.listening_address + "/v1"
-        self.call("predict", url, self.sample(100), *TASKS[self.name], "--out", out)
-        answers = {line["image"]: line["answer"] for line in read_lines(out)}
+        options = ["--teacher", server.listening_address + "/v1", "--images", self.sample(100)]
+        if self.other_student:
+            options += ["--student", self.experiment.work / self.other_student]
+        run = self.train("endpoint", *options) | {"other_student": self.other_student}
+        answers = {row["image"]: row["teacher"] for row in review(self.work / "endpoint")}
         teacher, labels = self.teacher_answers(), self.labels()
         teacher, labels = ({image: each[image] for image in answers} for each in (teacher, labels))
-        return compare(answers, teacher, labels) | {"images": len(answers)}
+        return compare(answers, teacher, labels) | {"images": len(answers)} | run
 
     def probe(self):
         import linear_probe
@@ -217,6 +224,11 @@ class Task:
         answers, rate = linear_probe.classify(self.training(), images)
         result = compare(dict(zip(teacher, answers, strict=True)), teacher, self.labels())
         return result | {"images": len(images), "images_per_second": round(rate, 1)}
+
+
+def review(run):
+    with (run / "review.csv").open(newline="") as file:
+        return list(csv.DictReader(file))
 
 
 def busy_seconds(cost):
@@ -251,6 +263,7 @@ def main():
     parser.add_argument("steps", nargs="+")
     parser.add_argument("--comd", default=str(TOP / ".build/release/comd"))
     parser.add_argument("--work", type=pathlib.Path, default=TOP / ".build/tasks")
+    parser.add_argument("--student")
     chosen = parser.parse_args()
     chosen.work.mkdir(parents=True, exist_ok=True)
     experiment = shrink.Experiment(chosen.comd, chosen.data.resolve(), chosen.work.resolve())
@@ -261,7 +274,7 @@ def main():
         name, _, what = step.partition(":")
         if name not in TASKS or what not in MEASURES:
             sys.exit(f"unknown step {step}; see --help")
-        task, start = Task(name, experiment), time.monotonic()
+        task, start = Task(name, experiment, chosen.student), time.monotonic()
         task.work.mkdir(exist_ok=True)
         result = getattr(task, what)() | {"seconds": round(time.monotonic() - start)}
         line = json.dumps({"task": name, "measure": what} | result)

@@ -86,9 +86,9 @@ extension Simulator {
   private func iterationOfPools(in phase: RunPhase) -> Int? {
     switch phase {
     case .preparing, .bootstrapping, .finished: nil
-    case .pretraining, .evaluating(iteration: 0): 1
+    case .pretraining, .evaluating(iteration: 0), .checkingJudge: 1
     case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
-      .assessing(let iteration), .augmenting(let iteration):
+      .selecting(let iteration), .assessing(let iteration), .augmenting(let iteration):
       iteration
     }
   }
@@ -151,7 +151,9 @@ extension Simulator {
     var orders: [Judged: Set<PresentationOrder>] = [:]
     var teacherAnswers: [InstructionID: String] = [:]
     var studentAnswers: [Judged: String] = [:]
+    var trial = JudgeTrial(world.settings.scores)
     for stored in store.jobs {
+      if stored.state == .quarantined { trial.receive(nil, scores: nil, to: stored.job.purpose) }
       guard case .done(let result) = stored.state else { continue }
       switch stored.job.purpose {
       case .teacherAnswer(let id): teacherAnswers[id] = result.text
@@ -160,9 +162,11 @@ extension Simulator {
       case .judgement(let id, let iteration, let order, _):
         if (try? parseJudgement(result.text, order: order)) == nil { continue }
         orders[Judged(id: id, iteration: iteration), default: []].insert(order)
-      case .firstInstruction, .newInstruction, .evaluation, .fineTuning: continue
+      case .judgeCheck: trial.receive(result.text, scores: result.scores, to: stored.job.purpose)
+      case .firstInstruction, .newInstruction, .candidate, .evaluation, .fineTuning: continue
       }
     }
+    if trial.outcome?.used == .agreement { return }
     for assessed in store.assessments {
       guard case .judged = assessed.assessment else { continue }
       let key = Judged(id: assessed.instruction, iteration: assessed.iteration)

@@ -249,13 +249,22 @@ extension Simulator {
     var score = EvaluationScore(
       subject: subject.rawValue, set: set, iteration: iteration, items: 0, correct: 0,
       categories: [])
+    var credits: [Int: UInt8] = [:]
     for stored in store.jobs {
-      guard case .evaluation(subject, set, _, iteration) = stored.job.purpose,
+      guard case .evaluation(subject, set, let item, iteration) = stored.job.purpose,
         stored.state != .discarded
       else { continue }
       score.items += 1
-      guard case .done(let result) = stored.state else { continue }
-      score.correct += simulatedDigest(result.text.utf8).words.0 & 1 == 0 ? 1 : 0
+      credits[item] = 0
+      guard case .done(let result) = stored.state,
+        simulatedDigest(result.text.utf8).words.0 & 1 == 0
+      else { continue }
+      score.correct += 1
+      credits[item] = 100
+    }
+    // Without credits, as in a run of 1.0, so few items are enough to stop early.
+    if world.settings.method.seed.isMultiple(of: 2) {
+      score.credits = credits.sorted { $0.key < $1.key }.map(\.value)
     }
     return score
   }

@@ -55,6 +55,8 @@ public struct DecisionTrial {
       judge: RoleSampling(temperature: 0, maxTokens: Self.judgementTokens), augmentor: role,
       pretrain: recipe, finetune: recipe)
     settings.verification = verification
+    // Every instruction is judged.
+    (settings.method.minNewInstructions, settings.method.checksJudge) = (0, false)
     machine = RunMachine(
       settings: settings, restored: RestoredRun(), address: { simulatedDigest($0.canonicalBytes) },
       at: .zero)

@@ -31,14 +31,7 @@ extension StoreModel {
     guard !discarded.isEmpty, let before = phase.afterLastTraining else { return }
     let addresses = Set(discarded.compactMap { self[$0]?.job.address })
     let iteration = before.numbers.iteration
-    let gone = Set(
-      instructions.filter { instruction in
-        if case .augmented(_, let written) = instruction.lineage {
-          written >= iteration
-        } else {
-          false
-        }
-      }.map(\.id))
+    let gone = Set(zip(instructions, tuningIteration).filter { $1 > max(1, iteration) }.map(\.0.id))
     for place in jobs.indices {
       let job = jobs[place].job
       let isOver =
@@ -76,9 +69,10 @@ extension JobKind {
   fileprivate var iteration: Int? {
     switch self {
     case .firstInstruction, .teacherAnswer: nil
+    case .judgeCheck: 1
     case .studentAnswer(_, let iteration), .judgement(_, let iteration, _, _),
       .newInstruction(_, let iteration), .evaluation(_, _, _, let iteration),
-      .fineTuning(let iteration):
+      .candidate(_, let iteration), .fineTuning(let iteration):
       iteration
     }
   }

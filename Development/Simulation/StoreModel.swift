@@ -137,7 +137,7 @@ struct StoreModel {
       guard case .done(let result) = stored.state else { return nil }
       return EndedJob(
         id: stored.job.id, purpose: stored.job.purpose, text: result.text,
-        isTruncated: result.stop.isTruncated, scores: result.scores)
+        isTruncated: result.stop.isTruncated, scores: result.scores, margin: result.margin)
     }
     return RestoredRun(
       phase: phase, instructions: instructions,
@@ -177,15 +177,17 @@ struct StoreModel {
 
   private func isUsedAgain(_ purpose: JobKind) -> Bool {
     switch (purpose, phase) {
-    case (.teacherAnswer, _): true
+    case (.teacherAnswer, _), (.judgeCheck, _): true
     case (.firstInstruction, _): phase == .bootstrapping
     case (.studentAnswer(_, let own), .assessing(let present)),
       (.judgement(_, let own, _, _), .assessing(let present)),
       (.newInstruction(_, let own), .augmenting(let present)),
+      (.candidate(_, let own), .augmenting(let present)),
+      (.candidate(_, let own), .selecting(let present)),
       (.evaluation(_, _, _, let own), .evaluating(let present)):
       own == present
     case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _),
-      (.fineTuning, _):
+      (.candidate, _), (.fineTuning, _):
       false
     }
   }

@@ -59,6 +59,7 @@ struct World: Sendable {
     }
     if faults.contains(.repeatedFailures) { becomeHopeless(seed: seed) }
     dropPool(seed: seed)
+    addSelection(seed: seed)
   }
 
   private static func settings(seed: UInt64, random: inout SeededRandom) -> RunSettings {

@@ -4,17 +4,18 @@ import Foundation
 extension ClusterSettings {
   /// The built-in prompts, except those for which the folder `prompts` has a replacement.
   ///
+  /// - Parameter isLegacy: whether the built-in prompts are those of 1.0.
   /// - Throws: a problem for each file that is not named after a prompt, cannot be read, or lacks
   ///   something that its role needs.
-  public func loadPrompts() throws(SettingsError) -> PromptSet {
-    try Settings.loadPrompts(folder: prompts)
+  public func loadPrompts(isLegacy: Bool = false) throws(SettingsError) -> PromptSet {
+    try Settings.loadPrompts(folder: prompts, isLegacy: isLegacy)
   }
 }
 
 /// The maximum size of a prompt file.
 private let promptBytesMax = 64 << 10
 
-func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
+func loadPrompts(folder: String?, isLegacy: Bool = false) throws(SettingsError) -> PromptSet {
   var texts: [PromptRole: String] = [:]
   var problems: [SettingsProblem] = []
   if let folder {
@@ -35,7 +36,7 @@ func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
     }
   }
   do throws(PromptError) {
-    let prompts = try PromptSet(replacing: texts)
+    let prompts = try PromptSet(replacing: texts, isLegacy: isLegacy)
     if problems.isEmpty { return prompts }
   } catch {
     problems.append(

@@ -34,14 +34,22 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     if isTask {
       // Every other key is about the judge, the augmentor or sampling; `close` reports it.
       (scores, answers) = (.agreement, .references)
-      return Method(iterations: 1, temperature: 0, seed: section.value("seed", .seed) ?? 1)
+      var method = Method(iterations: 1, temperature: 0, seed: section.value("seed", .seed) ?? 1)
+      section.take("iterations", .integer(1...1_000), into: &method.iterations)
+      readSelection(section, into: &method)
+      return method
     }
     var method = readMethod(section)
     if section.value("preset", .oneOf) == MethodPreset.paper {
       (trainOn, samples, images, turns) = (.new, .multiTurn, .same, .split)
       method.minNewInstructions = method.minNewInstructions ?? 0
     }
+    if method.maxTeacherRequests != nil { scores = .agreement }
     section.take("scores", .oneOf, into: &scores)
+    if method.maxTeacherRequests != nil, scores != .agreement {
+      let problem = "a run with max_teacher_requests spends none on a judge; remove one"
+      section.note(.conflict(problem), "scores", line: section.line(of: "scores"))
+    }
     section.take("train_on", .oneOf, into: &trainOn)
     section.take("samples", .oneOf, into: &samples)
     section.take("images", .oneOf, into: &images)
@@ -173,7 +181,17 @@ private func readMethod(_ section: Section) -> Method {
   section.take("max_turns", .integer(1...1_000), into: &method.turnsMax)
   section.take(
     "max_instruction_chars", .integer(1...100_000), into: &method.instructionCharactersMax)
+  method.checksJudge = section.value("check_judge", .flag) ?? true
+  method.maxTeacherRequests = section.value(
+    "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange))
+  readSelection(section, into: &method)
   return method
+}
+
+private func readSelection(_ section: Section, into method: inout Method) {
+  if let rule: SelectionRule = section.value("selection", .oneOf) { method.selection = rule }
+  method.candidatesPerAnswer = section.value(
+    "candidates_per_answer", .integer(Method.candidatesPerAnswerRange))
 }
 
 private func readTokenLimits(_ section: Section, isTask: Bool) -> TokenLimits {

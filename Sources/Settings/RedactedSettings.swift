@@ -122,17 +122,22 @@ extension ClusterSettings {
   }
 
   private var methodText: String {
-    if task != nil { return mapping([("seed", method.seed)]) }
-    return mapping([
-      ("iterations", method.iterations), ("threshold", method.threshold),
+    let shared: [(key: String, value: Any?)] = [
+      ("iterations", method.iterations), ("selection", method.selection?.rawValue),
+      ("candidates_per_answer", method.candidatesPerAnswer), ("seed", method.seed),
+    ]
+    if task != nil { return mapping(shared) }
+    let own: [(key: String, value: Any?)] = [
+      ("max_teacher_requests", method.maxTeacherRequests), ("threshold", method.threshold),
       ("min_new_instructions", method.minNewInstructions), ("max_rouge_l", method.rougeLMax),
       ("temperature", method.temperature),
       ("scores", scores.rawValue), ("train_on", trainOn.rawValue), ("samples", samples.rawValue),
       ("images", images.rawValue), ("judge_attempts", method.judgeAttempts),
-      ("turns", turns.rawValue), ("answers", answers.rawValue), ("seed", method.seed),
+      ("turns", turns.rawValue), ("answers", answers.rawValue), ("check_judge", method.checksJudge),
       ("max_turns", method.turnsMax),
       ("max_instruction_chars", method.instructionCharactersMax),
-    ])
+    ]
+    return mapping(shared + own)
   }
 
   private var timingText: String {

@@ -1,3 +1,4 @@
+import Distillation
 public import Domain
 import Foundation
 import Schemas
@@ -73,11 +74,12 @@ extension ClusterSettings {
 
   static let taskMinSteps = MinSteps(pretrain: 150, finetune: 60)
 
-  /// The requests that are kept back from a task's sample: an endpoint is also sent probes, and is
+  /// The requests that are kept back from a limit: an endpoint is also sent probes, and is
   /// asked again after an invalid answer.
   public var spareTeacherRequests: Int {
-    guard let task, endpoints[.teacher] != nil else { return 0 }
-    return max(8, task.maxTeacherRequests / 25)
+    guard let limit = task?.maxTeacherRequests ?? method.maxTeacherRequests, !endpoints.isEmpty
+    else { return 0 }
+    return max(8, limit / 25)
   }
 }
 

@@ -83,6 +83,10 @@ extension ClusterSettings {
       iterations: \(method.iterations)
       # preset: paper                       # follow the paper exactly: docs/results.md
       # min_new_instructions: 6000          # requested per iteration; default: dataset size
+      # A limit on the requests of the whole run. If there are more instructions, each iteration
+      # selects those on which the student is least sure: docs/selection.md.
+      # max_teacher_requests: 5000          # needs scores: agreement
+      # selection: margin                   # or random
       # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
       # this threshold (eq. 6).
       threshold: \(method.threshold)
@@ -91,6 +95,7 @@ extension ClusterSettings {
       # expected (from the judge's logprobs), written (parsed from its reply), preference
       # (pairwise), or agreement (word overlap, no judge): docs/judging.md.
       scores: \(scores)
+      check_judge: true     # use agreement instead of a judge that is no better than chance
       judge_attempts: \(method.judgeAttempts)     # maximum attempts to get a parsable reply
       train_on: \(trainOn)         # all instructions so far; or only the new ones (paper: new)
       samples: \(samples.rawValue)  # or one conversation per image (paper: multi-turn)

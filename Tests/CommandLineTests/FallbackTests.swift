@@ -107,17 +107,44 @@ struct FallbackTests {
     #expect(lines.count == 40 && lines.allSatisfy { $0["fallback"] as? String == "unavailable" })
     #expect(lines.allSatisfy { $0["source"] as? String == "student" })
     #expect(log.components(separatedBy: "the teacher is away").count == 2)
-    #expect(log.contains("restart with --teacher-model"))
   }
 
-  @Test("starts while the teacher's server is still loading its model")
-  func loading() throws {
-    let server = try ScriptedServer { _, _ in .json("{}", status: 503) }
+  @Test("starts while the teacher's server is loading, and then asks for the model that it lists")
+  func loading() async throws {
+    try writeCard(disagreed: 1)
+    let server = try ScriptedServer { number, body in
+      if number == 1 { return .json("{}", status: 503) }
+      if body.hasPrefix("get ") { return .json(#"{"data": [{"id": "late"}]}"#) }
+      return body.contains(#""model":"late""#) ? .json(completion("red")) : .json("{}", status: 404)
+    }
     defer { server.close() }
-    let endpoint = try TeacherEndpoint(url: server.url, key: nil, savedURL: nil)
-    #expect(try endpoint.servedModel(ifAway: "default") == "default")
-    let error = #expect(throws: CommandError.self) { try endpoint.servedModel() }
-    #expect(error.map { "\($0)" }?.contains("is not ready (HTTP 503)") == true)
+    let (lines, log) = try await predict("late.jsonl", "--fallback", server.url)
+    #expect(log.contains("is not ready (HTTP 503)"))
+    #expect(lines.count { $0["source"] as? String == "teacher" } == 40)
+    #expect(server.requests.count { $0.hasPrefix("get ") } == 2)
+  }
+
+  @Test("saves the teacher's answers that wait for an earlier image when it is interrupted")
+  func interrupted() async throws {
+    let first = try #require(FileManager.default.contentsOfDirectory(atPath: trial.images).min())
+    let (gate, opener) = AsyncStream<Void>.makeStream()
+    let teacher = TaskModel(ImageTask(prompt: "?", answer: .text), calibrates: false) { image in
+      if image.name.hasSuffix(first) {
+        for await _ in gate {}
+        throw CancellationError()
+      }
+      return GenerationResult(text: "a", tokens: [], stop: .stopToken, promptTokens: 0)
+    }
+    let folder = try FolderPrediction(
+      of: trial.images, to: trial.folder.path("a.jsonl"), settings: [:], scratch: trial.folder.path)
+    // Until a line is written, the window is asked for after every answer.
+    var turns = 0
+    try? await folder.run(Predictor(teacher, card: nil, fallback: nil), card: nil) {
+      turns += 1
+      if turns == 40 { opener.finish() }
+      return 40
+    }
+    #expect(try trial.lines("a.jsonl").count == 39)
   }
 
   @Test("is served without a prompt, and keeps the images that the teacher has answered")
@@ -134,10 +161,10 @@ struct FallbackTests {
     let port = try #require(
       await server.firstLine(containing: "serving")?.firstMatch(of: /:(\d+)\/v1/)?.1)
     let png = Data(calibrationImage(1).png())
-    func ask() async throws -> String {
+    func ask(after earlier: String = "") async throws -> String {
       let url = "data:image/png;base64," + png.base64EncodedString()
       let part = #"{"type": "image_url", "image_url": {"url": "\#(url)"}}"#
-      let body = #"{"messages": [{"role": "user", "content": [\#(part)]}]}"#
+      let body = #"{"messages": [\#(earlier){"role": "user", "content": [\#(part)]}]}"#
       let reply = try await post(
         "http://127.0.0.1:\(port)/v1/chat/completions", key: nil, Data(body.utf8),
         within: .seconds(120))
@@ -148,6 +175,8 @@ struct FallbackTests {
       answered.contains(#""content":"blue""#) && answered.contains(#""task":{"source":"teacher"}"#))
     let image = try #require(trial.lines("kept.jsonl").first?["image"] as? String)
     #expect(try Data(contentsOf: URL(filePath: trial.folder.path(image))) == png)
+    let system = #"{"role": "system", "content": "Be brief."},"#
+    #expect(try await ask(after: system).contains("send no system prompt"))
     teacher.close()
     #expect(try await ask().contains(#""fallback":"unavailable","source":"student""#))
   }

@@ -225,7 +225,7 @@ struct HubTests {
       hub.server.requests.count { $0.contains(TinyHub.weights) && !$0.contains("range") } == 1)
     let template = try #require(ModelFiles(run + "/student").tokenizer?.chatTemplate)
     #expect(
-      template.contains("A person shows a picture") && template.contains("m.role | capitalize"))
+      !template.contains("You are a helpful") && template.contains("m.role | capitalize"))
     // Another program has downloaded a later commit, and both servers are down.
     let reference = hub.home.path("hub/models--owner--tiny/refs/main")
     try String(repeating: "d", count: 40).write(

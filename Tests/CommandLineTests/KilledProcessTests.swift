@@ -10,7 +10,8 @@ import Testing
 struct KilledProcessTests {
   @Test("resumes when its coordinator is restarted, and repeats nothing")
   func coordinator() async throws {
-    let trial = try Trial(instructions: 64)
+    // The last assessment is so short that the run could end before the kill.
+    let trial = try Trial(instructions: 64, iterations: 2)
     defer { trial.cluster.remove() }
     let expected = try await trial.undisturbed()
     let keys = try await trial.makeKeys()
@@ -21,7 +22,7 @@ struct KilledProcessTests {
     // may already have passed the next of these points.
     for (phase, event) in [
       ("answering 1", "accepted"), ("tuning 1", "fine-tuning 1 checkpoint at step 2"),
-      ("assessing 1", "accepted"),
+      ("judge-check", "accepted"), ("assessing 1", "accepted"),
     ] where !history.phases.contains(Substring(phase)) {
       let texts = ["durable: phase \(phase)", event]
       let process = try trial.coordinator(Reaction(texts: texts) { kill($0, SIGKILL) })

@@ -23,12 +23,12 @@ struct ServerRequestsTests {
   func later() throws {
     #expect(
       try requests("iterations: 3, min_new_instructions: 50")
-        == ["teacher": 207, "judge": 2 * (100 + 150 + 200), "augmentor": 100])
+        == ["teacher": 207, "judge": 2 * (24 + 100 + 150 + 20), "augmentor": 100])
     #expect(
       try requests("iterations: 4, scores: agreement") == ["teacher": 407, "augmentor": 300])
     #expect(
       try requests("iterations: 3, preset: paper")
-        == ["teacher": 107, "judge": 600, "augmentor": 200])
+        == ["teacher": 107, "judge": 2 * 244, "augmentor": 200])
   }
 
   @Test("does not overflow with the largest values that the settings allow")

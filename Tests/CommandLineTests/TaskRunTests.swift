@@ -78,7 +78,7 @@ struct TaskRunTests {
     let (output, _) = try await trial.comd(
       "run", "--config", config, "--dir", one, "--workers", "1")
     let verdict = try #require(try trial.report("one").verdict)
-    #expect(output.hasPrefix(verdict.headline))
+    #expect(output.hasPrefix(verdict.headline) && output.contains("teacher ↓ student →"))
     #expect(verdict.agreement.student.total == 75 && verdict.beatsMajority)
     #expect(verdict.student?.imagesPerSecond ?? 0 > 0)
     let memory = try [verdict.student, verdict.teacher].map { try #require($0?.peakBytes) }
@@ -242,6 +242,20 @@ struct TaskRunTests {
     verdict.student = verdict.teacher
     verdict.student?.imagesPerSecond = rate
     #expect(verdict.remarks.contains { $0.contains("not faster") } == (rate < 2))
+  }
+
+  @Test("takes a prediction as the label of its own image, not of another with the same name")
+  func namesakes() async throws {
+    let trial = try await TaskTrial(images: 20)
+    let name = try #require(FileManager.default.contentsOfDirectory(atPath: trial.images).first)
+    try trial.folder.write("new/" + name, calibrationImage(0).png())
+    try await trial.comd(
+      "predict", fixture("Transformer/smolvlm"), trial.folder.path("new"), "--prompt", "What?",
+      "--choices", "sand,water", "--out", trial.folder.path("new.jsonl"))
+    try await trial.comd(
+      "run", "--config", trial.config(task: "labels: new.jsonl,"), "--workers", "1", "--dir",
+      trial.folder.path("run"))
+    #expect(try trial.text("run/review.csv").contains("new/" + name))
   }
 
   @Test("with too few images is refused before anything is created")

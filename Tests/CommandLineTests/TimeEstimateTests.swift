@@ -22,8 +22,8 @@ struct TimeEstimateTests {
       method: Method(iterations: 1, minNewInstructions: 0), trainOn: .new)
     #expect(estimate.pretraining.from == 1_010)
     #expect(abs(estimate.pretraining.to - 40_000 / 30) < 1e-6)
-    // After the last iteration, 500 instructions are judged.
-    #expect(estimate.firstIteration.from == 3 * 1_010 + 510 && estimate.all.from == 4 * 1_010 + 510)
+    // After the last iteration, 100 instructions are judged; the trials have judged 10 and 20.
+    #expect(estimate.firstIteration.from == 3 * 1_010 + 200 && estimate.all.from == 4 * 1_010 + 200)
   }
 
   @Test("equals the measured time when the trial used all the data")
@@ -41,7 +41,7 @@ struct TimeEstimateTests {
       trials: [trial(8, 8)], conversations: 8, questions: 8,
       method: Method(iterations: 3, minNewInstructions: 0), trainOn: .new)
     // Lower bound: the pool is assessed again. Upper bound: each iteration adds as many again.
-    #expect(estimate.all == TimeEstimate.Range(from: 40 + 2 * 8, to: 40 + (24 + 16) + (24 + 24)))
+    #expect(estimate.all == TimeEstimate.Range(from: 40 + 2 * 8, to: 40 + (24 + 16) + (24 + 20)))
   }
 
   @Test("of later iterations counts the instructions that are trained on again")

@@ -15,8 +15,9 @@ struct Trial: Sendable {
   var run: String { folder + "/run" }
 
   /// - Parameter instructions: enough that the run is still in progress when the fault is injected.
-  init(instructions: Int, finetune: String = "") throws {
-    cluster = try TinyCluster(instructions: instructions, finetune: finetune)
+  init(instructions: Int, iterations: Int = 1, finetune: String = "") throws {
+    cluster = try TinyCluster(
+      instructions: instructions, iterations: iterations, finetune: finetune)
   }
 
   func start(

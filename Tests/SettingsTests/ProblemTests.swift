@@ -14,7 +14,8 @@ struct ProblemTests {
     let known = [
       "iterations", "threshold", "min_new_instructions", "max_rouge_l", "temperature",
       "judge_attempts",
-      "seed", "max_turns", "max_instruction_chars", "preset", "scores", "train_on", "samples",
+      "seed", "max_turns", "max_instruction_chars", "check_judge", "max_teacher_requests",
+      "selection", "candidates_per_answer", "preset", "scores", "train_on", "samples",
       "images", "turns", "answers",
     ]
     #expect(found.first?.kind == .unknownKey(nearest: "threshold", allowed: known))

@@ -36,7 +36,7 @@ struct TaskSettingsTests {
   @Test("refuse what a task would ignore")
   func ignored() {
     let changed = text.replacing("images: photos", with: "images: photos, instructions: i.json")
-    let found = problems(changed + "method: { iterations: 3 }\nprompts: prompts")
-    #expect(Set(found.map(\.key)) == ["data.instructions", "method.iterations", "prompts"])
+    let found = problems(changed + "method: { threshold: 1 }\nprompts: prompts")
+    #expect(Set(found.map(\.key)) == ["data.instructions", "method.threshold", "prompts"])
   }
 }

@@ -32,7 +32,7 @@ struct VocabularyTests {
   /// Files that keep a retired word because it is stored, sent or read by a model.
   private static let exceptions: [String: Set<String>] = [
     "Sources/Settings/Aliases.swift": ["*"], "Sources/CommandLine/Report/DisplayName.swift": ["*"],
-    "DefaultPrompts.swift": ["picture"],
+    "LegacyPrompts.swift": ["picture"],
     "TemplateExport.swift": ["pictures"], "GGUFMetadata.swift": ["picture", "dialogue"],
     "Pools.swift": ["tuning"], "RunReport.swift": ["tuning"], "RunStore+Report.swift": ["tuning"],
     "Schema.swift": ["tuning"], "Restoring.swift": ["tuning"], "Results.swift": ["tuning"],

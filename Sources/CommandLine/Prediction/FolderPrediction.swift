@@ -6,6 +6,7 @@ import Tasks
 
 /// Predicts the images of a folder that a file does not have yet, in memory that does not depend on
 /// their number. The answers are written in the order of the names, whatever order they come in.
+/// Only an interruption writes some out of order: the teacher's, which have been paid for.
 struct FolderPrediction: Sendable {
   private let folder: String
   private let out: String
@@ -48,6 +49,15 @@ struct FolderPrediction: Sendable {
     typealias Ended = (name: String, result: Result<Prediction, Unanswered>)
     try await withThrowingTaskGroup(of: (Int, Ended).self) { group in
       var (last, started, ahead, early) = ("", 0, 0, [Int: Ended]())
+      defer {
+        for case (let name, .success(let paid)) in early.values.sorted(by: { $0.name < $1.name })
+        where paid.source == .teacher {
+          // The error that has ended the loop is the one to report.
+          guard (try? file.append(paid.json(image: name, predictor.model.task))) != nil else {
+            break
+          }
+        }
+      }
       while true {
         if tally.images % 64 == 0 { ahead = await window() }
         while started - tally.images < ahead, let name = try names.name(after: last) {

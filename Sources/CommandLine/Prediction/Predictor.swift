@@ -182,8 +182,8 @@ struct FallbackOptions: ParsableArguments {
     var engine: ChatEngine?
     let generate: TaskModel.Generate
     if isEndpoint(fallback) {
-      generate = try TaskEndpoint(EndpointSettings(fallback, endpoint, mayBeAway: true))
-        .generate(task.prompt(in: .messages, .f32), waits: false)
+      let prompt = task.prompt(in: .messages, .f32)
+      generate = try FallbackEndpoint(fallback, endpoint, prompt: prompt).generate
     } else {
       let path = try modelPath(fallback)
       let prompt = try task.prompt(

@@ -48,6 +48,10 @@ actor TaskModel {
   private let generate: Generate
   private let calibrates: Bool
   private var calibration: Task<[Double]?, any Error>?
+  /// The result of the calibration, once there is one.
+  private var measured: [Double]??
+  /// The requests that wait for the calibration. It is cancelled only when all of them are.
+  private let waiting = Mutex<Set<UUID>>([])
 
   /// - Parameter calibrates: whether to measure the model's prior, if the task has choices.
   init(_ task: ImageTask, calibrates: Bool, _ generate: @escaping Generate) {
@@ -68,15 +72,25 @@ actor TaskModel {
   /// The model's bias toward each choice, measured when it is first needed.
   func prior() async throws -> [Double]? {
     guard calibrates, let choices = task.choices else { return nil }
+    if let measured { return measured }
+    let request = UUID()
+    waiting.withLock { _ = $0.insert(request) }
+    defer { waiting.withLock { _ = $0.remove(request) } }
+    if calibration?.isCancelled == true { calibration = nil }
     let running =
       calibration ?? Task { [generate] in try await measurePrior(of: choices, generate) }
     calibration = running
     do {
-      return try await withTaskCancellationHandler {
+      let prior = try await withTaskCancellationHandler {
         try await running.value
       } onCancel: {
-        running.cancel()
+        waiting.withLock {
+          $0.remove(request)
+          if $0.isEmpty { running.cancel() }
+        }
       }
+      measured = .some(prior)
+      return prior
     } catch {
       if calibration == running { calibration = nil }
       throw error
@@ -268,12 +282,57 @@ final class TaskEndpoint: Sendable {
   }
 }
 
-extension EndpointSettings {
-  /// - Parameter mayBeAway: if the endpoint does not list its models now, it is asked for
-  ///   `default`, which servers with one model accept.
-  init(_ url: String, _ options: EndpointOptions, mayBeAway: Bool = false) throws {
+/// The endpoint of a fallback teacher. If it is away at the start, it is asked for the name of its
+/// model when it is back. That request blocks, so the actor has its own thread.
+actor FallbackEndpoint {
+  private let executor = ThreadExecutor(label: "fallback endpoint")
+  nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  private let connect: @Sendable () throws -> TaskModel.Generate
+  private var connected: TaskModel.Generate?
+  /// The requests that have waited for a failed attempt share its result.
+  private var failure: (until: ContinuousClock.Instant, reason: TaskEndpoint.Away)?
+
+  /// - Throws: `CommandError` or `KeyError` for a problem that waiting does not solve.
+  init(_ url: String, _ options: EndpointOptions, prompt: TaskPrompt) throws {
     let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey, savedURL: nil)
-    let name = try options.teacherModel ?? endpoint.servedModel(ifAway: mayBeAway ? "default" : nil)
-    self.init(url: endpoint.url, model: name, key: endpoint.key.flatMap(KeySource.init(written:)))
+    connect = { [named = options.teacherModel] in
+      let model = try named ?? endpoint.servedModel(mayBeAway: true)
+      return try TaskEndpoint(EndpointSettings(endpoint, model: model))
+        .generate(prompt, waits: false)
+    }
+    do { connected = try connect() } catch let reason as TaskEndpoint.Away {
+      log("comd: starting without the teacher: \(reason)", .warning)
+    }
+  }
+
+  /// It throws `TaskEndpoint.Away` instead of waiting for the endpoint.
+  nonisolated var generate: TaskModel.Generate { { try await self.connection()($0) } }
+
+  private func connection() throws -> TaskModel.Generate {
+    if let connected { return connected }
+    if let failure, .now < failure.until { throw failure.reason }
+    do {
+      let generate = try connect()
+      connected = generate
+      return generate
+    } catch {
+      let reason = TaskEndpoint.Away(description: "\(error)")
+      failure = (.now + .seconds(5), reason)
+      throw reason
+    }
+  }
+}
+
+extension EndpointSettings {
+  init(_ url: String, _ options: EndpointOptions) throws {
+    let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey, savedURL: nil)
+    self.init(endpoint, model: try options.teacherModel ?? endpoint.servedModel())
+  }
+
+  fileprivate init(_ endpoint: TeacherEndpoint, model: String) {
+    self.init(url: endpoint.url, model: model, key: endpoint.key.flatMap(KeySource.init(written:)))
   }
 }

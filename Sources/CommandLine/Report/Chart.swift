@@ -8,7 +8,7 @@ struct ChartLine {
   var margins: [Double] = []
 }
 
-/// Lines over iterations as inline SVG; colors come from the page's classes `s0`, `s1`, ….
+/// Lines over counts as inline SVG; colors come from the page's classes `s0`, `s1`, ….
 ///
 /// - Parameters:
 ///   - top: the upper end of the y axis; nil for a round number above all values.
@@ -24,7 +24,9 @@ func lineChart(
     frame.left + (right > left ? (value - left) / (right - left) : 0.5) * frame.plotWidth
   }
   var body = frame.axis(upper: upper, tick: tick)
-  for value in stride(from: left, through: right, by: 1) {
+  var labeled = -Double.infinity
+  for value in Set(all.map(\.x)).sorted() where x(value) - labeled >= 40 {
+    labeled = x(value)
     body += text(short: "\(Int(value))", x: x(value), y: frame.bottom + 18, anchor: "middle")
   }
   for (index, line) in lines.enumerated() {

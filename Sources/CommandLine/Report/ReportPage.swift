@@ -23,6 +23,8 @@ func reportPage(
   let body = """
     <h1>\(escaped(report.run))</h1>
     \(report.verdict?.html(image: image) ?? results)
+    \(LearningCurve(report)?.html ?? "")
+    \(report.judgeTrial.map { "<p>\(escaped(capitalized($0.summary))).</p>" } ?? "")
     \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
     \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
     \(examples)

@@ -17,8 +17,10 @@ func reportText(_ report: RunReport) -> String {
   if let stage = pretrainingText(report) { parts.append("pretraining: " + stage) }
   add(iterationTable(report))
   if let truncated = truncatedText(report) { parts.append(truncated) }
+  if let trial = report.judgeTrial { parts.append(trial.summary) }
   if let judge = judgeText(report) { parts.append(judge) }
   parts += report.evaluationRuns.map(accuracyTable)
+  if let curve = LearningCurve(report) { parts.append(curve.text) }
   let costs = CostTables(report.costs ?? [])
   add(costs.tokens)
   add(costs.seconds)

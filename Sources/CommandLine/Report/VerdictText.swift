@@ -5,7 +5,8 @@ import Tasks
 
 /// What a task's run prints when it ends: the verdict, and where the student is.
 func taskText(_ report: RunReport) -> String {
-  var parts = [report.verdict?.text, skippedText(report)].compactMap(\.self)
+  var parts = [report.verdict?.text, LearningCurve(report)?.text, skippedText(report)].compactMap(
+    \.self)
   if let student = report.student?.path {
     parts.append(
       "student: \(student)\nto use it: comd predict \(student) IMAGES --out answers.jsonl")
@@ -24,8 +25,11 @@ extension Verdict {
     if !advice.isEmpty {
       parts.append("What to change:\n" + advice.map { "- " + $0 }.joined(separator: "\n"))
     }
-    for table in [agreementTable(rowsMax: Self.rowsMax), accuracyTable, speedTable]
-    where !table.rows.isEmpty {
+    let tables = [
+      agreementTable(rowsMax: Self.rowsMax), accuracyTable, confusionTable, disagreementTable,
+      speedTable,
+    ]
+    for table in tables where !table.rows.isEmpty {
       parts.append(textTable(table.header, table.rows))
     }
     if !remarks.isEmpty { parts.append(remarks.joined(separator: "\n")) }
@@ -53,7 +57,12 @@ extension Verdict {
       all.append(
         "Another \(unmeasuredImages) are not measured, because the teacher gave no valid answer.")
     }
-    if !beatsMajority {
+    if let lookalikeImages {
+      all.append(
+        "That may be optimistic: \(lookalikeImages) validation images look like many others. If "
+          + "they are frames of a few sources, use --group-by folder.")
+    }
+    if !beatsMajority, outcome != .goodEnough {
       all.append(
         "That is not clearly better than always giving the most frequent answer, which agrees on "
           + "\(percent(agreement.majority.value)).")
@@ -77,6 +86,9 @@ extension Verdict {
         "For \(percent(Self.fallbackAgreement)) agreement, --fallback sends \(percent(share)) of "
           + "the images to the teacher."
       )
+      if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
+        all.append("It may lower the accuracy, because the teacher is the less accurate model.")
+      }
     }
     return all
   }
@@ -146,8 +158,9 @@ extension Verdict {
       breakEvenImages.map {
         "The run has paid for itself after the student has answered \(grouped($0)) images, in "
           + (teacher.isEndpoint ? "requests to the teacher." : "compute time.")
-      } ?? (isSlower ? "The student is not faster than the teacher." : nil)
-    return [payback].compactMap(\.self) + notes
+      }
+    return [payback, isSlower ? "The student is not faster than the teacher." : nil]
+      .compactMap(\.self) + notes
   }
 
   /// - Parameter rowsMax: of more classes, those with the lowest agreement are shown.
@@ -176,6 +189,21 @@ extension Verdict {
       [["\($0.student.total) labels", text($0.student), text($0.teacher)]]
     }
     return (["accuracy", "student", "teacher"], rows ?? [])
+  }
+
+  /// Classes are numbered, so that the columns fit into a terminal.
+  private var confusionTable: Table {
+    if classes.count > Self.rowsMax { return ([], []) }
+    let rows = zip(classes, confusion).enumerated().map { index, row -> [String] in
+      ["\(index + 1) \(shortened(row.0.name))"] + row.1.map { $0 == 0 ? "·" : String($0) }
+    }
+    return (["teacher ↓ student →"] + classes.indices.map { String($0 + 1) }, rows)
+  }
+
+  /// The report page has more of them, with their images.
+  private var disagreementTable: Table {
+    let rows = disagreements.prefix(3).map { [$0.image, $0.teacher, $0.student].map(shortened) }
+    return (["most confident disagreements", "teacher", "student"], rows)
   }
 
   var speedTable: Table {

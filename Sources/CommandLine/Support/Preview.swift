@@ -145,8 +145,7 @@ final class Preview: Sendable {
   {
     let (split, made) = (stored.split, requests.withLock { $0 })
     var findings = Findings(answers: answers, teacherRequests: split.requests)
-    findings.studentSeconds = try? studentSeconds(
-      settings, training: split.training.count, validation: split.evaluation.count)
+    findings.studentSeconds = try? studentSeconds(settings, split)
     guard made > 0 else { return findings }
     let scale = Double(split.requests) / Double(made)
     findings.teacherSeconds = seconds * scale

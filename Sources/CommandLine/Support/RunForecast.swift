@@ -5,6 +5,7 @@ import Executors
 import Formats
 import Kernels
 import Settings
+import Tasks
 import Transformer
 import WorkerRuntime
 
@@ -58,19 +59,30 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
 }
 
 /// Roughly how long this machine takes to train and validate a task's student, in seconds.
-func studentSeconds(_ settings: ClusterSettings, training: Int, validation: Int) throws -> Double {
+func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> Double {
   let student = ModelCost(try ModelOutline(settings.models.student.path))
-  let tokens = 40
-  let epochs = settings.finetune.extended(to: settings.minSteps.finetune, samples: training).epochs
+  let (validation, candidates) = (split.evaluation.count, split.candidates?.count ?? 0)
+  var (trained, answered) = (0, validation + candidates)
+  for iteration in 0..<(candidates > 0 ? settings.method.iterations : 1) {
+    let samples = split.training.count + iteration * (split.perIteration ?? 0)
+    let recipe = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
+    trained += recipe.epochs * samples
+    answered += validation
+  }
+  let (tokens, training) = (40, split.training.count + candidates)
   var operations =
-    Double(epochs) * student.operations(training, tokens: training * tokens, passes: 3)
-    + 2 * student.operations(validation, tokens: validation * tokens)
+    student.operations(trained, tokens: trained * tokens, passes: 3)
+    + student.operations(answered, tokens: answered * tokens)
+  // The outputs of a frozen vision encoder are cached.
+  if settings.finetune.trained != .all {
+    operations -= Double(trained + answered - training - validation) * student.tower
+  }
   if let distillation = settings.encoderDistillation {
     let images = min(training, distillation.maxImages)
     let teacher = ModelCost(try ModelOutline(distillation.teacher.path))
     let epochs = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images).epochs
-    operations +=
-      Double(epochs * images) * (3 * student.tower + teacher.tower / Double(max(1, teacher.tiles)))
+    let targets = teacher.tower / Double(max(1, teacher.tiles))
+    operations += Double(images) * (Double(3 * epochs) * student.tower + targets)
   }
   // Of the CPU's peak FLOP/s in f32.
   let share = settings.models.student.precision == .bf16 ? 1 : 0.5

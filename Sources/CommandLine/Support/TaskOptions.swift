@@ -17,7 +17,8 @@ struct TaskOptions: ParsableArguments {
   var schema: String?
   @Option(
     name: .customLong("max-new-tokens"),
-    help: "Maximum number of tokens in an answer (default: \(ImageTask.defaultMaxTokens)).")
+    help:
+      "Maximum number of tokens in an answer (for a task, default: \(ImageTask.defaultMaxTokens)).")
   var maxTokens: Int?
   @Flag(inversion: .prefixedNo, help: "Correct --choices for the model's bias.")
   var calibration = true

@@ -12,6 +12,10 @@ public enum RunPhase: Hashable, Sendable {
   case fineTuning(iteration: Int)
   /// The student (and once the teacher) answers the evaluation sets.
   case evaluating(iteration: Int)
+  /// The judge is tested on pairs whose better answer is known, before the first assessment.
+  case checkingJudge
+  /// The student answers candidates, to choose those that the teacher answers next.
+  case selecting(iteration: Int)
   /// Both models' answers to the cache pool are judged in both orders.
   case assessing(iteration: Int)
   /// The augmentor writes new instructions.
@@ -88,6 +92,8 @@ extension RunPhase {
     case .answering(let iteration): "answering \(iteration)"
     case .fineTuning(let iteration): "tuning \(iteration)"
     case .evaluating(let iteration): "evaluating \(iteration)"
+    case .checkingJudge: "judge-check"
+    case .selecting(let iteration): "selecting \(iteration)"
     case .assessing(let iteration): "assessing \(iteration)"
     case .augmenting(let iteration): "augmenting \(iteration)"
     case .finished: "finished"
@@ -104,7 +110,9 @@ extension RunPhase {
     case .bootstrapping: .bootstrapping
     case .answering(let iteration), .fineTuning(let iteration):
       .evaluating(iteration: iteration - 1)
-    case .evaluating(let iteration), .assessing(let iteration), .augmenting(let iteration):
+    case .checkingJudge: .evaluating(iteration: 1)
+    case .evaluating(let iteration), .selecting(let iteration), .assessing(let iteration),
+      .augmenting(let iteration):
       .evaluating(iteration: iteration)
     }
   }
@@ -120,6 +128,9 @@ public struct EvaluationScore: Hashable, Codable, Sendable {
   public var correct: Int
   /// Items and correct answers for each category, sorted by name.
   public var categories: [CategoryScore]
+  /// The credit of each item in percent, for paired comparisons. Only the student's scores on the
+  /// validation set have it, and none of 1.0.
+  public var credits: [UInt8]?
 
   public init(
     subject: String, set: Int, iteration: Int, items: Int, correct: Int,
@@ -193,14 +204,19 @@ public struct EndedJob: Hashable, Sendable {
   public var isTruncated: Bool
   /// The scores of a judgement, unless the judge wrote free text.
   public var scores: JudgeScores?
+  /// `GenerationResult.margin`, of an answer to a candidate.
+  public var margin: Float?
   public init(
-    id: JobID, purpose: JobKind, text: String, isTruncated: Bool = false, scores: JudgeScores? = nil
+    id: JobID, purpose: JobKind, text: String, isTruncated: Bool = false,
+    scores: JudgeScores? = nil,
+    margin: Float? = nil
   ) {
     self.id = id
     self.purpose = purpose
     self.text = text
     self.isTruncated = isTruncated
     self.scores = scores
+    self.margin = margin
   }
 }
 
@@ -334,6 +350,8 @@ extension RunPhase {
     case .augmenting(let iteration): (6, iteration)
     case .finished: (7, 0)
     case .bootstrapping: (8, 0)
+    case .selecting(let iteration): (9, iteration)
+    case .checkingJudge: (10, 1)
     }
   }
 
@@ -349,6 +367,8 @@ extension RunPhase {
     case 6: self = .augmenting(iteration: iteration)
     case 7: self = .finished
     case 8: self = .bootstrapping
+    case 9: self = .selecting(iteration: iteration)
+    case 10: self = .checkingJudge
     default: return nil
     }
   }

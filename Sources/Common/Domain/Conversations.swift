@@ -10,7 +10,7 @@ public struct TaskType: Hashable, Comparable, Codable, Sendable, CustomStringCon
 }
 
 /// Where an instruction came from.
-public enum Lineage: Hashable, Sendable {
+public enum Lineage: Hashable, Codable, Sendable {
   /// From the imported pool: the record's id in its file and the turn, counted from 0.
   case imported(record: String, turn: Int)
   /// Written by the augmentor from another instruction, in an iteration (from 1).
@@ -18,7 +18,7 @@ public enum Lineage: Hashable, Sendable {
 }
 
 /// An item of the pools: a prompt about an image (eq. 4).
-public struct Instruction: Hashable, Sendable {
+public struct Instruction: Hashable, Codable, Sendable {
   public var id: InstructionID
   /// All images of the prompt, in order; empty for a text-only instruction.
   public var images: [Digest]

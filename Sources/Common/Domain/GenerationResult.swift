@@ -32,6 +32,15 @@ public struct GenerationResult: Hashable, Sendable {
     self.scores = scores
   }
 
+  /// How sure the model is, in nats: the difference between the logprobs of its two most likely
+  /// choices, or else the logprob of its least likely token. Nil without logprobs.
+  ///
+  /// - Source: Scheffer et al. 2001 (margin sampling); Gupta et al. 2024, arXiv 2404.10136.
+  public var margin: Float? {
+    let ranked = choiceLogprobs.sorted(by: >)
+    return ranked.count > 1 ? ranked[0] - ranked[1] : logprobs.min()
+  }
+
   /// Whether there is one log probability per token, where both are known.
   public var hasMatchingCounts: Bool {
     logprobs.isEmpty || tokens.isEmpty || logprobs.count == tokens.count

@@ -44,7 +44,7 @@ public struct JobAttempt: Hashable, Comparable, Sendable, CustomStringConvertibl
 }
 
 /// One instruction of a run, numbered from 1 in order of import, then of admission.
-public struct InstructionID: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct InstructionID: Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
   public var number: Int64
   public init(_ number: Int64) { self.number = number }
   public static func < (a: InstructionID, b: InstructionID) -> Bool { a.number < b.number }

@@ -11,6 +11,11 @@ public enum JobKind: Hashable, Sendable {
   case studentAnswer(InstructionID, iteration: Int)
   /// `attempt` starts at 1 and increases whenever the judge's reply cannot be parsed.
   case judgement(InstructionID, iteration: Int, order: PresentationOrder, attempt: Int)
+  /// A judgment of a pair (from 0) of the judge check. `attempt` is 2 if the judge is asked in
+  /// another way, because its replies had no scores.
+  case judgeCheck(pair: Int, order: PresentationOrder, attempt: Int)
+  /// The student's answer to one of this iteration's candidates, by its index.
+  case candidate(Int, iteration: Int)
   /// Generates a new instruction from this one.
   case newInstruction(from: InstructionID, iteration: Int)
   /// Item `item` (from 0) of the evaluation set at index `set` in the settings.
@@ -27,16 +32,17 @@ public enum JobKind: Hashable, Sendable {
     case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
       .newInstruction(let id, _):
       id
-    case .firstInstruction, .evaluation, .fineTuning: nil
+    case .firstInstruction, .judgeCheck, .candidate, .evaluation, .fineTuning: nil
     }
   }
 
   public var role: ModelRole {
     switch self {
     case .firstInstruction, .teacherAnswer, .evaluation(.teacher, _, _, _): .teacher
-    case .judgement: .judge
+    case .judgement, .judgeCheck: .judge
     case .newInstruction: .augmentor
-    case .studentAnswer, .evaluation(.student, _, _, _), .evaluation(.studentBlind, _, _, _),
+    case .studentAnswer, .candidate, .evaluation(.student, _, _, _),
+      .evaluation(.studentBlind, _, _, _),
       .fineTuning:
       .student
     }

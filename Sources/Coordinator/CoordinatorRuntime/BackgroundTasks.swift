@@ -72,8 +72,9 @@ actor BackgroundTasks {
       samples: samples, store: store, evaluationSets: prepared.evaluationSets,
       input: prepared.input, log: log)
     if let student = prepared.student, cluster.engine?.train == nil {
+      let trained = cluster.models.student.chatTemplate
       let template = student.ownTemplate.afterFineTuning(
-        in: cluster.models.student.chatTemplate, system: settings.prompts.system)
+        in: trained, system: settings.prompts.system(in: trained))
       try store.setFact(Fact.chatTemplate, template)
     }
     try await loop.handle(.prepared(prepared.input, pool: prepared.pool))

@@ -242,7 +242,7 @@ func local(_ endpoint: String) -> String {
 
 extension RunStore {
   func runSettings(_ settings: ClusterSettings) throws -> RunSettings {
-    var run = try RunSettings(settings, kernelSet: try kernelSet())
+    var run = try RunSettings(settings, kernelSet: kernelSet(), isLegacy: isLegacy())
     if settings.verify > 0 {
       run.verification = Verification(share: settings.verify, seed: try verificationSeed())
     }
@@ -272,6 +272,10 @@ extension RunStore {
 /// Names of the facts in a run's store.
 enum Fact {
   static let method = "method_sha256"
+  /// The version that began the run; absent if that was 1.0.
+  static let firstVersion = "first_version"
+  /// Digest of the blob with the `RequestPlan`.
+  static let requestPlan = "request_plan"
   /// The questions in use from an evaluation set, by its title.
   static func evaluation(_ title: String) -> String { "evaluation_\(title)" }
   /// Digest of the blob with the student's `EvaluationCredits`.

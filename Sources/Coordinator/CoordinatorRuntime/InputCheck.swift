@@ -35,7 +35,7 @@ public final class InputCheck: Sendable {
     store = try RunStore(folder: runFolder)
     let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     try store.pin(settings, in: folder, fileDigests)
-    run = try RunSettings(settings, kernelSet: nil)
+    run = try RunSettings(settings, kernelSet: nil, isLegacy: store.isLegacy())
     reader = RecordReader(
       fileDigests: fileDigests,
       folder: ImageFolder(settings.data.images, roots: settings.reading.imageRoots),
@@ -130,7 +130,10 @@ public final class InputCheck: Sendable {
         report.sources.append(
           InputReport.Source(name, file, records: pool.total, pool.skipped))
       }
-      let questions = pool.instructions
+      let later = pool.plan.map {
+        $0.candidates.prefix($0.perIteration * (settings.method.iterations - 1))
+      }
+      let questions = pool.instructions + (later ?? []).map(\.instruction)
       report.questions = questions.count
       report.validation = pool.validation.count
       report.questionsWithImage = questions.count { !$0.images.isEmpty }
@@ -229,6 +232,7 @@ public final class InputCheck: Sendable {
     trial.turns = .context
     (trial.evaluate, trial.data.validationSize) = ([], 0)
     (trial.method.iterations, trial.task, trial.minSteps) = (1, nil, MinSteps())
+    (trial.method.maxTeacherRequests, trial.method.checksJudge) = (nil, false)
     return trial
   }
 }

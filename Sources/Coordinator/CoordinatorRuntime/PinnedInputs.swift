@@ -40,8 +40,12 @@ extension RunStore {
       // The lists of skipped records refer to the old inputs.
       try? FileManager.default.removeItem(atPath: folder.skipped)
     }
+    if before.isEmpty { try setFact(Fact.firstVersion, comdVersion) }
     try setValue(Fact.method, before.merging(now) { $1 })
   }
+
+  /// Whether 1.0 began the run, which then keeps its prompts and its method.
+  func isLegacy() throws -> Bool { try fact(Fact.method) != nil && fact(Fact.firstVersion) == nil }
 
   /// Pins the contents of a model once the run has started.
   ///

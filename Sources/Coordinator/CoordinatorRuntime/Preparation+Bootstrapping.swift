@@ -57,7 +57,7 @@ extension Preparation {
   /// Skips files that cannot be decoded, and copies of an earlier file.
   private func readImages(perImage: Int) throws -> FirstInstructions {
     let listing = try ImageListing(folder: settings.data.images)
-    let names = listing.images.map(\.text)
+    let names = imagesWithinLimit(listing.images.map(\.text), perImage: perImage)
     var first = FirstInstructions(
       settings: settings, plan: BootstrapPlan(images: [], perImage: perImage), files: listing.files,
       skipped: SkippedRecords(phase: Self.imageFolderTitle))

@@ -123,7 +123,9 @@ extension Preparation {
     guard set.items.contains(where: { $0.source != nil }) else { return }
     var notes = ["scored by \(metricName(of: set.items))"] + set.notes
     notes += Set(modelTypes.flatMap { set.promptNotes(modelType: $0) }).sorted()
-    if !run.prompts.system.isEmpty {
+    if [run.teacherTemplate, run.studentTemplate].contains(where: {
+      !run.prompts.system(in: $0).isEmpty
+    }) {
       notes.append("asked with the run's system prompt, unlike in VLMEvalKit")
     }
     if asked.sampling.temperature > 0 {

@@ -22,6 +22,8 @@ struct TaskPlan: Codable, Sendable {
   var teacherSpeed: Verdict.Speed?
   /// The longer side, in pixels, that nine in ten of the sampled images do not exceed.
   var imageSide: Int?
+  /// See `Verdict.lookalikeImages`.
+  var lookalikes: Int?
 
   /// The images of the validation phase, in the order of its items.
   var evaluated: [Digest] { split.evaluation.map(\.digest) + calibration }
@@ -37,8 +39,20 @@ extension RunStore {
     else { return }
     let report = FileManager.default.contents(atPath: RunFolder(path: other).report)
       .flatMap { try? RunReport.decoder().decode(RunReport.self, from: $0) }
+    plan.split = try RunStore(reading: other).split(of: plan)
     plan.teacherSpeed = report?.verdict?.teacher
     try setLargeValue(Fact.previousTask, plan)
+  }
+
+  /// The plan's split, with the candidates that have been selected up to this iteration.
+  func split(of plan: TaskPlan, upTo last: Int = .max) throws -> TaskSplit {
+    var selected: Set<Digest> = []
+    for iteration in stride(from: 2, through: last, by: 1) {
+      let images = try instructions(iteration: iteration).flatMap(\.images)
+      if images.isEmpty { break }
+      selected.formUnion(images)
+    }
+    return plan.split.including(selected)
   }
 }
 
@@ -56,9 +70,8 @@ extension Preparation {
     if try store.phase().hasPool, let kept: TaskPlan = try store.largeValue(Fact.task) {
       plan = kept
       // The inventory was lost.
-      _ = fileDigests.digests(
-        ofImages: (kept.split.evaluation + kept.split.training).map(\.name),
-        in: imageFolder(of: task))
+      let items = kept.split.evaluation + kept.split.training + (kept.split.candidates ?? [])
+      _ = fileDigests.digests(ofImages: items.map(\.name), in: imageFolder(of: task))
     } else {
       plan = try makePlan(task, skipping: &skipped)
       try store.setLargeValue(Fact.task, plan)
@@ -73,9 +86,11 @@ extension Preparation {
     if let problem = drafts.first.flatMap({ tooLong($0.instruction.messages, for: models) }) {
       throw PreparationError.model(path: "task.prompt", what: "\(problem)")
     }
+    let candidates = (plan.split.candidates ?? []).map { draft($0.digest, name: $0.name) }
     return ImportedPool(
       instructions: Pools(imported: drafts).cache, validation: plan.evaluated.map { draft($0) },
-      total: plan.split.images, skipped: skipped)
+      total: plan.split.images, skipped: skipped,
+      plan: plan.split.perIteration.map { RequestPlan(perIteration: $0, candidates: candidates) })
   }
 
   /// Labeled images may also be beside their labels.
@@ -121,7 +136,7 @@ extension Preparation {
     )
     .read(reportingIn: folder, log)
     (sampler.previous, sampler.groupsByFolder) = (previous?.split, task.groupsByFolder)
-    sampler.validationSize = settings.data.validationSize
+    (sampler.validationSize, sampler.method) = (settings.data.validationSize, settings.method)
     progress.begin("reading images", unit: "images")
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
@@ -150,7 +165,8 @@ extension Preparation {
     let teacherSpeed = isSameTeacher ? previous?.teacherSpeed : nil
     return TaskPlan(
       split: split, calibration: calibration, teacherSpeed: teacherSpeed,
-      imageSide: sides.sorted().dropLast(sides.count / 10).last)
+      imageSide: sides.sorted().dropLast(sides.count / 10).last,
+      lookalikes: sampler.lookalikes > 0 && !task.groupsByFolder ? sampler.lookalikes : nil)
   }
 
   private typealias SampledImage = (content: TaskSampler.Content, side: Int)
@@ -185,10 +201,17 @@ extension Preparation {
         what: "no image can be used for validation"
           + (task.groupsByFolder ? ": --group-by folder needs several subfolders" : ""))
     }
+    if task.groupsByFolder, task.definition.choices != nil, split.separatesLabels {
+      throw PreparationError.model(
+        path: settings.data.images,
+        what: "no class of the validation set has a training image, because the folders are "
+          + "classes: remove --group-by folder")
+    }
     guard training >= Self.trainingImages.min else {
       throw PreparationError.model(
         path: settings.data.images,
-        what: "\(training) images for training are too few to learn from: \(more)")
+        what: "\(training) images for training are too few to learn from: \(more)"
+          + (split.candidates == nil ? "" : ", or lower --iterations"))
     }
     let steps = settings.finetune.extended(to: settings.minSteps.finetune, samples: training)
       .steps(samples: training)
@@ -205,8 +228,12 @@ extension Preparation {
     if !task.labels.isEmpty {
       log.info("\(labeled[0]) labels take the teacher's place, \(labeled[1]) measure accuracy")
     }
-    if split.unused > 0 {
-      log.info("\(split.unused) more images are not used: see --max-teacher-requests")
+    let later = (split.perIteration ?? 0) * (settings.method.iterations - 1)
+    if later == 0, settings.method.iterations > 1 {
+      log.info("there are no images to select from, so the run has only one iteration")
+    }
+    if split.unused > later {
+      log.info("\(split.unused - later) more images are not used: see --max-teacher-requests")
     }
     if let previous {
       let kept = Set(previous.validation.map(\.digest)).intersection(split.validation.map(\.digest))
@@ -223,8 +250,8 @@ extension Preparation {
       }
     }
     let classes = task.definition.choices?.names.count ?? 0
-    if training < max(Self.trainingImages.few, Verdict.examplesMin * classes) {
-      log.warning("\(training) training images are probably too few for this task: \(more)")
+    if training + later < max(Self.trainingImages.few, Verdict.examplesMin * classes) {
+      log.warning("\(training + later) training images are probably too few for this task: \(more)")
     } else if steps < 20 {
       log.warning("\(steps) steps are probably too few: raise finetune.num_train_epochs")
     }

@@ -60,9 +60,8 @@ struct Preparation {
     log.info("teacher \(teacher), student \(studentDigest)")
     let first = try readImageFolder(for: models)
     let imported = begun || first != nil ? nil : try readPool(for: models)
-    let pool = imported?.instructions ?? []
+    var pool = imported?.instructions ?? []
     let validation = try validationSet(imported?.validation ?? [])
-    try KnownAnswers(store: store).keep(referencesOf: pool)
     if begun { try checkImages() } else if first == nil, settings.task == nil { tell(of: pool) }
     let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
       try readEvaluationSet($0, titled: $1, for: models)
@@ -85,6 +84,8 @@ struct Preparation {
     let served = Set(settings.endpoints.values.map(\.digest)).sorted()
     input.served = served.isEmpty ? nil : served
     input.bootstrap = first?.plan
+    input.requestPlan = try requestPlan(for: &pool, input, ofTask: imported?.plan)
+    try KnownAnswers(store: store).keep(referencesOf: pool)
     return PreparedRun(
       input: input, pool: pool, evaluationSets: scored,
       student: student, first: first)
@@ -156,6 +157,8 @@ struct Preparation {
     /// Records in the file.
     var total: Int
     var skipped: SkippedRecords
+    /// The later iterations of a task.
+    var plan: RequestPlan?
   }
 
   /// The imported pool (eq. 4), with IDs in the order of the file.
@@ -207,7 +210,10 @@ struct Preparation {
       let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
       drafts = kept.map { drafts[$0] }
     }
-    let count = settings.data.validationSize(of: drafts.count)
+    var count = settings.data.validationSize(of: drafts.count)
+    if settings.data.validationSize == nil, let limit = settings.method.maxTeacherRequests {
+      count = min(count, limit / 5)
+    }
     if count > drafts.count / 2, !drafts.isEmpty {
       throw PreparationError.validationSetTooLarge(count, of: drafts.count)
     }

@@ -54,6 +54,8 @@ struct ReportWriter {
     report.firstInstructions = try store.value(Fact.firstInstructions)
     report.pretraining?.pairs = try store.pretrainingSamples()
     report.firstEvaluations = try withReferenceScores(report.firstEvaluations, iteration: 0)
+    let judge = try judgeOutcome()
+    report.judgeTrial = judge.map { .init(scores: $0.used.rawValue, summary: $0.description) }
     var trainedOn = 0
     report.iterations = try report.iterations.map { counted in
       var iteration = counted
@@ -63,7 +65,7 @@ struct ReportWriter {
       iteration.fineTuning?.answersTruncated =
         try store.fact(Fact.answersTruncated(iteration: counted.index)).flatMap { Int($0) }
       // Without a judge there is nothing to check.
-      if settings.scores == .agreement { return iteration }
+      if judge?.used ?? settings.scores == .agreement { return iteration }
       let check = try KnownAnswers(store: store).check(
         iteration: counted.index, assessed: counted.assessment?.judged ?? 0)
       iteration.assessment?.judgeTried = check?.pairs
@@ -83,6 +85,16 @@ struct ReportWriter {
     report.verdict = try task?.verdict(in: report)
     try write(report, to: folder.report)
     return report
+  }
+
+  /// Nil if the judge was not tested, or is still being tested.
+  private func judgeOutcome() throws -> JudgeTrial.Outcome? {
+    if try store.phase() == .checkingJudge { return nil }
+    var trial = JudgeTrial(settings.scores)
+    for (job, result) in try store.judgeTrial() {
+      trial.receive(result?.text, scores: result?.scores, to: job)
+    }
+    return trial.outcome
   }
 
   private func withReferenceScores(

@@ -31,6 +31,7 @@ struct RequestHandler: Sendable {
     let samples = try self.samples.samples(of: training)
     log.info("\(training): \(samples.count) samples")
     if training == .pretraining { try store.setFact(Fact.pairs, "\(samples.count)") }
+    if training.iteration == 1 { warnIfFewSteps(samples: samples.count) }
     let blob = try store.blobs.put(encode(samples))
     return .datasetBuilt(training, dataset: blob, samples: samples.count)
   }
@@ -62,12 +63,28 @@ struct RequestHandler: Sendable {
           """)
       }
     }
+    var score = Evaluation.score(
+      answers, to: items, subject: subject, set: set, iteration: iteration)
     if subject == .student {
-      try EvaluationCredits(answers, to: items)
-        .keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
+      let graded = EvaluationCredits(answers, to: items)
+      try graded.keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
+      if set == input.validation, !samples.run.method.isLegacy {
+        score.credits = graded.credits.compactMap { $0.map { UInt8((100 * $0).rounded()) } }
+      }
     }
-    return .evaluationScored(
-      Evaluation.score(answers, to: items, subject: subject, set: set, iteration: iteration))
+    return .evaluationScored(score)
+  }
+
+  private func warnIfFewSteps(samples count: Int) {
+    let run = samples.run
+    let steps = run.finetune.extended(to: run.minFinetuneSteps, samples: count).steps(
+      samples: count)
+    guard run.task == nil, steps < 5 else { return }
+    log.warning(
+      """
+      fine-tuning has only \(steps) \(steps == 1 ? "step" : "steps"), too few to learn from: \
+      lower finetune.batch_size, or set finetune.min_steps
+      """)
   }
 }
 

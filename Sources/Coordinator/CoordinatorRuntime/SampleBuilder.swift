@@ -52,7 +52,8 @@ struct SampleBuilder: Sendable {
   /// - Throws: as `samples(from:)`.
   func samples(of training: TrainingID) throws -> [TrainingSample] {
     if training == .pretraining, settings.encoderDistillation != nil {
-      return try imageSamples(of: store.instructions(iteration: 1))
+      let candidates = try store.requestPlan()?.candidates.map(\.instruction) ?? []
+      return try imageSamples(of: store.instructions(iteration: 1) + candidates)
     }
     var material = try material(for: training)
     return try samples(from: &material)
@@ -168,7 +169,7 @@ struct SampleBuilder: Sendable {
     let iteration = material.training.iteration
     let iterations = settings.trainOn.iterations(upTo: iteration)
     let answered =
-      try task?.teacherAnswers(skipping: &material.skipped)
+      try task?.teacherAnswers(upTo: iteration, skipping: &material.skipped)
       ?? iterations.flatMap { try store.tuningPool(iteration: $0) }.map {
         // A worker may have left reasoning in the answer.
         AnsweredInstruction(
@@ -239,7 +240,7 @@ struct SampleBuilder: Sendable {
   }
 
   private func sample(of candidate: Candidate, in template: ChatTemplate) -> TrainingSample {
-    let (turns, system) = (candidate.turns, run.prompts.system)
+    let (turns, system) = (candidate.turns, run.prompts.system(in: template))
     guard let placement = candidate.placement else {
       return template.trainingSample(turns, system: system)
     }

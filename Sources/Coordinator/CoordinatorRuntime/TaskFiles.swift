@@ -14,7 +14,8 @@ extension TaskResults {
     let card = TaskCard(
       definition, precision: studentPrecision,
       teacherCalibration: try teacherCalibration().prior != nil,
-      validation: definition.confidenceRecord(try evaluatedImages(iteration: 1)))
+      validation: definition.confidenceRecord(try evaluatedImages(iteration: savedIteration() ?? 1))
+    )
     return [
       TaskCard.fileName: [UInt8](try ReportWriter.json(card)),
       "README.md": Array(modelCard(verdict).utf8),
@@ -99,10 +100,10 @@ extension TaskResults {
     }
     var invalid = SkippedRecords(phase: "")
     let lines =
-      try evaluatedImages(iteration: 1).map {
+      try evaluatedImages(iteration: savedIteration() ?? 1).map {
         line($0.image.name, "validation", $0.teacher, $0.student?.text, label: $0.image.label)
       }
-      + teacherAnswers(skipping: &invalid).map {
+      + teacherAnswers(upTo: settings.method.iterations, skipping: &invalid).map {
         line(name(of: $0.instruction), "training", $0.answer, nil)
       }
       + plan.split.training.compactMap { image in

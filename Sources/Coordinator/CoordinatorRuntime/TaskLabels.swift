@@ -47,13 +47,16 @@ struct TaskLabels {
       }
       total += records.count
       var own: [String: TaskSplit.Label] = [:]
+      let origin = predictedFolder(of: path)
       for result in records {
         switch result {
         case .failure(let problem) where problem.isRecordProblem: skipped.add(problem)
         case .failure(let problem): throw problem
         case .success(let record):
           do throws(DataProblem.Kind) {
-            let (name, label) = try (name(of: record.image, in: path), label(of: record))
+            let (name, label) = try (
+              name(of: record.image, in: path, from: origin), label(of: record)
+            )
             if label.isHuman, let other = own[name], other.isHuman, other != label {
               throw .unexpected("label for \(name)", "\(other.text), as further up")
             }
@@ -84,6 +87,21 @@ struct TaskLabels {
     return TaskSplit.Label(text: text, isHuman: record.source == .human)
   }
 
+  /// A prediction is about the image in `origin`, even if another image has the same name.
+  private func name(of written: String, in labels: String, from origin: String?)
+    throws(DataProblem.Kind) -> String
+  {
+    guard let file = origin.map({ $0 + "/" + written }),
+      FileManager.default.fileExists(atPath: file)
+    else { return try name(of: written, in: labels) }
+    if let found = try? name(of: written, in: labels), let copy = try? images.file(found),
+      FileManager.default.contentsEqual(atPath: realPath(copy), andPath: realPath(file))
+    {
+      return found
+    }
+    return try name(of: file, in: labels)
+  }
+
   /// A path may start at the folder of images or at that of the labels. A file name alone is enough
   /// if only one image has it.
   private func name(of written: String, in labels: String) throws(DataProblem.Kind) -> String {
@@ -102,6 +120,19 @@ struct TaskLabels {
     let inside = file.hasPrefix(images.path + "/") ? file.dropFirst(images.path.count) : nil
     return byPath[inside.map { realPath(images.path) + $0 } ?? realPath(file)] ?? file
   }
+}
+
+/// The key under which `comd predict` records its folder of images, in `FILE.settings`.
+package let predictedFolderKey = "the folder of images"
+
+/// Nil unless the labels are a file of predictions.
+private func predictedFolder(of labels: String) -> String? {
+  let file = labels + ".settings"
+  var status = stat()
+  guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size <= 16 << 20,
+    let text = FileManager.default.contents(atPath: file)
+  else { return nil }
+  return (try? JSONDecoder().decode([String: String].self, from: text))?[predictedFolderKey]
 }
 
 /// The folder of a file of labels, or the folder of class folders itself.

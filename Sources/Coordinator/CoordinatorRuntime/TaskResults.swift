@@ -102,18 +102,26 @@ struct TaskResults: Sendable {
       }
       if rows.count < all.count { log.warning("the teacher: \(problem); they do not count") }
     }
-    let agreed = subject == .teacher ? rows.count : definition.confidenceRecord(all).agreed.count
-    return EvaluationScore(
-      subject: subject.rawValue, set: set, iteration: iteration, items: rows.count, correct: agreed,
-      categories: [])
+    let agreed = definition.agreements(all).map { $0 || subject == .teacher }
+    var score = EvaluationScore(
+      subject: subject.rawValue, set: set, iteration: iteration, items: rows.count,
+      correct: agreed.count(where: \.self), categories: [])
+    if subject == .student { score.credits = agreed.map { $0 ? 100 : 0 } }
+    return score
   }
+
+  /// The iteration whose student is saved; nil until one has been evaluated.
+  func savedIteration() throws -> Int? { try store.evaluations().bestIteration(on: set) }
 
   /// The teacher's valid answers about the training images that have no label.
   ///
   /// - Parameter skipped: gets the invalid ones.
-  func teacherAnswers(skipping skipped: inout SkippedRecords) throws -> [AnsweredInstruction] {
+  func teacherAnswers(upTo iteration: Int, skipping skipped: inout SkippedRecords) throws
+    -> [AnsweredInstruction]
+  {
     let prior = try teacherCalibration().prior
-    return try store.tuningPool(iteration: 1).compactMap { stored in
+    return try (1...iteration).flatMap { try store.tuningPool(iteration: $0) }.compactMap {
+      stored in
       let reply = GenerationResult(
         text: stored.answer, tokens: [], stop: .stopToken, promptTokens: 0,
         choiceLogprobs: stored.choiceLogprobs)
@@ -143,28 +151,31 @@ struct TaskResults: Sendable {
 extension TaskResults {
   /// Nil until the fine-tuned student has been evaluated.
   func verdict(in report: RunReport) throws -> Verdict? {
-    guard try store.evaluations().contains(where: { $0.set == set && $0.iteration == 1 }) else {
-      return nil
-    }
+    guard let saved = try savedIteration() else { return nil }
+    let split = try store.split(of: plan, upTo: saved)
     var invalid = SkippedRecords(phase: "")
     let training =
-      try teacherAnswers(skipping: &invalid).map(\.answer)
-      + plan.split.training.compactMap(\.label?.text)
-    let answers = try evaluatedImages(iteration: 1)
+      try teacherAnswers(upTo: saved, skipping: &invalid).map(\.answer)
+      + split.training.compactMap(\.label?.text)
+    let answers = try evaluatedImages(iteration: saved)
     var verdict = Verdict(definition, answers, training: training)
-    verdict.unusedImages = plan.split.unused
+    verdict.unusedImages = split.unused
+    verdict.lookalikeImages = plan.lookalikes
     if case .pixels(let side) = task.resolution, side < plan.imageSide ?? .max {
       verdict.fullResolution = task.fullResolution
     }
     verdict.notes = [try teacherCalibration().note].compactMap(\.self)
     let unanswered =
-      plan.split.training.count - training.count + answers.count { $0.teacher == nil }
+      split.training.count - training.count + answers.count { $0.teacher == nil }
     if unanswered > 0 {
       verdict.notes.append("The teacher gave no valid answer about \(unanswered) images.")
     }
     let costs = report.costs ?? []
-    let evaluating = costs.filter { $0.phase == RunPhase.evaluating(iteration: 1).name }
-    let student = speed(of: .student, in: evaluating)
+    let evaluations = [0, saved].map { iteration in
+      let phase = RunPhase.evaluating(iteration: iteration).name
+      return cost(of: .student, in: costs.filter { $0.phase == phase })
+    }
+    let student = Verdict.Speed(evaluations[1], earlier: evaluations[0])
     let measured = try teacherSpeed(in: report)
     let teacher = measured.imagesPerSecond == nil ? plan.teacherSpeed ?? measured : measured
     (verdict.teacher, verdict.student) = (teacher, student)
@@ -181,7 +192,7 @@ extension TaskResults {
 
   private func teacherSpeed(in report: RunReport) throws -> Verdict.Speed {
     guard settings.endpoints[.teacher] != nil else {
-      return speed(of: .teacher, in: report.costs ?? [])
+      return Verdict.Speed(cost(of: .teacher, in: report.costs ?? []))
     }
     let (results, seconds) = try store.endpointWork()
     let answers = try results + store.previewAnswers()
@@ -191,13 +202,8 @@ extension TaskResults {
       isEndpoint: true)
   }
 
-  /// From the compute times and the memory that workers report with their results.
-  private func speed(of role: ModelRole, in phases: [RunReport.PhaseCost]) -> Verdict.Speed {
-    var cost = WorkCost()
-    for phase in phases { cost += phase.models[role.rawValue] ?? WorkCost() }
-    return Verdict.Speed(
-      imagesPerSecond: cost.seconds > 1e-6 && cost.images > 0
-        ? Double(cost.images) / cost.seconds : nil,
-      peakBytes: cost.peakBytes, costPerImage: nil, isEndpoint: false)
+  /// The compute times and the memory that workers report with their results.
+  private func cost(of role: ModelRole, in phases: [RunReport.PhaseCost]) -> WorkCost {
+    phases.reduce(into: WorkCost()) { $0 += $1.models[role.rawValue] ?? WorkCost() }
   }
 }

@@ -76,13 +76,13 @@ extension ChangeWriter {
         OR (job IN (SELECT id FROM jobs WHERE purpose = \(PurposeColumns.teacherAnswer))
           AND result IN (SELECT id FROM results WHERE length(address) < 32))
         OR job IN (SELECT j.id FROM jobs j JOIN instructions i ON i.id = j.instruction
-          WHERE j.purpose = \(PurposeColumns.teacherAnswer) AND i.written >= ?1)
+          WHERE j.purpose = \(PurposeColumns.teacherAnswer) AND \(isAddedSince))
       """, [iteration, phase == .bootstrapping])
-    for (table, column) in [
-      ("instructions", "written"), ("assessments", "iteration"), ("proposals", "iteration"),
-      ("evaluations", "iteration"), ("evaluation_categories", "iteration"),
-    ] {
-      try db.run("DELETE FROM \(table) WHERE \(column) >= ?", [iteration])
+    try db.run("DELETE FROM instructions WHERE \(isAddedSince)", [iteration])
+    try db.run(
+      "DELETE FROM instruction_details WHERE instruction NOT IN (SELECT id FROM instructions)", [])
+    for table in ["assessments", "proposals", "evaluations", "evaluation_categories"] {
+      try db.run("DELETE FROM \(table) WHERE iteration >= ?", [iteration])
     }
     for training in try db.trainings()
     where training.plan.training.iteration > iteration && training.export == nil {

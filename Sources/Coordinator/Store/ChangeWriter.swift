@@ -277,8 +277,8 @@ struct ChangeWriter {
   private func keep(_ score: EvaluationScore) throws {
     let key: SQLValues = [score.iteration, score.set, score.subject]
     try db.run(
-      "INSERT OR REPLACE INTO evaluations VALUES (?, ?, ?, ?, ?)",
-      key + [score.items, score.correct])
+      "INSERT OR REPLACE INTO evaluations VALUES (?, ?, ?, ?, ?, ?)",
+      key + [score.items, score.correct, score.credits])
     try db.run(
       "DELETE FROM evaluation_categories WHERE iteration = ? AND eval_set = ? AND subject = ?", key)
     for (place, category) in score.categories.enumerated() {

@@ -30,6 +30,9 @@ extension PurposeColumns {
   static let newInstruction = 3
   /// `subject` is the image's digest in hex, and `item` the turn.
   static let firstInstruction = 6
+  /// `item` is the index of the pair, or of the candidate.
+  static let judgeCheck = 7
+  static let candidate = 8
 
   init(_ purpose: JobKind) {
     switch purpose {
@@ -49,6 +52,12 @@ extension PurposeColumns {
     case .evaluation(let subject, let set, let item, let iteration):
       self.init(
         purpose: 4, iteration: iteration, subject: subject.rawValue, set: set, item: item)
+    case .judgeCheck(let pair, let order, let attempt):
+      self.init(
+        purpose: PurposeColumns.judgeCheck, iteration: 1, presentation: order.rawValue,
+        judgeAttempt: attempt, item: pair)
+    case .candidate(let index, let iteration):
+      self.init(purpose: PurposeColumns.candidate, iteration: iteration, item: index)
     case .fineTuning(let iteration): self.init(purpose: 5, iteration: iteration)
     case .firstInstruction(let image, let turn):
       self.init(
@@ -80,6 +89,14 @@ extension PurposeColumns {
     case PurposeColumns.firstInstruction:
       guard let image = subject.flatMap({ Digest(hex: $0) }), let item else { return nil }
       return .firstInstruction(image: image, turn: item)
+    case PurposeColumns.judgeCheck:
+      guard let item, let judgeAttempt,
+        let order = presentation.flatMap({ PresentationOrder(rawValue: $0) })
+      else { return nil }
+      return .judgeCheck(pair: item, order: order, attempt: judgeAttempt)
+    case PurposeColumns.candidate:
+      guard let item, let iteration else { return nil }
+      return .candidate(item, iteration: iteration)
     default: return nil
     }
   }
@@ -92,6 +109,7 @@ struct ProposalColumns {
   static let form = 2
   static let tooSimilar = 3
   static let failed = 4
+  static let notSelected = 5
 
   var outcome: Int
   var instruction: Int64?
@@ -110,6 +128,7 @@ extension ProposalColumns {
     case .rejected(.tooSimilar(let id, let rougeL)):
       (self.outcome, instruction, self.rougeL) = (ProposalColumns.tooSimilar, id.number, rougeL)
     case .rejected(.failed): self.outcome = ProposalColumns.failed
+    case .rejected(.notSelected): self.outcome = ProposalColumns.notSelected
     }
   }
 
@@ -125,6 +144,7 @@ extension ProposalColumns {
         nil
       }
     case ProposalColumns.failed: .rejected(.failed)
+    case ProposalColumns.notSelected: .rejected(.notSelected)
     default: nil
     }
   }

@@ -104,8 +104,11 @@ extension Database {
     phase == .finished ? Int.max : phase.numbers.iteration
   }
 
-  /// Jobs without a result: unfinished ones, and those quarantined in the current iteration.
-  /// Quarantined teacher answers are always included, because every later iteration uses them.
+  /// Every later iteration uses the teacher's answers and the judge's trial.
+  private static let isNeeded =
+    "(j.iteration IS NULL OR j.iteration >= ? OR j.purpose = \(PurposeColumns.judgeCheck))"
+
+  /// Jobs without a result: unfinished ones, and quarantined ones that are still needed.
   private func jobs(in phase: RunPhase) throws -> [RestoredJob] {
     let (failures, holders) = (try failures(), try holders())
     let unconfirmed = try unconfirmed()
@@ -115,7 +118,7 @@ extension Database {
         j.subject, j.eval_set, j.item, j.address, j.request, s.state, s.attempts,
         w.name, w.incarnation
       FROM job_states s JOIN jobs j ON j.id = s.job LEFT JOIN workers w ON w.id = s.holder
-      WHERE s.state IN (0, 1) OR (s.state = 3 AND (j.iteration IS NULL OR j.iteration >= ?))
+      WHERE s.state IN (0, 1) OR (s.state = 3 AND \(Self.isNeeded))
       ORDER BY s.job
       """, [current(phase)]
     ) { fields in
@@ -128,21 +131,27 @@ extension Database {
     }
   }
 
-  /// Jobs with a result: those of the current iteration, and all teacher answers.
+  /// Jobs with a result that are still needed.
   private func ended(in phase: RunPhase) throws -> [EndedJob] {
     try rows(
       """
       SELECT j.id, j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt,
         j.subject, j.eval_set, j.item, r.text, r.stop,
-        CASE WHEN j.presentation IS NOT NULL THEN r.probabilities END
+        CASE WHEN j.presentation IS NOT NULL OR j.purpose = \(PurposeColumns.candidate)
+          THEN r.probabilities END
       FROM job_states s JOIN jobs j ON j.id = s.job JOIN results r ON r.id = s.result
-      WHERE s.state = 2 AND (j.iteration IS NULL OR j.iteration >= ?)
+      WHERE s.state = 2 AND \(Self.isNeeded)
       ORDER BY s.job
       """, [current(phase)]
     ) { fields in
-      EndedJob(
-        id: JobID(try fields.ordinal(0)), purpose: try purpose(fields), text: try fields.text(9),
-        isTruncated: try fields.stop(10).isTruncated, scores: try fields.probabilities(11).scores)
+      let (purpose, stored) = try (self.purpose(fields), fields.probabilities(11))
+      let result = try GenerationResult(
+        text: fields.text(9), tokens: [], stop: fields.stop(10), promptTokens: 0,
+        logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs)
+      return EndedJob(
+        id: JobID(try fields.ordinal(0)), purpose: purpose, text: result.text,
+        isTruncated: result.stop.isTruncated, scores: stored.scores,
+        margin: purpose.role == .student ? result.margin : nil)
     }
   }
 
@@ -263,15 +272,17 @@ extension Database {
   func evaluations() throws -> [EvaluationScore] {
     var scores = try rows(
       """
-      SELECT subject, eval_set, iteration, items, correct FROM evaluations
+      SELECT subject, eval_set, iteration, items, correct, credits FROM evaluations
       ORDER BY iteration, eval_set, subject
       """
     ) { fields in
-      EvaluationScore(
+      var score = EvaluationScore(
         subject: try fields.text(0), set: try fields.integer(1, in: .counts),
         iteration: try fields.integer(2, in: .iterations),
         items: try fields.integer(3, in: .counts), correct: try fields.integer(4, in: .counts),
         categories: [])
+      score.credits = fields.isNull(5) ? nil : try fields.data(5)
+      return score
     }
     for index in scores.indices {
       let score = scores[index]

@@ -182,6 +182,20 @@ extension RunStore {
     return (times.count, milliseconds / 1_000)
   }
 
+  /// The ended jobs of the judge's trial; a quarantined one has no result.
+  public func judgeTrial() throws(StoreError) -> [(job: JobKind, result: GenerationResult?)] {
+    try read { db in
+      try db.rows(
+        """
+        SELECT j.id, j.purpose, j.iteration, j.instruction, j.presentation, j.judge_attempt,
+          j.subject, j.eval_set, j.item, \(resultColumns)
+        FROM jobs j JOIN job_states s ON s.job = j.id LEFT JOIN results r ON r.id = s.result
+        WHERE j.instruction IS NULL AND j.purpose = ? AND s.state IN (2, 3)
+        """, [PurposeColumns.judgeCheck]
+      ) { (try db.purpose($0), $0.isNull(9) ? nil : try $0.result(from: 9)) }
+    }
+  }
+
   public func evaluations() throws(StoreError) -> [EvaluationScore] {
     try read { try $0.evaluations() }
   }

@@ -36,6 +36,8 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var assessment: Assessment?
     package var augmentation: Augmentation?
     package var pools: Pools?
+    /// The candidates that the student answered, to select the next iteration's instructions.
+    package var candidates: Int?
     /// The student's score on the first evaluation set.
     package var evaluation: Evaluation?
     /// All subjects' scores on all evaluation sets.
@@ -43,7 +45,7 @@ package struct RunReport: Codable, Equatable, Sendable {
 
     /// Renamed members are encoded under their names from 1.0.
     private enum CodingKeys: String, CodingKey {
-      case index, assessment, augmentation, pools, evaluation, evaluations
+      case index, assessment, augmentation, pools, candidates, evaluation, evaluations
       case fineTuning = "tuning"
     }
   }
@@ -76,6 +78,17 @@ package struct RunReport: Codable, Equatable, Sendable {
     /// correct, and the fraction of these cases in which the judge preferred that model.
     package var judgeTried: Int?
     package var judgeRight: Double?
+  }
+
+  /// The test of the judge before the first assessment.
+  package struct JudgeTrial: Codable, Equatable, Sendable {
+    /// The source of scores that the run uses, as in `method.scores`.
+    package var scores: String
+    package var summary: String
+
+    package init(scores: String, summary: String) {
+      (self.scores, self.summary) = (scores, summary)
+    }
   }
 
   package struct Augmentation: Codable, Equatable, Sendable {
@@ -170,6 +183,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   package var verdict: Verdict?
   package var firstInstructions: FirstInstructions?
   package var pretraining: Pretraining?
+  package var judgeTrial: JudgeTrial?
   /// Before the first iteration: the student, the student without images, and the teacher.
   package var firstEvaluations: [Evaluation]?
   package var iterations: [Iteration]
@@ -206,7 +220,7 @@ package struct RunReport: Codable, Equatable, Sendable {
   private enum CodingKeys: String, CodingKey {
     case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
     case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions,
-      verdict
+      verdict, judgeTrial
     case faultyWorkers = "wrongWorkers"
   }
 }

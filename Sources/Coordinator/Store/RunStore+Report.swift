@@ -87,12 +87,16 @@ extension Database {
       try count(
         "SELECT count(*) FROM proposals WHERE iteration = ? AND outcome = ?", [index, outcome])
     }
-    let augmentation = RunReport.Augmentation(
-      asked: try count(
+    func jobs(_ purpose: Int) throws -> Int {
+      try count(
         """
         SELECT count(*) FROM jobs j JOIN job_states s ON s.job = j.id
         WHERE j.iteration = ? AND j.purpose = ? AND s.state <> 4
-        """, [index, PurposeColumns.newInstruction]),
+        """, [index, purpose])
+    }
+    let candidates = try jobs(PurposeColumns.candidate)
+    let augmentation = RunReport.Augmentation(
+      asked: try jobs(PurposeColumns.newInstruction),
       accepted: try outcomes(ProposalColumns.admitted),
       rejectedRougeL: try outcomes(ProposalColumns.tooSimilar),
       rejectedEmpty: try outcomes(ProposalColumns.empty),
@@ -105,7 +109,8 @@ extension Database {
       lossLast: loss(index, "DESC"), weightsSha256: training?.export?.weights.hex)
     return RunReport.Iteration(
       index: index, fineTuning: fineTuning, assessment: assessment, augmentation: augmentation,
-      pools: RunReport.Pools(tuning: pool, cache: cache))
+      pools: RunReport.Pools(tuning: pool, cache: cache),
+      candidates: candidates > 0 ? candidates : nil)
   }
 
   private func jobCounts(finished: Bool) throws -> RunReport.Jobs {

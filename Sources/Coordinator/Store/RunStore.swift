@@ -68,9 +68,12 @@ public final class RunStore: Sendable {
       let db = try idle ?? Database(path, isReadOnly: true)
       // Temporary tables would hide those that a coordinator adds later, so such a connection is
       // not reused.
-      let isOlder = try idle == nil && db.count("PRAGMA user_version") < schemaVersion
-      for table in addedTables where isOlder { try db.execute("CREATE TEMP TABLE \(table)") }
-      for (table, name) in addedColumns where isOlder {
+      let version = try idle == nil ? db.count("PRAGMA user_version") : schemaVersion
+      let isOlder = version < schemaVersion
+      for table in addedTables where version == oldestSchemaVersion {
+        try db.execute("CREATE TEMP TABLE \(table)")
+      }
+      for (table, name) in addedColumns where try isOlder && !db.hasColumn(name, of: table) {
         try db.execute("CREATE TEMP VIEW \(table) AS SELECT *, NULL AS \(name) FROM main.\(table)")
       }
       defer { if !isOlder { readers.withLock { $0?.append(db) } } }

@@ -1,7 +1,7 @@
 /// SQLite's `user_version` of a run's database. Increment it whenever the stored format changes:
 /// older versions then reject the run. All later versions must read 16, the schema of 1.0: a
 /// coordinator may migrate a database, but `RunStore(reading:)` must not modify it.
-let schemaVersion = 17
+let schemaVersion = 18
 let oldestSchemaVersion = 16
 
 /// The tables that 1.0 did not have, as they follow `CREATE TABLE`. A coordinator adds them to an
@@ -16,7 +16,12 @@ let addedTables = [
 let addedColumns = [
   // See `StoredProbabilities`.
   (table: "results", name: "probabilities"), (table: "duplicates", name: "probabilities"),
+  // See `EvaluationScore.credits`.
+  (table: "evaluations", name: "credits"),
 ]
+
+/// The instructions that were selected or generated in iteration `?1` or later.
+let isAddedSince = "tuning > max(1, ?1)"
 
 /// Position bias: how much an instruction's scores depend on the order of the answers.
 let disagreement = "abs(first_teacher - first_student - second_teacher + second_student)"

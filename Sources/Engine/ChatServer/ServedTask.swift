@@ -27,27 +27,36 @@ public struct ServedTask: Sendable {
   }
 
   private let prompt: String
+  private let hasFallback: Bool
   private let answer: @Sendable ([UInt8]) async throws -> Reply
 
-  /// - Parameter answer: gets the image's file; it may throw `Refusal`.
-  public init(prompt: String, answer: @escaping @Sendable ([UInt8]) async throws -> Reply) {
-    (self.prompt, self.answer) = (prompt, answer)
+  /// - Parameters:
+  ///   - hasFallback: if so, the task's prompt is never answered as ordinary chat, which would
+  ///     bypass the teacher.
+  ///   - answer: gets the image's file; it may throw `Refusal`.
+  public init(
+    prompt: String, hasFallback: Bool, answer: @escaping @Sendable ([UInt8]) async throws -> Reply
+  ) {
+    (self.prompt, self.hasFallback, self.answer) = (prompt, hasFallback, answer)
   }
 
   /// Nil for ordinary chat.
   ///
   /// - Throws: `ChatProblem`.
   func reply(to request: ChatRequest) async throws -> Reply? {
-    guard request.messages.count == 1, let message = request.messages.first, message.role == "user"
-    else { return nil }
+    let turns = request.messages.filter { $0.role != "system" && $0.role != "developer" }
+    guard turns.count == 1, let message = turns.first, message.role == "user" else { return nil }
     let images = message.parts.filter { $0.imageURL != nil }
     let text = trimmed(message.parts.compactMap(\.text).joined())
     guard images.count == 1, text.isEmpty || text == trimmed(prompt) else { return nil }
-    if request.schema != nil || request.logprobs == true || !request.stops.isEmpty {
-      if !text.isEmpty { return nil }
+    let hasSystemPrompt = turns.count < request.messages.count
+    if hasSystemPrompt || request.schema != nil || request.logprobs == true
+      || !request.stops.isEmpty
+    {
+      if !hasFallback, hasSystemPrompt || !text.isEmpty { return nil }
       throw ChatProblem(
-        "messages: with response_format, logprobs or stop, the message needs a text; an image "
-          + "alone asks the model's task, which has its own format")
+        "messages: this asks the model's task, which has its own prompt and format; send no "
+          + "system prompt, response_format, logprobs or stop")
     }
     do {
       return try await answer(request.image(images[0]))

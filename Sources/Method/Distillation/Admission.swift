@@ -38,11 +38,15 @@ public struct Decision: Hashable, Sendable {
 /// F-measure is below `method.rougeLMax`. It inherits its source's task type and system prompt, and
 /// the images, unless the proposal has its own. It does not inherit earlier turns.
 ///
+/// - Parameters:
+///   - prompts: a reply that quotes the augmentor's prompt is rejected.
+///   - selected: the sources whose proposals may be admitted; nil for all.
 /// - Returns: one decision per proposal, in the order processed.
 /// - Precondition: every `from` is in the cache pool and occurs at most once.
 /// - Source: Li et al. 2024, section 3.3.3.
 public func admit(
-  _ proposals: [Proposal], to pools: inout Pools, iteration: Int, method: Method
+  _ proposals: [Proposal], to pools: inout Pools, iteration: Int, method: Method,
+  prompts: PromptSet? = nil, selected: Set<InstructionID>? = nil
 ) -> [Decision] {
   let ordered = proposals.sorted { $0.from < $1.from }
   let sources = ordered.map { proposal in
@@ -63,8 +67,15 @@ public func admit(
       if proposal.isTruncated { throw .form("cut off") }
       let text = try cleanProposal(
         reply, like: source.text, charactersMax: method.instructionCharactersMax)
+      if !method.isLegacy, let prompt = prompts?.augmentorWording(for: source.task),
+        isEcho(text, of: prompt)
+      {
+        throw .form("repeats the prompt")
+      }
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
-      try index.insert(text, of: source.images, as: id)
+      let isSelected = selected?.contains(source.id) ?? true
+      try index.insert(text, of: source.images, as: id, dryRun: !isSelected)
+      guard isSelected else { throw .notSelected }
       let system = source.explicitMessages?.filter { $0.role == .system } ?? []
       drafts.append(
         InstructionDraft(
@@ -112,7 +123,7 @@ struct SimilarityIndex {
   ///
   /// - Throws: `tooSimilar` with the most similar instruction, the oldest in a tie.
   mutating func insert(
-    _ text: String, of images: [Digest], as id: InstructionID
+    _ text: String, of images: [Digest], as id: InstructionID, dryRun: Bool = false
   ) throws(ProposalRejection) {
     let new = entry(text, id)
     var nearest: (id: InstructionID, rougeL: Double)?
@@ -121,7 +132,7 @@ struct SimilarityIndex {
       if value >= limit, value > nearest?.rougeL ?? -1 { nearest = (old.id, value) }
     }
     if let nearest { throw .tooSimilar(to: nearest.id, rougeL: nearest.rougeL) }
-    entries[images, default: []].append(new)
+    if !dryRun { entries[images, default: []].append(new) }
   }
 
   private func similarity(_ a: Entry, _ b: Entry) -> Double {

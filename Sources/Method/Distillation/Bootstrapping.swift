@@ -90,7 +90,7 @@ public func admitFirstInstructions(
 
 /// Whether three quarters of a reply, and at least six words, are one passage of the prompt. Small
 /// models often answer a request for a question that way.
-private func isEcho(_ reply: String, of prompt: String) -> Bool {
+func isEcho(_ reply: String, of prompt: String) -> Bool {
   let (said, asked) = (words(of: reply), words(of: prompt))
   let length = max(6, (3 * said.count + 3) / 4)
   return said.indices.dropLast(length - 1).contains { asked.contains(said[$0..<$0 + length]) }
@@ -104,6 +104,7 @@ extension ProposalRejection {
     case .form(let problem): problem
     case .tooSimilar: "near-duplicate"
     case .failed: "no reply"
+    case .notSelected: "not selected"
     }
   }
 }

@@ -6,6 +6,8 @@ public enum Completion: Hashable, Sendable, CustomStringConvertible {
   case nothingNew(afterIteration: Int)
   /// Early stopping: agreement with the teacher on the validation set did not improve.
   case noGain(inIteration: Int)
+  /// No request or no candidate is left for another iteration.
+  case exhausted(afterIteration: Int)
 
   public var description: String {
     switch self {
@@ -13,8 +15,10 @@ public enum Completion: Hashable, Sendable, CustomStringConvertible {
     case .nothingNew(let iteration):
       "iteration \(iteration) admitted no new instruction, so there is no new training data"
     case .noGain(let iteration):
-      "early stopping: iteration \(iteration) did not improve agreement with the teacher on the "
-        + "validation set; the best iteration's student is kept"
+      "early stopping after iteration \(iteration): agreement with the teacher on the validation "
+        + "set has stopped rising; the best iteration's student is kept"
+    case .exhausted(let iteration):
+      "no request or no candidate is left after iteration \(iteration)"
     }
   }
 }

@@ -1,17 +1,19 @@
 import Domain
 
 /// A role's default prompt, which the user can override.
+///
+/// Small models are sensitive to the wording of `bootstrap`, `augmentor` and `tasks`: they answer
+/// or copy a question that stands near the end of the prompt. See docs/log/method.md.
 public func defaultPrompt(_ role: PromptRole) -> String {
   switch role {
   case .system:
     """
-    A person shows a picture to an assistant and talks with it. The assistant looks at the picture \
-    closely, says what can be seen or concluded from it, and answers helpfully and precisely.
+    You are a helpful vision-language assistant. Answer the user accurately, based on the image.
     """
   case .judge:
     """
-    Two assistants were asked the question below about a picture, and you are the referee. Compare \
-    their answers with what the picture shows. Weigh how useful each is, how relevant to the \
+    Two assistants were asked the question below about an image, and you are the judge. Compare \
+    their answers with what the image shows. Weigh how useful each is, how relevant to the \
     question, how accurate, and its level of detail. Longer is not better, and which answer comes \
     first means nothing.
     Give each answer one overall score from \(scoreScale.lowerBound) (worst) to \
@@ -34,8 +36,8 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
     {question}
 
-    Two assistants were asked the above about this picture. Compare their answers with what the \
-    picture shows: which is the more accurate, relevant and helpful one?
+    Two assistants were asked the above about this image. Compare their answers with what the \
+    image shows: which is the more accurate, relevant and helpful one?
 
     Answer 1: {answer_1}
 
@@ -45,39 +47,32 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
   case .augmentor:
     """
-    Below is a question that was asked about this picture or another one. Write one new question \
-    or instruction about this picture. It has to be of the same kind ({task}), at least as \
-    difficult, and about something else than the given one. It must be possible to answer it from \
-    the picture. Reply with the new question or instruction alone, on one line, without an answer. \
-    If the given one has choices, put new choices below the new one in the same way.
+    A quiz already has the question "{question}" It needs another one of this kind ({task}), at \
+    least as difficult. If it has choices, so must the new one.
     {image}
-    Given question: {question}
-
-    Do not answer it, but write the new one.
+    Write one question about a different part of this image. Begin it with a different question \
+    word, such as "Which", "Where" or "How". Reply with the question only.
     """
   case .bootstrap:
     """
-    Write one question or instruction about this picture, of this kind: {task}. It must be \
-    possible to answer it from the picture. Reply with the question or instruction alone, on one \
-    line, without an answer.
+    Write one question about this image: {task}. Reply with the question only.
     """
   case .captions:
     """
-    Describe this picture in one sentence.
-    What does the picture show?
+    Describe this image in one sentence.
+    What does the image show?
     Say briefly what can be seen here.
-    Give this picture a short caption.
-    Sum up the picture in a few words.
-    What is in this picture?
+    Give this image a short caption.
+    Sum up the image in a few words.
+    What is in this image?
     Write down what you see, in short.
-    Put the content of this picture into one sentence.
+    Put the content of this image into one sentence.
     """
   case .tasks:
     """
-    conversation: a short question about what can be seen, such as things, their number, place, \
-    colour or actions
-    detail: a request to describe the picture, or a part of it, in detail
-    complex: a question that can be answered only by reasoning in several steps from what is seen
+    conversation: a "What" or "How many" question about the objects
+    detail: a question about the details of the scene and its setting
+    complex: a "Why" or "How" question that needs reasoning
     """
   }
 }

@@ -10,14 +10,19 @@ public import Domain
 // Where the defaults differ from the paper, the paper's choice is in parentheses; `preset: paper`
 // selects it.
 //
-// A task (not in the paper) has one prompt for all images, so there is nothing to augment: its
-// run ends with the evaluation of the first iteration.
+// If the user has more instructions than the teacher may answer, new ones are selected from those,
+// and neither judge nor augmentor is asked (not in the paper). A task, which has one prompt for all
+// images, only ever selects.
+//
+//                              answering → fine-tuning → evaluating → selecting
+//                                  ↑                                      │
+//                                  └──────────── next iteration ──────────┘
 //
 // Instructions live in two pools (section 3.3, `Pools`): the tuning pool D_T holds those that are
 // new in this iteration, and the cache pool D_C holds all so far.
 
 extension RunPhase {
-  /// The next phase of a run that does not stop early.
+  /// The next phase, unless `Method.phase(after:)` leaves this path.
   public func next(iterations: Int) -> RunPhase {
     switch self {
     // Loads the models, and fills D_T and D_C with the user's instructions (eq. 4). Without
@@ -43,8 +48,16 @@ extension RunPhase {
     // for early stopping.
     case .evaluating(let iteration): .assessing(iteration: iteration)
 
+    // Not in the paper. Pairs of the teacher's answers → whether the judge is used (`JudgeTrial`).
+    case .checkingJudge: .assessing(iteration: 1)
+
+    // Not in the paper. Candidates → the student's margins → those that replace D_T and join D_C
+    // (`SelectionRule`).
+    case .selecting(let iteration): .answering(iteration: iteration + 1)
+
     // Section 3.3.2. D_C → the student's answers → the judge's scores for both models' answers, in
-    // both orders (eq. 5) → each instruction's difficulty (eq. 6, `assess`).
+    // both orders (eq. 5) → each instruction's difficulty (eq. 6, `assess`). Only a sample is
+    // judged if that decides nothing (`instructionsToAssess`; paper: all).
     case .assessing(let iteration):
       iteration < iterations ? .augmenting(iteration: iteration) : .finished
 
@@ -58,43 +71,58 @@ extension RunPhase {
   }
 }
 
-// MARK: - When the loop stops
+// MARK: - Which path the loop takes, and when it stops
+
+/// What the path of the loop depends on.
+public struct LoopState: Sendable {
+  public var pools: Pools
+  /// All evaluation scores so far.
+  public var scores: [EvaluationScore]
+  /// Its index among the evaluation sets; nil if the run has none.
+  public var validationSet: Int?
+  /// Nil if the run has no limit on requests.
+  public var plan: RequestPlan?
+  public var isTask = false
+  /// Whether the judge has to be tested, and there are enough pairs for that.
+  public var hasJudgePairs = false
+
+  public init(pools: Pools, scores: [EvaluationScore], validationSet: Int?, plan: RequestPlan?) {
+    (self.pools, self.scores, self.validationSet, self.plan) = (pools, scores, validationSet, plan)
+  }
+
+  fileprivate var hasCandidates: Bool { plan?.candidates.isEmpty == false }
+
+  fileprivate func hasPlateaued(in iteration: Int) -> Bool {
+    validationSet.map { scores.hasPlateaued(in: iteration, on: $0) } ?? false
+  }
+}
 
 extension Method {
-  /// The next phase, after applying both rules for early stopping, which are not in the paper.
-  ///
-  /// - Parameters:
-  ///   - scores: all evaluation scores so far.
-  ///   - validationSet: its index among the evaluation sets; nil if the run has none.
-  public func phase(
-    after phase: RunPhase, pools: Pools, scores: [EvaluationScore], validationSet: Int?,
-    isTask: Bool = false
-  ) -> RunPhase {
-    if isTask, phase == .evaluating(iteration: 1) { return .finished }
-    if phase == .preparing, pools.cache.isEmpty { return .bootstrapping }
-    // No new instruction passed the filter.
-    if case .augmenting = phase, pools.tuning.isEmpty { return .finished }
-    // Agreement with the teacher has stopped rising.
-    if case .evaluating(let iteration) = phase, iteration < iterations,
-      !hasImproved(in: iteration, scores, validationSet)
-    {
-      return .finished
+  /// The next phase. None of the exceptions to `RunPhase.next` is in the paper.
+  public func phase(after phase: RunPhase, _ state: LoopState) -> RunPhase {
+    if phase == .preparing, state.pools.cache.isEmpty { return .bootstrapping }
+    if case .evaluating(let iteration) = phase, iteration > 0 {
+      let isLast = iteration >= iterations
+      if !isLast, state.hasPlateaued(in: iteration) { return .finished }
+      if !isLast, state.hasCandidates { return .selecting(iteration: iteration) }
+      if !augments(state) { return .finished }
+      if iteration == 1, state.hasJudgePairs { return .checkingJudge }
     }
-    return phase.next(iterations: iterations)
+    let next = phase.next(iterations: iterations)
+    // No new instruction was admitted or selected.
+    if case .answering(2...) = next, state.pools.tuning.isEmpty { return .finished }
+    return next
   }
 
   /// Why a finished run stopped, given the last iteration that it began.
-  public func completion(after last: Int, scores: [EvaluationScore], validationSet: Int?)
-    -> Completion
-  {
+  public func completion(after last: Int, _ state: LoopState) -> Completion {
     if last >= iterations { return .allIterations }
-    return hasImproved(in: last, scores, validationSet)
-      ? .nothingNew(afterIteration: last) : .noGain(inIteration: last)
+    if state.hasPlateaued(in: last) { return .noGain(inIteration: last) }
+    return augments(state) ? .nothingNew(afterIteration: last) : .exhausted(afterIteration: last)
   }
 
-  private func hasImproved(in iteration: Int, _ scores: [EvaluationScore], _ set: Int?) -> Bool {
-    guard iteration > 0, let set else { return true }
-    return scores.bestIteration(on: set) == iteration
+  private func augments(_ state: LoopState) -> Bool {
+    !state.isTask && !state.hasCandidates && sourcesMax(requests: state.plan?.perIteration) > 0
   }
 }
 
@@ -104,33 +132,5 @@ extension TrainingScope {
   /// The iterations whose tuning pools make up the training data of `iteration`.
   public func iterations(upTo iteration: Int) -> ClosedRange<Int> {
     (self == .all ? 1 : iteration)...iteration
-  }
-}
-
-// MARK: - What is judged, and what is augmented
-
-extension Method {
-  /// The sample size of the last assessment, which only compares the student with the teacher.
-  public static let lastAssessedMax = 500
-
-  /// The instructions to assess: all of D_C, or in the last iteration a sample (not in the paper).
-  public func instructionsToAssess(in iteration: Int, pools: Pools) -> [Instruction] {
-    guard iteration == iterations, pools.cache.count > Self.lastAssessedMax else {
-      return pools.cache
-    }
-    var random = SeededRandom(seed: Seeds(run: seed).lastAssessed)
-    return random.shuffled(pools.cache).prefix(Self.lastAssessedMax).sorted { $0.id < $1.id }
-  }
-
-  /// The augmentor's seed instructions: every difficult one and as many easy ones, then more easy
-  /// ones up to `minNewInstructions` (default: the size of the user's dataset; paper: 0).
-  public func instructionsToAugment(
-    in iteration: Int, pools: Pools, assessments: [InstructionID: Assessment]
-  ) -> [InstructionID] {
-    let imported = pools.cache.prefix { if case .imported = $0.lineage { true } else { false } }
-    return chooseForAugmentation(
-      assessments.map { ($0.key, $0.value) }, atLeast: minNewInstructions ?? imported.count,
-      seed: Seeds(run: seed).easySample(iteration: iteration)
-    ).all
   }
 }

@@ -85,6 +85,28 @@ public struct Method: Hashable, Codable, Sendable {
   /// Maximum characters of a new instruction.
   public var instructionCharactersMax: Int
 
+  // The rest is not in the paper, and is nil in a run that 1.0 began.
+
+  /// The most requests to teacher and augmentor together; nil for no limit. A task has its own.
+  public var maxTeacherRequests: Int?
+  public var selection: SelectionRule? = .margin
+  /// Candidates that the student answers for each one that is selected. Nil means
+  /// `givenCandidatesPerAnswer` for the user's, and 1 for the augmentor's, which cost a request.
+  public var candidatesPerAnswer: Int?
+  /// Whether the judge has to pass a `JudgeTrial`.
+  public var checksJudge: Bool? = true
+  private var revision: Int? = 1
+
+  /// Whether the run judges every instruction and sends no pilot requests, as 1.0 did.
+  public var isLegacy: Bool { revision == nil }
+
+  /// The method for a run that 1.0 began, which has to end with the same student.
+  public var legacy: Method {
+    var method = self
+    (method.revision, method.checksJudge, method.candidatesPerAnswer) = (nil, nil, nil)
+    return method
+  }
+
   public init(
     iterations: Int = 4, threshold: Double = 0.33, minNewInstructions: Int? = nil,
     rougeLMax: Double = 0.7, temperature: Double = 0.5, judgeAttempts: Int = 3, seed: UInt64 = 1,
@@ -104,7 +126,8 @@ public struct Method: Hashable, Codable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case iterations, threshold, rougeLMax, temperature, judgeAttempts, seed, turnsMax
-    case instructionCharactersMax
+    case instructionCharactersMax, maxTeacherRequests, selection, candidatesPerAnswer
+    case checksJudge, revision
     case minNewInstructions = "newQuestions"
   }
 }
@@ -113,9 +136,17 @@ extension Method {
   /// The size of the cache pool in each iteration, if each one admits `minNewInstructions`. An
   /// existing instruction yields at most one new one.
   public func instructionsByIteration(first: Int) -> [Int] {
+    let shares = maxTeacherRequests.map { RequestShares($0, given: first, method: self) }
     var counts: [Int] = []
     for _ in 0..<iterations {
-      counts.append(counts.last.map { $0 + min($0, minNewInstructions ?? first) } ?? first)
+      guard let last = counts.last else {
+        counts.append(shares?.first ?? first)
+        continue
+      }
+      let requested = min(
+        last, minNewInstructions ?? first, sourcesMax(requests: shares?.perIteration))
+      let selected = shares.flatMap { $0.candidates > 0 ? $0.perIteration : nil }
+      counts.append(last + (selected ?? requested / proposalsPerAnswer))
     }
     return counts
   }

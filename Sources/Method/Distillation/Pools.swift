@@ -1,7 +1,7 @@
 public import Domain
 
 /// An instruction that has no id yet.
-public struct InstructionDraft: Hashable, Sendable {
+public struct InstructionDraft: Hashable, Codable, Sendable {
   /// Its id is 0.
   public var instruction: Instruction
 
@@ -16,6 +16,11 @@ public struct InstructionDraft: Hashable, Sendable {
     instruction = Instruction(
       id: InstructionID(0), messages: messages, task: task, lineage: lineage)
     instruction.reference = reference
+  }
+
+  public init(_ instruction: Instruction) {
+    self.instruction = instruction
+    self.instruction.id = InstructionID(0)
   }
 
   public var images: [Digest] { instruction.images }

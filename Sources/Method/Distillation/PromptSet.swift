@@ -7,6 +7,8 @@ public import Domain
 public struct PromptSet: Hashable, Codable, Sendable {
   /// `P` of eq. 2. May be empty.
   public var system: String
+  /// Nil in a run that 1.0 began, which sends the built-in system prompt to every model.
+  private var isSystemBuiltIn: Bool?
   public var judge: PromptTemplate
   public var preference: PromptTemplate
   public var augmentor: PromptTemplate
@@ -19,9 +21,15 @@ public struct PromptSet: Hashable, Codable, Sendable {
 
   /// Uses the default texts, except for those given.
   ///
+  /// - Parameter isLegacy: whether the defaults are those of 1.0.
   /// - Throws: `PromptError` if a text is invalid for its role.
-  public init(replacing texts: [PromptRole: String] = [:]) throws(PromptError) {
-    func text(_ role: PromptRole) -> String { texts[role] ?? defaultPrompt(role) }
+  public init(replacing texts: [PromptRole: String] = [:], isLegacy: Bool = false)
+    throws(PromptError)
+  {
+    func text(_ role: PromptRole) -> String {
+      texts[role] ?? (isLegacy ? legacyPrompt(role) : defaultPrompt(role))
+    }
+    isSystemBuiltIn = isLegacy ? nil : texts[.system] == nil
     system = trimmed(text(.system))
     judge = try PromptTemplate(text(.judge), role: .judge)
     try checkScale(text(.judge))
@@ -42,10 +50,17 @@ public struct PromptSet: Hashable, Codable, Sendable {
 }
 
 extension PromptSet {
+  /// The system prompt for a model. The built-in one is only for built-in chat templates: a model's
+  /// own template, here or behind an endpoint, has the default that the model was trained with.
+  public func system(in template: ChatTemplate) -> String {
+    let hasOwn = [ChatTemplate.ownName, ChatTemplate.messages.name].contains(template.name)
+    return hasOwn && isSystemBuiltIn == true ? "" : system
+  }
+
   /// Builds the prompt for an answer: `T(V_k, X_k)` and `S(V_k, X_k)` of eq. 5.
   /// The messages' own system prompt takes the place of `system`.
   public func answer(_ messages: [Message<Digest>], in template: ChatTemplate) -> Prompt {
-    template.prompt(messages, system: system)
+    template.prompt(messages, system: system(in: template))
   }
 
   /// A prompt of one user message, with images between two texts if the template allows that.
@@ -91,6 +106,12 @@ extension PromptSet {
       .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
     ])
     return prompt(preamble, instruction.images, rest, in: template)
+  }
+
+  /// The augmentor's prompt without a source instruction.
+  func augmentorWording(for type: TaskType) -> String {
+    let (preamble, rest) = augmentor.filled([.question: "", .task: tasks[type] ?? type.name])
+    return preamble + "\n" + rest
   }
 
   /// The task type of an image's first instruction `turn`: the types take turns, sorted by name.

@@ -34,6 +34,10 @@ public struct Seeds: Hashable, Sendable {
         case .studentFirst: "judgement, student first"
         }
       return draw(label, iteration: iteration, item: instruction.number, attempt: attempt)
+    case .judgeCheck(let pair, let order, let attempt):
+      return draw("judge check", item: Int64(2 * pair + order.rawValue), attempt: attempt)
+    case .candidate(let index, let iteration):
+      return draw("candidate", iteration: iteration, item: Int64(index))
     case .newInstruction(let instruction, let iteration):
       return draw("new instruction", iteration: iteration, item: instruction.number)
     case .evaluation(_, let set, let item, let iteration):
@@ -53,7 +57,10 @@ public struct Seeds: Hashable, Sendable {
   /// For the sample of easy instructions that are augmented together with the difficult ones.
   public func easySample(iteration: Int) -> UInt64 { draw("easy sample", iteration: iteration) }
 
-  /// For the sample of instructions that are judged after the last iteration.
+  /// For an iteration's candidates; 0 for the instructions of the first iteration.
+  public func selection(iteration: Int) -> UInt64 { draw("selection", iteration: iteration) }
+
+  /// For the sample of instructions that are judged only for the report.
   public var lastAssessed: UInt64 { draw("last assessed") }
 
   /// For choosing the images of new instructions.

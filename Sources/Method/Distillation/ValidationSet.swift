@@ -1,4 +1,4 @@
-public import Domain
+import Domain
 
 /// Selects the validation set, which is never trained on and measures each iteration's progress.
 ///
@@ -45,15 +45,4 @@ public func validation(_ count: Int, of drafts: [InstructionDraft], seed: UInt64
 private enum SharedContent: Hashable {
   case image(Digest)
   case text(String)
-}
-
-extension Collection<EvaluationScore> {
-  /// The iteration with the student's best score on this evaluation set, the earliest in a tie; nil
-  /// until the first iteration is evaluated.
-  public func bestIteration(on set: Int) -> Int? {
-    let scores = filter {
-      $0.set == set && $0.iteration > 0 && $0.subject == EvaluationSubject.student.rawValue
-    }
-    return scores.max { ($0.correct, -$0.iteration) < ($1.correct, -$1.iteration) }?.iteration
-  }
 }

@@ -41,23 +41,3 @@ public func confidenceInterval(correct: Double, of items: Int) -> ClosedRange<Do
   // Rounding errors would put the ends slightly inside 0 and 1.
   return (correct == 0 ? 0 : centre - half)...(correct == Double(items) ? 1 : centre + half)
 }
-
-/// The mean paired difference between two subjects on the same items (second minus first), with the
-/// half-width of its 95 % confidence interval.
-///
-/// - Parameters:
-///   - first: the credit of each item, 0…1; nil if it is not graded.
-///   - second: the same for the other subject.
-/// - Returns: nil with fewer than two items.
-public func pairedDifference(
-  _ first: [Double?], _ second: [Double?]
-) -> (mean: Double, margin: Double)? {
-  let differences = zip(first, second).compactMap { one, other in
-    one.flatMap { one in other.map { $0 - one } }
-  }
-  guard differences.count > 1 else { return nil }
-  let count = Double(differences.count)
-  let mean = differences.reduce(0, +) / count
-  let variance = differences.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / (count - 1)
-  return (mean, 1.959964 * (variance / count).squareRoot())
-}

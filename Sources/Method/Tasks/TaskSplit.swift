@@ -1,3 +1,4 @@
+public import Distillation
 public import Domain
 
 /// The images that a task's run uses, and what for. It is fixed when the run starts.
@@ -23,8 +24,13 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   public var validation: [Item] = []
   /// Further labeled images that are not trained on, to measure accuracy.
   public var labeled: [Item] = []
+  /// Of the first iteration; see `including`.
   public var training: [Item] = []
-  /// The images of the folder, and how many of them the limit on requests leaves unused.
+  /// The images that later iterations select from, and how many each one takes. Nil if there is
+  /// only one iteration.
+  public var candidates: [Item]?
+  public var perIteration: Int?
+  /// The images of the folder, and how many of them are unused, including the candidates.
   public var images = 0
   public var unused = 0
   /// The requests that the teacher gets for these images.
@@ -32,6 +38,22 @@ public struct TaskSplit: Hashable, Codable, Sendable {
 
   /// All images that are not trained on.
   public var evaluation: [Item] { validation + labeled }
+
+  /// The split after these candidates have been selected for training.
+  public func including(_ selected: Set<Digest>) -> TaskSplit {
+    var split = self
+    split.training += candidates?.filter { selected.contains($0.digest) } ?? []
+    split.candidates?.removeAll { selected.contains($0.digest) }
+    split.unused -= split.training.count - training.count
+    return split
+  }
+
+  /// Whether every image has a label, and no label is on both sides.
+  public var separatesLabels: Bool {
+    let sides = [validation, training].map { Set($0.map(\.label?.text)) }
+    return sides.allSatisfy { !$0.isEmpty && !$0.contains(nil) }
+      && sides[0].isDisjoint(with: sides[1])
+  }
 
   fileprivate var mixesFolders: Bool {
     !Set(evaluation.map { folder($0.name) }).isDisjoint(with: training.map { folder($0.name) })
@@ -64,11 +86,13 @@ public struct TaskSampler {
   public var validationSize: Int?
   /// Whether the images of one folder stay on the same side of the split.
   public var groupsByFolder = false
+  /// With several iterations, images that the limit does not cover become candidates.
+  public var method = Method(iterations: 1)
 
   /// The images that were read but are not used, in the order in which they were met.
   public private(set) var excluded: [(name: String, reason: Exclusion)] = []
   /// The validation images that look like so many others, as forms do, that only copies of their
-  /// bytes count as duplicates.
+  /// pixels count as duplicates.
   public private(set) var lookalikes = 0
   /// The images whose human label is ignored, because a copy of them has another one.
   public private(set) var conflicts: [(name: String, copy: String)] = []
@@ -138,7 +162,9 @@ public struct TaskSampler {
       to: &split, free: labeled + (previous.map { $0.training + $0.evaluation } ?? []).map(\.name),
       others: order,
       outside: folders, isAnswered: isAnswered)
-    split.unused = names.count { !decided.contains($0) && (contents[$0].map { $0 != nil } ?? true) }
+    split.unused += names.count {
+      !decided.contains($0) && (contents[$0].map { $0 != nil } ?? true)
+    }
     return split
   }
 
@@ -162,9 +188,10 @@ public struct TaskSampler {
   private mutating func located(_ split: TaskSplit, among order: [String]) throws -> TaskSplit {
     let (present, items) = (Set(names), split.evaluation + split.training)
     func isPresent(_ name: String) -> Bool { name.hasPrefix("/") || present.contains(name) }
-    let missing = Set(items.map(\.name).filter { !isPresent($0) }.map(fileName))
+    try load(items.map(\.name).filter(isPresent))
+    let known = Set(items.filter { content($0.name)?.digest == $0.digest }.map(\.name))
+    let missing = Set(items.map(\.name).filter { !known.contains($0) }.map(fileName))
     if missing.isEmpty { return split }
-    let known = Set(items.map(\.name))
     let new = order.filter { !known.contains($0) }
     let count = requestsMax + items.count
     let candidates = new.filter { missing.contains(fileName($0)) }.prefix(count) + new.prefix(count)
@@ -172,11 +199,14 @@ public struct TaskSampler {
     let nameOf = Dictionary(candidates.compactMap { name in content(name).map { ($0.0, name) } }) {
       first, _ in first
     }
+    let digests = Set(items.map(\.digest))
     var located = split
     for side in [\TaskSplit.validation, \.labeled, \.training] {
       located[keyPath: side] = split[keyPath: side].compactMap { item in
-        isPresent(item.name)
-          ? item : nameOf[item.digest].map { TaskSplit.Item(name: $0, digest: item.digest) }
+        if known.contains(item.name) { return item }
+        if let name = nameOf[item.digest] { return TaskSplit.Item(name: name, digest: item.digest) }
+        // An edited image stays on its side, but not another image that has taken its name.
+        return content(item.name).map { digests.contains($0.digest) } == false ? item : nil
       }
     }
     return located
@@ -192,32 +222,42 @@ public struct TaskSampler {
       held.count { thumbnail.resembles($0.1) } <= max(4, held.count / 10)
     }
     lookalikes = held.count - distinct.count
+    let left = requestsMax - split.requests
+    let shares = RequestShares(left, given: .max, method: method)
+    let wanted = shares.first + shares.candidates
+    var paid: [TaskSplit.Item] = []
     for (candidates, isFree) in [(free, true), (others, false)] {
       var rest = candidates.filter { name in
         guard folders.contains(folder(name)) else { return true }
         if decided.insert(name).inserted { excluded.append((name, .validationFolder)) }
         return false
       }[...]
-      while !rest.isEmpty, isFree || split.requests < requestsMax {
-        let batch = Array(rest.prefix(isFree ? .max : requestsMax - split.requests))
+      while !rest.isEmpty, isFree || paid.count < wanted {
+        let batch = Array(rest.prefix(isFree ? .max : wanted - paid.count))
         rest = rest.dropFirst(batch.count)
         try load(batch)
         for name in batch where !decided.contains(name) {
           guard let (digest, thumbnail) = content(name) else { continue }
-          if taken[digest] == nil, let twin = distinct.first(where: { thumbnail.resembles($0.1) }) {
+          let twin =
+            held.first { $0.1.checksum == thumbnail.checksum }
+            ?? distinct.first { thumbnail.resembles($0.1) }
+          if taken[digest] == nil, let twin {
             decided.insert(name)
             excluded.append((name, .nearDuplicate(of: twin.0)))
             continue
           }
-          let cost = try labelOf[digest] != nil || isAnswered(digest) ? 0 : 1
-          guard cost == 0 || split.requests < requestsMax, let item = use(name, digest) else {
-            continue
-          }
-          split.requests += cost
+          let isPaid = try labelOf[digest] == nil && !isAnswered(digest)
+          guard !isPaid || paid.count < wanted, let item = use(name, digest) else { continue }
+          if isPaid { paid.append(item) }
           split.training.append(item)
         }
       }
     }
+    split.requests += min(paid.count, max(0, left))
+    guard paid.count > max(0, left) else { return }
+    let later = Array(paid[shares.first...])
+    split.training.removeAll(where: Set(later).contains)
+    (split.candidates, split.perIteration, split.unused) = (later, shares.perIteration, later.count)
   }
 
   /// The folders of the earlier validation images, or else random ones that have at least

@@ -1,3 +1,4 @@
+import Domain
 public import Formats
 
 /// An image at 16 × 16 pixels, by which a resized or recompressed copy of it is recognized.
@@ -5,6 +6,8 @@ public struct Thumbnail: Hashable, Sendable {
   private static let side = 16
   /// (side, side, 3): the mean of each cell.
   private let cells: [UInt8]
+  /// FNV-1a of all pixels: equal for copies that differ in metadata or lossless compression.
+  let checksum: UInt64
 
   public init(_ image: Image) {
     let side = Self.side
@@ -33,6 +36,7 @@ public struct Thumbnail: Hashable, Sendable {
       }
     }
     self.cells = cells
+    checksum = fnv1a(image.pixels)
   }
 
   /// Whether no cell differs by more than 20 of 255, and the mean difference is at most 3.

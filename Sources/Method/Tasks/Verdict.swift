@@ -1,3 +1,4 @@
+import Distillation
 public import Domain
 import Evaluation
 import Foundation
@@ -45,6 +46,8 @@ public struct Verdict: Codable, Equatable, Sendable {
     public var student: Proportion
     /// The half-width of the 95 % confidence interval of their paired difference.
     public var margin: Double?
+    /// Of always giving the most frequent label.
+    public var majority: Proportion?
     /// False if the labeled images seem to have been chosen for a model's mistakes, so that these
     /// accuracies say nothing about the other images.
     public var isRepresentative: Bool
@@ -105,6 +108,9 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var disagreements: [Disagreement]
   /// Validation images without a valid answer of the teacher; absent if there is none.
   public var unmeasuredImages: Int?
+  /// Validation images that look like so many others that similar ones may have been trained on;
+  /// absent if there is none.
+  public var lookalikeImages: Int?
   public var trainingImages: Int
   /// Images of the folder that `max_teacher_requests` left unused.
   public var unusedImages = 0
@@ -155,6 +161,13 @@ extension ImageTask {
         .map { $0.student?.confidence ?? 0 }.sorted()
     }
     return ConfidenceRecord(agreed: confidences(true), disagreed: confidences(false))
+  }
+
+  /// Whether the student agrees with the teacher, for each image of `confidenceRecord`.
+  public func agreements(_ answers: [EvaluatedImage]) -> [Bool] {
+    let rows = answers.filter { $0.isValidation && $0.teacher != nil }
+    let task = discountingWords(sharedBy: rows.compactMap(\.teacher))
+    return rows.map { task.agree($0.student?.text, $0.teacher) }
   }
 
   /// Whether to keep the calibration of the teacher's choices: unless there are at least 20 human
@@ -233,7 +246,7 @@ extension Verdict {
 
   /// Whether the whole 95 % confidence interval meets the condition for `goodEnough`.
   public var isClearlyGoodEnough: Bool {
-    guard outcome == .goodEnough else { return false }
+    guard outcome == .goodEnough, lookalikeImages == nil else { return false }
     guard restsOnLabels, let accuracy else {
       return agreement.student.interval.lowerBound >= Self.agreementMin
     }
@@ -247,10 +260,37 @@ extension Verdict {
   }
 
   private var isGoodEnough: Bool {
-    guard beatsMajority else { return false }
-    guard restsOnLabels, let accuracy else { return agreement.student.value >= Self.agreementMin }
+    guard restsOnLabels, let accuracy else {
+      return beatsMajority && agreement.student.value >= Self.agreementMin
+    }
+    // A student that has learned the corrections of a poor teacher rarely agrees with it.
+    guard beatsMajority || accuracy.student.interval.lowerBound > accuracy.majority?.value ?? 1
+    else { return false }
     return Double(accuracy.teacher.count - accuracy.student.count)
       <= Self.accuracyLossMax * Double(accuracy.student.total)
+  }
+}
+
+extension Verdict.Speed {
+  /// A local model's speed on images that it has not seen. It is unknown if the vision encoder's
+  /// output always came from the feature cache.
+  ///
+  /// - Parameters:
+  ///   - cost: of the model's answers.
+  ///   - earlier: of a model with a vision encoder of the same shape. A frozen encoder runs only
+  ///     in the first evaluation, so its time is taken from there.
+  public init(_ cost: WorkCost, earlier: WorkCost = WorkCost()) {
+    func encoderSeconds(_ cost: WorkCost) -> Double? {
+      let encoded = cost.images - cost.imagesCached
+      return encoded > cost.imagesCached ? cost.towerSeconds / Double(encoded) : nil
+    }
+    var seconds = 0.0
+    if let encoder = [cost, earlier].compactMap(encoderSeconds).max() {
+      seconds = cost.seconds - cost.towerSeconds + encoder * Double(cost.images)
+    }
+    self.init(
+      imagesPerSecond: seconds > 1e-6 && cost.images > 0 ? Double(cost.images) / seconds : nil,
+      peakBytes: cost.peakBytes, costPerImage: nil, isEndpoint: false)
   }
 }
 
@@ -274,9 +314,11 @@ extension Verdict.Accuracy {
     let scores = [teacherIsRight, studentIsRight].map { isRight in
       labeled.map { isRight($0) ? 1.0 : 0 }
     }
+    let majority = mostFrequent(labeled.compactMap(\.label)) { task.value(of: $0) }
     self.init(
       teacher: teacher, student: proportion(of: labeled, studentIsRight),
       margin: pairedDifference(scores[0], scores[1])?.margin,
+      majority: proportion(of: labeled) { task.agree(majority, $0.label) },
       isRepresentative: agreement[0].overlaps(agreement[1])
         && !areCorrections(teacher, unlabeled: others.count))
   }

@@ -9,6 +9,7 @@ struct Conductor {
   var jobs: [Job] = []
   var changes: [Change] = []
   var requests: [Request] = []
+  var warnings: [String] = []
   /// The number of jobs that had ended at each request.
   var endedBefore: [Int] = []
   private var ended = 0
@@ -17,7 +18,7 @@ struct Conductor {
   private var isWorking = false
   /// Workers that were told to leave.
   var drained: [WorkerID] = []
-  /// The models' reply to each job.
+  /// The models' reply to each job. The reply to a candidate is also its logprob.
   var reply: (Job) -> String?
   /// The student's accuracy in percent after each iteration, from 0.
   var scores: [Int]
@@ -62,7 +63,8 @@ struct Conductor {
         if case .jobsCreated(let created) = change { jobs += created }
       case .send(_, .assign(let assignments)): assigned += assignments
       case .send(let worker, .drain): drained.append(worker)
-      case .send, .note: break
+      case .note(let note): if note.isWarning { warnings.append(note.description) }
+      case .send: break
       case .request(let request):
         requests.append(request)
         endedBefore.append(ended)
@@ -77,7 +79,13 @@ struct Conductor {
       guard let job = jobs.first(where: { $0.id == assignment.job }) else { continue }
       ended += 1
       if let text = reply(job) {
-        perform(driver.report(assignment, text, from: alice))
+        var report = success(assignment, text)
+        if case .candidate = job.purpose, let logprob = Float(text) {
+          report.outcome = .success(
+            GenerationResult(
+              text: text, tokens: [1], stop: .stopToken, promptTokens: 1, logprobs: [logprob]))
+        }
+        perform(driver.say(.reports([report]), alice))
       } else {
         perform(driver.fail(assignment, on: alice))
       }

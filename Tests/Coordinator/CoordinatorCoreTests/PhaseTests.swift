@@ -9,7 +9,8 @@ struct PhaseTests {
   /// Replies that make every instruction difficult and every proposal new.
   private func replies(_ job: Job) -> String? {
     switch job.purpose {
-    case .firstInstruction, .teacherAnswer, .evaluation, .fineTuning: "an answer"
+    case .firstInstruction, .judgeCheck, .candidate, .teacherAnswer, .evaluation, .fineTuning:
+      "an answer"
     case .studentAnswer: "something else"
     case .judgement(_, _, .teacherFirst, _): "9 2"
     case .judgement(_, _, .studentFirst, _): "2 9"
@@ -126,7 +127,9 @@ struct PhaseTests {
       switch job.purpose {
       case .teacherAnswer: "what the teacher says"
       case .studentAnswer: "what the student says"
-      case .firstInstruction, .judgement, .evaluation, .fineTuning, .newInstruction: replies(job)
+      case .firstInstruction, .judgeCheck, .candidate, .judgement, .evaluation, .fineTuning,
+        .newInstruction:
+        replies(job)
       }
     }
     var shown: [PresentationOrder: GenerationRequest] = [:]
@@ -157,7 +160,9 @@ struct PhaseTests {
       case .judgement(_, _, .teacherFirst, let attempt): attempt < 3 ? "hm" : "8 4"
       case .judgement(_, _, .studentFirst, _): "3 9"
       case .teacherAnswer: "what the teacher says"
-      case .firstInstruction, .studentAnswer, .evaluation, .fineTuning, .newInstruction: "text"
+      case .firstInstruction, .judgeCheck, .candidate, .studentAnswer, .evaluation, .fineTuning,
+        .newInstruction:
+        "text"
       }
     }
     let judgements = run.jobs.filter {
@@ -211,7 +216,8 @@ struct PhaseTests {
       switch job.purpose {
       case .judgement(let id, _, .teacherFirst, _): id.number <= 2 ? "9 1" : "9 9"
       case .judgement(let id, _, .studentFirst, _): id.number <= 2 ? "1 9" : "9 9"
-      case .firstInstruction, .teacherAnswer, .studentAnswer, .evaluation, .fineTuning,
+      case .firstInstruction, .judgeCheck, .candidate, .teacherAnswer, .studentAnswer, .evaluation,
+        .fineTuning,
         .newInstruction:
         replies(job)
       }
@@ -258,7 +264,7 @@ struct PhaseTests {
           if case .assessed(let id, iteration, _) = change { id } else { nil }
         })
     }
-    #expect(judged.map(\.count) == [501, 500])
+    #expect(judged.map(\.count) == [501, 100])
     #expect(judged[1].contains { $0.number > 501 }, "from all iterations")
   }
 

@@ -149,7 +149,7 @@ struct WholeRunTests {
       #expect(fineTuning["steps"] as? Int == 6)
       #expect(run.history.stepCount(of: "fine-tuning 1") == 6)
       let assessment = try #require(iteration["assessment"] as? [String: Any])
-      #expect(assessment["instructions"] as? Int == 48)
+      #expect(assessment["instructions"] as? Int == 20)
       #expect(report.object("jobs")["lost"] as? Int == 0)
       #expect(report.object("jobs")["duplicates_differing"] as? Int == 0)
       #expect(report.object("pretraining")["pairs"] as? Int == 72)

@@ -161,8 +161,9 @@ struct ModelRun {
       switch phase {
       case .preparing, .bootstrapping, .pretraining: 0
       case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
-        .assessing(let iteration), .augmenting(let iteration):
+        .selecting(let iteration), .assessing(let iteration), .augmenting(let iteration):
         iteration
+      case .checkingJudge: 1
       case .finished: Int.max
       }
     let pool = instructions.values.sorted { $0.0.id < $1.0.id }
@@ -209,10 +210,10 @@ struct ModelRun {
     case .done, .quarantined: break
     }
     switch job.job.purpose {
-    case .teacherAnswer: return true
+    case .teacherAnswer, .judgeCheck: return true
     case .firstInstruction: return iteration == 0
     case .studentAnswer(_, let own), .judgement(_, let own, _, _), .newInstruction(_, let own),
-      .evaluation(_, _, _, let own), .fineTuning(let own):
+      .evaluation(_, _, _, let own), .fineTuning(let own), .candidate(_, let own):
       return own >= iteration
     }
   }

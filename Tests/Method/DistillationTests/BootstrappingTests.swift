@@ -36,7 +36,8 @@ struct BootstrappingTests {
     ])
   func echoes(text: String, isAdmitted: Bool) throws {
     let reply = FirstReply(image: imageDigest(1), turn: 0, task: .conversation, text: text)
-    let decisions = try admitFirstInstructions([reply], method: Method(), prompts: PromptSet())
+    let decisions = try admitFirstInstructions(
+      [reply], method: Method(), prompts: PromptSet(isLegacy: true))
     #expect(
       decisions.map(\.outcome) == [
         isAdmitted ? .success(text) : .failure(.form("repeats the prompt"))

@@ -99,7 +99,7 @@ struct PromptSetTests {
     }
   }
 
-  @Test("start with the static task text, shared by all images and questions; answers come last")
+  @Test("for the judge start with the static text, shared by all questions; answers come last")
   func sharedBeginning() throws {
     for template in ChatTemplate.all {
       func asked(_ question: String, _ image: Digest) -> [[PromptPart]] {
@@ -107,8 +107,7 @@ struct PromptSetTests {
           prompts.judgement(
             of: question, images: [image], teacher: "T", student: "S", order: $0, in: template)
         }
-        let new = prompts.newInstruction(from: instruction(1, of: image, question), in: template)
-        return (judgements + [new]).map(\.parts)
+        return judgements.map(\.parts)
       }
       let (some, others) = (asked("Who runs?", image), asked("Why?", imageDigest(4)))
       for (parts, other) in zip(some, others) {
@@ -119,6 +118,14 @@ struct PromptSetTests {
       }
       #expect(text(Prompt(some[0])).contains("Who runs?\n\n[Answer 1]\nT\n"))
     }
+  }
+
+  @Test("for the augmentor have the source before the image, where small models copy it less")
+  func sourceFirst() throws {
+    let parts = prompts.newInstruction(from: instruction(1, of: image, "Who runs?"), in: .vicunaV1)
+      .parts
+    let place = try #require(parts.firstIndex(of: .image(image)))
+    #expect(text(Prompt(Array(parts[..<place]))).contains("Who runs?"))
   }
 
   @Test("put the image at its placeholder, or first by default or if the template requires it")

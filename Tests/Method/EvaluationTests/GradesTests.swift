@@ -1,4 +1,5 @@
 import Datasets
+import Distillation
 import Evaluation
 import Testing
 

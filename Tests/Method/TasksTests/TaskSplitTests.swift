@@ -7,15 +7,17 @@ import Testing
 @Suite("The split of a task's images")
 struct TaskSplitTests {
   /// A file's content is the number in its name: `a/7` and `b/7` are copies, `7~` is another
-  /// encoding of 7, and `7!` is unreadable.
+  /// encoding of 7, and `7!` is unreadable. `offset` is subtracted from the number.
   private func sampler(
-    _ names: [String], requests: Int = 1_000, onRead: @escaping (Int) -> Void = { _ in }
+    _ names: [String], requests: Int = 1_000, offset: UInt64 = 0,
+    onRead: @escaping (Int) -> Void = { _ in }
   ) -> TaskSampler {
     TaskSampler(names: names, requestsMax: requests, seed: 1) { names in
       onRead(names.count)
       return names.map { name in
         if name.hasSuffix("!") { return nil }
-        let number = UInt64(name.split(separator: "/").last?.filter(\.isNumber) ?? "") ?? 0
+        let digits = name.split(separator: "/").last?.filter(\.isNumber) ?? ""
+        let number = (UInt64(digits) ?? 0) - offset
         var random = SeededRandom(seed: number)
         let shift = name.hasSuffix("~") ? 2 : 0
         let pixels = (0..<12).map { _ in UInt8(random.below(250) + shift) }
@@ -49,14 +51,40 @@ struct TaskSplitTests {
     #expect(held.count + trained.count + sampler.excluded.count == 180)
   }
 
-  @Test("does not take images that all look alike for duplicates")
-  func lookalikes() throws {
-    let page = Thumbnail(Image(width: 1, height: 1, pixels: [255, 255, 255]))
+  @Test(
+    "takes images that all look alike for duplicates only if their pixels are equal",
+    arguments: [(80, 60), (1, 0)])
+  func lookalikes(pages: Int, training: Int) throws {
     var sampler = TaskSampler(names: names(0..<80), requestsMax: 100, seed: 1) { names in
-      names.map { (Digest(words: (UInt64($0) ?? 0, 0, 0, 0)), page) }
+      names.map { name in
+        var pixels = [UInt8](repeating: 255, count: 3 * 64)
+        pixels[(Int(name) ?? 0) % pages] = 254
+        let page = Image(width: 8, height: 8, pixels: pixels)
+        return (Digest(words: (UInt64(name) ?? 0, 0, 0, 0)), Thumbnail(page))
+      }
     }
-    #expect(try sampler.split { _ in false }.training.count == 60)
+    #expect(try sampler.split { _ in false }.training.count == training)
     #expect(sampler.lookalikes == 20)
+  }
+
+  @Test("notices when its folders are classes", arguments: [true, false])
+  func classFolders(isGrouped: Bool) throws {
+    let all = (0..<80).map { "\($0 % 4)/\($0)" }
+    var sampler = sampler(all)
+    sampler.groupsByFolder = isGrouped
+    for name in all { sampler.labels[name] = human(String(name.prefix(1))) }
+    #expect(try sampler.split { _ in false }.separatesLabels == isGrouped)
+  }
+
+  @Test("of the next run recognizes images that have taken each other's names")
+  func renumbered() throws {
+    var first = sampler(names(0..<100))
+    let before = try first.split { _ in false }
+    var next = sampler(names(1..<101), offset: 1)
+    next.previous = before
+    let split = try next.split { _ in true }
+    #expect(split.validation.map(\.digest) == before.validation.map(\.digest))
+    #expect(split.training.map(\.digest) == before.training.map(\.digest))
   }
 
   @Test("keeps each folder on one side")

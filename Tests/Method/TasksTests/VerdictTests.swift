@@ -94,6 +94,26 @@ struct VerdictTests {
     #expect(found.outcome == .goodEnough && found.isClearlyGoodEnough == isCertain)
   }
 
+  @Test("accepts a student that is right where its teacher is wrong")
+  func corrected() {
+    var found = verdict(
+      rows(30, teacher: "a", student: "a", label: "a"),
+      rows(30, teacher: "a", student: "b", label: "b"))
+    #expect(found.isClearlyGoodEnough && !found.beatsMajority)
+    found.lookalikeImages = 20
+    #expect(!found.isClearlyGoodEnough)
+  }
+
+  @Test("counts the vision encoder's time although its output was cached")
+  func speed() {
+    var first = WorkCost()
+    (first.images, first.towerSeconds, first.prefillSeconds) = (64, 12, 9)
+    var cached = first
+    (cached.imagesCached, cached.towerSeconds, cached.prefillSeconds) = (64, 0.5, 4)
+    #expect(Verdict.Speed(cached, earlier: first).imagesPerSecond == 4)
+    #expect(Verdict.Speed(cached).imagesPerSecond == nil)
+  }
+
   @Test("cannot tell from a few images")
   func few() { #expect(verdict(rows(19, teacher: "b", student: "b")).outcome == .unknown) }
 

@@ -1,4 +1,5 @@
 public import ArgumentParser
+import Datasets
 import Distillation
 import Domain
 import Formats
@@ -36,10 +37,15 @@ struct SettingsFromOptions: ParsableArguments {
   var labels: [String] = []
   @Option(
     help: ArgumentHelp(
-      "The most requests that the teacher gets for a task (default: "
+      "The most requests that the teacher gets in the whole run (with --prompt, default: "
         + "\(TaskSettings.defaultMaxTeacherRequests)).",
       valueName: "count"))
   var maxTeacherRequests: Int?
+  @Option(
+    help: ArgumentHelp(
+      "Rounds of asking the teacher and fine-tuning (default: \(Method().iterations); with "
+        + "--prompt, 1).", valueName: "count"))
+  var iterations: Int?
   @Option(
     help: ArgumentHelp(
       "Keep the images of each folder on one side of the validation split.", valueName: "folder"))
@@ -63,12 +69,11 @@ struct SettingsFromOptions: ParsableArguments {
 
   var isUsed: Bool {
     teacher != nil || student != nil || images != nil || resolution != nil || asked.prompt != nil
-      || hasTaskOptions
+      || hasTaskOptions || !loopSettings.isEmpty
   }
 
   private var hasTaskOptions: Bool {
-    !labels.isEmpty || maxTeacherRequests != nil || groupBy != nil || asked.maxTokens != nil
-      || !asked.calibration
+    !labels.isEmpty || groupBy != nil || !asked.calibration
   }
   private var isServer: Bool { teacher.map(isEndpoint) == true }
   private var pixels: Int? { if case .pixels(let pixels) = resolution { pixels } else { nil } }
@@ -90,6 +95,7 @@ struct SettingsFromOptions: ParsableArguments {
       try require(
         "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
     }
+    if let iterations { try require("--iterations", iterations, in: 1...1_000) }
     if let groupBy, groupBy != "folder" { throw ValidationError("--group-by takes only `folder`.") }
     if let prices, !isServer || prices.count != 2 || !prices.allSatisfy((0...1e9).contains) {
       throw ValidationError(
@@ -100,8 +106,8 @@ struct SettingsFromOptions: ParsableArguments {
     }
     if asked.prompt == nil, hasTaskOptions {
       throw ValidationError(
-        "--labels, --max-teacher-requests, --group-by, --max-new-tokens and --no-calibration "
-          + "need --prompt. With --config, set them in that file, under `task:`."
+        "--labels, --group-by and --no-calibration need --prompt. "
+          + "With --config, set them in that file, under `task:`."
       )
     }
   }
@@ -141,12 +147,16 @@ struct SettingsFromOptions: ParsableArguments {
     var text = try settings(
       teacher, shrunk.map { absolutePath($0) } ?? student, images, in: folder, server: server)
     let isNew = !FileManager.default.fileExists(atPath: path)
+    text += loopSettings
+    let isSmall = isNew ? hasFewSamples(images) : before?.minSteps.finetune != nil
+    let smallBatches = "finetune: { batch_size: 8\(isSmall ? ", min_steps: 15" : "") }\n"
     if isNew ? try distillsEncoder(of: student) : before?.encoderDistillation != nil {
       // Fine-tuning a distilled encoder on a few hundred answers made it worse: docs/results.md.
-      text += "pretrain: { encoder_teacher: \(try quoted(model: student)) }\n"
-      text += "finetune: { batch_size: 8 }\n"
+      text += "pretrain: { encoder_teacher: \(try quoted(model: student)) }\n" + smallBatches
     } else if pixels != nil {
       text += Self.fullFineTuning
+    } else if isSmall {
+      text += smallBatches
     }
     if !isNew {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
@@ -166,6 +176,22 @@ struct SettingsFromOptions: ParsableArguments {
       log("comd: saved these options as \(path)")
     }
     return path
+  }
+
+  /// Whether the default batch size of 128 would give an iteration fewer than about 20 steps.
+  private func hasFewSamples(_ images: String) -> Bool {
+    let count = (try? ImageListing(folder: images))?.images.count ?? 0
+    return (1..<2_560).contains(count) || (maxTeacherRequests ?? .max) < 10_000
+  }
+
+  /// A task has its limit on requests under `task:`.
+  private var loopSettings: String {
+    let limit = asked.prompt == nil ? maxTeacherRequests : nil
+    let members: [String] = [("iterations", iterations), ("max_teacher_requests", limit)]
+      .compactMap { key, value in value.map { "\(key): \($0)" } }
+    var text = members.isEmpty ? "" : "method: { \(members.joined(separator: ", ")) }\n"
+    if let tokens = asked.maxTokens { text += "max_new_tokens: { answer: \(tokens) }\n" }
+    return text
   }
 
   /// For a shrunk student whose encoder cannot be distilled.
@@ -223,7 +249,7 @@ struct SettingsFromOptions: ParsableArguments {
     ]
     var text =
       "task:\n" + keys.compactMap { key, value in value.map { "  \(key): \($0)\n" } }.joined()
-    if let tokens = asked.maxTokens { text += "max_new_tokens: { answer: \(tokens) }\n" }
+    text += loopSettings
     if let pixels, try !distillsEncoder(of: student),
       try pixels < ModelOutline(modelPath(student, weights: false)).vlm?.tower.imageSize ?? 0
     {

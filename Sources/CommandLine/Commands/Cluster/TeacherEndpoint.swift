@@ -1,5 +1,4 @@
 import Foundation
-import Logging
 import HTTPClient
 import Locations
 import Settings
@@ -49,34 +48,33 @@ struct TeacherEndpoint {
 
   /// The name of the only model that the endpoint serves.
   ///
-  /// - Parameter ifAway: the name to use if the endpoint does not answer, or is not ready.
-  func servedModel(ifAway: String? = nil) throws -> String {
+  /// - Parameter mayBeAway: wait only briefly, and throw `TaskEndpoint.Away` if the endpoint does
+  ///   not answer or is not ready.
+  /// - Throws: `CommandError.usage` otherwise.
+  func servedModel(mayBeAway: Bool = false) throws -> String {
     struct Listing: Decodable {
       struct Model: Decodable { var id: String }
       var data: [Model]
     }
     let key = try key.flatMap(KeySource.init(written:))?.read()
     let address = appending(route: "/models", to: try EndpointSettings.readURL(url))
-    let reply = Result { try httpGet(address, key: key) }
+    let reply = Result { try httpGet(address, key: key, within: .seconds(mayBeAway ? 10 : 60)) }
     let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
     let names = (try? JSONDecoder().decode(Listing.self, from: data))?.data.map(\.id) ?? []
     if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
-    if status == 0 || status >= 500, let ifAway {
-      log(
-        "comd: the teacher's endpoint does not list its models yet, so it will be asked for "
-          + "`\(ifAway)`. If it checks the name, restart with --teacher-model", .warning)
-      return ifAway
-    }
+    // 501 is "not implemented", which waiting does not change.
+    let isAway = status == 0 || status >= 500 && status != 501
     let problem =
       switch (reply, status) {
       case (.failure(let error), _): "does not answer (\(error)); check its URL"
       case (_, 401), (_, 403):
         "refuses to list its models (HTTP \(status)); check --teacher-api-key"
-      case (_, 500...): "is not ready (HTTP \(status)); try again when it has loaded its model"
+      case _ where isAway: "is not ready (HTTP \(status)); try again when it has loaded its model"
       case _ where names.isEmpty:
         "lists no model; check that its URL ends in /v1, or name one with --teacher-model"
       default: "has \(names.joined(separator: ", ").prefix(300)); choose one with --teacher-model"
       }
+    if mayBeAway, isAway { throw TaskEndpoint.Away(description: "its endpoint \(problem)") }
     throw CommandError.usage("the teacher's endpoint \(problem)")
   }
 }

@@ -72,7 +72,7 @@ struct DataCheck: AsyncParsableCommand {
     guard let trialInputs, trial > 0 else { return found }
     let estimate = try await estimate(settings, inputs, trialInputs, check, scratch: scratch)
     found.seconds = estimate
-    if !facts.json { printFact(found.timeText(iterations: settings.method.iterations)) }
+    if !facts.json { printFact(found.timeText(iterations: settings.loopMethod.iterations)) }
     return found
   }
 
@@ -120,7 +120,7 @@ struct DataCheck: AsyncParsableCommand {
     }
     return TimeEstimate(
       trials: trials.suffix(2), conversations: conversations, questions: inputs.questions,
-      firstInstructions: inputs.firstInstructions, method: settings.method,
+      firstInstructions: inputs.firstInstructions, method: settings.loopMethod,
       trainOn: settings.trainOn)
   }
 }

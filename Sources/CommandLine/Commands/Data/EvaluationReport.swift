@@ -1,5 +1,6 @@
 import CoordinatorRuntime
 import Datasets
+import Distillation
 import Domain
 import Evaluation
 import Foundation

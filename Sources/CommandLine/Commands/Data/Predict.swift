@@ -183,7 +183,7 @@ struct Predict: AsyncParsableCommand {
     let files = try path.map { try ModelFiles($0).paths.map { try fileIdentity(resolved($0)) } }
     return [
       "the model's files": files?.joined(separator: "\n") ?? endpoint?.model ?? "",
-      "the folder of images": resolved(images), "--precision": prompt.precision.rawValue,
+      predictedFolderKey: resolved(images), "--precision": prompt.precision.rawValue,
       "--prompt": prompt.text, "--choices": prompt.form.choices.joined(separator: "\n"),
       "--calibration": "\(asked.calibration)", "--schema": prompt.form.schema ?? "",
       "--max-new-tokens": "\(prompt.maxTokens)", "--fallback": "\(teacher.fallback != nil)",

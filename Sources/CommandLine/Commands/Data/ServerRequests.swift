@@ -19,20 +19,23 @@ struct ServerRequests: Encodable {
 
   /// One estimate for each role that is served by an endpoint.
   static func all(_ settings: ClusterSettings, _ inputs: InputReport) -> [ServerRequests] {
-    let iterations = settings.method.iterations
+    let iterations = settings.loopMethod.iterations
     let evaluated = inputs.sources.filter { source in
       settings.evaluate.contains { $0.path == source.file }
     }.reduce(0) { $0 + $1.records - $1.skipped }
-    let questions = settings.method.instructionsByIteration(first: inputs.questions)
+    let questions = settings.loopMethod.instructionsByIteration(first: inputs.questions)
     let all = questions.last ?? 0
-    // Each iteration judges all instructions so far, in both orders; the last judges a sample.
-    let judged = questions.dropLast().reduce(min(all, Method.lastAssessedMax), +)
+    let judged = zip(1..., questions).map {
+      settings.method.assessedCount(in: $0, cache: $1, first: inputs.questions)
+    }.reduce(0, +)
+    let tested = min(inputs.questions, JudgeTrial.pairsRange.upperBound)
+    let isTested = settings.method.checksJudge == true && JudgeTrial.pairsRange.contains(tested)
     // With no minimum, as in the paper, assume one variant of each initial instruction.
     let new =
       settings.method.minNewInstructions == 0
       ? inputs.questions * max(0, iterations - 1) : all - min(all, inputs.questions)
     let (answers, first) = (all + inputs.validation + evaluated, inputs.firstInstructions ?? 0)
-    let judgements = settings.scores == .agreement ? 0 : 2 * judged
+    let judgements = settings.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
     let limits = settings.maxTokens
     let asked: [(role: ModelRole, requests: Int, replyTokens: Int)] = [
       (.teacher, first + answers, first * limits.instruction + answers * limits.answer),
@@ -61,5 +64,14 @@ struct ServerRequests: Encodable {
     }
     return "estimated API requests\n"
       + textTable(["role", "model", "requests", "tokens in", "max tokens out", "cost"], rows)
+  }
+}
+
+extension ClusterSettings {
+  /// The method for estimates. A task is estimated as one iteration on all its training images.
+  var loopMethod: Distillation.Method {
+    var method = method
+    if task != nil { method.iterations = 1 }
+    return method
   }
 }

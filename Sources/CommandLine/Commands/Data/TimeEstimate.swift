@@ -56,8 +56,10 @@ struct TimeEstimate: Encodable, Equatable {
     func duration(_ number: Int, of counts: [Int]) -> Range {
       let all = counts[number]
       let old = number > 0 ? counts[number - 1] : 0
-      let assessed = number == counts.count - 1 ? min(all, Method.lastAssessedMax) : all
-      var range = time("assessing", assessed) { min($0.questions, Method.lastAssessedMax) }
+      let assessed = method.assessedCount(in: number + 1, cache: all, first: questions)
+      var range = time("assessing", assessed) {
+        method.assessedCount(in: method.iterations, cache: $0.questions, first: $0.questions)
+      }
       if trainOn == .all, old > 0 { range = range + time("tuning", old, of: \.questions) }
       if all == old { return range }
       return ["answering", "tuning", "augmenting"].map { time($0, all - old, of: \.questions) }

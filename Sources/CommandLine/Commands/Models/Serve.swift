@@ -84,7 +84,8 @@ extension ServedTask {
       init(_ counts: PredictionTally) { self.counts = Mutex(counts) }
     }
     let tally = Tally(PredictionTally(expecting: card.validation, predictor.calibration))
-    self.init(prompt: predictor.model.task.prompt) { bytes in
+    self.init(prompt: predictor.model.task.prompt, hasFallback: predictor.fallback != nil) {
+      bytes in
       do {
         let prediction = try await predictor.predict(
           InputImage(name: "the image", content: .bytes(bytes)))

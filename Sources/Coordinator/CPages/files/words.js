@@ -55,6 +55,8 @@ const descriptions = {
   answering: "Generating the teacher's answers",
   tuning: "Fine-tuning the student on the teacher's answers",
   evaluating: "Evaluating the student",
+  selecting: "Selecting the candidates on which the student is least sure",
+  "judge-check": "Testing the judge on pairs whose better answer is known",
   assessing: "Generating the student's answers and judging them against the teacher's",
   augmenting: "Generating new instructions that target the student's weaknesses",
 }

@@ -7,6 +7,8 @@ struct SettledJob: Hashable, Sendable {
   /// The text was truncated at the token limit.
   var isTruncated = false
   var scores: JudgeScores?
+  /// See `GenerationResult.margin`; only of an answer to a candidate.
+  var margin: Float?
   /// The result of a fine-tuning job.
   var student: Digest?
   /// The whole outcome, or the job's id if it was quarantined; neither after a restart.
@@ -21,12 +23,14 @@ extension SettledJob {
       student = outcome.student
     } else if case .success(let result) = outcome {
       (text, isTruncated, scores) = (result.text, result.stop.isTruncated, result.scores)
+      if case .candidate = purpose { margin = result.margin }
     }
   }
 
   init(_ job: EndedJob) {
     self.init(
       purpose: job.purpose, text: job.text, isTruncated: job.isTruncated, scores: job.scores,
+      margin: job.margin,
       student: job.purpose.isFineTuning ? Digest(hex: job.text) : nil)
   }
 }

@@ -1,3 +1,4 @@
+public import Distillation
 public import Domain
 
 /// An event for the operator's log, with its reason.
@@ -44,6 +45,11 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   case phase(RunPhase)
   /// This many of the teacher's first answers were truncated at the token limit.
   case answersTruncated(Int, of: Int)
+  case judgeChecked(JudgeTrial.Outcome)
+  /// This many of the student's answers to candidates came without logprobs.
+  case marginsUnknown(Int, of: Int)
+  /// This many of the augmentor's replies were rejected; `isStopped` if they were its pilot.
+  case proposalsUnusable(Int, of: Int, isStopped: Bool)
   /// The run is aborted.
   case aborted(RunFailure)
 
@@ -52,8 +58,10 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .refused, .stuck, .duplicateResultMismatch, .corruptsResults, .invalidMessage,
       .quarantined, .sumsDiffer, .gradientsDiffer, .weightsDiffer, .steppedBack,
-      .trainingFailed, .slowMember, .unreachable, .answersTruncated, .aborted:
+      .trainingFailed, .slowMember, .unreachable, .answersTruncated, .marginsUnknown,
+      .proposalsUnusable, .aborted:
       true
+    case .judgeChecked(let outcome): outcome.used != outcome.configured
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
       .speculated, .stepAborted, .reachable, .membersChanged, .phase:
       false
@@ -114,6 +122,14 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
     case .answersTruncated(let count, let all):
       "\(count) of the teacher's first \(all) answers were truncated. For complete answers, stop "
         + "this run, raise `max_new_tokens.answer`, and start a new run"
+    case .judgeChecked(let outcome): outcome.description
+    case .marginsUnknown(let count, let all):
+      "\(count) of the student's \(all) answers to candidates are empty or have no logprobs, so "
+        + "they are selected last, at random. `method.selection: random` saves this work"
+    case .proposalsUnusable(let count, let all, let isStopped):
+      "\(count) of the augmentor's \(all) replies are malformed or near-duplicates"
+        + (isStopped ? ", so it gets no more requests" : "")
+        + ". Try a stronger `models.augmentor`, or your own augmentor.txt in the `prompts` folder"
     case .aborted(let failure): "aborting the run: \(failure)"
     }
   }

@@ -24,13 +24,23 @@ extension RunMachine {
       return state.pools[id].map { teacherAnswerRequest($0, of: input) }
     case .studentAnswer(let id, let iteration):
       return state.pools[id].map { studentAnswerRequest($0, iteration: iteration, of: input) }
-    case .judgement(let id, let iteration, let order, let attempt):
+    case .judgement(let id, _, let order, _):
       guard let instruction = state.pools[id], case .text(let teacher) = state.teacherAnswers[id],
         case .text(let student) = state.studentAnswers[id]
       else { return nil }
       return judgementRequest(
-        instruction, iteration: iteration, order: order, attempt: attempt, teacher: teacher,
-        student: student, of: input)
+        purpose, instruction, order, (teacher, student), scores: state.scores, of: input)
+    case .judgeCheck(let index, let order, let attempt):
+      let pair = state.judgePairs[index]
+      guard let instruction = state.pools[pair.instruction],
+        case .text(let matching) = state.teacherAnswers[pair.instruction],
+        case .text(let other) = state.teacherAnswers[pair.other]
+      else { preconditionFailure("the pairs are drawn from answered instructions") }
+      return judgementRequest(
+        purpose, instruction, order, (matching, other),
+        scores: state.judgeTrial.scores(attempt: attempt), of: input)
+    case .candidate(let index, let iteration):
+      return candidateRequest(index, iteration: iteration, of: input)
     case .newInstruction(let source, let iteration):
       return state.pools[source].map {
         newInstructionRequest(from: $0, iteration: iteration, of: input)
@@ -108,18 +118,32 @@ extension RunMachine {
       settings.student)
   }
 
+  /// Greedy, because a sampled token may be unlikely although the student is sure.
+  private func candidateRequest(
+    _ index: Int, iteration: Int, of input: RunInput
+  ) -> GenerationRequest {
+    let instruction = state.candidates[index].instruction
+    let model = state.student(after: iteration, base: input.student)
+    if let task = settings.task, let image = instruction.images.first {
+      return task.student.request(about: image, to: model)
+    }
+    return request(
+      .candidate(index, iteration: iteration), model: model,
+      prompt: settings.prompts.answer(instruction.messages, in: settings.studentTemplate),
+      RoleSampling(temperature: 0, maxTokens: settings.student.maxTokens))
+  }
+
   private func judgementRequest(
-    _ instruction: Instruction, iteration: Int, order: PresentationOrder, attempt: Int,
-    teacher: String, student: String, of input: RunInput
+    _ purpose: JobKind, _ instruction: Instruction, _ order: PresentationOrder,
+    _ answers: (teacher: String, student: String), scores: ScoreSource, of input: RunInput
   ) -> GenerationRequest {
     let template = settings.format(of: .judge).template
     return request(
-      .judgement(instruction.id, iteration: iteration, order: order, attempt: attempt),
-      model: input.judge ?? input.teacher,
+      purpose, model: input.judge ?? input.teacher,
       prompt: settings.prompts.judgement(
-        of: instruction.transcript, images: instruction.images, teacher: teacher, student: student,
-        order: order, scores: settings.scores, in: template),
-      settings.judge, form: template.judgement(settings.scores))
+        of: instruction.transcript, images: instruction.images, teacher: answers.teacher,
+        student: answers.student, order: order, scores: scores, in: template),
+      settings.judge, form: template.judgement(scores))
   }
 
   private func newInstructionRequest(

@@ -37,7 +37,7 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
   /// No job of a phase produced a usable result; `first`: some that were quarantined.
   case noUsableResults(RunPhase, jobs: Int, quarantined: Int, first: [QuarantinedJob])
   /// Every reply to a request for a first instruction was rejected.
-  case noInstructions(replies: Int, example: FirstDecision?)
+  case noInstructions(replies: Int, usable: Int = 0, example: FirstDecision?)
   /// A training run has no samples.
   case noSamples(TrainingID)
 
@@ -65,8 +65,10 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
             + "(test it with `comd judge check`), or with `method.scores: agreement`, which needs "
             + "no judge. ")
         + list(first, of: quarantined)
-    case .noInstructions(let replies, let example):
-      "none of the teacher's \(replies) replies is a usable instruction"
+    case .noInstructions(let replies, let usable, let example):
+      (usable == 0
+        ? "none of the teacher's \(replies) replies is a usable instruction"
+        : "\(replies - usable) of the teacher's first \(replies) instructions are unusable")
         + (example.map { " (the first: \($0))" } ?? "")
         + ". Start a new run with another teacher, a larger `max_new_tokens.instruction` or your "
         + "own \(PromptRole.bootstrap.fileName) in the `prompts` folder, or write the file "

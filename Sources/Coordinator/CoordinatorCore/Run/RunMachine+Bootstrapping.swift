@@ -6,21 +6,32 @@ import Domain
 // sends `.prepared` again. A restart between the two steps finds the file.
 
 extension RunMachine {
-  /// The jobs of the phase that have no reply from before it began.
-  mutating func openBootstrapping(_ plan: BootstrapPlan) -> [JobKind] {
-    for reply in plan.stored { state.firstReplies[reply.job] = reply }
+  /// The jobs without a reply: those of the pilot first, and the others only if it passes.
+  func bootstrappingJobs(_ plan: BootstrapPlan) -> [JobKind] {
+    if state.isAwaitingPool { return [] }
+    if let pilot = settings.method.pilot(of: plan.jobs) {
+      let missing = pilot.filter { state.firstReplies[$0] == nil }
+      let usable = decisions(pilot).count { $0.instruction != nil }
+      guard missing.isEmpty, Pilot.passes(usable: usable) else { return missing }
+    }
     return plan.jobs.filter { state.firstReplies[$0] == nil }
+  }
+
+  private func decisions(_ jobs: [JobKind]) -> [FirstDecision] {
+    admitFirstInstructions(
+      jobs.compactMap { state.firstReplies[$0] }, method: settings.method,
+      prompts: settings.prompts)
   }
 
   /// Filters the replies and asks the process to import the instructions, once.
   mutating func endBootstrapping(_ plan: BootstrapPlan, _ effects: inout Effects) {
     guard !state.isAwaitingPool else { return }
-    let decisions = admitFirstInstructions(
-      plan.jobs.compactMap { state.firstReplies[$0] }, method: settings.method,
-      prompts: settings.prompts)
-    guard decisions.contains(where: { $0.instruction != nil }) else {
-      let example = decisions.first { $0.reply.text != nil }
-      return abortRun(.noInstructions(replies: decisions.count, example: example), &effects)
+    let decisions = self.decisions(plan.jobs)
+    let usable = decisions.count { $0.instruction != nil }
+    guard usable > 0, decisions.count == plan.jobs.count else {
+      let example = decisions.first { $0.reply.text != nil && $0.instruction == nil }
+      return abortRun(
+        .noInstructions(replies: decisions.count, usable: usable, example: example), &effects)
     }
     state.isAwaitingPool = true
     effects.list.append(.request(.importInstructions(decisions)))

@@ -14,7 +14,7 @@ extension RunMachine {
 
   /// Aborts the run if no worker can use a model, or if too many jobs were quarantined.
   mutating func abortIfJobsFail(at now: Moment, _ effects: inout Effects) {
-    if board.quarantined > RunSettings.badRecordsMin, !isOpenEnded {
+    if board.quarantined > RunSettings.badRecordsMin, dependsOnJobs {
       let all = board.counts.settled + board.counts.unsettled + backlog.count
       let allowed = max(RunSettings.badRecordsMin, Int(Double(all) * settings.badRecordShare))
       if board.quarantined > allowed {
@@ -38,9 +38,12 @@ extension RunMachine {
     }
   }
 
+  /// False where a failed job is itself a result: of a prediction, or of the judge's trial.
+  private var dependsOnJobs: Bool { !isOpenEnded && state.phase != .checkingJudge }
+
   /// Whether the current phase had jobs, all have ended, and none gave a usable result.
   var hasNoUsableResults: Bool {
-    guard board.counts.settled > 0 else { return false }
+    guard board.counts.settled > 0, dependsOnJobs else { return false }
     if board.quarantined == board.counts.settled { return !hasEarlierAnswers }
     guard case .assessing = state.phase else { return false }
     return !state.assessments.values.contains { if case .judged = $0 { true } else { false } }
@@ -80,7 +83,10 @@ extension RunMachine {
     case .evaluation(_, let set, let item, _):
       return input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
     case .firstInstruction(let image, _): return "\(image)"
-    case .fineTuning: return nil
+    case .candidate(let index, _):
+      let lineage = state.candidates.dropFirst(index).first?.instruction.lineage
+      return if case .imported(let record, _) = lineage { record } else { nil }
+    case .judgeCheck, .fineTuning: return nil
     }
     guard case .imported(let record, _) = state.pools[id]?.lineage else { return nil }
     return record

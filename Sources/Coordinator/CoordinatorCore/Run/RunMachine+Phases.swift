@@ -23,8 +23,8 @@ extension RunMachine {
     case .preparing: break
     case .bootstrapping:
       guard let plan = input.bootstrap else { break }
-      let missing = openBootstrapping(plan)
-      enqueueBacklog(missing)
+      for reply in plan.stored { state.firstReplies[reply.job] = reply }
+      enqueueBacklog(bootstrappingJobs(plan))
     case .pretraining:
       if input.hasPretraining {
         openTraining(.pretraining, at: now, &effects)
@@ -34,9 +34,14 @@ extension RunMachine {
     case .fineTuning(let iteration):
       openTraining(TrainingID(iteration: iteration), at: now, &effects)
     case .answering:
-      let unanswered = state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }
+      // Earlier answers are missing if they came from a faulty worker.
+      let unanswered = state.pools.cache.filter { state.teacherAnswers[$0.id] == nil }
       enqueueBacklog(unanswered.map { .teacherAnswer($0.id) })
     case .evaluating(let iteration): openEvaluation(iteration, of: input)
+    case .checkingJudge:
+      state.judgePairs = judgePairs
+      enqueueBacklog(state.judgeTrial.nextJobs(pairs: state.judgePairs.count))
+    case .selecting(let iteration): openSelection(iteration)
     case .assessing(let iteration):
       let assessed = settings.method.instructionsToAssess(in: iteration, pools: state.pools)
       // A faulty worker's answers were discarded.
@@ -45,24 +50,16 @@ extension RunMachine {
       enqueueBacklog(
         unanswered.map { .teacherAnswer($0.id) }
           + judgeable.map { .studentAnswer($0.id, iteration: iteration) })
-    case .augmenting(let iteration):
-      let sources = settings.method.instructionsToAugment(
-        in: iteration, pools: state.pools, assessments: state.assessments)
-      state.freshImages = freshImages(
-        for: sources.compactMap { state.pools[$0] }, from: input.freshImages ?? [],
-        in: state.pools, seed: state.seeds.freshImages(iteration: iteration))
-      enqueueBacklog(sources.map { .newInstruction(from: $0, iteration: iteration) })
+    case .augmenting(let iteration): openAugmentation(iteration)
     case .finished:
-      let iterations = state.begunIterations
       for worker in registry.ids { effects.send(worker, .drain(isRunOver: true)) }
-      let completion = settings.method.completion(
-        after: iterations, scores: state.evaluations, validationSet: input.validation)
+      let completion = settings.method.completion(after: state.begunIterations, loopState)
       effects.list.append(.request(.finish(completion)))
     }
   }
 
   /// Queues the jobs that do not exist yet. They are created as others run out.
-  private mutating func enqueueBacklog(_ purposes: [JobKind]) {
+  mutating func enqueueBacklog(_ purposes: [JobKind]) {
     backlog = Backlog(purposes.filter { !state.asked.contains($0) })
   }
 
@@ -141,6 +138,9 @@ extension RunMachine {
         beginJudging(id, iteration: iteration, &effects)
       case .judgement(let id, let iteration, let order, let attempt):
         judged(id, iteration, order, attempt: attempt, reply: job, &effects)
+      case .judgeCheck: state.judgeTrial.receive(job.text, scores: job.scores, to: job.purpose)
+      case .candidate(let index, _):
+        state.margins[index] = .some(job.text == nil ? nil : job.margin ?? .infinity)
       case .newInstruction(let from, _):
         state.proposals[from] = Proposal(
           from: from, images: state.freshImages[from].map { [$0] }, reply: job.text,
@@ -151,56 +151,6 @@ extension RunMachine {
       case .fineTuning(let iteration): fineTuned(iteration, student: job.student, &effects)
       }
     }
-  }
-
-  /// As soon as both answers to an instruction exist, asks the judge to score them in both orders.
-  private mutating func beginJudging(
-    _ id: InstructionID, iteration: Int, _ effects: inout Effects
-  ) {
-    guard case .text(let teacher) = state.teacherAnswers[id],
-      case .text(let student) = state.studentAnswers[id], state.judgements[id] == nil
-    else { return }
-    // Identical answers need no judge.
-    if settings.scores == .agreement || similarity(of: student, to: teacher) == 1 {
-      let scores = agreementScores(teacher: teacher, student: student)
-      return assessed(
-        id, iteration,
-        assess(teacherFirst: scores, studentFirst: scores, threshold: settings.method.threshold),
-        &effects)
-    }
-    state.judgements[id] = JudgementProgress(
-      attemptsMax: settings.method.judgeAttempts, threshold: settings.method.threshold)
-    createJobs(
-      PresentationOrder.allCases.map { order in
-        .judgement(id, iteration: iteration, order: order, attempt: 1)
-      }, &effects)
-  }
-
-  private mutating func judged(
-    _ id: InstructionID, _ iteration: Int, _ order: PresentationOrder, attempt: Int,
-    reply: SettledJob, _ effects: inout Effects
-  ) {
-    guard
-      let step = state.judgements[id]?
-        .receive(reply.text, scores: reply.scores, order: order, attempt: attempt)
-    else { return }
-    switch step {
-    case .wait: break
-    case .ask(let order, let attempt):
-      createJobs([.judgement(id, iteration: iteration, order: order, attempt: attempt)], &effects)
-    case .done(let assessment): assessed(id, iteration, assessment, &effects)
-    }
-  }
-
-  /// Stores the final assessment of an instruction.
-  private mutating func assessed(
-    _ id: InstructionID, _ iteration: Int, _ assessment: Assessment, _ effects: inout Effects
-  ) {
-    state.judgements[id] = nil
-    state.studentAnswers[id] = nil
-    guard state.assessments[id] == nil else { return }
-    state.assess(id, assessment)
-    effects.persist(.assessed(id, iteration: iteration, assessment))
   }
 
   private mutating func answered(
@@ -232,7 +182,7 @@ extension RunMachine {
     effects.persist(.evaluated(score))
   }
 
-  /// Ends the phase when all its work is done, and begins the next.
+  /// When all jobs have ended, begins the next stage of the phase, or the next phase.
   /// - Returns: whether it did.
   mutating func endPhase(at now: Moment, _ effects: inout Effects) -> Bool {
     guard backlog.isEmpty, board.isSettled, state.answersMissing.isEmpty, state.scoring.isEmpty,
@@ -246,6 +196,8 @@ extension RunMachine {
         &effects)
       return false
     }
+    enqueueNextStage()
+    if !backlog.isEmpty { return true }
     switch state.phase {
     case .finished: return false
     case .bootstrapping:
@@ -255,26 +207,36 @@ extension RunMachine {
     case .pretraining, .fineTuning:
       guard state.trainingDone else { return false }
       training = nil
+    case .checkingJudge: endJudgeTrial(&effects)
+    case .selecting(let iteration): endSelection(iteration, &effects)
     case .augmenting(let iteration): admitProposals(iteration, &effects)
     case .preparing, .answering, .evaluating, .assessing: break
     }
-    let next = settings.method.phase(
-      after: state.phase, pools: state.pools, scores: state.evaluations,
-      validationSet: input?.validation, isTask: settings.task != nil)
-    begin(next, at: now, &effects)
+    var loop = loopState
+    loop.hasJudgePairs = state.phase == .evaluating(iteration: 1) && !judgePairs.isEmpty
+    begin(settings.method.phase(after: state.phase, loop), at: now, &effects)
     return true
   }
 
-  /// Admits new instructions to the pools, in the order of their source instructions.
-  private mutating func admitProposals(_ iteration: Int, _ effects: inout Effects) {
-    let decisions = admit(
-      state.proposals.values.sorted { $0.from < $1.from }, to: &state.pools,
-      iteration: iteration, method: settings.method)
-    for decision in decisions {
-      effects.persist(.proposed(from: decision.from, iteration: iteration, decision.outcome))
+  /// Queues the jobs that depend on all earlier results of their phase.
+  private mutating func enqueueNextStage() {
+    if settings.method.isLegacy { return }
+    switch state.phase {
+    case .bootstrapping: enqueueBacklog(input?.bootstrap.map(bootstrappingJobs) ?? [])
+    case .checkingJudge: enqueueBacklog(state.judgeTrial.nextJobs(pairs: state.judgePairs.count))
+    case .augmenting(let iteration): continueAugmentation(iteration)
+    case .preparing, .pretraining, .answering, .fineTuning, .evaluating, .selecting, .assessing,
+      .finished:
+      break
     }
-    guard !state.pools.tuning.isEmpty else { return }
-    effects.persist(.instructionsAdded(Array(state.pools.tuning), iteration: iteration + 1))
+  }
+
+  var loopState: LoopState {
+    var loop = LoopState(
+      pools: state.pools, scores: state.evaluations, validationSet: input?.validation,
+      plan: input?.requestPlan)
+    loop.isTask = settings.task != nil
+    return loop
   }
 
   /// Continues in the phase that the store has recorded.
@@ -297,10 +259,10 @@ extension RunMachine {
     func belongs(_ purpose: JobKind) -> Bool {
       guard case .teacherAnswer(let id) = purpose else { return isOwn(purpose, of: state.phase) }
       return switch state.phase {
-      case .answering: pool.contains(id)
+      case .answering: pool.contains(id) || state.teacherAnswers[id] == nil
       case .assessing: state.teacherAnswers[id] == nil
       case .preparing, .bootstrapping, .pretraining, .fineTuning, .evaluating, .augmenting,
-        .finished:
+        .checkingJudge, .selecting, .finished:
         false
       }
     }
@@ -320,23 +282,7 @@ extension RunMachine {
 }
 
 extension RunState {
-  var iteration: Int {
-    switch phase {
-    case .preparing, .bootstrapping, .pretraining, .finished: 0
-    case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
-      .assessing(let iteration), .augmenting(let iteration):
-      iteration
-    }
-  }
-
-  /// Number of tuning pools so far, according to the newest instruction's lineage.
-  var begunIterations: Int {
-    guard let newest = pools.cache.last else { return 1 }
-    switch newest.lineage {
-    case .imported: return 1
-    case .augmented(_, let iteration): return iteration + 1
-    }
-  }
+  var iteration: Int { phase.numbers.iteration }
 
   func hasScore(_ evaluation: EvaluationRun, iteration: Int) -> Bool {
     evaluations.contains { score in
@@ -352,14 +298,17 @@ private func answer(_ text: String?) -> Answer { text.map { .text($0) } ?? .unav
 private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
   switch (purpose, phase) {
   case (.firstInstruction, _): phase == .bootstrapping
+  case (.judgeCheck, _): phase == .checkingJudge
   case (.studentAnswer(_, let own), .assessing(let present)),
     (.judgement(_, let own, _, _), .assessing(let present)),
     (.newInstruction(_, let own), .augmenting(let present)),
+    (.candidate(_, let own), .augmenting(let present)),
+    (.candidate(_, let own), .selecting(let present)),
     (.evaluation(_, _, _, let own), .evaluating(let present)),
     (.fineTuning(let own), .fineTuning(let present)):
     own == present
   case (.teacherAnswer, _), (.studentAnswer, _), (.judgement, _), (.newInstruction, _),
-    (.evaluation, _), (.fineTuning, _):
+    (.candidate, _), (.evaluation, _), (.fineTuning, _):
     false
   }
 }

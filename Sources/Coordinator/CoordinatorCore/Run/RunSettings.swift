@@ -107,6 +107,8 @@ extension RunSettings {
       && ClosedRange.iterations.contains(method.iterations)
       && [method.judgeAttempts, method.turnsMax].allSatisfy(ClosedRange.attempts.contains)
       && ClosedRange.counts.contains(method.instructionCharactersMax)
+      && Method.candidatesPerAnswerRange.contains(method.candidatesPerAnswer ?? 1)
+      && (method.isLegacy || self.prompts.bootstrap != nil)
   }
 }
 
@@ -264,9 +266,14 @@ public struct RunInput: Hashable, Codable, Sendable {
   public var served: [Digest]?
   /// The first instructions that the teacher has to generate; nil once the run has instructions.
   public var bootstrap: BootstrapPlan?
+  /// Nil if the run has no limit on requests.
+  public var requestPlan: RequestPlan?
 
   /// Whether the numbers are in a valid range; a journal is untrusted input.
-  public var isSound: Bool { BootstrapPlan.perImageRange.contains(bootstrap?.perImage ?? 1) }
+  public var isSound: Bool {
+    BootstrapPlan.perImageRange.contains(bootstrap?.perImage ?? 1)
+      && (0...1 << 32).contains(requestPlan?.perIteration ?? 0)
+  }
 
   /// The model that has this role for the whole run; nil for the student.
   func fixedModel(_ role: ModelRole) -> Digest? {
@@ -290,6 +297,7 @@ public struct RunInput: Hashable, Codable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case teacher, student, evaluationSets, judge, augmentor, encoderTeacher, served, bootstrap
+    case requestPlan
     case hasPretraining = "hasCaptions"
     case validation = "heldOut"
     case freshImages = "freshPictures"

@@ -57,6 +57,18 @@ struct RunState: Sendable {
   var freshImages: [InstructionID: Digest] = [:]
   /// Replies of the augmentor in the current phase.
   var proposals: [InstructionID: Proposal] = [:]
+  /// The instructions that the augmentor is given in the current phase.
+  var sources: [InstructionID] = []
+  /// What the next tuning pool is selected from, and the student's margins by index; nil for a
+  /// quarantined job.
+  var candidates: [InstructionDraft] = []
+  var margins: [Int: Float?] = [:]
+  var judgeTrial: JudgeTrial
+  var judgePairs: [JudgeTrial.Pair] = []
+  /// The source of scores, which the judge's trial may have changed.
+  var scores: ScoreSource
+  /// The number of tuning pools so far.
+  var begunIterations: Int
   /// Number of jobs that each current evaluation still waits for; `scoring`: evaluations that are
   /// being scored.
   var answersMissing: [EvaluationRun: Int] = [:]
@@ -81,8 +93,15 @@ struct RunState: Sendable {
     usesReferences = settings.answers == .references
     pools = Pools(
       restoring: restored.instructions, tuningIteration: restored.tuningIteration,
-      iteration: iterationOfPool(in: restored.phase))
+      iteration: max(1, restored.phase.numbers.iteration))
     evaluations = restored.evaluations
+    begunIterations = restored.tuningIteration.last ?? 1
+    judgeTrial = JudgeTrial(settings.scores)
+    for job in restored.ended { judgeTrial.receive(job.text, scores: job.scores, to: job.purpose) }
+    for job in restored.jobs where job.state == .quarantined {
+      judgeTrial.receive(nil, scores: nil, to: job.job.purpose)
+    }
+    scores = judgeTrial.outcome?.used ?? settings.scores
     for training in restored.trainings {
       begun[training.plan.training] = training
       if let export = training.export { exports[export.training.iteration] = export }
@@ -121,8 +140,8 @@ struct RunState: Sendable {
     case .fineTuning(let present):
       id.iteration < present || (id.iteration == present && trainingDone)
     case .answering(let present): id.iteration < present
-    case .evaluating(let present), .assessing(let present), .augmenting(let present):
-      id.iteration <= present
+    case .evaluating, .checkingJudge, .selecting, .assessing, .augmenting:
+      id.iteration <= iteration
     case .finished: true
     }
   }
@@ -152,7 +171,7 @@ struct RunState: Sendable {
     switch phase {
     case .augmenting: break
     case .preparing, .bootstrapping, .pretraining, .answering, .fineTuning, .evaluating, .assessing,
-      .finished:
+      .checkingJudge, .selecting, .finished:
       assessments = [:]
       assessmentCounts = AssessmentCounts()
     }
@@ -160,17 +179,7 @@ struct RunState: Sendable {
     studentAnswers = [:]
     judgements = [:]
     proposals = [:]
+    (sources, candidates, margins) = ([], [], [:])
     firstReplies = [:]
-  }
-}
-
-/// The iteration whose tuning pool is used in a phase.
-private func iterationOfPool(in phase: RunPhase) -> Int {
-  switch phase {
-  case .preparing, .bootstrapping, .pretraining, .finished: 1
-  case .answering(let iteration), .fineTuning(let iteration), .assessing(let iteration),
-    .augmenting(let iteration):
-    iteration
-  case .evaluating(let iteration): max(1, iteration)
   }
 }

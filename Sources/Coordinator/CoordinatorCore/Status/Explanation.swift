@@ -175,8 +175,7 @@ extension RunMachine {
       return [
         .finished(
           settings.method.completion(
-            after: state.begunIterations, scores: state.evaluations,
-            validationSet: input?.validation))
+            after: state.begunIterations, loopState))
       ]
     }
     var reasons: [PhaseReason] = []

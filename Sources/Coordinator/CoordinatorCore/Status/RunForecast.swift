@@ -32,11 +32,18 @@ public struct RunForecast: Sendable {
     } else {
       return nil
     }
-    var next = phase.next(iterations: iterations)
+    let selects = phases.contains { $0.name == RunPhase.selecting(iteration: 1).name }
+    func following(_ phase: RunPhase) -> RunPhase {
+      guard selects, case .evaluating(let iteration) = phase else {
+        return phase.next(iterations: iterations)
+      }
+      return iteration < iterations ? .selecting(iteration: iteration) : .finished
+    }
+    var next = following(phase)
     while next != .finished {
       guard let usual = usual(next) else { return nil }
       seconds += usual
-      next = next.next(iterations: iterations)
+      next = following(next)
     }
     return seconds
   }

@@ -106,7 +106,7 @@ extension RunMachine {
 
   /// Each pending student answer will be judged in both orders.
   private var judgementsToCome: Int {
-    guard case .assessing = state.phase, settings.scores != .agreement else { return 0 }
+    guard case .assessing = state.phase, state.scores != .agreement else { return 0 }
     let answers = board.entries.values.count { entry in
       guard case .studentAnswer = entry.job.purpose else { return false }
       if case .quarantined = entry.state { return false }

@@ -27,6 +27,8 @@ func text(of kind: JobKind) -> String {
   case .studentAnswer(let id, _): "the student's answer to instruction \(id.number)"
   case .judgement(let id, _, _, _): "a judgment of the answers to instruction \(id.number)"
   case .newInstruction(let id, _): "a new instruction based on instruction \(id.number)"
+  case .judgeCheck: "a test of the judge"
+  case .candidate: "the student's answer to a candidate"
   case .evaluation: "an evaluation"
   case .fineTuning: "a fine-tuning job"
   }

@@ -1,0 +1,61 @@
+import CoordinatorRuntime
+import Evaluation
+import Foundation
+import Store
+
+/// Agreement on the validation set against the number of answers so far.
+struct LearningCurve {
+  private var points: [(answers: Int, evaluation: RunReport.Evaluation)] = []
+
+  /// Nil with fewer than two iterations.
+  init?(_ report: RunReport) {
+    let set = report.evaluationRuns.first { $0.name == RunReport.validationSet }
+    var answers = 0
+    for iteration in report.iterations {
+      answers += min(max(0, iteration.pools?.tuning ?? 0), 1 << 32)
+      guard let score = set?.student.first(where: { $0.iteration == iteration.index }) else {
+        break
+      }
+      points.append((answers, score.evaluation))
+    }
+    if points.count < 2 { return nil }
+  }
+
+  var text: String {
+    let header: [String] = ["answers so far"] + points.map { grouped($0.answers) }
+    let values: [String] = ["agreement"] + points.map { percent($0.evaluation.accuracy) }
+    let margins: [String] = ["95 % CI: ±"] + points.map { percent($0.evaluation.margin) }
+    return textTable(header, [values, margins]) + (sentence.map { "\n\($0)" } ?? "")
+  }
+
+  var html: String {
+    var lines = [
+      ChartLine(
+        name: "measured", points: points.map { (Double($0.answers), $0.evaluation.accuracy) },
+        margins: points.map { $0.evaluation.margin ?? 0 })
+    ]
+    if let forecast, let last = lines[0].points.last {
+      lines.append(ChartLine(name: "extrapolated", points: [last, (2 * last.x, forecast)]))
+    }
+    let chart = lineChart("Agreement by the number of answers", lines, top: 1) {
+      String(format: "%.0f %%", 100 * $0)
+    }
+    return """
+      <h2>Would more answers help?</h2>
+      <section class="charts">\(chart)<p>\(escaped(sentence ?? ""))</p></section>
+      """
+  }
+
+  private var forecast: Double? {
+    agreementAfterDoubling(points.map { ($0.answers, $0.evaluation.accuracy) })
+  }
+
+  private var sentence: String? {
+    guard let forecast, let last = points.last else { return nil }
+    let gain = 100 * (forecast - last.evaluation.accuracy)
+    return "If this trend continues, twice as many answers (\(grouped(2 * last.answers))) would "
+      + (gain < 1
+        ? "add less than a point of agreement."
+        : String(format: "raise the agreement to roughly %.0f %%.", 100 * forecast))
+  }
+}

@@ -1,0 +1,85 @@
+import CoordinatorCore
+import Distillation
+import Domain
+import Logging
+import Settings
+import Store
+
+extension Preparation {
+  /// With fewer requests for each iteration, a run is refused.
+  private static let perIterationMin = 4
+
+  /// Divides a limit on requests among the iterations.
+  ///
+  /// - Parameter pool: all of the user's instructions; afterwards, those of the first iteration.
+  /// - Returns: nil if there is no limit.
+  /// - Throws: `PreparationError` if the limit leaves too little for training.
+  func requestPlan(for pool: inout [Instruction], _ input: RunInput, ofTask: RequestPlan?) throws
+    -> RequestPlan?
+  {
+    if try store.phase().hasPool {
+      let plan = try store.requestPlan()
+      if plan != nil, !pool.isEmpty { pool = try store.instructions(iteration: 1) }
+      return plan
+    }
+    var plan = ofTask
+    if let limit = settings.method.maxTeacherRequests {
+      let (first, later) = settings.method.plan(
+        try requestsForTraining(of: limit, input), for: pool.map(InstructionDraft.init)
+      ) { settings.answers == .references && $0.instruction.reference != nil }
+      if input.bootstrap != nil { return nil }
+      if first.count < pool.count {
+        log.info(
+          """
+          max_teacher_requests does not cover all instructions: the first iteration takes \
+          \(first.count) at random
+          """)
+      }
+      (pool, plan) = (Pools(imported: first).cache, later)
+    }
+    if let plan, !plan.candidates.isEmpty {
+      log.info(
+        """
+        each of the \(settings.method.iterations - 1) later iterations selects \
+        \(plan.perIteration) more, from \(plan.candidates.count) candidates
+        """)
+    }
+    // Until the run starts, its settings may change, and leave an earlier plan behind.
+    if try plan != nil || store.fact(Fact.requestPlan) != nil {
+      try store.setLargeValue(Fact.requestPlan, plan)
+    }
+    return plan
+  }
+
+  private func requestsForTraining(of limit: Int, _ input: RunInput) throws -> Int {
+    let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
+    let first = input.bootstrap?.jobs.count ?? generated?.asked ?? 0
+    let evaluated = input.evaluationSets.map(\.items.count).reduce(0, +)
+    let left = limit - settings.spareTeacherRequests - first - evaluated
+    let missing = Self.perIterationMin * settings.method.iterations - left
+    if missing <= 0 { return left }
+    throw PreparationError.model(
+      path: "method.max_teacher_requests",
+      what: "\(limit) leaves too few requests for \(settings.method.iterations) iterations, after "
+        + "\(evaluated) for validation and evaluation: raise it to at least \(limit + 2 * missing)")
+  }
+
+  /// A random sample of the images, in their order, whose first instructions and answers take one
+  /// iteration's share of the limit.
+  func imagesWithinLimit(_ names: [String], perImage: Int) -> [String] {
+    guard let limit = settings.method.maxTeacherRequests else { return names }
+    let share = (limit - settings.spareTeacherRequests) / max(1, settings.method.iterations)
+    let count = max(1, share / (2 * perImage))
+    if count >= names.count { return names }
+    log.info("max_teacher_requests allows a random \(count) of the \(names.count) images")
+    var random = SeededRandom(seed: settings.method.seed, "images within the limit")
+    return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
+  }
+}
+
+extension RunStore {
+  func requestPlan() throws -> RequestPlan? {
+    let stored: RequestPlan?? = try largeValue(Fact.requestPlan)
+    return stored ?? nil
+  }
+}

@@ -1,0 +1,135 @@
+public import Domain
+
+/// The test of a judge before a run depends on it, which is not in the paper.
+///
+/// The judge compares the teacher's answer to an instruction with its answer to another one, in
+/// both orders. If its replies have no scores, it is asked once more, with other constraints.
+/// Agreement takes its place unless it prefers the matching answer significantly often.
+///
+/// Every decision is a function of the set of replies, so nothing else has to be stored.
+public struct JudgeTrial: Hashable, Sendable {
+  /// An instruction, and another one whose answer does not fit it.
+  public struct Pair: Hashable, Sendable {
+    public var instruction: InstructionID
+    public var other: InstructionID
+  }
+
+  public struct Outcome: Hashable, Codable, Sendable {
+    /// The source of scores in the settings, and the one that the run uses.
+    public var configured: ScoreSource
+    public var used: ScoreSource
+    /// Of the last way in which the judge was asked.
+    public var check: JudgeCheck
+  }
+
+  /// With fewer pairs, the judge is not tested.
+  public static let pairsRange = 12...24
+  /// These are asked first, and show whether the replies have scores at all.
+  private static let pilotPairs = 4
+
+  private let configured: ScoreSource
+  /// A reply without scores has the value nil.
+  private var replies: [JobKind: ScorePair?] = [:]
+
+  public init(_ configured: ScoreSource) { self.configured = configured }
+
+  /// Draws the pairs; none if there are too few. The other instruction has the same text where
+  /// possible, so that the judge has to look at the image.
+  ///
+  /// - Parameter answer: the teacher's; nil if there is none.
+  public static func pairs(
+    of instructions: [Instruction], seed: UInt64, answer: (InstructionID) -> String?
+  ) -> [Pair] {
+    var random = SeededRandom(seed: seed, "judge trial")
+    let sample = random.shuffled(instructions).prefix(200).compactMap { instruction in
+      answer(instruction.id).map { (asked: instruction, answer: $0) }
+    }
+    var pairs: [Pair] = []
+    for (index, (asked, answer)) in sample.enumerated() where pairs.count < pairsRange.upperBound {
+      let others = (sample[index...] + sample[..<index]).filter {
+        asked.images.isEmpty ? $0.asked.text != asked.text : $0.asked.images != asked.images
+      }
+      let other = (others.filter { $0.asked.text == asked.text } + others).prefix(20)
+        .first { similarity(of: $0.answer, to: answer) < 0.7 }
+      if let other { pairs.append(Pair(instruction: asked.id, other: other.asked.id)) }
+    }
+    return pairs.count < pairsRange.lowerBound ? [] : pairs
+  }
+
+  /// How the judge is asked in attempt 1 or 2.
+  public func scores(attempt: Int) -> ScoreSource {
+    attempt == 1 ? configured : configured == .expected ? .preference : .expected
+  }
+
+  /// Takes the reply to a `JobKind.judgeCheck`, and ignores any other.
+  ///
+  /// - Parameter text: nil if the job failed permanently.
+  public mutating func receive(_ text: String?, scores: JudgeScores?, to job: JobKind) {
+    guard case .judgeCheck(_, let order, _) = job else { return }
+    replies[job] = .some(text.flatMap { judgedScores(scores, text: $0, order: order) })
+  }
+
+  /// The requests to send once all earlier ones are answered; none when the trial is over.
+  public func nextJobs(pairs: Int) -> [JobKind] {
+    for attempt in 1...2 {
+      for count in [min(pairs, Self.pilotPairs), pairs] {
+        let missing = (0..<count).flatMap { jobs($0, attempt) }.filter { replies[$0] == nil }
+        if !missing.isEmpty { return missing }
+        if !check(attempt, pairs: count).isReadable { break }
+        if count == pairs { return [] }
+      }
+    }
+    return []
+  }
+
+  /// Nil if the judge was not tested. It is final when there are no `nextJobs`.
+  public var outcome: Outcome? {
+    guard let attempt = (1...2).last(where: { self.check($0).pairs > 0 }) else { return nil }
+    let check = self.check(attempt)
+    let passes = check.isReadable && check.beatsChance
+    return Outcome(
+      configured: configured, used: passes ? scores(attempt: attempt) : .agreement, check: check)
+  }
+
+  private func jobs(_ pair: Int, _ attempt: Int) -> [JobKind] {
+    PresentationOrder.allCases.map { .judgeCheck(pair: pair, order: $0, attempt: attempt) }
+  }
+
+  private func check(_ attempt: Int, pairs: Int = pairsRange.upperBound) -> JudgeCheck {
+    var check = JudgeCheck()
+    for pair in 0..<pairs {
+      let both = jobs(pair, attempt)
+      guard let first = replies[both[0]], let second = replies[both[1]] else { continue }
+      check.add(teacherFirst: first, studentFirst: second)
+    }
+    return check
+  }
+}
+
+extension JudgeCheck {
+  /// Whether at most a quarter of the pairs, and one more, had a reply without scores.
+  fileprivate var isReadable: Bool { unread <= pairs / 4 + 1 }
+
+  /// A one-sided sign test at the 5 % level, in the normal approximation.
+  fileprivate var beatsChance: Bool { agreement >= 0.5 + 0.8224 / Double(pairs).squareRoot() }
+}
+
+extension JudgeTrial.Outcome: CustomStringConvertible {
+  public var description: String {
+    let undecided = check.tied + check.unread
+    let result =
+      "prefers the matching answer in \(check.agreed) of \(check.pairs) test pairs"
+      + (undecided > 0 ? " (\(undecided) are ties or have no scores)" : "")
+    if used == configured { return "the judge " + result }
+    if used != .agreement {
+      return "the judge's replies have no scores, so the run uses `scores: \(used)`, with which it "
+        + result
+    }
+    let problem =
+      check.isReadable
+      ? result + ", which is not significantly better than chance"
+      : "gives no scores, even when its reply is constrained"
+    return "the judge \(problem). It gets no more requests: the run uses `scores: agreement`. "
+      + "To use a judge, set a stronger one as `models.judge`"
+  }
+}

@@ -1,0 +1,113 @@
+import Domain
+
+// Active learning, which is not in the paper: the student answers more candidates than the run can
+// afford, and the teacher answers those on which the student is least sure.
+
+/// How candidates are chosen for the teacher: `method.selection` in `cluster.yaml`.
+public enum SelectionRule: String, Hashable, Codable, Sendable, CaseIterable {
+  /// The student is not asked.
+  case random
+  /// The smallest `GenerationResult.margin` first.
+  case margin
+  /// Two thirds by margin, and one third at random.
+  case mixed
+
+  /// Chooses `count` candidates, or all if there are fewer.
+  ///
+  /// - Parameters:
+  ///   - margins: by the candidate's index. An unknown margin is `.infinity`.
+  ///   - seed: breaks ties.
+  /// - Returns: indices, in ascending order.
+  public func select(_ count: Int, margins: [Int: Float], seed: UInt64) -> [Int] {
+    var random = SeededRandom(seed: seed, "ties")
+    let order = random.shuffled(margins.sorted { $0.key < $1.key })
+    let drawn = self == .random ? count : self == .mixed ? count / 3 : 0
+    let ranked = order.dropFirst(drawn).sorted { $0.value < $1.value }
+    return (order.prefix(drawn) + ranked.prefix(count - drawn)).map(\.key).sorted()
+  }
+}
+
+/// How a limit on requests is divided among the iterations.
+///
+/// If it covers the user's instructions, the first iteration takes them all, and the others share
+/// the rest for augmentation. Otherwise every iteration takes an equal number of them.
+public struct RequestShares: Hashable, Sendable {
+  /// The user's instructions that the teacher answers in the first iteration.
+  public var first: Int
+  /// The requests of each later iteration.
+  public var perIteration: Int
+  /// How many of the user's other instructions are kept as candidates.
+  public var candidates: Int
+
+  /// - Parameters:
+  ///   - requests: those that are left for training data.
+  ///   - given: the user's instructions that have no answer yet.
+  public init(_ requests: Int, given: Int, method: Method) {
+    let (requests, later) = (max(0, requests), max(0, method.iterations - 1))
+    if given <= requests {
+      (first, perIteration, candidates) = (given, (requests - given) / max(1, later), 0)
+    } else {
+      perIteration = requests / (later + 1)
+      first = requests - later * perIteration
+      candidates = min(given - first, later * perIteration * method.givenPerAnswer)
+    }
+  }
+}
+
+/// What the later iterations of a run with a limit on requests may ask. It is fixed at the start.
+public struct RequestPlan: Hashable, Codable, Sendable {
+  /// See `RequestShares`.
+  public var perIteration: Int
+  /// The user's instructions that are neither in the first iteration nor in the validation set.
+  public var candidates: [InstructionDraft]
+
+  public init(perIteration: Int, candidates: [InstructionDraft]) {
+    (self.perIteration, self.candidates) = (perIteration, candidates)
+  }
+}
+
+extension Method {
+  private static let givenCandidatesPerAnswer = 8
+  public static let candidatesPerAnswerRange = 1...100_000
+
+  fileprivate var givenPerAnswer: Int { candidatesPerAnswer ?? Self.givenCandidatesPerAnswer }
+
+  /// New instructions that the augmentor writes for each one that the teacher answers.
+  public var proposalsPerAnswer: Int { selection == .random ? 1 : candidatesPerAnswer ?? 1 }
+
+  /// The augmentor's part of an iteration's requests; the teacher's answers need the rest.
+  func sourcesMax(requests: Int?) -> Int {
+    requests.map { $0 * proposalsPerAnswer / (proposalsPerAnswer + 1) } ?? .max
+  }
+
+  /// Draws the first iteration's instructions at random, and the candidates for the others.
+  ///
+  /// - Parameters:
+  ///   - requests: those that are left for training data.
+  ///   - isFree: whether an instruction needs no request. The first iteration has all of those.
+  /// - Returns: both in the order of `given`.
+  public func plan(
+    _ requests: Int, for given: [InstructionDraft], isFree: (InstructionDraft) -> Bool
+  ) -> (first: [InstructionDraft], plan: RequestPlan) {
+    var random = SeededRandom(seed: Seeds(run: seed).selection(iteration: 0))
+    let paid = random.shuffled(given.indices.filter { !isFree(given[$0]) })
+    let shares = RequestShares(requests, given: paid.count, method: self)
+    let rest = paid.dropFirst(shares.first)
+    let (later, candidates) = (Set(rest), rest.prefix(shares.candidates).sorted())
+    return (
+      given.indices.filter { !later.contains($0) }.map { given[$0] },
+      RequestPlan(perIteration: shares.perIteration, candidates: candidates.map { given[$0] })
+    )
+  }
+
+  /// An iteration's candidates: a random sample of those that are not in the pools yet.
+  public func candidates(in iteration: Int, of plan: RequestPlan, pools: Pools)
+    -> [InstructionDraft]
+  {
+    let used = Set(pools.cache.map(InstructionDraft.init))
+    var random = SeededRandom(seed: Seeds(run: seed).selection(iteration: iteration))
+    let unused = plan.candidates.indices.filter { !used.contains(plan.candidates[$0]) }
+    return random.shuffled(unused).prefix(plan.perIteration * givenPerAnswer).sorted()
+      .map { plan.candidates[$0] }
+  }
+}

@@ -1,0 +1,61 @@
+import Domain
+import Foundation
+import Store
+import Tasks
+import TestSupport
+import Testing
+
+@testable import CommandLineTool
+
+@Suite("A run that selects what the teacher is asked", .timeLimit(.minutes(5)))
+struct SelectionRunTests {
+  @Test("gives the same student with one worker, and with three and an interruption")
+  func task() async throws {
+    let trial = try await TaskTrial(images: 500)
+    _ = try trial.config(task: "max_teacher_requests: 136,")
+    let config = try trial.folder.write(
+      "task.yaml", trial.text("task.yaml") + "\nmethod: { iterations: 3 }")
+    let (one, three) = (trial.folder.path("one"), trial.folder.path("three"))
+    let run = ["run", "--config", config, "--dir"]
+    let (output, _) = try await trial.comd(more: run + [one, "--workers", "1"])
+    let report = try trial.report("one")
+    #expect(report.iterations.map(\.pools?.tuning) == [30, 30, 30])
+    #expect(report.iterations.map(\.candidates) == [240, 240, nil])
+    #expect(report.costs?.compactMap { $0.models["teacher"]?.images }.reduce(0, +) == 136)
+    #expect(output.contains("twice as many answers (180)"))
+    let images = try trial.text("one/review.csv").split(separator: "\n").dropFirst()
+    #expect(Set(images.map { $0.prefix { $0 != "," } }).count == 120)
+
+    let stop = Reaction(texts: ["phase: selecting 2"]) { kill($0, SIGTERM) }
+    try await trial.comd(more: run + [three, "--workers", "3"], status: 130, reaction: stop)
+    try await trial.comd(more: run + [three, "--workers", "3"])
+    #expect(try Student(of: three) == Student(of: one))
+
+    // The next run has the selected images for free.
+    let next = [trial.folder.path("next"), "--results-from", one, "--preview"]
+    #expect(try await trial.comd(more: run + next).log.contains("136 images for training"))
+  }
+
+  @Test("stays within the limit with a file of instructions, which includes the validation set")
+  func instructions() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let server = try ScriptedServer { _, _ in .json(completion("yes")) }
+    defer { server.close() }
+    let config = try trial.folder.write(
+      "open.yaml",
+      """
+      coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
+      models:
+        teacher: { endpoint: "\(server.url)", model: m }
+        student: { path: \(TaskTrial.models)/student, chat_template: plain }
+      data: { images: data/images, instructions: data/instructions.json, validation_size: 20 }
+      method: { iterations: 2, max_teacher_requests: 100, turns: split }
+      max_new_tokens: { answer: 4 }
+      """)
+    let run = trial.folder.path("run")
+    let (_, log) = try await trial.comd("run", "--config", config, "--dir", run)
+    #expect((90...100).contains(server.requests.count))
+    #expect(log.contains("phase: selecting 1") && log.contains("too few to learn from"))
+    try await trial.comd("replay", run)
+  }
+}

@@ -1,0 +1,90 @@
+import ChatTemplates
+import Distillation
+import Domain
+import Testing
+
+@Suite("Selection")
+struct SelectionTests {
+  @Test("measures the gap between the two best choices, or else the least likely token")
+  func margin() {
+    var result = GenerationResult(text: "", tokens: [], stop: .stopToken, promptTokens: 0)
+    #expect(result.margin == nil)
+    result.logprobs = [-1, -3, -2]
+    #expect(result.margin == -3)
+    result.choiceLogprobs = [-4, -0.5, -1]
+    #expect(result.margin == 0.5)
+  }
+
+  @Test("breaks ties by the seed, not by the position")
+  func ties() {
+    let margins: [Int: Float] = [0: 1, 1: 1, 2: 1, 3: 0, 4: .infinity]
+    let choices = (0..<40).map { SelectionRule.margin.select(2, margins: margins, seed: $0) }
+    #expect(Set(choices) == [[0, 3], [1, 3], [2, 3]])
+  }
+
+  @Test(
+    "never plans more requests than the limit", arguments: [1, 2, 3, 7], [0, 99, 100, 101, 900])
+  func shares(iterations: Int, given: Int) {
+    let shares = RequestShares(100, given: given, method: Method(iterations: iterations))
+    let later = (iterations - 1) * shares.perIteration
+    #expect(shares.first + later <= 100 && shares.first + shares.candidates <= given)
+    if given > 100 { #expect(shares.first + later == 100 && shares.candidates >= later) }
+  }
+
+  @Test("begins with a random sample and with everything that is free")
+  func first() {
+    let given = (0..<100).map {
+      InstructionDraft(
+        images: [], text: "\($0)", task: .conversation, lineage: .imported(record: "", turn: $0))
+    }
+    let (first, plan) = Method(iterations: 3).plan(30, for: given) { $0.text.hasSuffix("7") }
+    #expect(first.count == 20 && first.count { $0.text.hasSuffix("7") } == 10)
+    #expect(first.count { $0.text.count == 1 } < 6)
+    #expect(plan.perIteration == 10 && Set(first + plan.candidates).count == 100)
+  }
+}
+
+@Suite("Early stopping")
+struct EarlyStoppingTests {
+  /// - Parameter correct: the items that each iteration's student gets right.
+  private func scores(of items: Int, _ correct: Range<Int>...) -> [EvaluationScore] {
+    zip(1..., correct).map { iteration, range in
+      var score = EvaluationScore(
+        subject: "student", set: 0, iteration: iteration, items: items, correct: range.count,
+        categories: [])
+      score.credits = (0..<items).map { range.contains($0) ? 100 : 0 }
+      return score
+    }
+  }
+
+  @Test("keeps the later student unless it is significantly worse")
+  func best() {
+    #expect(scores(of: 318, 0..<250, 20..<270).bestIteration(on: 0) == 2)
+    #expect(scores(of: 318, 0..<250, 20..<266).bestIteration(on: 0) == 2)
+    #expect(scores(of: 318, 0..<250, 20..<255).bestIteration(on: 0) == 1)
+  }
+
+  @Test("continues after one poor iteration, and while noise could hide a gain")
+  func noise() {
+    #expect(!scores(of: 318, 0..<250, 0..<100).hasPlateaued(in: 2, on: 0))
+    #expect(!scores(of: 318, 0..<250, 20..<270, 25..<275).hasPlateaued(in: 3, on: 0))
+    #expect(!scores(of: 20, 0..<15, 0..<15, 0..<15).hasPlateaued(in: 3, on: 0))
+  }
+
+  @Test("stops when two iterations are shown to have gained less than two points")
+  func plateau() {
+    #expect(scores(of: 1_000, 0..<900, 10..<912, 12..<915).hasPlateaued(in: 3, on: 0))
+    #expect(!scores(of: 1_000, 0..<900, 10..<912, 12..<932).hasPlateaued(in: 3, on: 0))
+  }
+}
+
+@Suite("The built-in system prompt")
+struct SystemPromptTests {
+  @Test("is not sent to a model that has its own template, unless 1.0 began the run")
+  func own() throws {
+    #expect(try PromptSet().system(in: .messages).isEmpty)
+    #expect(try !PromptSet().system(in: .vicunaV1).isEmpty)
+    #expect(try PromptSet(replacing: [.system: "Mine."]).system(in: .messages) == "Mine.")
+    #expect(try PromptSet(isLegacy: true).system(in: .messages).hasPrefix("A person shows"))
+  }
+}
