@@ -69,9 +69,15 @@ def train(experiment, arm, url):
             "calibration": False,  # the stored answers are calibrated already
         },
         "method": {"iterations": ITERATIONS, "selection": arm},
+        # To save CPU time, the three iterations share the default's 60 steps.
         "finetune": {"min_steps": 20},
     }
-    if arm != "random":
+    if arm == "random":
+        # Likewise, 200 images instead of 500.
+        original = shrink.PUBLISHED["original"]
+        settings["pretrain"] = {"encoder_teacher": original, "max_images": 200, "min_steps": 0}
+        settings["task"]["resolution"] = 256
+    else:
         # The vision encoder is distilled once.
         settings["models"]["student"] = {"path": str(experiment.work / "random/run/students/0")}
         settings["task"]["resolution"] = "original"

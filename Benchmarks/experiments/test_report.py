@@ -9,6 +9,7 @@ import xml.etree.ElementTree
 
 import report
 import run
+import selection_report
 import shrink_report
 
 
@@ -192,6 +193,14 @@ class Trials(unittest.TestCase):
         lines = [line("a", 1, [0.5], minutes=10), line("b", 1, [0.5], minutes=20)]
         self.assertEqual(run.time_left([("a", 2), ("new", 1)], lines), "about 25 min of CPU time")
         self.assertEqual(run.time_left([("a", 2)], []), "time unknown")
+
+
+class SelectionReport(unittest.TestCase):
+    def test_the_share_of_answers_is_interpolated_where_the_curve_first_reaches_the_target(self):
+        baseline = [(100, 0.5), (400, 0.7)]
+        points = [(100, 0.5), (200, 0.6), (300, 0.8), (400, 0.6)]
+        self.assertAlmostEqual(selection_report.share_needed(points, baseline), 250 / 400)
+        self.assertIsNone(selection_report.share_needed(points[:2], baseline))
 
 
 class ShrinkReport(unittest.TestCase):

@@ -4,7 +4,7 @@ import Domain
 
 extension World {
   /// Of 16 worlds, three select from given candidates, one has a limit on the augmentor's requests,
-  /// and two select from the augmentor's instructions. A few are large enough for a pilot.
+  /// and two augment by difficulty, as in the paper. A few are large enough for a pilot.
   mutating func addSelection(seed: UInt64) {
     guard hopeless == nil, input.bootstrap == nil else { return }
     var random = SeededRandom(seed: seed, "selection")
@@ -21,7 +21,7 @@ extension World {
       settings.method.iterations = 3
       settings.method.selection = random.below(4) == 0 ? .random : .margin
     case 3: input.requestPlan = RequestPlan(perIteration: random.below(8), candidates: [])
-    case 4, 5: settings.method.candidatesPerAnswer = 2
+    case 4, 5: settings.method.minNewInstructions = 0
     case 6 where random.below(4) == 0:
       pool = Pools(imported: (0...2 * Pilot.size).map { draft($0) }).cache
       settings.finetune.batch = 32

@@ -182,7 +182,6 @@ struct StoreModel {
     case (.studentAnswer(_, let own), .assessing(let present)),
       (.judgement(_, let own, _, _), .assessing(let present)),
       (.newInstruction(_, let own), .augmenting(let present)),
-      (.candidate(_, let own), .augmenting(let present)),
       (.candidate(_, let own), .selecting(let present)),
       (.evaluation(_, _, _, let own), .evaluating(let present)):
       own == present

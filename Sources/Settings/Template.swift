@@ -82,11 +82,14 @@ extension ClusterSettings {
     method:
       iterations: \(method.iterations)
       # preset: paper                       # follow the paper exactly: docs/results.md
-      # min_new_instructions: 6000          # requested per iteration; default: dataset size
+      # By default, each iteration augments a random sample of the dataset's size. With this key, it
+      # judges all instructions, and augments the difficult ones and at least this many in total.
+      # min_new_instructions: 6000
       # A limit on the requests of the whole run. If there are more instructions, each iteration
-      # selects those on which the student is least sure: docs/selection.md.
+      # selects some: at random, or those on which the student is least sure. See docs/selection.md.
       # max_teacher_requests: 5000          # needs scores: agreement
-      # selection: margin                   # or random
+      # selection: margin                   # default: random
+      # candidates_per_answer: 8            # that the student scores for each one that is selected
       # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches
       # this threshold (eq. 6).
       threshold: \(method.threshold)

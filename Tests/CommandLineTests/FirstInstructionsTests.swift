@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterFixtures
 import CoordinatorRuntime
+import Distillation
 import Domain
 import Foundation
 import Settings
@@ -166,10 +167,11 @@ final class FirstInstructionsTests: Sendable {
       "--teacher", "http://localhost:1/v1", "--teacher-model", "m",
       "--teacher-api-key", "file:keys/t",
       "--student", trial.folder + "/student", "--images", trial.folder + "/images",
-      "--instructions-per-image", "2",
+      "--instructions-per-image", "2", "--max-teacher-requests", "500", "--selection", "margin",
     ])
     let settings = try ClusterSettings.load(file: try options.write(into: trial.run))
     #expect(settings.reading.instructionsPerImage == 2)
+    #expect(settings.method.selection == .margin && settings.method.maxTeacherRequests == 500)
     let key = FileManager.default.currentDirectoryPath + "/keys/t"
     #expect(settings.endpoints[.teacher]?.key == .file(key))
   }

@@ -14,7 +14,7 @@ struct SelectionRunTests {
     let trial = try await TaskTrial(images: 500)
     _ = try trial.config(task: "max_teacher_requests: 136,")
     let config = try trial.folder.write(
-      "task.yaml", trial.text("task.yaml") + "\nmethod: { iterations: 3 }")
+      "task.yaml", trial.text("task.yaml") + "\nmethod: { iterations: 3, selection: margin }")
     let (one, three) = (trial.folder.path("one"), trial.folder.path("three"))
     let run = ["run", "--config", config, "--dir"]
     let (output, _) = try await trial.comd(more: run + [one, "--workers", "1"])
@@ -57,5 +57,31 @@ struct SelectionRunTests {
     #expect((90...100).contains(server.requests.count))
     #expect(log.contains("phase: selecting 1") && log.contains("too few to learn from"))
     try await trial.comd("replay", run)
+  }
+
+  @Test("with images alone, asks about other images in each iteration, as data check forecasts")
+  func images() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let server = try ScriptedServer { number, _ in .json(completion("q\(number)")) }
+    defer { server.close() }
+    let config = try trial.folder.write(
+      "open.yaml",
+      """
+      coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
+      models:
+        teacher: { endpoint: "\(server.url)", model: m }
+        student: { path: \(TaskTrial.models)/student, chat_template: plain }
+      data: { images: data/images, instructions: written.json, instructions_per_image: 1 }
+      method: { iterations: 3, max_teacher_requests: 128 }
+      max_new_tokens: { answer: 4 }
+      """)
+    let options = ["--config", config, "--dir", trial.folder.path("run")]
+    let (forecast, _) = try await trial.comd(more: ["data", "check", "--trial", "0"] + options)
+    #expect(forecast.contains(/teacher .* 80\s/) && forecast.contains(/augmentor .* 40\s/))
+    try await trial.comd(more: ["run"] + options)
+    #expect((120...128).contains(server.requests.count))
+    let store = try RunStore(reading: trial.folder.path("run"))
+    let images = try (1...3).flatMap { try store.instructions(iteration: $0).flatMap(\.images) }
+    #expect(images.count == 60 && Set(images).count == 60)
   }
 }

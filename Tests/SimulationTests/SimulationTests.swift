@@ -224,7 +224,7 @@ private let hunts: [Hunt] = [
   Hunt(.sumInArrivalOrder, by: .memberDiffers, seeds: 85...200),
   Hunt(.skipSpool, by: .finishedLost),
   // Rare: it takes a failure, a second attempt on the same worker, and a late acknowledgement.
-  Hunt(.acknowledgeWholeJobs, by: .finishedLost, seeds: 281...290),
+  Hunt(.acknowledgeWholeJobs, by: .finishedLost, seeds: 321...620),
   Hunt(.forgetFailures, by: .notFinished),
   Hunt(.loseSamples, by: .abortedWithoutCause),
   Hunt(.loseVerdicts, by: .learnedNothing),

@@ -1,9 +1,11 @@
 public import ArgumentParser
+public import Distillation
 import Domain
 import Foundation
 public import Settings
 
 extension FloatFormat: ExpressibleByArgument {}
+extension SelectionRule: ExpressibleByArgument {}
 
 extension Endpoint: ExpressibleByArgument {
   public init?(argument: String) { self.init(authority: argument[...]) }

@@ -69,8 +69,6 @@ public enum ProposalRejection: Error, Hashable, Sendable {
   case tooSimilar(to: InstructionID, rougeL: Double)
   /// The job itself failed on every worker that tried.
   case failed
-  /// It is valid, but was not selected for the teacher.
-  case notSelected
 }
 
 /// The outcome of a request for a new instruction.

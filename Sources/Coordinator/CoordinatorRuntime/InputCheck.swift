@@ -86,6 +86,24 @@ public final class InputCheck: Sendable {
         report.add(error, name, evaluation.path)
       }
     }
+    var first = pool
+    if let limit = settings.method.maxTeacherRequests, !pool.isEmpty {
+      let evaluated = evaluationSets.map {
+        $0.asked.items.count + ($0.likelihood?.items.count ?? 0)
+      }
+      let (asked, validation) = (report.firstInstructions, report.validation)
+      let requests = attempt {
+        try preparation.requestsForTraining(
+          of: limit, firstInstructions: asked, evaluated: evaluated.reduce(validation, +))
+      }
+      report.requestsForTraining = requests
+      if let requests {
+        first = Pools(imported: preparation.divide(requests, among: pool).first).cache
+      }
+    }
+    if settings.method.iterations > 0, !first.isEmpty {
+      report.trainings.append(training(on: first))
+    }
     var conversations: [[Turn<Digest>]] = []
     if let student {
       report.contextLength = student.contextLength
@@ -138,22 +156,22 @@ public final class InputCheck: Sendable {
       report.validation = pool.validation.count
       report.questionsWithImage = questions.count { !$0.images.isEmpty }
       report.repeatedQuestions = questions.count - Set(questions.map(\.messages)).count
-      let conversations = groupByImage(
-        questions.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
-        iteration: 1, seeds: Seeds(run: settings.method.seed))
-      if settings.method.iterations > 0 {
-        report.trainings.append(
-          InputReport.Training(
-            name: "iteration 1", samples: conversations.count,
-            steps: settings.finetune.extended(
-              to: settings.minSteps.finetune, samples: conversations.count
-            ).steps(samples: conversations.count)))
-      }
       return questions
     } catch {
       report.add(error, "instructions", file)
       return []
     }
+  }
+
+  /// The first iteration's fine-tuning.
+  private func training(on instructions: [Instruction]) -> InputReport.Training {
+    let samples = groupByImage(
+      instructions.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
+      iteration: 1, seeds: Seeds(run: settings.method.seed)
+    ).count
+    let recipe = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
+    return InputReport.Training(
+      name: "iteration 1", samples: samples, steps: recipe.steps(samples: samples))
   }
 
   private func readPretrainingData(

@@ -44,6 +44,8 @@ public struct InputReport: Encodable, Sendable {
   public var questions = 0
   /// Size of the validation set, which is not part of `questions`.
   public var validation = 0
+  /// What `method.max_teacher_requests` leaves for training data; nil without that limit.
+  public var requestsForTraining: Int?
   /// Instructions with at least one image.
   public var questionsWithImage = 0
   /// Instructions that duplicate an earlier one about the same images.
@@ -63,7 +65,7 @@ public struct InputReport: Encodable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case problems, sources, questions, repeatedQuestions, questionTokens, sampleTokens
-    case contextLength, trainings, firstInstructions
+    case contextLength, trainings, firstInstructions, requestsForTraining
     case validation = "heldOut"
     case questionsWithImage = "questionsWithPicture"
     case images = "pictures"

@@ -11,18 +11,26 @@ extension Preparation {
   /// With more new instructions than this, images are reused.
   private static let freshImagesMax = 50_000
 
-  /// Pretraining images for new instructions, in order of use; nil if new instructions reuse the
-  /// images of existing ones.
+  /// Images for new instructions, in order of use: those of pretraining, or else those for which a
+  /// limit on requests allows no first instructions. Nil if new instructions reuse the images of
+  /// existing ones.
   ///
   /// - Parameter evaluationSets: their images must not appear in the training data.
   func freshImages(without evaluationSets: [EvaluationQuestions]) throws -> [Digest]? {
     if try store.phase().hasPool { return try store.largeValue(Fact.freshImages) }
-    guard settings.images == .fresh, settings.data.hasTextForPretraining,
-      settings.method.iterations > 1
-    else { return nil }
+    guard settings.images == .fresh, settings.method.iterations > 1 else { return nil }
     var random = SeededRandom(seed: settings.method.seed, "fresh pictures")
-    let names = random.shuffled(pretrainingImages.sorted().map(\.text))
-      .prefix(Self.freshImagesMax)
+    let names: ArraySlice<String>
+    if settings.data.hasTextForPretraining {
+      names = random.shuffled(pretrainingImages.sorted().map(\.text)).prefix(Self.freshImagesMax)
+    } else if let limit = settings.method.maxTeacherRequests,
+      settings.reading.instructionsPerImage != nil
+    {
+      let listing = try ImageListing(folder: settings.data.images)
+      names = random.shuffled(listing.images.map(\.text)).prefix(min(limit, Self.freshImagesMax))
+    } else {
+      return nil
+    }
     var seen = Set(evaluationSets.flatMap(\.items).flatMap(\.images))
     var images: [Digest] = []
     progress.begin("reading images for new instructions", unit: "images", total: names.count)
@@ -30,7 +38,7 @@ extension Preparation {
     for start in stride(from: 0, to: names.count, by: 1024) {
       let some = Array(names[start..<min(start + 1024, names.count)])
       let found = fileDigests.digests(ofImages: some, in: reader.folder)
-      // Unreadable images are reported when pretraining starts.
+      // Pretraining reports its unreadable images; here, the next image takes the place of one.
       images += some.compactMap { try? found[FileName($0)]?.get() }
         .filter { seen.insert($0).inserted }
       progress.add(some.count)

@@ -24,24 +24,30 @@ extension Preparation {
     }
     var plan = ofTask
     if let limit = settings.method.maxTeacherRequests {
-      let (first, later) = settings.method.plan(
-        try requestsForTraining(of: limit, input), for: pool.map(InstructionDraft.init)
-      ) { settings.answers == .references && $0.instruction.reference != nil }
+      let requests = try requestsForTraining(
+        of: limit, firstInstructions: input.bootstrap?.jobs.count,
+        evaluated: input.evaluationSets.map(\.items.count).reduce(0, +))
       if input.bootstrap != nil { return nil }
+      let (first, later) = divide(requests, among: pool)
       if first.count < pool.count {
         log.info(
           """
           max_teacher_requests does not cover all instructions: the first iteration takes \
           \(first.count) at random
           """)
+      } else if later.perIteration == 0, settings.method.iterations > 1 {
+        log.info("max_teacher_requests leaves too few requests for a second iteration")
       }
       (pool, plan) = (Pools(imported: first).cache, later)
     }
     if let plan, !plan.candidates.isEmpty {
+      let rule =
+        settings.method.selection == .margin
+        ? "by margin" : "at random; `selection: margin` lets the student choose"
       log.info(
         """
         each of the \(settings.method.iterations - 1) later iterations selects \
-        \(plan.perIteration) more, from \(plan.candidates.count) candidates
+        \(plan.perIteration) more from \(plan.candidates.count) candidates, \(rule)
         """)
     }
     // Until the run starts, its settings may change, and leave an earlier plan behind.
@@ -51,17 +57,32 @@ extension Preparation {
     return plan
   }
 
-  private func requestsForTraining(of limit: Int, _ input: RunInput) throws -> Int {
+  /// The instructions of the first iteration, and the plan for the others.
+  func divide(_ requests: Int, among pool: [Instruction])
+    -> (first: [InstructionDraft], plan: RequestPlan)
+  {
+    settings.method.plan(requests, for: pool.map(InstructionDraft.init)) {
+      settings.answers == .references && $0.instruction.reference != nil
+    }
+  }
+
+  /// The part of a limit that is left for training data.
+  ///
+  /// - Parameters:
+  ///   - firstInstructions: the requests for them; nil if they are sent already, or not needed.
+  ///   - evaluated: the items of the validation set and the evaluation sets.
+  /// - Throws: `PreparationError` if that is too little.
+  func requestsForTraining(of limit: Int, firstInstructions: Int?, evaluated: Int) throws -> Int {
     let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
-    let first = input.bootstrap?.jobs.count ?? generated?.asked ?? 0
-    let evaluated = input.evaluationSets.map(\.items.count).reduce(0, +)
+    let first = firstInstructions ?? generated?.asked ?? 0
     let left = limit - settings.spareTeacherRequests - first - evaluated
     let missing = Self.perIterationMin * settings.method.iterations - left
     if missing <= 0 { return left }
     throw PreparationError.model(
       path: "method.max_teacher_requests",
       what: "\(limit) leaves too few requests for \(settings.method.iterations) iterations, after "
-        + "\(evaluated) for validation and evaluation: raise it to at least \(limit + 2 * missing)")
+        + "\(evaluated) for validation and evaluation: raise it to at least \(limit + 2 * missing)"
+        + ", or lower the number of iterations")
   }
 
   /// A random sample of the images, in their order, whose first instructions and answers take one
@@ -71,7 +92,7 @@ extension Preparation {
     let share = (limit - settings.spareTeacherRequests) / max(1, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }
-    log.info("max_teacher_requests allows a random \(count) of the \(names.count) images")
+    log.info("max_teacher_requests allows first instructions for \(count) of \(names.count) images")
     var random = SeededRandom(seed: settings.method.seed, "images within the limit")
     return random.shuffled(Array(names.indices)).prefix(count).sorted().map { names[$0] }
   }

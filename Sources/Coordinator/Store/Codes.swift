@@ -109,7 +109,6 @@ struct ProposalColumns {
   static let form = 2
   static let tooSimilar = 3
   static let failed = 4
-  static let notSelected = 5
 
   var outcome: Int
   var instruction: Int64?
@@ -128,7 +127,6 @@ extension ProposalColumns {
     case .rejected(.tooSimilar(let id, let rougeL)):
       (self.outcome, instruction, self.rougeL) = (ProposalColumns.tooSimilar, id.number, rougeL)
     case .rejected(.failed): self.outcome = ProposalColumns.failed
-    case .rejected(.notSelected): self.outcome = ProposalColumns.notSelected
     }
   }
 
@@ -144,7 +142,6 @@ extension ProposalColumns {
         nil
       }
     case ProposalColumns.failed: .rejected(.failed)
-    case ProposalColumns.notSelected: .rejected(.notSelected)
     default: nil
     }
   }

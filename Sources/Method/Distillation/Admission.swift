@@ -38,15 +38,13 @@ public struct Decision: Hashable, Sendable {
 /// F-measure is below `method.rougeLMax`. It inherits its source's task type and system prompt, and
 /// the images, unless the proposal has its own. It does not inherit earlier turns.
 ///
-/// - Parameters:
-///   - prompts: a reply that quotes the augmentor's prompt is rejected.
-///   - selected: the sources whose proposals may be admitted; nil for all.
+/// - Parameter prompts: a reply that quotes the augmentor's prompt is rejected.
 /// - Returns: one decision per proposal, in the order processed.
 /// - Precondition: every `from` is in the cache pool and occurs at most once.
 /// - Source: Li et al. 2024, section 3.3.3.
 public func admit(
   _ proposals: [Proposal], to pools: inout Pools, iteration: Int, method: Method,
-  prompts: PromptSet? = nil, selected: Set<InstructionID>? = nil
+  prompts: PromptSet? = nil
 ) -> [Decision] {
   let ordered = proposals.sorted { $0.from < $1.from }
   let sources = ordered.map { proposal in
@@ -73,9 +71,7 @@ public func admit(
         throw .form("repeats the prompt")
       }
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
-      let isSelected = selected?.contains(source.id) ?? true
-      try index.insert(text, of: source.images, as: id, dryRun: !isSelected)
-      guard isSelected else { throw .notSelected }
+      try index.insert(text, of: source.images, as: id)
       let system = source.explicitMessages?.filter { $0.role == .system } ?? []
       drafts.append(
         InstructionDraft(
@@ -123,7 +119,7 @@ struct SimilarityIndex {
   ///
   /// - Throws: `tooSimilar` with the most similar instruction, the oldest in a tie.
   mutating func insert(
-    _ text: String, of images: [Digest], as id: InstructionID, dryRun: Bool = false
+    _ text: String, of images: [Digest], as id: InstructionID
   ) throws(ProposalRejection) {
     let new = entry(text, id)
     var nearest: (id: InstructionID, rougeL: Double)?
@@ -132,7 +128,7 @@ struct SimilarityIndex {
       if value >= limit, value > nearest?.rougeL ?? -1 { nearest = (old.id, value) }
     }
     if let nearest { throw .tooSimilar(to: nearest.id, rougeL: nearest.rougeL) }
-    if !dryRun { entries[images, default: []].append(new) }
+    entries[images, default: []].append(new)
   }
 
   private func similarity(_ a: Entry, _ b: Entry) -> Double {

@@ -6,25 +6,25 @@ extension Method {
   /// How many instructions an iteration assesses: all of D_C if their difficulty decides which ones
   /// are augmented, otherwise a tenth, from 20 to 500, for the report (not in the paper).
   ///
-  /// - Parameters:
-  ///   - cache: the size of D_C.
-  ///   - first: its size in the first iteration.
-  public func assessedCount(in iteration: Int, cache: Int, first: Int) -> Int {
-    guard iteration >= iterations || augmentsAll(cache: cache, first: first) else { return cache }
+  /// - Parameter cache: the size of D_C.
+  public func assessedCount(in iteration: Int, cache: Int) -> Int {
+    if iteration < iterations, usesDifficulty(cache: cache) { return cache }
     return min(cache, 500, isLegacy ? .max : max(20, cache / 10))
   }
 
   /// The instructions to assess, in id order.
   public func instructionsToAssess(in iteration: Int, pools: Pools) -> [Instruction] {
-    let count = assessedCount(in: iteration, cache: pools.cache.count, first: pools.imported)
+    let count = assessedCount(in: iteration, cache: pools.cache.count)
     if count == pools.cache.count { return pools.cache }
     var random = SeededRandom(seed: Seeds(run: seed).lastAssessed)
     return random.shuffled(pools.cache).prefix(count).sorted { $0.id < $1.id }
   }
 
-  /// The augmentor's seed instructions, in id order: every difficult one and as many easy ones,
-  /// then more easy ones up to `minNewInstructions` (default: the size of the user's dataset;
-  /// paper: 0). A limit on requests takes a random sample of them.
+  /// The augmentor's seed instructions, in id order.
+  ///
+  /// By default they are a random sample of the size of the user's dataset: for equal requests,
+  /// that did better than paying a judge to choose (docs/results.md). With `minNewInstructions`,
+  /// they are chosen as in the paper, and a limit on requests drops the easy ones first.
   ///
   /// - Parameter isUsable: false for an instruction that the teacher could not answer.
   public func instructionsToAugment(
@@ -32,20 +32,22 @@ extension Method {
     isUsable: (InstructionID) -> Bool
   ) -> [InstructionID] {
     let (pools, seed) = (state.pools, Seeds(run: self.seed).easySample(iteration: iteration))
-    let sources =
-      augmentsAll(cache: pools.cache.count, first: pools.imported)
-      ? pools.cache.map(\.id).filter(isUsable)
-      : chooseForAugmentation(
-        assessments.map { ($0.key, $0.value) }, atLeast: minNewInstructions ?? pools.imported,
-        seed: seed
-      ).all
+    let limit = sourcesMax(requests: state.plan?.perIteration)
     var random = SeededRandom(seed: seed, "limit")
-    return random.shuffled(sources).prefix(sourcesMax(requests: state.plan?.perIteration)).sorted()
+    guard usesDifficulty(cache: pools.cache.count) else {
+      let count = minNewInstructions == nil ? min(limit, pools.imported) : limit
+      return random.shuffled(pools.cache.map(\.id).filter(isUsable)).prefix(count).sorted()
+    }
+    let choice = chooseForAugmentation(
+      assessments.map { ($0.key, $0.value) }, atLeast: minNewInstructions ?? pools.imported,
+      seed: seed)
+    return (random.shuffled(choice.difficult) + random.shuffled(choice.easy)).prefix(limit).sorted()
   }
 
-  /// No difficulty is below that of two perfect answers.
-  private func augmentsAll(cache: Int, first: Int) -> Bool {
-    !isLegacy && (minNewInstructions ?? first >= cache || threshold <= 1 / scoreRange.upperBound)
+  /// False by default, and if the paper's rule would choose every instruction: no difficulty is
+  /// below that of two perfect answers.
+  private func usesDifficulty(cache: Int) -> Bool {
+    isLegacy || (minNewInstructions ?? cache) < cache && threshold > 1 / scoreRange.upperBound
   }
 }
 

@@ -104,7 +104,6 @@ extension ProposalRejection {
     case .form(let problem): problem
     case .tooSimilar: "near-duplicate"
     case .failed: "no reply"
-    case .notSelected: "not selected"
     }
   }
 }

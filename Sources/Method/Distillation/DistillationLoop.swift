@@ -61,9 +61,10 @@ extension RunPhase {
     case .assessing(let iteration):
       iteration < iterations ? .augmenting(iteration: iteration) : .finished
 
-    // Section 3.3.3. Difficult and easy instructions → the augmentor's new instructions → a ROUGE-L
-    // filter (`admit`). Those that pass replace D_T and join D_C. They are about unused pretraining
-    // images, if there are any (`freshImages`; paper: the source instruction's image).
+    // Section 3.3.3. Random instructions (paper: the difficult ones and as many easy ones) → the
+    // augmentor's new instructions → a ROUGE-L filter (`admit`). Those that pass replace D_T and
+    // join D_C. They are about unused images, if there are any (`freshImages`; paper: the source
+    // instruction's image).
     case .augmenting(let iteration): .answering(iteration: iteration + 1)
 
     case .finished: .finished

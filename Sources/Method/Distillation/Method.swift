@@ -69,8 +69,8 @@ public struct Method: Hashable, Codable, Sendable {
   public var iterations: Int
   /// τ: an instruction is difficult iff its eq. 6 score reaches this.
   public var threshold: Double
-  /// The minimum number of new instructions that an iteration requests; nil means the initial pool
-  /// size. 0 augments only the difficult ones and as many easy ones, as in the paper.
+  /// If set, an iteration augments the difficult instructions, as many easy ones, and more of
+  /// those up to this number (paper: 0). Nil augments a random sample of the initial pool's size.
   public var minNewInstructions: Int?
   /// A new instruction is rejected if its ROUGE-L with one about the same image reaches this.
   public var rougeLMax: Double
@@ -89,9 +89,8 @@ public struct Method: Hashable, Codable, Sendable {
 
   /// The most requests to teacher and augmentor together; nil for no limit. A task has its own.
   public var maxTeacherRequests: Int?
-  public var selection: SelectionRule? = .margin
-  /// Candidates that the student answers for each one that is selected. Nil means
-  /// `givenCandidatesPerAnswer` for the user's, and 1 for the augmentor's, which cost a request.
+  public var selection: SelectionRule? = .random
+  /// Candidates that the student answers for each one that is selected; nil for the default.
   public var candidatesPerAnswer: Int?
   /// Whether the judge has to pass a `JudgeTrial`.
   public var checksJudge: Bool? = true
@@ -143,10 +142,11 @@ extension Method {
         counts.append(shares?.first ?? first)
         continue
       }
+      if shares?.perIteration == 0 { break }
       let requested = min(
         last, minNewInstructions ?? first, sourcesMax(requests: shares?.perIteration))
       let selected = shares.flatMap { $0.candidates > 0 ? $0.perIteration : nil }
-      counts.append(last + (selected ?? requested / proposalsPerAnswer))
+      counts.append(last + (selected ?? requested))
     }
     return counts
   }

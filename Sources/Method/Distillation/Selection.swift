@@ -9,8 +9,6 @@ public enum SelectionRule: String, Hashable, Codable, Sendable, CaseIterable {
   case random
   /// The smallest `GenerationResult.margin` first.
   case margin
-  /// Two thirds by margin, and one third at random.
-  case mixed
 
   /// Chooses `count` candidates, or all if there are fewer.
   ///
@@ -21,16 +19,16 @@ public enum SelectionRule: String, Hashable, Codable, Sendable, CaseIterable {
   public func select(_ count: Int, margins: [Int: Float], seed: UInt64) -> [Int] {
     var random = SeededRandom(seed: seed, "ties")
     let order = random.shuffled(margins.sorted { $0.key < $1.key })
-    let drawn = self == .random ? count : self == .mixed ? count / 3 : 0
-    let ranked = order.dropFirst(drawn).sorted { $0.value < $1.value }
-    return (order.prefix(drawn) + ranked.prefix(count - drawn)).map(\.key).sorted()
+    let ranked = self == .random ? order : order.sorted { $0.value < $1.value }
+    return ranked.prefix(count).map(\.key).sorted()
   }
 }
 
 /// How a limit on requests is divided among the iterations.
 ///
 /// If it covers the user's instructions, the first iteration takes them all, and the others share
-/// the rest for augmentation. Otherwise every iteration takes an equal number of them.
+/// the rest for augmentation, unless a share is below a tenth of the first: that is not worth
+/// another round of fine-tuning. Otherwise every iteration takes an equal number of them.
 public struct RequestShares: Hashable, Sendable {
   /// The user's instructions that the teacher answers in the first iteration.
   public var first: Int
@@ -45,11 +43,12 @@ public struct RequestShares: Hashable, Sendable {
   public init(_ requests: Int, given: Int, method: Method) {
     let (requests, later) = (max(0, requests), max(0, method.iterations - 1))
     if given <= requests {
-      (first, perIteration, candidates) = (given, (requests - given) / max(1, later), 0)
+      let share = (requests - given) / max(1, later)
+      (first, perIteration, candidates) = (given, 10 * share < given ? 0 : share, 0)
     } else {
       perIteration = requests / (later + 1)
       first = requests - later * perIteration
-      candidates = min(given - first, later * perIteration * method.givenPerAnswer)
+      candidates = min(given - first, method.candidateCount(for: later * perIteration))
     }
   }
 }
@@ -67,18 +66,16 @@ public struct RequestPlan: Hashable, Codable, Sendable {
 }
 
 extension Method {
-  private static let givenCandidatesPerAnswer = 8
+  public static let defaultCandidatesPerAnswer = 8
   public static let candidatesPerAnswerRange = 1...100_000
 
-  fileprivate var givenPerAnswer: Int { candidatesPerAnswer ?? Self.givenCandidatesPerAnswer }
-
-  /// New instructions that the augmentor writes for each one that the teacher answers.
-  public var proposalsPerAnswer: Int { selection == .random ? 1 : candidatesPerAnswer ?? 1 }
-
-  /// The augmentor's part of an iteration's requests; the teacher's answers need the rest.
-  func sourcesMax(requests: Int?) -> Int {
-    requests.map { $0 * proposalsPerAnswer / (proposalsPerAnswer + 1) } ?? .max
+  /// How many candidates the student scores to select this many.
+  fileprivate func candidateCount(for answers: Int) -> Int {
+    answers * (candidatesPerAnswer ?? Self.defaultCandidatesPerAnswer)
   }
+
+  /// The augmentor's half of an iteration's requests; the teacher's answers need the other.
+  func sourcesMax(requests: Int?) -> Int { requests.map { $0 / 2 } ?? .max }
 
   /// Draws the first iteration's instructions at random, and the candidates for the others.
   ///
@@ -107,7 +104,7 @@ extension Method {
     let used = Set(pools.cache.map(InstructionDraft.init))
     var random = SeededRandom(seed: Seeds(run: seed).selection(iteration: iteration))
     let unused = plan.candidates.indices.filter { !used.contains(plan.candidates[$0]) }
-    return random.shuffled(unused).prefix(plan.perIteration * givenPerAnswer).sorted()
+    return random.shuffled(unused).prefix(candidateCount(for: plan.perIteration)).sorted()
       .map { plan.candidates[$0] }
   }
 }

@@ -127,17 +127,32 @@ struct RoleEconomyTests {
     #expect(run.warnings.contains { $0.contains("31 of the teacher's first 32") })
   }
 
-  @Test("share an iteration's requests with the teacher", arguments: [(1, 15), (2, 10)])
-  func limit(candidates: Int, answers: Int) {
+  @Test("judge only a sample in later iterations too, unless the paper's rule is asked for")
+  func later() {
+    let run = run(change: { $0.iterations = 3 })
+    #expect(run.count(of: .judge) == 48 + 40 + 40 + 42 && run.pool.count == 210)
+  }
+
+  @Test("share an iteration's requests with the teacher")
+  func limit() {
     var input = testInput()
     input.requestPlan = RequestPlan(perIteration: 30, candidates: [])
-    let run = run(input, change: { $0.candidatesPerAnswer = candidates })
-    #expect(run.count(of: .augmentor) == 30 - answers)
-    #expect(run.count(of: .teacher) == 70 + answers)
-    let sources = run.jobs.filter { $0.purpose.role == .augmentor }.compactMap(\.purpose.question)
-    let leastSure = sources.sorted().suffix(answers).map {
-      Lineage.augmented(from: $0, iteration: 1)
+    let run = run(input)
+    #expect(run.count(of: .augmentor) == 15 && run.count(of: .teacher) == 70 + 15)
+  }
+
+  @Test("augment the difficult instructions first if the limit does not cover the easy ones")
+  func difficultFirst() {
+    var input = testInput()
+    input.requestPlan = RequestPlan(perIteration: 20, candidates: [])
+    let run = run(input, change: { $0.minNewInstructions = 0 }) { job in
+      if case .judgement(let id, _, _, _) = job.purpose, id.number > 10 {
+        "9 9"
+      } else {
+        replies(job)
+      }
     }
-    #expect(run.pool.suffix(answers).map(\.lineage) == leastSure)
+    let sources = run.jobs.filter { $0.purpose.role == .augmentor }.compactMap(\.purpose.question)
+    #expect(sources.map(\.number).sorted() == Array(1...10))
   }
 }

@@ -31,6 +31,11 @@ struct SelectionTests {
     if given > 100 { #expect(shares.first + later == 100 && shares.candidates >= later) }
   }
 
+  @Test("plans no later iteration that would add less than a tenth", arguments: [(83, 0), (76, 8)])
+  func remainder(given: Int, share: Int) {
+    #expect(RequestShares(100, given: given, method: Method(iterations: 4)).perIteration == share)
+  }
+
   @Test("begins with a random sample and with everything that is free")
   func first() {
     let given = (0..<100).map {

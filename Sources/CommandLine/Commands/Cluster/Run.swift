@@ -17,6 +17,12 @@ struct Run: AsyncParsableCommand {
       pass --student too: the student learns to follow instructions, which the teacher generates \
       unless you provide them.
 
+      With --selection margin, the teacher answers the items on which the student is least sure. \
+      On synthetic images, that saved a quarter of the teacher's answers, and took more CPU time; \
+      with real models, no gain has been shown. It has no effect with one iteration, or if \
+      --max-teacher-requests covers all your data. By default, the judge's scores only go into \
+      the report: choosing by them did not improve the student. See docs/results.md.
+
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
           --prompt "Which material is this?" --choices glass,paper,metal

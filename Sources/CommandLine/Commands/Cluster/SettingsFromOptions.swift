@@ -48,6 +48,11 @@ struct SettingsFromOptions: ParsableArguments {
   var iterations: Int?
   @Option(
     help: ArgumentHelp(
+      "How later iterations choose from the data that the limit does not cover (default: random).",
+      valueName: "rule"))
+  var selection: SelectionRule?
+  @Option(
+    help: ArgumentHelp(
       "Keep the images of each folder on one side of the validation split.", valueName: "folder"))
   var groupBy: String?
   @Option(
@@ -96,6 +101,11 @@ struct SettingsFromOptions: ParsableArguments {
         "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
     }
     if let iterations { try require("--iterations", iterations, in: 1...1_000) }
+    if selection == .margin, asked.prompt == nil ? maxTeacherRequests == nil : iterations ?? 1 == 1
+    {
+      let needed = asked.prompt == nil ? "--max-teacher-requests" : "--iterations, such as 3"
+      throw ValidationError("--selection margin has no effect without \(needed).")
+    }
     if let groupBy, groupBy != "folder" { throw ValidationError("--group-by takes only `folder`.") }
     if let prices, !isServer || prices.count != 2 || !prices.allSatisfy((0...1e9).contains) {
       throw ValidationError(
@@ -187,8 +197,10 @@ struct SettingsFromOptions: ParsableArguments {
   /// A task has its limit on requests under `task:`.
   private var loopSettings: String {
     let limit = asked.prompt == nil ? maxTeacherRequests : nil
-    let members: [String] = [("iterations", iterations), ("max_teacher_requests", limit)]
-      .compactMap { key, value in value.map { "\(key): \($0)" } }
+    let values: [(String, Any?)] = [
+      ("iterations", iterations), ("max_teacher_requests", limit), ("selection", selection),
+    ]
+    let members = values.compactMap { key, value in value.map { "\(key): \($0)" } }
     var text = members.isEmpty ? "" : "method: { \(members.joined(separator: ", ")) }\n"
     if let tokens = asked.maxTokens { text += "max_new_tokens: { answer: \(tokens) }\n" }
     return text

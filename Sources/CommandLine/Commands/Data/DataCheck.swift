@@ -72,7 +72,9 @@ struct DataCheck: AsyncParsableCommand {
     guard let trialInputs, trial > 0 else { return found }
     let estimate = try await estimate(settings, inputs, trialInputs, check, scratch: scratch)
     found.seconds = estimate
-    if !facts.json { printFact(found.timeText(iterations: settings.loopMethod.iterations)) }
+    if !facts.json {
+      printFact(found.timeText(iterations: settings.loopMethod(for: inputs).iterations))
+    }
     return found
   }
 
@@ -120,7 +122,7 @@ struct DataCheck: AsyncParsableCommand {
     }
     return TimeEstimate(
       trials: trials.suffix(2), conversations: conversations, questions: inputs.questions,
-      firstInstructions: inputs.firstInstructions, method: settings.loopMethod,
+      firstInstructions: inputs.firstInstructions, method: settings.loopMethod(for: inputs),
       trainOn: settings.trainOn)
   }
 }

@@ -19,21 +19,21 @@ struct ServerRequests: Encodable {
 
   /// One estimate for each role that is served by an endpoint.
   static func all(_ settings: ClusterSettings, _ inputs: InputReport) -> [ServerRequests] {
-    let iterations = settings.loopMethod.iterations
+    let method = settings.loopMethod(for: inputs)
     let evaluated = inputs.sources.filter { source in
       settings.evaluate.contains { $0.path == source.file }
     }.reduce(0) { $0 + $1.records - $1.skipped }
-    let questions = settings.loopMethod.instructionsByIteration(first: inputs.questions)
+    let questions = method.instructionsByIteration(first: inputs.questions)
     let all = questions.last ?? 0
     let judged = zip(1..., questions).map {
-      settings.method.assessedCount(in: $0, cache: $1, first: inputs.questions)
+      settings.method.assessedCount(in: $0, cache: $1)
     }.reduce(0, +)
     let tested = min(inputs.questions, JudgeTrial.pairsRange.upperBound)
     let isTested = settings.method.checksJudge == true && JudgeTrial.pairsRange.contains(tested)
     // With no minimum, as in the paper, assume one variant of each initial instruction.
     let new =
-      settings.method.minNewInstructions == 0
-      ? inputs.questions * max(0, iterations - 1) : all - min(all, inputs.questions)
+      method.minNewInstructions == 0 && method.maxTeacherRequests == nil
+      ? inputs.questions * max(0, method.iterations - 1) : all - min(all, inputs.questions)
     let (answers, first) = (all + inputs.validation + evaluated, inputs.firstInstructions ?? 0)
     let judgements = settings.scores == .agreement ? 0 : 2 * (judged + (isTested ? tested : 0))
     let limits = settings.maxTokens
@@ -69,8 +69,9 @@ struct ServerRequests: Encodable {
 
 extension ClusterSettings {
   /// The method for estimates. A task is estimated as one iteration on all its training images.
-  var loopMethod: Distillation.Method {
+  func loopMethod(for inputs: InputReport) -> Distillation.Method {
     var method = method
+    method.maxTeacherRequests = inputs.requestsForTraining
     if task != nil { method.iterations = 1 }
     return method
   }

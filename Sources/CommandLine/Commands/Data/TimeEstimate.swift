@@ -56,9 +56,9 @@ struct TimeEstimate: Encodable, Equatable {
     func duration(_ number: Int, of counts: [Int]) -> Range {
       let all = counts[number]
       let old = number > 0 ? counts[number - 1] : 0
-      let assessed = method.assessedCount(in: number + 1, cache: all, first: questions)
+      let assessed = method.assessedCount(in: number + 1, cache: all)
       var range = time("assessing", assessed) {
-        method.assessedCount(in: method.iterations, cache: $0.questions, first: $0.questions)
+        method.assessedCount(in: method.iterations, cache: $0.questions)
       }
       if trainOn == .all, old > 0 { range = range + time("tuning", old, of: \.questions) }
       if all == old { return range }

@@ -302,7 +302,6 @@ private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
   case (.studentAnswer(_, let own), .assessing(let present)),
     (.judgement(_, let own, _, _), .assessing(let present)),
     (.newInstruction(_, let own), .augmenting(let present)),
-    (.candidate(_, let own), .augmenting(let present)),
     (.candidate(_, let own), .selecting(let present)),
     (.evaluation(_, _, _, let own), .evaluating(let present)),
     (.fineTuning(let own), .fineTuning(let present)):
