@@ -72,14 +72,18 @@ struct SelectionRunTests {
         teacher: { endpoint: "\(server.url)", model: m }
         student: { path: \(TaskTrial.models)/student, chat_template: plain }
       data: { images: data/images, instructions: written.json, instructions_per_image: 1 }
-      method: { iterations: 3, max_teacher_requests: 128 }
+      method: { iterations: 3, max_teacher_requests: 158, selection: margin }
       max_new_tokens: { answer: 4 }
+      evaluate: [ { name: exact-match, path: test.jsonl } ]
       """)
+    let items = (1...30).map { #"{"id": "\#($0)", "question": "is it \#($0) ?", "answer": "no"}"# }
+    _ = try trial.folder.write("test.jsonl", items.joined(separator: "\n"))
     let options = ["--config", config, "--dir", trial.folder.path("run")]
     let (forecast, _) = try await trial.comd(more: ["data", "check", "--trial", "0"] + options)
-    #expect(forecast.contains(/teacher .* 80\s/) && forecast.contains(/augmentor .* 40\s/))
-    try await trial.comd(more: ["run"] + options)
-    #expect((120...128).contains(server.requests.count))
+    #expect(forecast.contains(/teacher .* 110\s/) && forecast.contains(/augmentor .* 40\s/))
+    let (_, log) = try await trial.comd(more: ["run"] + options)
+    #expect(log.contains("`selection: margin` has no effect"))
+    #expect((150...158).contains(server.requests.count))
     let store = try RunStore(reading: trial.folder.path("run"))
     let images = try (1...3).flatMap { try store.instructions(iteration: $0).flatMap(\.images) }
     #expect(images.count == 60 && Set(images).count == 60)

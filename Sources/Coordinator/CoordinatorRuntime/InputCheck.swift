@@ -74,7 +74,6 @@ public final class InputCheck: Sendable {
       models.append((checked, named.chatTemplate))
       if role == .student { student = checked }
     }
-    let pool = readPool(preparation, models, &report)
     var evaluationSets: [LoadedEvaluationSet] = []
     for (evaluation, name) in zip(settings.evaluate, settings.evaluationTitles) {
       do {
@@ -86,15 +85,17 @@ public final class InputCheck: Sendable {
         report.add(error, name, evaluation.path)
       }
     }
+    let evaluated = evaluationSets.teacherRequests
+    let evaluationSources = report.sources
+    report.sources = []
+    let pool = readPool(preparation, models, evaluated: evaluated, &report)
+    report.sources += evaluationSources
     var first = pool
     if let limit = settings.method.maxTeacherRequests, !pool.isEmpty {
-      let evaluated = evaluationSets.map {
-        $0.asked.items.count + ($0.likelihood?.items.count ?? 0)
-      }
       let (asked, validation) = (report.firstInstructions, report.validation)
       let requests = attempt {
         try preparation.requestsForTraining(
-          of: limit, firstInstructions: asked, evaluated: evaluated.reduce(validation, +))
+          of: limit, firstInstructions: asked, evaluated: evaluated + validation)
       }
       report.requestsForTraining = requests
       if let requests {
@@ -124,13 +125,13 @@ public final class InputCheck: Sendable {
   }
 
   private func readPool(
-    _ preparation: Preparation, _ models: [(CheckedModel, ChatTemplate)],
+    _ preparation: Preparation, _ models: [(CheckedModel, ChatTemplate)], evaluated: Int,
     _ report: inout InputReport
   ) -> [Instruction] {
     let file = settings.data.instructions
     do {
       let pool: Preparation.ImportedPool
-      if let first = try preparation.readImageFolder(for: models) {
+      if let first = try preparation.readImageFolder(for: models, evaluated: { evaluated }) {
         report.sources.append(
           InputReport.Source(
             first.skipped.phase, settings.data.images, records: first.files, first.skipped))

@@ -14,14 +14,18 @@ extension Preparation {
 
   /// Reads the image folder, and checks what can be checked before the teacher is paid.
   ///
-  /// - Parameter models: the local models, the teacher first if it is one of them.
+  /// - Parameters:
+  ///   - models: the local models, the teacher first if it is one of them.
+  ///   - evaluated: the teacher's requests for the evaluation sets.
   /// - Returns: nil if the run has instructions.
-  func readImageFolder(for models: [(CheckedModel, ChatTemplate)]) throws -> FirstInstructions? {
+  func readImageFolder(for models: [(CheckedModel, ChatTemplate)], evaluated: () throws -> Int)
+    throws -> FirstInstructions?
+  {
     guard let perImage = settings.instructionsToGenerate, try !store.phase().hasPool else {
       return nil
     }
     for (model, _) in models { try model.requireVision() }
-    var first = try readImages(perImage: perImage)
+    var first = try readImages(perImage: perImage, evaluated: evaluated())
     guard let image = first.plan.images.first else {
       throw PreparationError.noImages(
         folder: settings.data.images, first: first.skipped.records.first)
@@ -55,9 +59,10 @@ extension Preparation {
   }
 
   /// Skips files that cannot be decoded, and copies of an earlier file.
-  private func readImages(perImage: Int) throws -> FirstInstructions {
+  private func readImages(perImage: Int, evaluated: Int) throws -> FirstInstructions {
     let listing = try ImageListing(folder: settings.data.images)
-    let names = imagesWithinLimit(listing.images.map(\.text), perImage: perImage)
+    let names = imagesWithinLimit(
+      listing.images.map(\.text), perImage: perImage, evaluated: evaluated)
     var first = FirstInstructions(
       settings: settings, plan: BootstrapPlan(images: [], perImage: perImage), files: listing.files,
       skipped: SkippedRecords(phase: Self.imageFolderTitle))

@@ -49,6 +49,12 @@ extension Preparation {
         each of the \(settings.method.iterations - 1) later iterations selects \
         \(plan.perIteration) more from \(plan.candidates.count) candidates, \(rule)
         """)
+    } else if settings.method.selection == .margin, input.bootstrap == nil {
+      log.warning(
+        """
+        `selection: margin` has no effect: it needs several iterations, and a task with more \
+        images, or a file with more instructions, than max_teacher_requests covers
+        """)
     }
     // Until the run starts, its settings may change, and leave an earlier plan behind.
     if try plan != nil || store.fact(Fact.requestPlan) != nil {
@@ -87,9 +93,12 @@ extension Preparation {
 
   /// A random sample of the images, in their order, whose first instructions and answers take one
   /// iteration's share of the limit.
-  func imagesWithinLimit(_ names: [String], perImage: Int) -> [String] {
+  ///
+  /// - Parameter evaluated: the items of the evaluation sets.
+  func imagesWithinLimit(_ names: [String], perImage: Int, evaluated: Int) -> [String] {
     guard let limit = settings.method.maxTeacherRequests else { return names }
-    let share = (limit - settings.spareTeacherRequests) / max(1, settings.method.iterations)
+    let left = limit - settings.spareTeacherRequests - evaluated
+    let share = left / max(1, settings.method.iterations)
     let count = max(1, share / (2 * perImage))
     if count >= names.count { return names }
     log.info("max_teacher_requests allows first instructions for \(count) of \(names.count) images")
@@ -102,5 +111,12 @@ extension RunStore {
   func requestPlan() throws -> RequestPlan? {
     let stored: RequestPlan?? = try largeValue(Fact.requestPlan)
     return stored ?? nil
+  }
+}
+
+extension [LoadedEvaluationSet] {
+  /// The requests that the teacher gets for these sets.
+  var teacherRequests: Int {
+    map { $0.asked.items.count + ($0.likelihood?.items.count ?? 0) }.reduce(0, +)
   }
 }

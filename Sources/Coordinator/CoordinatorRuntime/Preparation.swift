@@ -58,14 +58,17 @@ struct Preparation {
       preconditionFailure("every run has a teacher and a student")
     }
     log.info("teacher \(teacher), student \(studentDigest)")
-    let first = try readImageFolder(for: models)
+    lazy var loaded = Result {
+      try zip(settings.evaluate, settings.evaluationTitles).map {
+        try readEvaluationSet($0, titled: $1, for: models)
+      }
+    }
+    let first = try readImageFolder(for: models) { try loaded.get().teacherRequests }
     let imported = begun || first != nil ? nil : try readPool(for: models)
     var pool = imported?.instructions ?? []
     let validation = try validationSet(imported?.validation ?? [])
     if begun { try checkImages() } else if first == nil, settings.task == nil { tell(of: pool) }
-    let evaluationSets = try zip(settings.evaluate, settings.evaluationTitles).map {
-      try readEvaluationSet($0, titled: $1, for: models)
-    }
+    let evaluationSets = try loaded.get()
     try checkVision(models.map(\.0), asked: pool, evaluationSets)
     let weighed = evaluationSets.filter { $0.likelihood != nil }
     try fileDigests.save()
@@ -97,6 +100,16 @@ struct Preparation {
       log.warning("none of the \(pool.count) instructions has an image")
     } else {
       log.info("\(pool.count) instructions, \(shown) of them with an image")
+    }
+    if settings.reading.instructionsPerImage != nil,
+      (try? store.fact(Fact.firstInstructions)) == nil
+    {
+      log.info(
+        """
+        using the existing \(settings.data.instructions), which is about \
+        \(Set(pool.flatMap(\.images)).count) training images; delete it to generate instructions \
+        for more
+        """)
     }
     let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
     if followUps > 0 {

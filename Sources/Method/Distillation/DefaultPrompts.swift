@@ -70,9 +70,10 @@ public func defaultPrompt(_ role: PromptRole) -> String {
     """
   case .tasks:
     """
-    conversation: a "What" or "How many" question about the objects
+    conversation: a question about the appearance of the main subject
     detail: a question about the details of the scene and its setting
-    complex: a "Why" or "How" question that needs reasoning
+    complex: a question about what is happening, which needs reasoning but can be answered by \
+    looking closely
     """
   }
 }

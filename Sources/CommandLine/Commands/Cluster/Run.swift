@@ -19,9 +19,9 @@ struct Run: AsyncParsableCommand {
 
       With --selection margin, the teacher answers the items on which the student is least sure. \
       On synthetic images, that saved a quarter of the teacher's answers, and took more CPU time; \
-      with real models, no gain has been shown. It has no effect with one iteration, or if \
-      --max-teacher-requests covers all your data. By default, the judge's scores only go into \
-      the report: choosing by them did not improve the student. See docs/results.md.
+      with real models, no gain has been shown. It needs several --iterations, and more images \
+      (with --prompt) or instructions than --max-teacher-requests covers. By default, the judge's \
+      scores only go into the report: choosing by them did not help. See docs/results.md.
 
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
@@ -55,7 +55,8 @@ struct Run: AsyncParsableCommand {
     }
     if config != nil, inPlaceOfSettings.isUsed {
       throw ValidationError(
-        "--config cannot be combined with --teacher, --student, --images or a task's options.")
+        "--config cannot be combined with --teacher, --images, --iterations or the other options "
+          + "under \"without a config file\" in --help: set them in that file.")
     }
   }
 

@@ -37,7 +37,8 @@ struct SettingsFromOptions: ParsableArguments {
   var labels: [String] = []
   @Option(
     help: ArgumentHelp(
-      "The most requests that the teacher gets in the whole run (with --prompt, default: "
+      "The most requests that the teacher gets in the whole run, apart from retries of failed "
+        + "ones (with --prompt, default: "
         + "\(TaskSettings.defaultMaxTeacherRequests)).",
       valueName: "count"))
   var maxTeacherRequests: Int?
@@ -101,11 +102,6 @@ struct SettingsFromOptions: ParsableArguments {
         "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
     }
     if let iterations { try require("--iterations", iterations, in: 1...1_000) }
-    if selection == .margin, asked.prompt == nil ? maxTeacherRequests == nil : iterations ?? 1 == 1
-    {
-      let needed = asked.prompt == nil ? "--max-teacher-requests" : "--iterations, such as 3"
-      throw ValidationError("--selection margin has no effect without \(needed).")
-    }
     if let groupBy, groupBy != "folder" { throw ValidationError("--group-by takes only `folder`.") }
     if let prices, !isServer || prices.count != 2 || !prices.allSatisfy((0...1e9).contains) {
       throw ValidationError(
@@ -188,10 +184,10 @@ struct SettingsFromOptions: ParsableArguments {
     return path
   }
 
-  /// Whether the default batch size of 128 would give an iteration fewer than about 20 steps.
+  /// Whether the default batch size of 16 would give an iteration fewer than about 20 steps.
   private func hasFewSamples(_ images: String) -> Bool {
     let count = (try? ImageListing(folder: images))?.images.count ?? 0
-    return (1..<2_560).contains(count) || (maxTeacherRequests ?? .max) < 10_000
+    return (1..<320).contains(count) || (maxTeacherRequests ?? .max) < 10_000
   }
 
   /// A task has its limit on requests under `task:`.
