@@ -18,5 +18,6 @@ for seed in "${@:3}"; do
   "$comd" run --config "$work/$seed.yaml" --dir "$work/$seed" --workers 1 --threads 1 \
     2>"$work/$seed.log"
   "$comd" eval --model "$work/$seed/student" --chat-template plain --threads 1 \
-    exact-match "$work/data-120/evaluation.jsonl"
+    --max-new-tokens 72 --answers "$work/$seed-answers" \
+    exact-match --data "$work/data-120/evaluation.jsonl"
 done

@@ -3,7 +3,8 @@
 
 usage: selection.py [--comd FILE] [--work DIR] [--seeds N...] [--arms NAME...]
 
-Appends each trial to selection.jsonl and skips those that it has.
+Appends each trial to selection.jsonl and skips those that it has. Its arms `mixed` and
+`augment-paper-margin` lost, and were deleted from comd; the commit that added this file has them.
 """
 
 import argparse
@@ -27,12 +28,8 @@ PAPER = OPEN | {"method.min_new_instructions": 0, "method.iterations": 4}
 ARMS = {
     "random": LIMIT | {"method.selection": "random"},
     "margin": LIMIT | {"method.selection": "margin"},
-    "mixed": LIMIT | {"method.selection": "mixed"},
-    # Asking for more instructions than there are makes the augmentor's sources a random sample.
-    "augment-random": OPEN | LIMIT | {"method.min_new_instructions": BUDGET},
+    "augment-random": OPEN | LIMIT,
     "augment-paper": PAPER,
-    "augment-paper-margin": PAPER
-    | {"method.selection": "margin", "method.candidates_per_answer": 2},
 }
 # The requests on which the student of an iteration depends. Equal requests are sent only once.
 REQUESTS = """

@@ -107,7 +107,7 @@ def trial(experiment, arm, labels):
         "wrong_answers": sum(answers[(pool / i).read_bytes()] != labels[i] for i in trained),
         "agreement": run.validation_agreement(found),
         "steps": sum(iteration["tuning"]["steps"] for iteration in found["iterations"]),
-        "student": found["student"],
+        "student": {key: found["student"][key] for key in ("iteration", "weights_sha256")},
         "worker_seconds": {cost["phase"]: tasks.busy_seconds(cost) for cost in found["costs"]},
         "minutes": round(minutes, 1),
         "machine": run.machine.description(),

@@ -93,11 +93,11 @@ def imagenette_table(lines):
         gain = "" if line is lines[0] else difference(paired | {"only_one_correct": differing})
         agreement = ", ".join(f"{100 * value:.0f}" for value in line["agreement"])
         wrong = f"{line['wrong_answers']} of {line['answers']}"
-        seconds = line["worker_seconds"]
-        minutes = (sum(seconds.values()) - seconds.get("pretraining", 0)) / 60
-        rows.append([line["arm"], percent(correct, images), gain, agreement, wrong, f"{minutes:.0f}"])
+        scoring = sum(s for phase, s in line["worker_seconds"].items() if "selecting" in phase)
+        cells = [percent(correct, images), gain, agreement, wrong, f"{scoring / 60:.0f}"]
+        rows.append([line["arm"], *cells])
     header = ["arm", "test accuracy, %", "against random", "validation agreement by iteration, %"]
-    return table([*header, "wrong answers of the teacher", "worker minutes"], rows)
+    return table([*header, "wrong answers of the teacher", "minutes of scoring"], rows)
 
 
 def main():
