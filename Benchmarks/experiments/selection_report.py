@@ -102,7 +102,7 @@ def imagenette_table(lines):
 
 def main():
     lines = sorted(report.read(report.HERE / "selection.jsonl"), key=lambda line: line["seed"])
-    names = "random margin mixed augment-random augment-paper augment-paper-margin".split()
+    names = ["random", "margin", "mixed", "augment-random", "augment-paper", "augment-paper-margin"]
     arms = {name: [line for line in lines if line["arm"] == name] for name in names}
     (report.DOCS / "results/selection.svg").write_text(plot(arms))
     sections = {
