@@ -7,15 +7,20 @@ IMPORT_CHECK := --explicit-target-dependency-import-check error
 RELEASE := -c release $(IMPORT_CHECK) -Xswiftc -enable-testing -Xswiftc -gline-tables-only -Xcc -gline-tables-only
 TESTS := $(RELEASE) --disable-testable-imports
 COMD := .build/release/comd
-RUFF_VERSION := 0.17.8
-RUFF_VENV := .build/ruff-$(RUFF_VERSION)
-RUFF := $(RUFF_VENV)/bin/ruff
+# .build/venv-NAME has the Python packages of scripts/requirements/NAME.txt.
+VENV := .build/venv
+RUFF := $(VENV)-lint/bin/ruff
+# Without the packages of that environment, the tests that need them are skipped.
+TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(VENV)-test/bin/python || echo python3)
+TEST_PACKAGE = PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts" \
+	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
-	operations slurm engines models client dashboard monitoring bench package clean
+	operations slurm engines models client dashboard monitoring bench package wheel clean test-tools test-package test-install \
+	site references llama-cpp ollama transformers kubernetes tensorboard arm64
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
 
 packages: ## install missing Debian packages
 	@scripts/packages.sh
@@ -33,6 +38,12 @@ test: export COMPILE_FUZZ_TARGETS = 1
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
+	$(if $(ONLY),,$(TEST_PACKAGE))
+
+test-tools: $(VENV)-test/ready ## install datasets and TensorBoard for `make test`
+
+test-package: build ## test the Python module, README's quick start and the tutorial
+	$(TEST_PACKAGE)
 
 test-python: ## run the unit tests of the Python scripts
 	@command -v python3 >/dev/null || scripts/packages.sh python3
@@ -42,21 +53,32 @@ test-python: ## run the unit tests of the Python scripts
 demo: build ## run competitive distillation on the built-in Shapes dataset
 	@scripts/demo.sh $(COMD)
 
-docs: build ## regenerate the tables in docs/ from comd's output
-	@scripts/tables.py --comd $(COMD) docs/training.md
+docs: references $(VENV)-docs/ready ## regenerate references and screenshots, and build the site
+	@scripts/packages.sh chromium fonts-dejavu-core
+	$(VENV)-docs/bin/python scripts/screenshots.py --comd $(COMD)
+	$(MAKE) site
+
+references: build ## regenerate the pages and tables of docs/ that quote comd's output
+	scripts/tables.py --comd $(COMD) docs/training.md
+	scripts/references.py --comd $(COMD)
+
+site: $(VENV)-docs/ready ## build the site from docs/ as it is: .build/site
+	$(VENV)-docs/bin/mkdocs build --strict
 
 # Debian ships Python's venv support as a separate package.
-$(RUFF):
-	python3 -m venv --clear $(RUFF_VENV) >/dev/null 2>&1 || \
-		{ scripts/packages.sh python3-venv && /usr/bin/python3 -m venv --clear $(RUFF_VENV); }
-	$(RUFF_VENV)/bin/python -m pip install --quiet ruff==$(RUFF_VERSION)
+$(VENV)-%/ready: scripts/requirements/%.txt
+	python3 -m venv --clear $(@D) >/dev/null 2>&1 || \
+		{ scripts/packages.sh python3-venv && /usr/bin/python3 -m venv --clear $(@D); }
+	$(@D)/bin/python -m pip install --quiet --no-compile -r $<
+	@touch $@
 
-lint: $(RUFF) ## check the formatting of Swift and Python, and lint both
+lint: $(VENV)-lint/ready ## check the formatting of Swift and Python, and lint both
 	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift
 	$(RUFF) format --check
 	$(RUFF) check
+	$(VENV)-lint/bin/mypy --strict --ignore-missing-imports --cache-dir .build/mypy python/comd
 
-format: $(RUFF) ## format the Swift and Python sources
+format: $(VENV)-lint/ready ## format the Swift and Python sources
 	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift
 	$(RUFF) check --select I --fix
 	$(RUFF) format
@@ -92,6 +114,21 @@ engines: build ## test runs with transformers, TRL and llama.cpp, if $COMD_PYTHO
 models: dev ## compare models with transformers and llama.cpp from $COMD_PYTHON (MODELS="FOLDER...")
 	@$${COMD_PYTHON:-python3} scripts/models.py --comd $(COMD) $(MODELS)
 
+llama-cpp: build ## test llama.cpp's server as a teacher, or with STUDENT=FOLDER, on IMAGES=FOLDER
+ollama: build ## the same for Ollama
+transformers: build ## the same for `transformers serve`
+llama-cpp ollama transformers:
+	@scripts/servers.py $@ --comd $(COMD) $(if $(IMAGES),--images '$(IMAGES)') $(if $(STUDENT),--student '$(STUDENT)')
+
+kubernetes: ## submit deploy/kubernetes to a real API server, at the restricted Pod Security level
+	@scripts/kubernetes.py
+
+tensorboard: build ## read a run's event files with TensorBoard
+	$(TEST_PACKAGE) -p test_tensorboard.py
+
+arm64: ## cross-compile the kernels, and compare their results under QEMU with this machine's
+	@scripts/arm64.sh
+
 client: build ## test `comd serve` with the `openai` client from $COMD_PYTHON
 	@$${COMD_PYTHON:-python3} scripts/openai_client.py --comd $(COMD)
 
@@ -105,10 +142,18 @@ bench: dev ## benchmark comd against its peers and write Benchmarks/RESULTS.md (
 	@Benchmarks/peers/setup.sh
 	@python3 Benchmarks/run.py --comd $(COMD) $(if $(QUICK),--quick) $(ROWS)
 
-check: lint build test sanitize fuzz simulate damage hostile ## run all pre-release checks
+check: lint site test-tools test sanitize fuzz simulate damage hostile ## run all pre-release checks
 
-package: build ## build a Debian package for machines without Swift: .build/comd_*.deb
-	@scripts/package-deb.sh $(COMD) .build
+package: build ## build a Debian package for machines without Swift: dist/comd_*.deb
+	@scripts/packages.sh chrpath dpkg-dev python3
+	@scripts/package-deb.sh $(COMD) dist
+
+wheel: build $(VENV)-wheel/ready ## build a wheel with the program and the Python module: dist/comd-*.whl
+	@PATH="$(abspath $(VENV)-wheel/bin):$$PATH" scripts/package-wheel.sh $(COMD) dist
+
+test-install: wheel package ## run the tutorial from both packages in a minimal Debian (needs root)
+	@scripts/packages.sh debootstrap
+	@scripts/test-install.sh dist
 
 clean:
 	swift package clean

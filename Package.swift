@@ -88,11 +88,11 @@ let package = Package(
     .library(name: "WireFormat", targets: ["WireFormat"]),
   ],
   dependencies: [
-    .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-    .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-    .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-    .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-    .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
+    .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+    .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
+    .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+    .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+    .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
   ],
   targets: [
     // What all others share.
@@ -206,7 +206,10 @@ let package = Package(
       ]),
 
     // The built-in example world.
-    module("Shapes", ["Domain", "Formats"], settings: strict),
+    cModule("Shapes", "CShapesModels"),
+    .target(
+      name: "Shapes", dependencies: ["Domain", "ChatTemplates", "Formats", "CShapesModels"],
+      exclude: ["CShapesModels"], swiftSettings: strict),
 
     // The system's libraries.
     cModule("System", "COpenBLAS"),

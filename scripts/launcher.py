@@ -73,6 +73,11 @@ def shapes_config(data, coordinator="{ dashboard: none }", replacements=None):
     return text
 
 
+def code_blocks(document, language):
+    """Returns the fenced code of one language in a document of the repository, as one program."""
+    return "".join(re.findall(f"(?ms)^```{language}\n(.*?)^```", (TOP / document).read_text()))
+
+
 def kill_session(process):
     """Kills a process and what is left of its session, such as the workers of `comd run`."""
     if process.returncode is not None and os.path.exists(f"/proc/{process.pid}"):
@@ -142,6 +147,19 @@ class Run:
         """Starts `comd run`: a coordinator that starts its own workers."""
         arguments = ["--config", self.config, "--dir", self.dir, "--workers", workers, *flags]
         return self.start(COORDINATOR, self.comd, "run", *arguments, **options)
+
+    def serve(self, model):
+        """Starts `comd serve`, and returns its URL."""
+        self.start("server", self.comd, "serve", model, "--port=0")
+        url = re.compile(r"http://\S+/v1")
+        return self.wait_until("its URL", lambda: url.search(self.log("server")), name="server")[0]
+
+    def shell(self, script, timeout=300):
+        """Runs a document's commands, with a free port in place of 8000. Returns their output."""
+        script = re.sub(r"\b8000\b", str(free_ports(1)[0]), script)
+        if self.start("shell", "bash", "-e", "-c", script).wait(timeout):
+            raise self.error("a command failed", "shell")
+        return self.log("shell")
 
     def is_running(self, name=COORDINATOR):
         return name in self.processes and self.processes[name].poll() is None

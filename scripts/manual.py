@@ -64,7 +64,15 @@ def meaning(argument):
         default = "the number of cores"  # --help shows the build machine's count
     if default:
         parts.append(f"(default: {default})")
-    return roff(" ".join(filter(None, parts)))
+    return " ".join(filter(None, parts))
+
+
+def shown_arguments(command):
+    return [
+        argument
+        for argument in command.get("arguments", [])
+        if argument["shouldDisplay"] and argument["valueName"] not in ("help", "version")
+    ]
 
 
 def section(command, name, root):
@@ -74,11 +82,7 @@ def section(command, name, root):
         if command is not other and command | {"superCommands": ["comd"]} == other:
             yield roff(f"The same as `comd {other['commandName']}`.")
             return
-    arguments = [
-        argument
-        for argument in command.get("arguments", [])
-        if argument["shouldDisplay"] and argument["valueName"] not in ("help", "version")
-    ]
+    arguments = shown_arguments(command)
     subcommands = command.get("subcommands", [])
     if not subcommands:
         usage = [rf"\fB{roff(name)}\fP"]
@@ -90,7 +94,7 @@ def section(command, name, root):
         yield from [".PP", " ".join([*usage, r"[\fIoptions\fP]"])]
     yield from discussion(command)
     for argument in arguments:
-        yield from [".TP", syntax(argument), meaning(argument)]
+        yield from [".TP", syntax(argument), roff(meaning(argument))]
     for subcommand in subcommands:
         yield from section(subcommand, f"{name} {subcommand['commandName']}", root)
 

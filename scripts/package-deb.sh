@@ -4,7 +4,7 @@
 set -euo pipefail
 umask 022
 build=$(realpath "$1")
-folder=$(realpath "${2:-.}")
+folder=$(realpath -m "${2:-.}")
 cd "$(dirname "$0")/.."
 for tool in chrpath dpkg-shlibdeps; do
   command -v "$tool" >/dev/null || {
@@ -42,19 +42,15 @@ scripts/manual.py --comd "$comd" | gzip -9n | put "$share/man/man1/comd.1.gz"
 "$comd" --generate-completion-script fish | put "$share/fish/vendor_completions.d/comd.fish"
 install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 put "$root/usr/lib/sysusers.d/comd.conf" <deploy/debian/comd.sysusers
+install -D -m 644 -t "$root/usr/lib/python3/dist-packages/comd" python/comd/{*.py,py.typed}
 install -m 755 -t "$root/DEBIAN" deploy/debian/{postinst,prerm}
 
-install -m 644 -t "$share/doc/comd" {README,CHANGELOG,ARCHITECTURE,CONTRIBUTING}.md
+install -m 644 -t "$share/doc/comd" {README,CHANGELOG,ARCHITECTURE,CONTRIBUTING,SECURITY}.md
 # The documentation and the files that it links to, except the sources.
 cp -r --parents docs deploy Examples Benchmarks/RESULTS.md "$share/doc/comd"
 chmod -R u=rwX,go=rX "$share/doc/comd"
 put "$share/doc/comd/copyright" <deploy/debian/copyright
-put "$licenses/swift" <"$swift/../../../share/swift/LICENSE.txt"
-put "$licenses/llhttp" <.build/checkouts/swift-nio/Sources/CNIOLLHTTP/LICENSE
-shopt -s nullglob
-for dependency in .build/checkouts/*; do
-  cat "$dependency"/{LICENSE,NOTICE}* | put "$licenses/${dependency##*/}"
-done
+scripts/licenses.sh "$build" "$licenses"
 
 # dpkg-shlibdeps finds the packages whose libraries are needed. Its warnings are about Swift's
 # libraries, whose names have no versions.
@@ -73,7 +69,7 @@ Architecture: $(dpkg --print-architecture)
 Maintainer: comd maintainers <comd@localhost>
 Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
 Depends: ${depends#shlibs:Depends=}, ca-certificates
-Suggests: libopenblas0, libheif1
+Suggests: libopenblas0, libheif1, python3
 Section: science
 Priority: optional
 Description: distill a large vision-language model into a small one

@@ -4,7 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export ASAN_OPTIONS=detect_leaks=0
-common=(-c release -Xswiftc -enable-testing --disable-xctest)
+common=(-c release -Xswiftc -enable-testing --disable-xctest
+  -Xswiftc -gline-tables-only -Xcc -gline-tables-only)
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address \
   --filter '^(Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal)Tests'
 # THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift. The race

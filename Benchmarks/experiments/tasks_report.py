@@ -1,4 +1,4 @@
-"""The tables of tasks.py's results."""
+"""The tables and the plot of tasks.py's results."""
 
 import math
 import re
@@ -125,6 +125,46 @@ TABLES = [
 ]
 
 
+def plot(tasks):
+    """Test accuracy against throughput, with a panel for each task that has both."""
+    top, bottom, width = 72, 282, 330
+    title = "Test accuracy (%, with 95 % intervals) against images per second on two CPU cores"
+    parts = [report.text(report.LEFT, 26, title, "title")]
+
+    def y(share):
+        return bottom - (bottom - top) * (share - 0.7) / 0.3
+
+    timed = [task for task in tasks.items() if {"test", "speed", "fallback"} <= set(task[1])]
+    for panel, (task, lines) in enumerate(timed):
+        left, test, fallback = report.LEFT + 390 * panel, lines["test"], lines["fallback"]
+        slow, fast = (statistics.median(lines["speed"][model]) for model in ("teacher", "student"))
+        sent = fallback["sent"] / fallback["images"]
+        # The fallback's speed is computed: the student sees every image, the teacher a share.
+        points = [
+            ("teacher", slow, test["teacher_correct"]),
+            ("student", fast, test["correct"]),
+            (
+                f"with fallback ({100 * sent:.0f} % sent)",
+                1 / (1 / fast + sent / slow),
+                fallback["correct"],
+            ),
+        ]
+        parts.append(report.text(left, top - 14, f"{task}, {test['images']:,} images", "name"))
+        for tick in range(70, 101, 10):
+            parts.append(f'<path class="grid" d="M{left} {y(tick / 100):.1f}h{width}"/>')
+            parts.append(report.text(left - 8, y(tick / 100) + 4, tick, "tick"))
+        for tick in range(4):
+            parts.append(report.text(left + width * tick / 3, bottom + 22, tick, "iteration"))
+        for (name, speed, correct), color in zip(points, report.COLORS, strict=False):
+            mean, low, high = map(y, report.interval([correct / test["images"]], test["images"]))
+            x = left + width * speed / 3
+            parts.append(f'<path stroke="{color}" d="M{x:.1f} {low:.1f}V{high:.1f}"/>')
+            parts.append(f'<circle fill="{color}" cx="{x:.1f}" cy="{mean:.1f}" r="5"/>')
+            side, kind = (10, "name") if "fallback" in name else (-10, "name tick")
+            parts.append(report.text(x + side, mean + 4, name, kind))
+    return report.SVG.format(width=report.WIDTH, height=bottom + 40, parts="\n".join(parts))
+
+
 def write(lines, page):
     """Fills the page's marked section with the last result of each step."""
     tasks = {}
@@ -135,4 +175,5 @@ def write(lines, page):
         for rows, header in TABLES
     ]
     text = "\n".join(filter(None, tables))
+    (page.parent / "results/tasks.svg").write_text(plot(tasks))
     page.write_text(MARKS.sub(lambda match: match[1] + text + match[2], page.read_text()))

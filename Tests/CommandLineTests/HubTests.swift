@@ -184,8 +184,6 @@ struct HubTests {
 
   @Test("is announced, fetched after a kill, and fine-tuned with its own chat template")
   func firstCommand() async throws {
-    await DefaultPorts.shared.acquire()
-    defer { DefaultPorts.shared.release() }
     let victim = Mutex<Int32?>(nil)
     let hub = try TinyHub { head, body in
       guard head.contains(TinyHub.weights) else { return nil }

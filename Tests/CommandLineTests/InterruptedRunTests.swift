@@ -58,9 +58,6 @@ extension EarlierRunTests {
     let words = recording.command.split(separator: " ").map {
       String($0.replacing("{folder}", with: place.path).replacing("{endpoint}", with: server.url))
     }
-    let hasConfig = words.contains("--config")
-    if !hasConfig { await DefaultPorts.shared.acquire() }
-    defer { if !hasConfig { DefaultPorts.shared.release() } }
     let process = try ComdProcess(
       words, in: place.path, log: "trace", variables: ["RECORDED_KEY": "not-a-secret"])
     let (log, end) = (await process.said(), await process.end())

@@ -17,8 +17,6 @@ struct SecretsTests {
       ["http://HOST/v1", "--teacher-api-key=\(secret)"],
     ])
   func commandLine(teacher: [String]) async throws {
-    await DefaultPorts.shared.acquire()
-    defer { DefaultPorts.shared.release() }
     let cluster = try TinyCluster(instructions: 4)
     defer { cluster.remove() }
     let running = Mutex<Int32>(0)

@@ -130,21 +130,3 @@ func freePorts() async throws -> (Int, Int) {
   }
   return (try #require(found.first), try #require(found.last))
 }
-
-/// A run without a config file listens on the default ports, so such tests take turns.
-actor DefaultPorts {
-  static let shared = DefaultPorts()
-  private var isTaken = false
-  private var waiting: [CheckedContinuation<Void, Never>] = []
-
-  func acquire() async {
-    if isTaken { await withCheckedContinuation { waiting.append($0) } }
-    isTaken = true
-  }
-
-  nonisolated func release() { Task { await handOver() } }
-
-  private func handOver() {
-    if waiting.isEmpty { isTaken = false } else { waiting.removeFirst().resume() }
-  }
-}

@@ -18,7 +18,7 @@ struct LayerTests {
       uniqueKeysWithValues: rows.filter { !$0.isEmpty }.reversed().enumerated()
         .flatMap { height, names in names.map { (String($0), height) } })
     var folders = ["Settings": "Settings", "Shapes": "Shapes", "CommandLineTool": "CommandLine"]
-    for folder in try Self.contents("Sources") where folders[folder] == nil {
+    for folder in try Self.contents("Sources") {
       for module in try Self.contents("Sources/\(folder)") { folders[module] = folder }
     }
     self.folders = folders

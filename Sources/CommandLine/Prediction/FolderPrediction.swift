@@ -32,9 +32,19 @@ struct FolderPrediction: Sendable {
     }
     if let failure { throw failure }
     for warning in listing.warnings { log("comd: \(warning)", .warning) }
-    var answered = 0
-    file = try PredictionFile(out, settings: settings) { answered += try names.remove($0) ? 1 : 0 }
+    var (answered, newer, example) = (0, 0, "")
+    let written = modificationTime(out)
+    file = try PredictionFile(out, settings: settings) { name in
+      guard try names.remove(name) else { return }
+      answered += 1
+      if modificationTime(folder + "/" + name) > written { (newer, example) = (newer + 1, name) }
+    }
     if answered > 0 { log("comd: \(out) already has \(answered) of the images") }
+    if newer > 0 {
+      log(
+        "comd: \(newer) of these images, such as \(example), were modified after \(out). To have "
+          + "them answered again, delete their lines", .warning)
+    }
     (self.folder, self.out, self.names) = (folder, out, names)
     (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
   }
@@ -88,6 +98,11 @@ struct FolderPrediction: Sendable {
     }
     tally.conclude(out: out, hasFallback: predictor.fallback != nil, unlisted: unlisted)
   }
+}
+
+private func modificationTime(_ path: String) -> Date {
+  (try? FileManager.default.attributesOfItem(atPath: path))?[.modificationDate] as? Date
+    ?? .distantPast
 }
 
 /// Counts predictions, and warns when a student is much less confident than on its validation set.

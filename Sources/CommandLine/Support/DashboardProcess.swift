@@ -6,17 +6,23 @@ import Locks
 
 /// Runs the work while a separate process serves the dashboard, so that no request, however large
 /// or malicious, can disturb the run. If the dashboard cannot start, the run continues without it.
+///
+/// - Parameter allowsOtherPort: whether a port that is in use is replaced by a free one.
 func withDashboard<Result: Sendable>(
-  at endpoint: Endpoint?, runFolder: String, _ work: () async throws -> Result
+  at endpoint: Endpoint?, allowsOtherPort: Bool = false, runFolder: String,
+  _ work: () async throws -> Result
 ) async throws -> Result {
   guard let endpoint else { return try await work() }
-  let page = Task { try await keepDashboard(at: endpoint, runFolder: runFolder) }
+  let options =
+    ["--dir", runFolder, "--listen", endpoint.authority, "--exit-with", "\(getpid())"]
+    + (allowsOtherPort ? ["--allow-other-port"] : [])
+  let page = Task { try await keepDashboard(options) }
   defer { page.cancel() }
   return try await work()
 }
 
 /// Runs `comd dashboard` until canceled, and restarts it whenever it exits.
-private func keepDashboard(at endpoint: Endpoint, runFolder: String) async throws {
+private func keepDashboard(_ options: [String]) async throws {
   // The dashboard prints the same lines after every restart.
   let told = Mutex<Set<String>>([])
   @Sendable func isNew(_ line: String) -> Bool {
@@ -37,11 +43,7 @@ private func keepDashboard(at endpoint: Endpoint, runFolder: String) async throw
     let page: ChildProcess
     do {
       page = try ChildProcess(
-        [
-          "dashboard", "--dir", runFolder, "--listen", endpoint.authority, "--exit-with",
-          "\(getpid())",
-        ],
-        environment: childEnvironment(), errors: messages)
+        ["dashboard"] + options, environment: childEnvironment(), errors: messages)
     } catch {
       return log("comd: the dashboard is unavailable: \(error)", .warning)
     }

@@ -4,7 +4,6 @@ import CoordinatorRuntime
 import Foundation
 import Logging
 import Settings
-import Transport
 
 /// A whole run on this machine: a coordinator in this process, and worker processes.
 struct LocalRun: Sendable {
@@ -31,13 +30,16 @@ struct LocalRun: Sendable {
           + "`comd run` would change them: use another --dir")
     }
     var settings = settings
-    await useLocalPorts(&settings)
+    for endpoint in [\CoordinatorSettings.control, \.bulk] {
+      let port = settings.coordinator[keyPath: endpoint].port
+      settings.coordinator[keyPath: endpoint] = Endpoint(host: "127.0.0.1", port: port)
+    }
     try local.makeKeys(
       control: settings.coordinator.control.zeroMQ, bulk: settings.coordinator.bulk.zeroMQ)
     let service = CoordinatorService(
       CoordinatorOptions(
         settings: settings, configText: configText, runFolder: folder, keysFolder: keysFolder,
-        resultsFrom: resultsFrom),
+        resultsFrom: resultsFrom, allowsOtherPorts: true),
       log: log)
     let engine = try settings.engine.map { ["--engine", try write($0)] } ?? []
     let environment = childEnvironment(
@@ -103,22 +105,4 @@ struct LocalCluster: Sendable {
     _ = try KeyRing.make(
       folder: keysFolder, workers: workerNames(workers + 1), control: control, bulk: bulk)
   }
-}
-
-/// Binds the coordinator to the loopback address, replacing a port in use with a free one.
-private func useLocalPorts(_ settings: inout ClusterSettings) async {
-  func local(_ port: Int) async -> Endpoint {
-    let endpoint = Endpoint(host: "127.0.0.1", port: port)
-    if port == 0 { return endpoint }
-    guard
-      let probe = try? MessageServer(endpoint: endpoint.zeroMQ, security: .plainForBenchmarks)
-    else {
-      log("comd: port \(port) is in use, using another")
-      return Endpoint(host: "127.0.0.1", port: 0)
-    }
-    await probe.close()
-    return endpoint
-  }
-  settings.coordinator.control = await local(settings.coordinator.control.port)
-  settings.coordinator.bulk = await local(settings.coordinator.bulk.port)
 }

@@ -1,3 +1,4 @@
+import ArgumentParser
 import ChatTemplates
 import CoordinatorCore
 import Domain
@@ -23,6 +24,10 @@ func hubName(_ model: String) -> HubName? {
 /// Checks that an option is an existing file or folder, or a well-formed Hub ID.
 package func requireModel(_ option: String, _ model: String) throws {
   if hubName(model) == nil { try requireFile(option, model) }
+  let has = { (name: String) in FileManager.default.fileExists(atPath: model + "/" + name) }
+  if has("run.sqlite"), !has("config.json") {
+    throw ValidationError("\(option): '\(model)' is a run's folder; its model is \(model)/student.")
+  }
 }
 
 /// The local path of a model. A Hub model is downloaded first, unless it is cached.

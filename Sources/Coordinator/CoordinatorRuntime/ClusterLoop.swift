@@ -30,6 +30,7 @@ package actor ClusterLoop {
   /// Work for `BackgroundTasks`; see `CoordinatorCore.Request`.
   private let requests: AsyncStream<Request>.Continuation
   private var recorder: EventRecorder
+  private var tensorBoard: TensorBoardLog
   private var hasToldJournalEnd = false
   /// Rebuilds the state machine from the store, as at coordinator startup.
   private let restore: (@Sendable () throws -> (RunMachine, EventRecorder))?
@@ -70,6 +71,7 @@ package actor ClusterLoop {
     (self.store, self.control) = (store, control)
     (self.requests, self.progress) = (requests, progress)
     self.recorder = recorder
+    tensorBoard = TensorBoardLog(store: store, log: log)
     (self.silenceAtWork, self.log) = (silenceAtWork, log)
     (self.nameFiles, self.restore) = (nameFiles, restore)
     troubles = (try? store.faultyWorkers()) ?? [:]
@@ -285,6 +287,7 @@ package actor ClusterLoop {
     try recorder.commit(changes, history: effects.compactMap(\.history), to: store)
     for change in changes { log.trace("durable: \(change.words)") }
     if changes.contains(where: \.makesStatesOld) { removeOldCheckpoints() }
+    if let input = machine.input { tensorBoard.append(changes, input: input) }
   }
 
   /// Resumes from the store's state, as after a restart. Workers keep their current work.

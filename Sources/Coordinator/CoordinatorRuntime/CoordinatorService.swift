@@ -19,16 +19,19 @@ public struct CoordinatorOptions: Sendable {
   public var keysFolder: String
   /// The folder of another run, whose results are reused for identical requests.
   public var resultsFrom: String?
+  /// Whether a port that is in use is replaced by a free one, instead of being an error.
+  public var allowsOtherPorts: Bool
 
   public init(
     settings: ClusterSettings, configText: String, runFolder: String, keysFolder: String,
-    resultsFrom: String? = nil
+    resultsFrom: String? = nil, allowsOtherPorts: Bool = false
   ) {
     self.settings = settings
     self.configText = configText
     self.runFolder = runFolder
     self.keysFolder = keysFolder
     self.resultsFrom = resultsFrom
+    self.allowsOtherPorts = allowsOtherPorts
   }
 }
 
@@ -70,11 +73,9 @@ public struct CoordinatorService: Sendable {
     let keys = try KeyRing(reading: options.keysFolder)
     let revoked = RevokedWorkers(store: store)
     let allowList = AllowList(keys.allowList(without: try revoked.names()))
-    let control = try MessageServer(
-      endpoint: settings.coordinator.control.zeroMQ, security: .curve(keys.keys, allowList))
-    let bulk = try MessageServer(
-      endpoint: settings.coordinator.bulk.zeroMQ, security: .curve(keys.keys, allowList),
-      limits: .bulk)
+    let security = ServerSecurity.curve(keys.keys, allowList)
+    let control = try listen(at: settings.coordinator.control, security, .control)
+    let bulk = try listen(at: settings.coordinator.bulk, security, .bulk)
     log.info("run \(settings.run): control \(control.endpoint), bulk \(bulk.endpoint)")
     var presence = Presence(
       pid: ProcessInfo.processInfo.processIdentifier, control: local(control.endpoint),
@@ -205,6 +206,18 @@ public struct CoordinatorService: Sendable {
     await loop.finishRecording()
     store.close()
     return try result.get()
+  }
+
+  private func listen(
+    at endpoint: Endpoint, _ security: ServerSecurity, _ limits: SocketLimits
+  ) throws -> MessageServer {
+    do {
+      return try MessageServer(endpoint: endpoint.zeroMQ, security: security, limits: limits)
+    } catch {
+      guard case .bind = error, options.allowsOtherPorts, endpoint.port != 0 else { throw error }
+      log.info("port \(endpoint.port) is in use, using another")
+      return try listen(at: Endpoint(host: endpoint.host, port: 0), security, limits)
+    }
   }
 
   private func serve(

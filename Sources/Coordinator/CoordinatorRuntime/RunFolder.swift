@@ -15,6 +15,7 @@ struct RunFolder: Sendable {
   var presence: String { path + "/coordinator.json" }
   /// Both models' answers to a task, for the user to label.
   var review: String { path + "/review.csv" }
+  var tensorBoard: String { path + "/tensorboard" }
   var student: String { path + "/student" }
   func student(iteration: Int) -> String { path + "/students/\(iteration)" }
 }

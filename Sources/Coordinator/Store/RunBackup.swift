@@ -49,7 +49,7 @@ extension RunStore {
 /// The entries of a run's folder, besides `run.sqlite`, that a backup includes.
 let runFileNames = [
   "blobs", "pieces", "skipped", "inventory.tsv", "manifest.json", "report.json",
-  "report.html", "dashboard.json", "student", "students",
+  "report.html", "dashboard.json", "student", "students", "tensorboard",
 ]
 
 /// The entries of a run's folder that belong to running processes.

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <strings.h>
 #include <time.h>
 
@@ -93,6 +94,19 @@ static comd_http_end end_of(CURL *curl, CURLcode code) {
   }
 }
 
+// The wheel's libcurl looks for CA certificates where Debian keeps them.
+static void find_system_authorities(CURL *curl) {
+  static const char *const bundles[] = {
+      "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  // Fedora, Red Hat
+      "/etc/ssl/ca-bundle.pem",                             // SUSE
+  };
+  char *built_in = NULL;
+  curl_easy_getinfo(curl, CURLINFO_CAINFO, &built_in);
+  if (built_in == NULL || access(built_in, R_OK) == 0) return;
+  for (size_t i = 0; i < sizeof bundles / sizeof bundles[0]; i++)
+    if (access(bundles[i], R_OK) == 0) curl_easy_setopt(curl, CURLOPT_CAINFO, bundles[i]);
+}
+
 static void set_options(CURL *curl, const comd_http_request *request) {
   const char *url = request->url;
   curl_easy_setopt(curl, CURLOPT_URL, url);
@@ -102,6 +116,7 @@ static void set_options(CURL *curl, const comd_http_request *request) {
   // Clusters set http_proxy and may forget this machine in no_proxy.
   if (strncmp(url, "http://127.0.0.1:", 17) == 0 || strncmp(url, "http://localhost:", 17) == 0)
     curl_easy_setopt(curl, CURLOPT_PROXY, "");
+  find_system_authorities(curl);
   struct curl_blob trusted = {(void *)request->trusted, request->trusted_count, CURL_BLOB_NOCOPY};
   if (trusted.len > 0) curl_easy_setopt(curl, CURLOPT_CAINFO_BLOB, &trusted);
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);

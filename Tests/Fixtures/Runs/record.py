@@ -5,7 +5,7 @@
 
 Writes MAJOR.MINOR-interrupted.tar.xz beside this file. For each scenario, the archive has the
 interrupted run folder and `expected.json`: what the recording version itself did when it resumed
-that run. The configs use the setting names of 1.0, which every 1.x accepts.
+that run. Where they can, the configs use the setting names of 1.0, which every 1.x accepts.
 """
 
 import http.server
@@ -89,7 +89,9 @@ SCENARIOS = [
         "assessing 2",
         # A model with random weights writes no usable instruction.
         'models:\n  augmentor: { endpoint: "{endpoint}", model: scripted }\n'
-        f"  {TEACHER}\n  {STUDENT}\nmethod: {{ iterations: 2, new_questions: 8 }}\n{DEFAULTS}",
+        f"  {TEACHER}\n  {STUDENT}\n{DEFAULTS}"
+        # The last iteration assesses only a sample, and a random judge would fail its test.
+        "method: { iterations: 3, new_questions: 8, check_judge: false }\n",
     ),
     Scenario("int8", "answering 1", UNUSUAL),
     Scenario(

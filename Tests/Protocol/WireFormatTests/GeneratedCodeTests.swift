@@ -19,7 +19,7 @@ struct GeneratedCodeTests {
     try generator.run()
     generator.waitUntilExit()
     #expect(generator.terminationStatus == 0)
-    let names = ["common", "worker", "coordinator", "bulk"].flatMap {
+    let names = ["common", "worker", "coordinator", "bulk", "tensorboard"].flatMap {
       ["\($0).pb-c.c", "include/\($0).pb-c.h"]
     }
     for name in names {

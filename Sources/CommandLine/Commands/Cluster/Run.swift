@@ -77,7 +77,9 @@ struct Run: AsyncParsableCommand {
       threads: threads ?? max(1, cores / workers), resultsFrom: others.resultsFrom)
     defer { liveLine.clear() }
     let end = try await untilStopped {
-      try await withDashboard(at: settings.coordinator.dashboard, runFolder: folder) {
+      try await withDashboard(
+        at: settings.coordinator.dashboard, allowsOtherPort: true, runFolder: folder
+      ) {
         try await run.run(log: makeLogger("coordinator")) {
           liveLine.show($0.screenText)
         }

@@ -72,10 +72,15 @@ struct SettingsFromOptions: ParsableArguments {
         + "`original`. With --prompt, the default is half its own, where possible.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
+  @Option(
+    help: ArgumentHelp(
+      "The peak learning rate of fine-tuning (default: 2e-5; 5e-5 if all weights are trained).",
+      valueName: "rate"))
+  var learningRate: Double?
 
   var isUsed: Bool {
     teacher != nil || student != nil || images != nil || resolution != nil || asked.prompt != nil
-      || hasTaskOptions || !loopSettings.isEmpty
+      || hasTaskOptions || !loopSettings.isEmpty || learningRate != nil
   }
 
   private var hasTaskOptions: Bool {
@@ -102,6 +107,9 @@ struct SettingsFromOptions: ParsableArguments {
         "--max-teacher-requests", maxTeacherRequests, in: TaskSettings.maxTeacherRequestsRange)
     }
     if let iterations { try require("--iterations", iterations, in: 1...1_000) }
+    if let learningRate, !(learningRate > 0 && learningRate <= 1) {
+      throw ValidationError("--learning-rate must be above 0 and at most 1, such as 2e-5.")
+    }
     if let groupBy, groupBy != "folder" { throw ValidationError("--group-by takes only `folder`.") }
     if let prices, !isServer || prices.count != 2 || !prices.allSatisfy((0...1e9).contains) {
       throw ValidationError(
@@ -155,14 +163,14 @@ struct SettingsFromOptions: ParsableArguments {
     let isNew = !FileManager.default.fileExists(atPath: path)
     text += loopSettings
     let isSmall = isNew ? hasFewSamples(images) : before?.minSteps.finetune != nil
-    let smallBatches = "finetune: { batch_size: 8\(isSmall ? ", min_steps: 15" : "") }\n"
+    let smallBatches = fineTuning(["batch_size: 8"] + (isSmall ? ["min_steps: 15"] : []))
     if isNew ? try distillsEncoder(of: student) : before?.encoderDistillation != nil {
       // Fine-tuning a distilled encoder on a few hundred answers made it worse: docs/results.md.
       text += "pretrain: { encoder_teacher: \(try quoted(model: student)) }\n" + smallBatches
     } else if pixels != nil {
-      text += Self.fullFineTuning
-    } else if isSmall {
-      text += smallBatches
+      text += fullFineTuning
+    } else {
+      text += isSmall ? smallBatches : fineTuning([])
     }
     if !isNew {
       // Compared after parsing: comd 1.0 wrote the same settings under other names.
@@ -203,8 +211,15 @@ struct SettingsFromOptions: ParsableArguments {
   }
 
   /// For a shrunk student whose encoder cannot be distilled.
-  private static let fullFineTuning =
-    "finetune: { trainable: all, learning_rate: 5e-5, batch_size: 8, num_train_epochs: 2 }\n"
+  private var fullFineTuning: String {
+    fineTuning(["trainable: all", "batch_size: 8", "num_train_epochs: 2"], defaultRate: 5e-5)
+  }
+
+  /// The section `finetune`, with these members and the learning rate.
+  private func fineTuning(_ members: [String], defaultRate: Double? = nil) -> String {
+    let members = members + ((learningRate ?? defaultRate).map { ["learning_rate: \($0)"] } ?? [])
+    return members.isEmpty ? "" : "finetune: { \(members.joined(separator: ", ")) }\n"
+  }
 
   /// Otherwise a misspelled or unsupported model name would be saved in the config file.
   private func requireSupported(_ models: [String]) throws {
@@ -222,8 +237,10 @@ struct SettingsFromOptions: ParsableArguments {
       if try ClusterSettings.load(file: path) == settings { return }
       let store = try? RunStore(reading: folder)
       guard try store?.phase() ?? .preparing == .preparing else {
+        let changes = try changes(from: path, to: text)
         throw CommandError.usage(
-          "\(folder) was started with other options. To resume it, pass `--config \(path)`. To "
+          "\(folder) was started with other options (\(changes)). "
+            + "To resume it, pass `--config \(path)`. To "
             + "train the next student with its answers and its validation set, add "
             + "`--results-from \(folder)` and another --dir")
       }
@@ -239,6 +256,17 @@ struct SettingsFromOptions: ParsableArguments {
     try store.setFact(fact, text)
     try CommandLineTool.write(Data(text.utf8), toFile: path)
     log("comd: saved these options as \(path)")
+  }
+
+  /// The lines in which two configs differ, except an endpoint's, which may hold a secret.
+  private func changes(from path: String, to text: String) throws -> String {
+    let (old, new) = (try configText(path).split(separator: "\n"), text.split(separator: "\n"))
+    return [("then", old, new), ("now", new, old)].map { time, own, other in
+      let lines = own.filter { !other.contains($0) }.prefix(3).map {
+        $0.contains("://") ? "an endpoint" : "`\($0.trimmingCharacters(in: .whitespaces))`"
+      }
+      return "\(time) \(lines.isEmpty ? "the default" : lines.joined(separator: ", "))"
+    }.joined(separator: "; ")
   }
 
   private func text(of task: ImageTask, _ student: String) throws -> String {
@@ -261,9 +289,9 @@ struct SettingsFromOptions: ParsableArguments {
     if let pixels, try !distillsEncoder(of: student),
       try pixels < ModelOutline(modelPath(student, weights: false)).vlm?.tower.imageSize ?? 0
     {
-      text += Self.fullFineTuning
+      return text + fullFineTuning
     }
-    return text
+    return text + fineTuning([])
   }
 
   /// Whether the shrunk student can start by learning the image tokens of its original.

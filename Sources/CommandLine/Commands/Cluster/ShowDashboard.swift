@@ -21,6 +21,8 @@ struct ShowDashboard: AsyncParsableCommand {
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
   @Option(help: ArgumentHelp("The parent process ID.", visibility: .hidden))
   var exitWith: Int32?
+  @Flag(help: ArgumentHelp("Use a free port if this one is in use.", visibility: .hidden))
+  var allowOtherPort = false
 
   /// The memory limit of this process, whatever requests it receives.
   private static let memoryMax = 2 << 30
@@ -35,7 +37,7 @@ struct ShowDashboard: AsyncParsableCommand {
     }
     limitMemory(to: Self.memoryMax)
     let (listen, folder, parent) = (listen, place.folder, exitWith)
-    let serve = { @Sendable () async throws in
+    @Sendable func run(at listen: Endpoint) async throws {
       let server = try StatusServer(
         listen, runFolder: folder, source: RunSource(runFolder: folder))
       try await server.run { address in
@@ -44,6 +46,12 @@ struct ShowDashboard: AsyncParsableCommand {
         } else {
           log("comd: watch the run at \(address.prefix { $0 != "#" })")
         }
+      }
+    }
+    let serve = { @Sendable [allowOtherPort] () async throws in
+      do { try await run(at: listen) } catch {
+        guard allowOtherPort, !Task.isCancelled else { throw error }
+        try await run(at: Endpoint(host: listen.host, port: 0))
       }
     }
     // The dashboard writes nothing, so a signal can safely terminate it at any time.

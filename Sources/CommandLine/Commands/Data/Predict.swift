@@ -56,6 +56,9 @@ struct Predict: AsyncParsableCommand {
   func validate() throws {
     if !isEndpoint(model) { try requireModel("the model", model) }
     try requireFile("the folder of images", images)
+    if ["csv", "tsv", "parquet", "xlsx"].contains(URL(filePath: out).pathExtension.lowercased()) {
+      throw ValidationError("--out is written as JSON Lines: use a name such as answers.jsonl.")
+    }
     if let workers { try require("--workers", workers, in: 1...256) }
     if let cluster { try requireFile("--cluster", cluster) }
     if [workers != nil, cluster != nil, isEndpoint(model)].count(where: \.self) > 1 {

@@ -9,7 +9,7 @@ struct ShapesCommand: ParsableCommand {
       Example:
         comd shapes show --seed 7
       """,
-    subcommands: [ShapesSample.self, ShapesShow.self])
+    subcommands: [ShapesTutorial.self, ShapesSample.self, ShapesShow.self])
 }
 
 extension Split: ExpressibleByArgument {}

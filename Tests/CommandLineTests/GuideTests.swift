@@ -3,17 +3,17 @@ import Foundation
 import TestSupport
 import Testing
 
-/// The README's commands, run verbatim. The teacher and the student are as small as possible, and
-/// `$EDITOR` writes a config file that uses them.
-@Suite("The README", .timeLimit(.minutes(5)))
-struct ReadmeTests {
+/// The guides' commands, run verbatim. The teacher and the student are as small as possible, and
+/// `$EDITOR` writes a config file that uses them. `python/tests` runs README and the tutorial.
+@Suite("A guide", .timeLimit(.minutes(5)))
+struct GuideTests {
   private let cluster: TinyCluster
-  private let blocks: [[String]]
 
-  init() throws {
-    cluster = try TinyCluster()
-    let text = try String(contentsOf: repository.appending(path: "README.md"), encoding: .utf8)
-    blocks = text.components(separatedBy: "```sh\n").dropFirst().map { block in
+  init() throws { cluster = try TinyCluster() }
+
+  private func blocks(of page: String) throws -> [[String]] {
+    let text = try String(contentsOf: repository.appending(path: page), encoding: .utf8)
+    return text.components(separatedBy: "```sh\n").dropFirst().map { block in
       block.components(separatedBy: "```")[0].split(separator: "\n").map { line in
         line.components(separatedBy: "  #")[0].trimmingCharacters(in: .whitespaces)
       }
@@ -60,8 +60,7 @@ struct ReadmeTests {
     defer { cluster.remove() }
     try writeSettings()
     // `HubTests` covers the first block's command, which needs the Hub and an endpoint.
-    #expect(blocks.first?.first == "make build")
-    let lines = try #require(blocks.dropFirst().first)
+    let lines = try #require(try blocks(of: "docs/open-ended.md").dropFirst().first)
     #expect(lines.count > 4)
     for line in lines { try await run(line) }
     #expect(FileManager.default.fileExists(atPath: cluster.folder + "/runs/mine/student"))
@@ -80,8 +79,9 @@ struct ReadmeTests {
     try cluster.listen(control: control, bulk: bulk)
     try writeSettings()
     try await run("mkdir -p mine && cp edited.yaml mine/cluster.yaml")
-    let first = try #require(blocks.dropFirst(2).first)
-    let second = try #require(blocks.dropFirst(3).first)
+    let blocks = try blocks(of: "docs/operations.md")
+    let first = try #require(blocks.first)
+    let second = try #require(blocks.dropFirst().first)
     #expect(first.count == 2 && second.count == 1)
     try await run(first[0].replacing("node0", with: "127.0.0.1"))
     let (coordinator, ended) = try start(first[1])

@@ -1,11 +1,11 @@
-"""Tests of how from_huggingface.py selects local files. Run with `make test-python`."""
+"""Tests of how local Parquet files are selected."""
 
 import contextlib
 import io
 import pathlib
 import unittest
 
-from from_huggingface import files_of_split
+from comd._datasets import DatasetError, files_of_split
 
 
 def chosen(names, split=None, subset=None):
@@ -49,7 +49,7 @@ class SplitTests(unittest.TestCase):
             (["test", "val"], None, None),
             (["a/train"], None, "b"),
         ]:
-            with self.assertRaises(SystemExit):
+            with self.assertRaises(DatasetError):
                 chosen(names, split, subset)
 
 

@@ -1,0 +1,61 @@
+# `make site` builds the site; `make docs` first regenerates its references and screenshots.
+site_name: comd
+site_dir: .build/site
+use_directory_urls: false
+hooks: [scripts/site_links.py]
+validation: { omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn }
+not_in_nav: |
+  /repository/
+  /log/
+theme:
+  name: material
+  font: false
+  features: [content.code.copy, navigation.sections, navigation.footer]
+  palette:
+    - { media: "(prefers-color-scheme: light)", scheme: default }
+    - { media: "(prefers-color-scheme: dark)", scheme: slate }
+markdown_extensions:
+  - pymdownx.superfences
+  - toc: { permalink: true }
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          paths: [python]
+          options: { show_source: false, show_root_toc_entry: false, members_order: source }
+nav:
+  - Overview: index.md
+  - Installation: install.md
+  - Tutorial: tutorial.md
+  - How-to guides:
+      - tasks.md
+      - Batch inference: predict.md
+      - serving.md
+      - endpoints.md
+      - servers.md
+      - Open-ended instructions: open-ended.md
+      - judging.md
+      - Active learning: selection.md
+      - training.md
+      - operations.md
+      - dashboard.md
+      - adding-a-model.md
+  - Explanations:
+      - results.md
+      - Benchmarks: repository/Benchmarks/RESULTS.md
+      - repository/ARCHITECTURE.md
+      - scheduling.md
+      - generation.md
+      - training-protocol.md
+      - reliability.md
+      - security.md
+      - log/README.md
+  - Reference:
+      - reference/commands.md
+      - reference/settings.md
+      - reference/python.md
+      - models.md
+      - data.md
+      - glossary.md
+      - repository/CHANGELOG.md

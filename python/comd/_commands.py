@@ -1,0 +1,193 @@
+"""The commands as functions. Defaults and validation are the program's."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import tempfile
+import warnings
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from comd._datasets import SUFFIXES, DatasetError, ExportedDataset, export_dataset, row_of
+from comd._process import call, flags
+from comd._results import Prediction, Report
+
+if TYPE_CHECKING:
+    from datasets import Dataset, IterableDataset
+
+StrPath = str | os.PathLike[str]
+
+
+def run(
+    *,
+    teacher: StrPath | None = None,
+    images: StrPath | Dataset | IterableDataset | None = None,
+    prompt: str | None = None,
+    choices: Sequence[str] | None = None,
+    schema: StrPath | Mapping[str, Any] | None = None,
+    label_column: str | None = None,
+    dir: StrPath = "runs/first",
+    **options: Any,
+) -> Report:
+    """Trains a student. After an interruption, the same call resumes the run.
+
+    Args:
+        teacher: a model folder, GGUF file, Hub ID or OpenAI-compatible URL.
+        images: a folder of images; or a dataset, Parquet file or folder of Parquet files with one
+            image per row, which is exported to `dir/dataset`.
+        prompt: what is asked about every image. Without it, the run is open-ended.
+        choices: the allowed answers.
+        schema: a JSON Schema for the answers, or its file.
+        label_column: the dataset's column of human labels. Rows may have none.
+        dir: the run's folder.
+        **options: other options of `comd run`, such as `student`, `labels` or `config`.
+
+    Raises:
+        ComdError: the options are invalid, or the run failed.
+        DatasetError: the dataset does not have one image per row, or lacks `label_column`.
+    """
+    folder = Path(dir).expanduser()
+    options |= task_options(prompt, choices, schema, folder)
+    if images is not None and is_dataset(images):
+        folder.mkdir(0o700, parents=True, exist_ok=True)
+        exported = export_images(images, folder / "dataset")
+        images = exported.images
+        if label_column:
+            # Files of labels come later, so that they correct the column.
+            files = options.get("labels")
+            others = files if isinstance(files, list | tuple) else [files]
+            options["labels"] = [write_labels(exported, label_column), *others]
+    elif label_column:
+        raise DatasetError("label_column needs a dataset as images; for a folder, pass labels=FILE")
+    options |= {"teacher": teacher, "images": images, "dir": folder}
+    return Report(json.loads(call("run", "--json", *flags(options))))
+
+
+def preview(**options: Any) -> dict[str, Any]:
+    """Returns the teacher's answers for 20 images and a forecast. Takes the arguments of `run`."""
+    return run(**options, preview=True).data
+
+
+def predict(
+    model: StrPath,
+    images: StrPath | Dataset | IterableDataset,
+    *,
+    out: StrPath,
+    prompt: str | None = None,
+    choices: Sequence[str] | None = None,
+    schema: StrPath | Mapping[str, Any] | None = None,
+    **options: Any,
+) -> list[Prediction]:
+    """Answers one prompt for every image. The same call answers only those that are missing.
+
+    Args:
+        model: a student, which knows its task, or any model or URL together with `prompt`.
+        images: as for `run`. A dataset is exported to the folder `OUT.dataset`.
+        out: the JSON Lines file that keeps the answers.
+        prompt: as for `run`, like `choices` and `schema`.
+        **options: other options of `comd predict`, such as `fallback`, `agreement` or `cluster`.
+
+    Returns:
+        All answers in `out`, also those of earlier calls, sorted by image. Unreadable images are
+        logged and skipped, so join on `image` or `row`, not on the position.
+
+    Raises:
+        ComdError: the options are invalid, or no image got an answer.
+        DatasetError: the dataset does not have one image per row, or is not that of `out`.
+    """
+    file, has_rows = Path(out).expanduser(), is_dataset(images)
+    with tempfile.TemporaryDirectory() as scratch:
+        options |= task_options(prompt, choices, schema, Path(scratch)) | {"out": file}
+        folder = export_images(images, Path(f"{file}.dataset")).images if has_rows else images
+        call("predict", *flags(options), "--", os.fspath(model), os.fspath(folder))
+    predictions = []
+    for line in json_lines(file):
+        line["row"] = row_of(line["image"]) if has_rows else None
+        # Users add members, such as `label`, to correct a line.
+        known = line.keys() & Prediction.__annotations__.keys()
+        predictions.append(Prediction(**{name: line[name] for name in known}))
+    return sorted(predictions, key=lambda prediction: prediction.image)
+
+
+def report(dir: StrPath = "runs/first") -> Report:
+    """Returns the results of a run, which need not have finished.
+
+    Raises:
+        ComdError: the folder has no run.
+    """
+    return Report(json.loads(call("report", "--json", *flags({"dir": dir}))))
+
+
+def task_options(
+    prompt: str | None,
+    choices: Sequence[str] | None,
+    schema: StrPath | Mapping[str, Any] | None,
+    folder: Path,
+) -> dict[str, object]:
+    """Returns the options for a task. A schema that is not a file is written to `folder`."""
+    if choices is not None and not isinstance(choices, str):
+        choices = list(map(str, choices))
+        if any("," in choice for choice in choices):
+            raise ValueError("a choice has a comma: rename it, or use a schema with an enum")
+        choices = ",".join(choices)
+    if isinstance(schema, Mapping):
+        text = json.dumps(dict(schema), indent=2).encode()
+        # Named by content, so that another schema cannot replace that of a started run.
+        schema = folder / f"schema-{hashlib.sha256(text).hexdigest()[:8]}.json"
+        folder.mkdir(0o700, parents=True, exist_ok=True)
+        schema.write_bytes(text)
+    return {"prompt": prompt, "choices": choices, "schema": schema}
+
+
+def is_dataset(images: object) -> bool:
+    """Whether this is anything but a folder of images, which may have Parquet files of labels."""
+    if not isinstance(images, str | os.PathLike):
+        return True
+    path = Path(images).expanduser()
+    has_parquet = path.suffix == ".parquet"
+    for file in path.rglob("*"):
+        if file.suffix.lower()[1:] in (*SUFFIXES.values(), "jpeg", "tiff"):
+            return False
+        has_parquet |= file.suffix == ".parquet"
+    return has_parquet
+
+
+def export_images(source: StrPath | Dataset | IterableDataset, folder: Path) -> ExportedDataset:
+    """Exports a dataset that has at most one image per row."""
+    exported = export_dataset(source, folder)
+    if not any(exported.images.iterdir()):
+        raise DatasetError(
+            "the dataset has no images; convert a column of file paths with "
+            "`cast_column(NAME, datasets.Image())`"
+        )
+    missing = 0
+    for row, record in enumerate(json_lines(exported.records)):
+        if "images" in record:
+            raise DatasetError(
+                f"row {row} has several images: keep one with `select_columns`, and delete {folder}"
+            )
+        missing += "image" not in record
+    if missing:
+        warnings.warn(f"{missing} rows have no image, and are skipped", stacklevel=3)
+    return exported
+
+
+def write_labels(exported: ExportedDataset, column: str) -> Path:
+    text = "".join(
+        json.dumps({"image": record["image"], "label": record[column]}) + "\n"
+        for record in json_lines(exported.records)
+        if "image" in record and column in record
+    )
+    if not text:
+        raise DatasetError(f"no row has a value in the column {column!r}")
+    path = exported.records.with_name("labels.jsonl")
+    path.write_text(text)
+    return path
+
+
+def json_lines(path: Path) -> Iterator[dict[str, Any]]:
+    with path.open("rb") as file:
+        yield from (json.loads(line) for line in file if line.strip())

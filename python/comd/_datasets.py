@@ -1,0 +1,269 @@
+"""Converts Hugging Face datasets and Parquet files to the JSON Lines and images that comd reads."""
+
+from __future__ import annotations
+
+import dataclasses
+import io
+import itertools
+import json
+import os
+import re
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from datasets import Dataset, IterableDataset
+
+SUFFIXES = {
+    rb"\xff\xd8": "jpg",
+    rb"\x89PNG": "png",
+    rb"RIFF": "webp",
+    rb"GIF8": "gif",
+    rb"BM": "bmp",
+    rb"II[*+]\0|MM\0[*+]": "tif",
+    rb"(?s)....ftypavi": "avif",
+    rb"(?s)....ftyp(he|mif|msf)": "heic",
+}
+# The words by which the Hub recognizes a split in a path.
+SPLITS = {
+    "train": {"train", "training"},
+    "validation": {"validation", "valid", "val", "dev"},
+    "test": {"test", "testing", "eval", "evaluation"},
+}
+
+
+class DatasetError(ValueError):
+    """A dataset cannot be converted; the message says why."""
+
+
+@dataclasses.dataclass(frozen=True)
+class ExportedDataset:
+    """The output of `export_dataset`.
+
+    Attributes:
+        images: the folder of images.
+        records: the JSON Lines file, with one line per row.
+    """
+
+    images: Path
+    records: Path
+
+
+def taken(folder: Path) -> DatasetError:
+    return DatasetError(
+        f"{folder} has the images of another dataset: delete it together "
+        "with any answers about them, or use another path"
+    )
+
+
+def images_in(value: Any) -> list[bytes]:
+    """Returns the bytes of each image in a cell."""
+    values = value if isinstance(value, list) else [value]
+    found = []
+    for item in values:
+        if isinstance(item, dict) and set(item) == {"bytes", "path"}:
+            content = item["bytes"]
+            if content is None and item["path"]:
+                content = Path(item["path"]).read_bytes()
+            if content:
+                found.append(content)
+        elif isinstance(item, bytes) and item.startswith((b"\xff\xd8\xff", b"\x89PNG")):
+            found.append(item)
+        elif hasattr(item, "getbands"):  # a Pillow image, from a `map` or a transform
+            buffer = io.BytesIO()
+            (item.convert("RGB") if item.mode == "CMYK" else item).save(buffer, "PNG")
+            found.append(buffer.getvalue())
+    return found
+
+
+def save(content: bytes, folder: Path, number: int, place: int) -> str:
+    suffix = next((name for start, name in SUFFIXES.items() if re.match(start, content)), "img")
+    name = f"{number // 1000:05}/{number:08}-{place}.{suffix}"
+    path = folder / name
+    if not path.exists():
+        path.parent.mkdir(exist_ok=True)
+        partial = folder.with_name("image.partial")
+        partial.write_bytes(content)
+        partial.replace(path)
+    elif path.read_bytes() != content:
+        # Answers are resumed by file name, so a name must keep its image.
+        raise taken(folder)
+    return name
+
+
+def row_of(name: str) -> int:
+    """Returns the index of the row for which `save` chose this name."""
+    return int(Path(name).name.partition("-")[0])
+
+
+def messages(texts: list[dict[str, str]]) -> list[dict[str, str]]:
+    """Converts FineVision's turns to messages."""
+    return [
+        {"role": role, "content": turn[role]}
+        for turn in texts
+        for role in ("user", "assistant")
+        if turn.get(role)
+    ]
+
+
+def record(row: dict[str, Any], folder: Path, number: int) -> tuple[dict[str, Any], int]:
+    """Saves the images of a row. Returns its record, and the number of images."""
+    written: dict[str, Any] = {}
+    images: list[str] = []
+    for column, value in row.items():
+        if found := images_in(value):
+            images += [
+                save(content, folder, number, len(images) + place)
+                for place, content in enumerate(found)
+            ]
+        elif (
+            column == "texts"
+            and isinstance(value, list)
+            and all(isinstance(turn, dict) for turn in value)
+        ):
+            written["messages"] = messages(value)
+        elif value is not None and not isinstance(value, bytes):
+            written[column] = value
+    written.pop("images", None)
+    if images:
+        written["image" if len(images) == 1 else "images"] = (
+            images[0] if len(images) == 1 else images
+        )
+    return written, len(images)
+
+
+def undecoded(feature: Any, datasets: Any) -> Any:
+    """Returns the same features with image decoding turned off."""
+    if isinstance(feature, datasets.Image):
+        return datasets.Image(decode=False)
+    if isinstance(feature, dict):
+        return type(feature)({name: undecoded(inner, datasets) for name, inner in feature.items()})
+    if isinstance(feature, list):
+        return [undecoded(inner, datasets) for inner in feature]
+    if isinstance(getattr(feature, "feature", None), datasets.Image):
+        return type(feature)(datasets.Image(decode=False))
+    return feature
+
+
+def split_of(file: Path) -> str | None:
+    """Returns the split that a relative path names, or None."""
+    shard = re.fullmatch(r"(.+?)-\d{5}-of-\d{5}.*", file.stem)
+    name = shard[1] if shard else None
+    for part in (file.stem, *reversed(file.parent.parts)):
+        words = set(re.findall("[a-z]+", part.lower()))
+        if named := [split for split, spellings in SPLITS.items() if words & spellings]:
+            # A shard is named after its split, which may be train_sft or test_hard.
+            return name if name and part == file.stem else "+".join(named)
+    return name
+
+
+def files_of_split(files: list[Path], split: str | None, subset: str | None) -> list[Path]:
+    """Returns the files of one split, and says which are skipped. Paths are relative."""
+    if subset and any(subset in file.parent.parts for file in files):
+        files = [file for file in files if subset in file.parent.parts]
+    elif subset not in (None, "default"):
+        raise DatasetError(f"no subfolder is named {subset}: omit the subset")
+    splits: dict[str | None, list[Path]] = {}
+    for file in files:
+        splits.setdefault(split_of(file), []).append(file)
+    wanted = split or "train"
+    spellings = next((words for words in SPLITS.values() if wanted in words), set())
+    names: list[str | None]
+    names = [wanted] if wanted in splits else [name for name in splits if name in spellings]
+    if not names and len(splits) == 1 and (not split or (None in splits and split == "train")):
+        names = list(splits)
+    if not names:
+        found = ", ".join(sorted(name or "(none)" for name in splits))
+        raise DatasetError(
+            f"no Parquet file belongs to the split {wanted}; the files' names "
+            f"have the splits {found}: choose one of them, or pass a single file"
+        )
+    for name, group in splits.items():
+        verb = "converting" if name in names else "skipping"
+        folders = ", ".join(sorted({f"{file.parent}/" for file in group}))
+        print(f"{verb} split {name or '(none)'}: {len(group)} files in {folders}", file=sys.stderr)
+    return sorted(file for name in names for file in splits[name])
+
+
+def load(name: str, split: str | None, subset: str | None, datasets: Any) -> Any:
+    path = Path(name).expanduser()
+    if not path.exists():
+        if path.suffix == ".parquet":
+            raise DatasetError(f"{path}: no such file")
+        return datasets.load_dataset(name, subset, split=split or "train", streaming=True)
+    folder = path.parent if path.is_file() else path
+    found = [path] if path.is_file() else list(path.rglob("*.parquet"))
+    if not found:
+        raise DatasetError(f"{path}: contains no Parquet files")
+    names = files_of_split(sorted(file.relative_to(folder) for file in found), split, subset)
+    files = [str(folder / file) for file in names]
+    return datasets.load_dataset("parquet", data_files=files, split="train", streaming=True)
+
+
+def export_dataset(
+    source: str | os.PathLike[str] | Dataset | IterableDataset,
+    out: str | os.PathLike[str],
+    *,
+    split: str | None = None,
+    subset: str | None = None,
+    limit: int | None = None,
+) -> ExportedDataset:
+    """Writes a dataset as `out/records.jsonl` and `out/images/`.
+
+    Columns keep their names. Images become file names, a `ClassLabel` becomes the name of its
+    class, and FineVision's `texts` becomes `messages`. Encoded images are copied; those that a
+    transform has decoded are saved as PNG. Repeating an export resumes it.
+
+    Args:
+        source: a dataset, its Hub ID, a Parquet file, or a folder of Parquet files.
+        out: the folder to write.
+        split: for an ID or a folder; by default `train`, or the only split of local files.
+        subset: for an ID or a folder, the name of a configuration.
+        limit: the maximum number of rows.
+
+    Raises:
+        DatasetError: the split is missing, or `out` has the images of another dataset.
+        ImportError: the package `datasets` is not installed.
+    """
+    try:
+        import datasets
+    except ImportError:
+        raise ImportError("run `pip install datasets` first") from None
+    has_transform = False
+    if isinstance(source, str | os.PathLike):
+        rows = load(os.fspath(source), split, subset, datasets)
+    elif isinstance(source, datasets.Dataset):
+        has_transform = source.format["type"] == "custom"
+        rows = source if has_transform else source.with_format(None).to_iterable_dataset()
+    elif isinstance(source, datasets.IterableDataset):
+        rows = source.with_format(None)
+    else:
+        raise DatasetError(
+            f"expected a path or one split of a dataset, such as dataset['train'], "
+            f"not a {type(source).__name__}"
+        )
+    features = dict(rows.features or {})
+    classes = {name: kind.names for name, kind in features.items() if hasattr(kind, "names")}
+    if features and not has_transform:
+        rows = rows.cast(datasets.Features(undecoded(features, datasets)))
+    folder = Path(out).expanduser()
+    exported = ExportedDataset(folder / "images", folder / "records.jsonl")
+    exported.images.mkdir(parents=True, exist_ok=True)
+    count = images = 0
+    partial = folder / "records.partial"
+    with partial.open("w", encoding="utf-8") as file:
+        for count, row in enumerate(itertools.islice(rows, limit), 1):
+            for column, names in classes.items():
+                if isinstance(row.get(column), int):
+                    row[column] = names[row[column]] if row[column] >= 0 else None
+            written, saved = record(row, exported.images, count - 1)
+            images += saved
+            print(json.dumps(written, ensure_ascii=False, default=str), file=file)
+            if count % 1000 == 0:
+                print(f"\r{count} records", end="", file=sys.stderr, flush=True)
+    if sum(1 for _ in exported.images.glob("[0-9]*/[0-9]*")) > images:
+        raise taken(exported.images)
+    partial.replace(exported.records)
+    print(f"\r{count} records: {exported.records}, images in {exported.images}", file=sys.stderr)
+    return exported

@@ -1,0 +1,100 @@
+"""Finds and runs the program."""
+
+import collections
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+
+class ComdError(RuntimeError):
+    """The program failed, with this message.
+
+    Attributes:
+        returncode: 1 for a failure, 2 for invalid options, 130 if it was stopped, or the negated
+            number of the signal that killed it.
+    """
+
+    def __init__(self, message: str, returncode: int = 1) -> None:
+        super().__init__(message)
+        self.returncode = returncode
+
+
+def executable() -> Path:
+    """Returns the wheel's program or, in a source checkout, the `comd` on `PATH`.
+
+    Raises:
+        FileNotFoundError: there is neither.
+    """
+    bundled = Path(__file__).parent / "bin/comd"
+    if bundled.exists():
+        return bundled
+    if found := shutil.which("comd"):
+        return Path(found)
+    raise FileNotFoundError("comd is not on PATH: install the wheel that `make wheel` builds")
+
+
+def flags(options: Mapping[str, object]) -> Iterator[str]:
+    """Spells keyword arguments as options. None and False are omitted."""
+    for name, given in options.items():
+        flag = "--" + name.replace("_", "-")
+        if given is False and name == "calibration":  # the only flag that is on by default
+            yield "--no-calibration"
+        if isinstance(given, list | tuple) and name != "labels":
+            # Of a repeated option, the program would use only the last value.
+            raise TypeError(f"{name} takes one value, written as for {flag}")
+        for value in given if isinstance(given, list | tuple) else [given]:
+            if value is True:
+                yield flag
+            elif value is not None and value is not False:
+                yield f"{flag}={os.fspath(value) if isinstance(value, os.PathLike) else value}"
+
+
+def call(*arguments: str) -> bytes:
+    """Runs the program and returns its standard output.
+
+    Its log is relayed rather than inherited, because a notebook shows only `sys.stderr`.
+    """
+    errors: collections.deque[str] = collections.deque(maxlen=20)
+    with tempfile.TemporaryFile() as output:
+        process = subprocess.Popen(
+            [executable(), *arguments],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.PIPE,
+            encoding="utf-8",
+            errors="replace",
+            env=os.environ | {"COMD_LOG_FORMAT": "json"},
+        )
+        try:
+            for line in process.stderr or ():
+                level, message = parse_log(line)
+                print(message if level == "info" else f"{level}: {message}", file=sys.stderr)
+                if level in ("error", "critical"):
+                    errors.append(message)
+        except BaseException:
+            # A notebook interrupts only Python. SIGTERM lets the program keep its finished work.
+            process.terminate()
+            raise
+        finally:
+            process.communicate()
+        if code := process.returncode:
+            ending = f"exited with code {code}" if code > 0 else f"was killed by signal {-code}"
+            raise ComdError("\n".join(errors) or f"comd {ending}", code)
+        output.seek(0)
+        return output.read()
+
+
+def parse_log(line: str) -> tuple[str, str]:
+    """Returns the level and the message, which may quote a peer, without control characters."""
+    try:
+        entry = json.loads(line)
+        level, message = entry["level"], entry["message"]
+    except (ValueError, KeyError, TypeError):  # the dynamic loader, or a crash report
+        level, message = "error", line.rstrip()
+    lines = ("".join(filter(str.isprintable, part)) for part in message.split("\n"))
+    return level, "\n  ".join(lines)

@@ -1,0 +1,147 @@
+"""Tests of the module's functions, against the real program."""
+
+import concurrent.futures
+import csv
+import json
+from pathlib import Path
+
+import comd
+import launcher
+from comd._process import parse_log
+from support import CHOICES, PROMPT, TASK, TaskTestCase, needs
+
+
+class CommandTests(TaskTestCase):
+    def test_an_error_has_the_message_and_the_exit_code_of_the_program(self):
+        for options, message in [
+            ({"images": "nowhere"}, "no file or folder 'nowhere'"),
+            ({"learning_rate": float("nan")}, "--learning-rate must be"),
+            ({"epoks": 0}, "--epoks"),
+            ({"choices": None, "schema": {"type": "string", "pattern": "a"}}, "pattern"),
+        ]:
+            with self.assertRaisesRegex(comd.ComdError, message) as caught:
+                comd.run(**TASK | options)
+            self.assertEqual(caught.exception.returncode, 2)
+
+    def test_a_choice_is_not_split_at_its_comma(self):
+        with self.assertRaisesRegex(ValueError, "comma"):
+            comd.run(**TASK | {"choices": ["sand, dry", "water"]})
+
+    def test_several_values_for_one_option_are_refused(self):
+        with self.assertRaisesRegex(TypeError, "prompt takes one value"):
+            comd.run(**TASK | {"prompt": ["a", "b"]})
+
+    def test_a_beginners_mistakes_get_their_remedies(self):
+        student = comd.run(**TASK).student
+        with self.assertRaisesRegex(comd.ComdError, "its model is runs/first/student"):
+            comd.predict("runs/first", "new-photos", out="a.jsonl")
+        with self.assertRaisesRegex(comd.ComdError, "JSON Lines"):
+            comd.predict(student, "new-photos", out="a.csv")
+        with self.assertRaisesRegex(comd.ComdError, r"0\.001.*now.*0\.002"):
+            comd.run(**TASK | {"learning_rate": 2e-3})
+
+    def test_an_image_that_changed_after_its_answer_is_reported(self):
+        Path("new-photos/labels.parquet").touch()  # still a folder of images
+        for _ in range(2):
+            comd.predict("teacher", "new-photos", prompt=PROMPT, out="a.jsonl")
+        self.assertNotIn("modified", self.log.getvalue())
+        Path("new-photos/007.png").touch()
+        comd.predict("teacher", "new-photos", prompt=PROMPT, out="a.jsonl")
+        self.assertRegex(self.log.getvalue(), "1 of these images.*007.png.*modified")
+
+    def test_a_preview_passes_its_options_verbatim_and_trains_nothing(self):
+        comd.preview(**TASK | {"prompt": "--what 'ground' ?"}, calibration=False)
+        saved = Path("runs/first/cluster.yaml").read_text()
+        for setting in ("--what 'ground' ?", "calibration: false", "learning_rate: 0.001"):
+            self.assertIn(setting, saved)
+        self.assertFalse(Path("runs/first/student").exists())
+
+    def test_an_interrupt_stops_the_program_and_the_same_call_resumes(self):
+        task = TASK | {"images": "photos"}
+        self.log.interrupt_at = "phase: answering 1"
+        with self.assertRaises(KeyboardInterrupt):
+            comd.run(**task)
+        status = launcher.call("comd", "status", "--dir=runs/first", check=False)
+        self.assertEqual(status.returncode, 5, "stopped, neither running nor crashed")
+        self.assertRaises(LookupError, lambda: comd.report().student)
+        self.assertEqual(comd.run(**task).outcome, "good-enough")
+        self.assertEqual([row["name"] for row in comd.report().records("classes")], CHOICES)
+
+    def test_runs_that_start_together_do_not_compete_for_the_default_ports(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            reports = pool.map(lambda name: comd.run(**TASK, dir=name), "abc")
+        self.assertEqual(len({report.data["student"]["weights_sha256"] for report in reports}), 1)
+        self.assertIn("is in use, using another", self.log.getvalue())
+        self.assertEqual(self.log.getvalue().count("watch the run at"), 3)
+
+    def test_a_message_cannot_control_the_terminal_or_forge_a_line(self):
+        line = json.dumps({"level": "info", "message": "a\x1b[2J\nerror: b"})
+        self.assertEqual(parse_log(line), ("info", "a[2J\n  error: b"))
+
+
+@needs("datasets")
+class DatasetTests(TaskTestCase):
+    def setUp(self):
+        super().setUp()
+        import datasets
+
+        rows = list(csv.DictReader(Path("labels.csv").read_text().splitlines()))
+        self.labels = [row["label"] for row in rows]
+        self.images = [Path("photos", row["image"]).read_bytes() for row in rows]
+        kinds = {"photo": datasets.Image(), "ground": datasets.ClassLabel(names=CHOICES)}
+        self.from_dict = datasets.Dataset.from_dict
+        self.dataset = self.from_dict(
+            {"photo": self.images, "ground": self.labels[:100] + [None] * 20},
+            datasets.Features(kinds),
+        )
+
+    def label(self, images, out="labels.jsonl"):
+        options = {"prompt": PROMPT, "choices": CHOICES, "calibration": False}
+        return {p.row: p.answer for p in comd.predict("teacher", images, out=out, **options)}
+
+    def test_a_run_takes_images_and_class_labels_from_a_dataset(self):
+        task = TASK | {"images": self.dataset, "label_column": "ground"}
+        report = comd.run(**task)
+        teacher = report.data["verdict"]["accuracy"]["teacher"]
+        self.assertEqual(teacher["count"], teacher["total"])
+        self.assertGreater(teacher["total"], 10)
+        self.assertEqual(comd.run(**task).data["student"], report.data["student"])
+
+    def test_every_form_of_a_dataset_gets_the_answers_of_its_rows(self):
+        self.dataset.to_parquet("shards/train-00000-of-00001.parquet")
+        self.from_dict({"png": self.images}).to_parquet("plain.parquet")
+        streamed, formatted = self.dataset.to_iterable_dataset(), self.dataset.with_format("numpy")
+        for number, source in enumerate([streamed, formatted, "shards", "plain.parquet"]):
+            self.assertEqual(self.label(source, f"{number}.jsonl"), dict(enumerate(self.labels)))
+
+    def test_transforms_and_maps_are_applied(self):
+        other = self.dataset[self.labels.index("water")]["photo"]
+        rows = self.dataset.select([self.labels.index("sand")])
+        transformed = rows.with_transform(lambda _: {"photo": [other], "texts": [["a"]]})
+        mapped = rows.to_iterable_dataset().map(lambda _: {"photo": other})
+        self.assertEqual(self.label(transformed, "a.jsonl"), {0: "water"})
+        self.assertEqual(self.label(mapped, "b.jsonl"), {0: "water"})
+        filtered = rows.to_iterable_dataset().filter(lambda row: row["photo"].width > 1)
+        self.assertEqual(self.label(filtered, "c.jsonl"), {0: "sand"})
+
+    def test_rows_keep_their_index_after_a_missing_or_damaged_image(self):
+        dataset = self.from_dict({"png": [None, self.images[1][:40], self.images[2]]})
+        with self.assertWarnsRegex(UserWarning, "1 rows have no image"):
+            self.assertEqual(self.label(dataset), {2: self.labels[2]})
+
+    def test_answers_are_resumed_for_more_rows_but_not_for_other_rows(self):
+        self.label(self.dataset.select([0, 1]))
+        self.assertEqual(len(self.label(self.dataset.select([0, 1, 2]))), 3)
+        for rows in ([0, 2, 1], [0, 1]):
+            with self.assertRaisesRegex(comd.DatasetError, "another dataset"):
+                self.label(self.dataset.select(rows))
+
+    def test_a_dataset_that_a_task_cannot_use_is_refused(self):
+        for message, options in {
+            "one split": {"images": {"train": self.dataset}},
+            "no images": {"images": self.dataset.select_columns("ground")},
+            "several images": {"images": self.dataset.add_column("mask", self.images)},
+            "column 'label'": {"images": self.dataset, "label_column": "label"},
+        }.items():
+            with self.assertRaisesRegex(comd.DatasetError, message):
+                comd.run(**TASK | options, dir=message)
