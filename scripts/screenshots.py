@@ -64,7 +64,12 @@ def main():
         run.dir = run.folder / "tutorial/runs/first"
         (port,) = launcher.free_ports(1)
         run.start(
-            "page", run.comd, "dashboard", f"--listen=127.0.0.1:{port}", cwd=run.dir.parents[1]
+            "page",
+            run.comd,
+            "dashboard",
+            "--dir=runs/first",
+            f"--listen=127.0.0.1:{port}",
+            cwd=run.dir.parents[1],
         )
         run.wait_for_log("page", f":{port}")
         capture(

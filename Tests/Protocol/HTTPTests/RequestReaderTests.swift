@@ -67,7 +67,8 @@ struct RequestReaderTests {
       let reading = Reading(bodyBytesMax: 64 << 20)
       reading.append(
         chunked.utf8)
-      let chunk = Array("8000\r\n".utf8) + [UInt8](repeating: 97, count: 32_768) + [13, 10]
+      let bytes = [UInt8](repeating: 97, count: 32_768_000 / count)
+      let chunk = Array("\(String(bytes.count, radix: 16))\r\n".utf8) + bytes + [13, 10]
       let start = threadTime()
       for _ in 0..<count {
         reading.append(chunk)
@@ -75,10 +76,12 @@ struct RequestReaderTests {
       }
       return threadTime() - start
     }
+    // Both bodies have the same size, so that neither gains from the CPU's caches. Copying the body
+    // for each chunk would take ten times as long with ten times the chunks.
     // Take the fastest of several runs, as memory is slow on first use.
     let few = try time(100)
     let many = try (0..<5).map { _ in try time(1000) }.min() ?? .zero
-    #expect(many < few * 50, "\(few), \(many)")
+    #expect(many < few * 5, "\(few), \(many)")
   }
 
   /// Other servers or proxies may parse these differently, which would allow request smuggling.
