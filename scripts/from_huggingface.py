@@ -21,6 +21,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "python"))
 import comd
+from comd._datasets import record as record  # for scripts that convert rows of their own
 
 
 def main():

@@ -82,7 +82,7 @@ def save(content: bytes, folder: Path, number: int, place: int) -> str:
     name = f"{number // 1000:05}/{number:08}-{place}.{suffix}"
     path = folder / name
     if not path.exists():
-        path.parent.mkdir(exist_ok=True)
+        path.parent.mkdir(parents=True, exist_ok=True)
         partial = folder.with_name("image.partial")
         partial.write_bytes(content)
         partial.replace(path)
@@ -107,8 +107,8 @@ def messages(texts: list[dict[str, str]]) -> list[dict[str, str]]:
     ]
 
 
-def record(row: dict[str, Any], folder: Path, number: int) -> tuple[dict[str, Any], int]:
-    """Saves the images of a row. Returns its record, and the number of images."""
+def record(row: dict[str, Any], folder: Path, number: int) -> dict[str, Any]:
+    """Converts a row to a comd record, and saves its images."""
     written: dict[str, Any] = {}
     images: list[str] = []
     for column, value in row.items():
@@ -130,7 +130,7 @@ def record(row: dict[str, Any], folder: Path, number: int) -> tuple[dict[str, An
         written["image" if len(images) == 1 else "images"] = (
             images[0] if len(images) == 1 else images
         )
-    return written, len(images)
+    return written
 
 
 def undecoded(feature: Any, datasets: Any) -> Any:
@@ -257,8 +257,8 @@ def export_dataset(
             for column, names in classes.items():
                 if isinstance(row.get(column), int):
                     row[column] = names[row[column]] if row[column] >= 0 else None
-            written, saved = record(row, exported.images, count - 1)
-            images += saved
+            written = record(row, exported.images, count - 1)
+            images += len(written.get("images", ())) or "image" in written
             print(json.dumps(written, ensure_ascii=False, default=str), file=file)
             if count % 1000 == 0:
                 print(f"\r{count} records", end="", file=sys.stderr, flush=True)
