@@ -54,8 +54,15 @@ def run(
     if images is not None and is_dataset(images):
         folder.mkdir(0o700, parents=True, exist_ok=True)
         exported = export_images(images, folder / "dataset")
-        images = exported.images
+        has_types, images = getattr(images, "features", True), exported.images
         if label_column:
+            labels = (record.get(label_column) for record in json_lines(exported.records))
+            if not has_types and any(type(label) is int for label in labels):
+                warnings.warn(
+                    "the dataset has no features, so its labels are taken as numbers; to keep the "
+                    "names of classes, pass `features=` to `map`",
+                    stacklevel=2,
+                )
             # Files of labels come later, so that they correct the column.
             files = options.get("labels")
             others = files if isinstance(files, list | tuple) else [files]
@@ -91,7 +98,7 @@ def predict(
         **options: other options of `comd predict`, such as `fallback`, `agreement` or `cluster`.
 
     Returns:
-        All answers in `out`, also those of earlier calls, sorted by image. Unreadable images are
+        All answers in `out`, also those of earlier calls, sorted by image. Damaged images are
         logged and skipped, so join on `image` or `row`, not on the position.
 
     Raises:
@@ -99,9 +106,14 @@ def predict(
         DatasetError: the dataset does not have one image per row, or is not that of `out`.
     """
     file, has_rows = Path(out).expanduser(), is_dataset(images)
+    copy = Path(f"{file}.dataset")
+    if has_rows and not copy.exists() and file.exists() and file.stat().st_size:
+        raise DatasetError(
+            f"without {copy}, the answers in {file} cannot be matched to rows: use another `out`"
+        )
     with tempfile.TemporaryDirectory() as scratch:
         options |= task_options(prompt, choices, schema, Path(scratch)) | {"out": file}
-        folder = export_images(images, Path(f"{file}.dataset")).images if has_rows else images
+        folder = export_images(images, copy).images if has_rows else images
         call("predict", *flags(options), "--", os.fspath(model), os.fspath(folder))
     predictions = []
     for line in json_lines(file):
@@ -147,11 +159,15 @@ def is_dataset(images: object) -> bool:
     if not isinstance(images, str | os.PathLike):
         return True
     path = Path(images).expanduser()
-    has_parquet = path.suffix == ".parquet"
-    for file in path.rglob("*"):
-        if file.suffix.lower()[1:] in (*SUFFIXES.values(), "jpeg", "tiff"):
+    has_parquet, listed = path.suffix == ".parquet", set()
+    for folder, subfolders, files in os.walk(path, followlinks=True):
+        if (real := os.path.realpath(folder)) in listed:
+            subfolders.clear()
+        listed.add(real)
+        suffixes = {Path(file).suffix.lower()[1:] for file in files}
+        if suffixes & {*SUFFIXES.values(), "jpeg", "jfif", "tiff", "heif"}:
             return False
-        has_parquet |= file.suffix == ".parquet"
+        has_parquet |= "parquet" in suffixes
     return has_parquet
 
 

@@ -9,6 +9,7 @@ import json
 import os
 import re
 import sys
+import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -50,14 +51,46 @@ class ExportedDataset:
     records: Path
 
 
-def taken(folder: Path) -> DatasetError:
-    return DatasetError(
-        f"{folder} has the images of another dataset: delete it together "
-        "with any answers about them, or use another path"
+def confined(path: str, origin: str) -> str:
+    """Resolves the path in a cell of the dataset whose file, folder or Hub ID is `origin`.
+
+    Raises:
+        DatasetError: it leads out of the dataset, which could then send any file to the teacher.
+    """
+    local = Path(origin).expanduser()
+    if local.exists():
+        folder = (local.parent if local.is_file() else local).resolve()
+        file = folder / path
+        # A broken path cannot be resolved reliably; `read_image` reports it.
+        if "://" not in path and (not os.path.exists(file) or folder in file.resolve().parents):
+            return str(file)
+    else:
+        own = rf"((zip|tar)://[^:]*::)?hf://datasets/{re.escape(origin)}[@/][^:]*"
+        if re.fullmatch(own, path) and ".." not in path.split("/"):
+            return path
+    raise DatasetError(
+        f"{origin} refers to {path!r}, which is outside the dataset. If you trust it, load it "
+        "with `datasets.load_dataset`, and pass the result to the Python module"
     )
 
 
-def images_in(value: Any) -> list[bytes]:
+def read_image(path: str) -> bytes:
+    """Reads a file, a URL or a member of an archive; raises `DatasetError` if it cannot."""
+    try:
+        if "://" in path:
+            from datasets.utils.file_utils import xopen
+
+            with xopen(path, "rb") as file:
+                return bytes(file.read())
+        if os.path.isfile(path):  # a pipe or a device might never end
+            return Path(path).read_bytes()
+        reason = "it is missing, or not a regular file"
+    except (OSError, KeyError, zipfile.BadZipFile) as error:
+        reason = repr(error)
+    raise DatasetError(f"cannot read the image {path!r}: {reason}. Restore it, or remove its row")
+
+
+def images_in(value: Any, origin: str | None) -> list[bytes]:
     """Returns the bytes of each image in a cell."""
     values = value if isinstance(value, list) else [value]
     found = []
@@ -65,7 +98,7 @@ def images_in(value: Any) -> list[bytes]:
         if isinstance(item, dict) and set(item) == {"bytes", "path"}:
             content = item["bytes"]
             if content is None and item["path"]:
-                content = Path(item["path"]).read_bytes()
+                content = read_image(confined(item["path"], origin) if origin else item["path"])
             if content:
                 found.append(content)
         elif isinstance(item, bytes) and item.startswith((b"\xff\xd8\xff", b"\x89PNG")):
@@ -88,7 +121,10 @@ def save(content: bytes, folder: Path, number: int, place: int) -> str:
         partial.replace(path)
     elif path.read_bytes() != content:
         # Answers are resumed by file name, so a name must keep its image.
-        raise taken(folder)
+        raise DatasetError(
+            f"{folder} has the images of another dataset: delete it together "
+            "with any answers about them, or use another path"
+        )
     return name
 
 
@@ -107,12 +143,14 @@ def messages(texts: list[dict[str, str]]) -> list[dict[str, str]]:
     ]
 
 
-def record(row: dict[str, Any], folder: Path, number: int) -> dict[str, Any]:
-    """Converts a row to a comd record, and saves its images."""
+def record(
+    row: dict[str, Any], folder: Path, number: int, origin: str | None = None
+) -> dict[str, Any]:
+    """Converts a row to a comd record, and saves its images. For `origin`, see `confined`."""
     written: dict[str, Any] = {}
     images: list[str] = []
     for column, value in row.items():
-        if found := images_in(value):
+        if found := images_in(value, origin):
             images += [
                 save(content, folder, number, len(images) + place)
                 for place, content in enumerate(found)
@@ -131,6 +169,15 @@ def record(row: dict[str, Any], folder: Path, number: int) -> dict[str, Any]:
             images[0] if len(images) == 1 else images
         )
     return written
+
+
+def class_names(value: Any, names: list[str]) -> Any:
+    """Replaces the index of a class, or each in a list, by its name; -1 means unlabeled."""
+    if isinstance(value, list):
+        return [class_names(inner, names) for inner in value]
+    if isinstance(value, int):
+        return names[value] if value >= 0 else None
+    return value
 
 
 def undecoded(feature: Any, datasets: Any) -> Any:
@@ -223,16 +270,18 @@ def export_dataset(
         limit: the maximum number of rows.
 
     Raises:
-        DatasetError: the split is missing, or `out` has the images of another dataset.
+        DatasetError: the split or an image file is missing; `out` has the images of another
+            dataset; or a source that is given by its ID or path refers to a file outside itself.
         ImportError: the package `datasets` is not installed.
     """
     try:
         import datasets
     except ImportError:
         raise ImportError("run `pip install datasets` first") from None
-    has_transform = False
+    has_transform, origin = False, None
     if isinstance(source, str | os.PathLike):
-        rows = load(os.fspath(source), split, subset, datasets)
+        origin = os.fspath(source)
+        rows = load(origin, split, subset, datasets)
     elif isinstance(source, datasets.Dataset):
         has_transform = source.format["type"] == "custom"
         rows = source if has_transform else source.with_format(None).to_iterable_dataset()
@@ -244,7 +293,8 @@ def export_dataset(
             f"not a {type(source).__name__}"
         )
     features = dict(rows.features or {})
-    classes = {name: kind.names for name, kind in features.items() if hasattr(kind, "names")}
+    elements = {name: getattr(kind, "feature", kind) for name, kind in features.items()}
+    classes = {name: kind.names for name, kind in elements.items() if hasattr(kind, "names")}
     if features and not has_transform:
         rows = rows.cast(datasets.Features(undecoded(features, datasets)))
     folder = Path(out).expanduser()
@@ -255,15 +305,17 @@ def export_dataset(
     with partial.open("w", encoding="utf-8") as file:
         for count, row in enumerate(itertools.islice(rows, limit), 1):
             for column, names in classes.items():
-                if isinstance(row.get(column), int):
-                    row[column] = names[row[column]] if row[column] >= 0 else None
-            written = record(row, exported.images, count - 1)
+                row[column] = class_names(row.get(column), names)
+            written = record(row, exported.images, count - 1, origin)
             images += len(written.get("images", ())) or "image" in written
             print(json.dumps(written, ensure_ascii=False, default=str), file=file)
             if count % 1000 == 0:
                 print(f"\r{count} records", end="", file=sys.stderr, flush=True)
     if sum(1 for _ in exported.images.glob("[0-9]*/[0-9]*")) > images:
-        raise taken(exported.images)
+        raise DatasetError(
+            f"{exported.images} has the images of more rows, from an earlier export: "
+            "pass all of them again, or use another path"
+        )
     partial.replace(exported.records)
     print(f"\r{count} records: {exported.records}, images in {exported.images}", file=sys.stderr)
     return exported

@@ -3,10 +3,14 @@
 import concurrent.futures
 import csv
 import json
+import os
+import shutil
 from pathlib import Path
 
 import comd
 import launcher
+from comd._commands import is_dataset
+from comd._datasets import confined
 from comd._process import parse_log
 from support import CHOICES, PROMPT, TASK, TaskTestCase, needs
 
@@ -39,6 +43,14 @@ class CommandTests(TaskTestCase):
             comd.predict(student, "new-photos", out="a.csv")
         with self.assertRaisesRegex(comd.ComdError, r"0\.001.*now.*0\.002"):
             comd.run(**TASK | {"learning_rate": 2e-3})
+
+    def test_images_behind_a_link_make_a_folder_of_images(self):
+        os.mkdir("linked")
+        Path("linked/labels.parquet").touch()
+        os.symlink(".", "linked/loop")
+        self.assertTrue(is_dataset("linked"))
+        os.symlink("../photos", "linked/photos")
+        self.assertFalse(is_dataset("linked"))
 
     def test_an_image_that_changed_after_its_answer_is_reported(self):
         Path("new-photos/labels.parquet").touch()  # still a folder of images
@@ -132,9 +144,64 @@ class DatasetTests(TaskTestCase):
     def test_answers_are_resumed_for_more_rows_but_not_for_other_rows(self):
         self.label(self.dataset.select([0, 1]))
         self.assertEqual(len(self.label(self.dataset.select([0, 1, 2]))), 3)
-        for rows in ([0, 2, 1], [0, 1]):
-            with self.assertRaisesRegex(comd.DatasetError, "another dataset"):
+        for message, rows in {"another dataset": [0, 2, 1], "more rows": [0, 1]}.items():
+            with self.assertRaisesRegex(comd.DatasetError, message):
                 self.label(self.dataset.select(rows))
+        shutil.rmtree("labels.jsonl.dataset")
+        with self.assertRaisesRegex(comd.DatasetError, "cannot be matched"):
+            self.label(self.dataset.select([5]))
+
+    def export_cell(self, path, content=None):
+        """Exports data/a.parquet, whose only cell is this image, and returns the image's bytes."""
+        rows = self.from_dict({"photo": [{"bytes": content, "path": path}]})
+        rows = rows.cast_column("photo", self.dataset.features["photo"])
+        rows.to_parquet("data/a.parquet", batch_size=1)  # to choose a size, it would open the file
+        shutil.rmtree("out", ignore_errors=True)
+        return next(comd.export_dataset("data/a.parquet", "out").images.glob("*/*")).read_bytes()
+
+    def test_a_parquet_file_can_refer_only_to_regular_files_in_its_folder(self):
+        os.mkdir("data")
+        Path("data/own.png").write_bytes(self.images[0])
+        Path("private.png").write_bytes(self.images[1])
+        os.symlink("../private.png", "data/link.png")
+        os.symlink("loop.png", "data/loop.png")
+        os.mkfifo("data/pipe.png")
+        private = os.path.abspath("private.png")
+        self.assertEqual(self.export_cell("own.png"), self.images[0])
+        self.assertEqual(self.export_cell(private, self.images[2]), self.images[2])
+        for path in (private, "../private.png", "link.png", f"file://{private}"):
+            with self.assertRaisesRegex(comd.DatasetError, "outside the dataset"):
+                self.export_cell(path)
+        for path in ("missing.png", "pipe.png", "loop.png", "loop.png/../link.png"):
+            with self.assertRaisesRegex(comd.DatasetError, "cannot read"):
+                self.export_cell(path)
+
+    def test_a_hub_dataset_can_refer_only_to_its_own_files(self):
+        own = "hf://datasets/a/b@1f/"
+        for path in (own + "c.png", f"zip://c.png::{own}d.zip"):
+            self.assertEqual(confined(path, "a/b"), path)
+        for path in ("/c.png", "hf://datasets/a/bc/d", own + "../c", own + "c::file:///d"):
+            with self.assertRaisesRegex(comd.DatasetError, "outside the dataset"):
+                confined(path, "a/b")
+
+    def test_images_are_read_from_an_archive(self):
+        archive = shutil.make_archive("photos", "zip", "new-photos")
+        rows = self.from_dict({"photo": [f"zip://007.png::{archive}"]})
+        rows = rows.cast_column("photo", self.dataset.features["photo"])
+        (image,) = comd.export_dataset(rows, "out").images.glob("*/*")
+        self.assertEqual(image.read_bytes(), Path("new-photos/007.png").read_bytes())
+
+    def test_a_list_of_classes_is_exported_as_their_names(self):
+        import datasets
+
+        kinds = datasets.Features(tags=datasets.List(self.dataset.features["ground"]))
+        records = comd.export_dataset(self.from_dict({"tags": [[1, 0]]}, kinds), "out").records
+        self.assertEqual(json.loads(records.read_text()), {"tags": [CHOICES[1], CHOICES[0]]})
+
+    def test_labels_whose_names_a_map_has_dropped_are_reported(self):
+        rows = self.dataset.to_iterable_dataset().map(lambda row: row)
+        with self.assertWarnsRegex(UserWarning, "features="), self.assertRaises(comd.ComdError):
+            comd.run(**TASK | {"images": rows, "label_column": "ground"})
 
     def test_a_dataset_that_a_task_cannot_use_is_refused(self):
         for message, options in {
