@@ -196,6 +196,7 @@ struct TaskRunTests {
       log.contains("18 training images are probably too few") && output.contains("--resolution 16"))
     let report = try trial.report("first")
     #expect(report.pretraining?.steps == 25 && report.verdict?.fields.map(\.name) == ["red"])
+    #expect(log.contains("distills the vision encoder on 18 images (25 steps)"))
     try await trial.comd(
       "predict", first + "/student", trial.images, "--out", trial.folder.path("a.jsonl"))
     #expect(

@@ -225,6 +225,15 @@ extension Preparation {
       \(split.labeled.isEmpty ? "" : ", \(split.labeled.count) more for their labels"); \
       the teacher gets \(split.requests) requests
       """)
+    if let distillation = settings.encoderDistillation {
+      let images = min(training + (split.candidates?.count ?? 0), distillation.maxImages)
+      let recipe = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images)
+      log.info(
+        """
+        first, pretraining distills the vision encoder on \(images) images \
+        (\(recipe.steps(samples: images)) steps), without requests
+        """)
+    }
     if !task.labels.isEmpty {
       log.info("\(labeled[0]) labels take the teacher's place, \(labeled[1]) measure accuracy")
     }

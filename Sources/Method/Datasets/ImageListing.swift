@@ -54,7 +54,10 @@ public struct ImageListing: Sendable {
       var status = stat()
       guard stat(folder + "/" + prefix, &status) == 0, let entries = opendir(folder + "/" + prefix)
       else {
-        let reason = String(cString: strerror(errno))
+        let reason =
+          errno == ENOTDIR
+          ? "it is not a folder; pass the folder that contains the images"
+          : String(cString: strerror(errno))
         if prefix.isEmpty { throw DataProblem(file: folder, .unreadable(reason)) }
         skip(prefix, "unreadable: \(reason)")
         continue

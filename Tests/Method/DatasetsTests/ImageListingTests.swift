@@ -52,5 +52,7 @@ struct ImageListingTests {
     let error = #expect(throws: DataProblem.self) { try ImageListing(folder: folder.path) }
     #expect(error?.description.contains("git lfs pull") == true)
     #expect(throws: DataProblem.self) { try ImageListing(folder: folder.path + "/missing") }
+    let file = #expect(throws: DataProblem.self) { try ImageListing(folder: folder.path("a.jpg")) }
+    #expect(file?.description.contains("pass the folder") == true)
   }
 }
