@@ -33,9 +33,10 @@ dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks 
 
 # Limit parallelism: otherwise all tests start at once, and time out while waiting for a CPU.
 # Simulations use all threads for minutes, so they run after the tests that have timeouts.
-test: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
+test sanitize: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
 test: export COMPILE_FUZZ_TARGETS = 1
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
+	@for program in curl xz; do command -v $$program >/dev/null || scripts/packages.sh curl xz-utils; done
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
 	$(if $(ONLY),,$(TEST_PACKAGE))

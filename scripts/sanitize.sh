@@ -8,10 +8,15 @@ common=(-c release -Xswiftc -enable-testing --disable-xctest
   -Xswiftc -gline-tables-only -Xcc -gline-tables-only)
 swift test "${common[@]}" --sanitize=address --scratch-path .build-address \
   --filter '^(Kernels|Formats|Transformer|WireFormat|Transport|HTTP|Journal)Tests'
-# THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift. The race
-# reported on Swift's shared empty array is benign: the same value is written again.
+# THREAD_SANITIZER selects a lock that the sanitizer recognizes; see Locks/Mutex.swift.
 mkdir -p .build-thread
-echo 'race:_swiftEmptyArrayStorage' >.build-thread/suppressions
+cat >.build-thread/suppressions <<'END'
+# Swift's shared empty array: the same value is written again.
+race:_swiftEmptyArrayStorage
+# NIO's EventLoopFuture.get(). If an unsafe continuation is resumed before its task has suspended,
+# Swift's runtime synchronizes them without telling the sanitizer. See docs/log/release.md.
+race:7NIOCore15EventLoopFutureC3get
+END
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
 swift test "${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread \
   --filter '^(Kernels|Transformer|Transport|Store|CoordinatorRuntime|WorkerRuntime)Tests' \

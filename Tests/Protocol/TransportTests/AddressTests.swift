@@ -78,7 +78,8 @@ import Testing
 @Suite("A client without a connection") struct UnreachableTests {
   @Test("reports the reason once, and connects when the server is up")
   func reason() async throws {
-    let probe = try MessageServer(endpoint: "tcp://127.0.0.1:*", security: .plainForBenchmarks)
+    // On 127.0.0.1, another test could take the port while it is closed.
+    let probe = try MessageServer(endpoint: "tcp://127.0.0.81:*", security: .plainForBenchmarks)
     let endpoint = probe.endpoint
     await probe.close()
     let client = try MessageClient(endpoint: endpoint, security: .plainForBenchmarks)
