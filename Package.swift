@@ -78,6 +78,7 @@ let package = Package(
     .executable(name: "comd", targets: ["Main"]),
     .executable(name: "comd-dev", targets: ["DeveloperTool"]),
     .executable(name: "hostile-peer", targets: ["HostilePeer"]),
+    .library(name: "Comd", targets: ["Comd"]),
     // For Fuzz/, a package of its own because a fuzzer brings its own main.
     .library(name: "ChatServer", targets: ["ChatServer"]),
     .library(name: "Endpoints", targets: ["Endpoints"]),
@@ -151,6 +152,9 @@ let package = Package(
       "Engine", "PromptEncoding",
       ["Domain", "ChatTemplates", "Formats", "Kernels", "Locks", "Schemas", "Transformer"]),
     module(
+      "Engine", "Inference",
+      ["Domain", "Executors", "Formats", "Kernels", "PromptEncoding", "Transformer"]),
+    module(
       "Engine", "Hub",
       ["Domain", "BlobStore", "Formats", "HTTPClient", "Locations", "Locks", "COpenSSL"],
       settings: strict + unoptimized),
@@ -162,7 +166,7 @@ let package = Package(
       "Engine", "ChatServer",
       [
         "Domain", "ChatTemplates", "BlobStore", "ModelTypes", "Formats", "Kernels", "Transformer",
-        "PromptEncoding", "Executors", "HTTP", "JSON", "Locks", "Schemas",
+        "PromptEncoding", "Inference", "HTTP", "JSON", "Locks", "Schemas",
       ], settings: strict + unoptimized),
 
     // Scheduling and storage.
@@ -174,7 +178,8 @@ let package = Package(
       "Coordinator", "Journal", ["Domain", "CoordinatorCore", "WireFormat", "CZlib"],
       settings: unsafeModule),
     module(
-      "Coordinator", "Store", ["Domain", "BlobStore", "WireFormat", "Locks", "Tasks", "CSQLite"]),
+      "Coordinator", "Store",
+      ["Domain", "BlobStore", "WireFormat", "Executors", "Locks", "Tasks", "CSQLite"]),
     module(
       "Coordinator", "CoordinatorRuntime",
       [
@@ -202,7 +207,7 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "WorkerCore", "ExchangePlan", "WireFormat",
         "Transport",
         "Settings", "BlobStore", "ModelTypes", "Transformer", "Formats", "Kernels", "Executors",
-        "PromptEncoding", "Endpoints", "Locations", "Locks", logging,
+        "PromptEncoding", "Endpoints", "Inference", "Locations", "Locks", logging,
       ]),
 
     // The built-in example world.
@@ -220,9 +225,20 @@ let package = Package(
     .systemLibrary(name: "CSQLite", path: "Sources/System/CSQLite"),
     .systemLibrary(name: "CZlib", path: "Sources/System/CZlib"),
 
+    // The library: students, predictions and runs.
+    module(
+      "Comd",
+      [
+        "BlobStore", "ChatTemplates", "CoordinatorCore", "CoordinatorRuntime", "Datasets",
+        "Distillation", "Domain", "Endpoints", "Evaluation", "Executors", "Formats", "HTTPClient",
+        "Hub", "Inference", "JSON", "Kernels", "Locations", "Locks", "ModelTypes", "PromptEncoding",
+        "Settings", "Store", "Tasks", "Transformer", "Transport", "WorkerRuntime", logging,
+      ], settings: strict + unoptimized),
+
     .target(
       name: "CommandLineTool",
       dependencies: [
+        "Comd", "Inference",
         "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
         "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
         "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
@@ -263,7 +279,7 @@ let package = Package(
     .executableTarget(
       name: "DeveloperTool",
       dependencies: [
-        "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
+        "Comd", "CommandLineTool", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
         "ChatTemplates", "Executors", "PromptEncoding",
         "Formats", "BlobStore", "Kernels", "ModelTypes", "WireFormat", "Settings", "ShapesTraining",
         "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
@@ -324,14 +340,16 @@ let package = Package(
         "TestSupport", "ClusterFixtures", "Domain", "Formats", "BlobStore",
         "ChatTemplates", "Locks", "Transformer",
       ]),
+    tests(
+      "Engine", "Inference",
+      ["BlobStore", "ClusterFixtures", "Domain", "Kernels", "Locks", "TestSupport", "Transformer"]),
     tests("Engine", "ChatTemplates", ["TestSupport", "Domain"]),
     tests("Engine", "Endpoints", ["TestSupport", "Domain", "Formats", "HTTPClient", "Executors"]),
     tests(
       "Engine", "ChatServer",
       [
         "ClusterFixtures", "Domain", "ChatTemplates", "Endpoints", "Formats", "Kernels",
-        "PromptEncoding",
-        "TestSupport", "Transformer",
+        "Inference", "PromptEncoding", "TestSupport", "Transformer",
       ]),
     tests(
       "Coordinator", "CoordinatorCore",
@@ -341,7 +359,7 @@ let package = Package(
       ["TestSupport", "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "Simulation"]),
     tests(
       "Coordinator", "Store",
-      ["TestSupport", "Domain", "BlobStore", "CoordinatorCore", "Simulation"]),
+      ["TestSupport", "Domain", "BlobStore", "CoordinatorCore", "Locks", "Simulation"]),
     tests(
       "Coordinator", "CoordinatorRuntime",
       [
@@ -370,9 +388,13 @@ let package = Package(
       dependencies: ["Simulation", "CoordinatorCore", "Domain", "ExchangePlan"],
       swiftSettings: strict + unoptimized),
     .testTarget(
+      name: "ComdTests",
+      dependencies: ["Comd", "Locks", "Settings", "Shapes", "Tasks", "TestSupport"],
+      swiftSettings: strict + unoptimized),
+    .testTarget(
       name: "CommandLineTests",
       dependencies: [
-        "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "Domain",
+        "Comd", "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "Domain",
         "ChatTemplates",
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",

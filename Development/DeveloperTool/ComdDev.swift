@@ -11,7 +11,7 @@ struct ComdDev: AsyncParsableCommand {
         comd-dev bench train --shape smollm2-135m
         comd-dev simulate --seeds 1..2000
       """,
-    version: Comd.configuration.version,
+    version: RootCommand.configuration.version,
     subcommands: [Bench.self, Parity.self, Simulate.self, ShapesModels.self])
 }
 

@@ -87,6 +87,12 @@ public struct ClusterSettings: Hashable, Sendable {
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining || encoderDistillation != nil }
 
+  /// Makes pretraining distill the student's vision encoder, with the defaults for that.
+  public mutating func distillEncoder(from teacher: ModelSettings) {
+    encoderDistillation = EncoderDistillationSettings(teacher: teacher)
+    pretrain = Self.encoderDistillationDefault(seed: method.seed)
+  }
+
   /// Measured with SmolVLM-256M at 256 pixels: docs/results.md.
   static func encoderDistillationDefault(seed: UInt64) -> TrainingRecipe {
     TrainingRecipe(
@@ -169,6 +175,9 @@ public struct ModelSettings: Hashable, Sendable {
   var chatTemplateName: String {
     usesOwnTemplate ? ChatTemplate.ownName : chatTemplate.name
   }
+
+  /// A model at an endpoint, which applies its chat template itself.
+  public static let endpoint = ModelSettings(path: "", chatTemplate: .messages)
 
   /// A teacher without its own chat template uses LLaVA's.
   public static func teacher(path: String) -> ModelSettings {

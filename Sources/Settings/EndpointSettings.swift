@@ -1,3 +1,4 @@
+public import Domain
 import Foundation
 import Locations
 
@@ -116,7 +117,17 @@ public struct TokenPrice: Hashable, Sendable {
   public var input: Double
   public var output: Double
 
+  public init(input: Double, output: Double) { (self.input, self.output) = (input, output) }
+
   public func cost(promptTokens: Int, replyTokens: Int) -> Double {
     (Double(promptTokens) * input + Double(replyTokens) * output) / 1e6
+  }
+
+  /// The cost of these requests, with an estimate for those that reported no usage; nil if none did.
+  public func cost(of usage: TokenUsage) -> Double? {
+    if usage.isUnknown { return nil }
+    let most = cost(promptTokens: usage.promptTokensMost, replyTokens: usage.replyTokensMost)
+    return cost(promptTokens: usage.promptTokens, replyTokens: usage.replyTokens)
+      + Double(usage.uncounted) * most
   }
 }

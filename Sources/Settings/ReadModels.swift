@@ -20,7 +20,7 @@ func readModels(_ section: Section, _ places: PathResolver, isTask: Bool) -> Nam
     return section.section(role.rawValue, required: required) { model in
       if model.entry("endpoint") == nil { return readModel(model, places, role) }
       endpoints[role] = readEndpoint(model, places)
-      return ModelSettings(path: "", chatTemplate: .messages)
+      return .endpoint
     }
   }
   let teacher = model(.teacher, required: true)

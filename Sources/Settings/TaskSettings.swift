@@ -52,6 +52,10 @@ public struct TaskSettings: Hashable, Sendable {
   /// precision in which it answers, which may be too low to train in.
   public var fullResolution: Int?
   public var studentPrecision: Precision?
+
+  public init(_ definition: ImageTask, schemaFile: String? = nil) {
+    (self.definition, self.schemaFile) = (definition, schemaFile)
+  }
 }
 
 /// The fewest steps of a training run; nil for no minimum. See `TrainingRecipe.extended`.
@@ -65,6 +69,16 @@ public struct MinSteps: Hashable, Sendable {
 }
 
 extension ClusterSettings {
+  /// The settings of a task, with its defaults for everything else.
+  public init(task: TaskSettings, models: ModelsSettings, data: DataSettings) {
+    self.init(models: models, data: data, method: Method(iterations: 1, temperature: 0))
+    (self.task, scores, answers, minSteps) = (task, .agreement, .references, Self.taskMinSteps)
+    maxTokens.answer = task.definition.maxTokens
+    finetune = Self.taskFinetuneDefault(seed: method.seed)
+    // The encoder's teacher is set when the student is shrunk.
+    if !data.hasTextForPretraining { pretrain = Self.encoderDistillationDefault(seed: method.seed) }
+  }
+
   /// Measured with SmolVLM-256M: docs/results.md.
   static func taskFinetuneDefault(seed: UInt64) -> TrainingRecipe {
     TrainingRecipe(
@@ -103,7 +117,7 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
     }
   }
   var task = TaskSettings(
-    definition: ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
+    ImageTask(prompt: prompt ?? "", answer: answer), schemaFile: schemaFile)
   task.labels =
     section.entry("labels")?.node.scalar == nil
     ? places.paths(section, "labels") : [places.path(section, "labels")].compactMap(\.self)

@@ -2,6 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A benchmark", .timeLimit(.minutes(5)))

@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import DeveloperTool
 
@@ -19,7 +20,7 @@ private func commands(
 struct CommandTests {
   @Test("has help with a summary and an example that names it", arguments: [false, true])
   func help(isDevelopment: Bool) {
-    let root: any ParsableCommand.Type = isDevelopment ? ComdDev.self : Comd.self
+    let root: any ParsableCommand.Type = isDevelopment ? ComdDev.self : RootCommand.self
     let all = commands(below: root)
     #expect(all.count > 20)
     for (path, command) in all {
@@ -34,7 +35,7 @@ struct CommandTests {
 
   @Test("in the manual exists under that name")
   func manual() {
-    let names = (commands(below: Comd.self) + commands(below: ComdDev.self)).map {
+    let names = (commands(below: RootCommand.self) + commands(below: ComdDev.self)).map {
       $0.path.joined(separator: " ")
     }
     let expected = [
@@ -105,13 +106,13 @@ struct CommandTests {
   @Test("that is mistyped gets the nearest one as a suggestion")
   func suggestion() {
     #expect(
-      unknownCommand(in: ["statsu"], root: Comd.self)?.description.contains(
+      unknownCommand(in: ["statsu"], root: RootCommand.self)?.description.contains(
         "did you mean 'status'?") == true)
     #expect(
       unknownCommand(in: ["bench", "prefil", "--model", "m"], root: ComdDev.self)?.description
         .contains("did you mean 'prefill'?") == true)
-    #expect(unknownCommand(in: ["eval", "scienceqa"], root: Comd.self) == nil)
-    #expect(unknownCommand(in: ["--version"], root: Comd.self) == nil)
-    #expect(unknownCommand(in: [], root: Comd.self) == nil)
+    #expect(unknownCommand(in: ["eval", "scienceqa"], root: RootCommand.self) == nil)
+    #expect(unknownCommand(in: ["--version"], root: RootCommand.self) == nil)
+    #expect(unknownCommand(in: [], root: RootCommand.self) == nil)
   }
 }

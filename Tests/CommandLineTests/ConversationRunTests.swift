@@ -4,6 +4,7 @@ import Store
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A run on conversations with reference answers", .timeLimit(.minutes(5)))

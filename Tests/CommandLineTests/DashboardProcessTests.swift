@@ -3,6 +3,7 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("The dashboard's process", .timeLimit(.minutes(2)))

@@ -8,6 +8,7 @@ import Store
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import CoordinatorRuntime
 @testable import Transformer

@@ -5,6 +5,7 @@ import Store
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import CoordinatorRuntime
 

@@ -5,6 +5,7 @@ import Domain
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("The whole program", .timeLimit(.minutes(5)))

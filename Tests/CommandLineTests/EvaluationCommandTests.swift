@@ -3,7 +3,9 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
+@testable import Store
 
 @Suite("A benchmark")
 struct EvaluationCommandTests {
@@ -86,7 +88,7 @@ struct EvaluationCommandTests {
       name: "1", image: nil, question: "?", expected: .choice(letter: "A", choices: ["x", "y"]),
       categories: [])
     func note(_ reply: String) -> String? {
-      likelihoodNote([EvaluationAnswer(key: "", id: "1", answer: reply)], [item])
+      likelihoodNote([EvaluationAnswer(id: "1", answer: reply)], [item])
     }
     #expect(note(" A. x") == nil && note("Answer: A") != nil)
   }
@@ -119,13 +121,19 @@ struct EvaluationCommandTests {
       file, "--model", repository.appending(path: "Models/shapes/student").path, "--threads", "1",
       "--max-new-tokens", "2", "--chat-template", "plain", "--answers", scratch.folder.path,
     ]
-    var saved: [String] = []
+    var saved: [Int] = []
     for precision in ["auto", "f32", "bf16"] {
       _ = try await scores(words + ["--precision", precision])
-      let answers = scratch.folder.path + "/one-student.answers.jsonl"
-      saved.append(try String(contentsOfFile: answers, encoding: .utf8))
+      saved.append(try ledgerRows("one-student"))
     }
-    #expect(saved[0] == saved[1] && saved[1] != saved[2])
+    #expect(saved == [1, 1, 2])
+  }
+
+  /// - Parameter sql: runs first.
+  private func ledgerRows(_ name: String, after sql: String = "") throws -> Int {
+    let db = try Database(scratch.folder.path + "/\(name).answers.ledger")
+    try db.execute(sql)
+    return try db.count("SELECT count(*) FROM results")
   }
 
   @Test("scores by generated reply and by the most likely letter, and runs each question once")
@@ -147,10 +155,14 @@ struct EvaluationCommandTests {
     let kept = scratch.folder.path + "/q-student.answers.jsonl"
     let answers = try String(contentsOfFile: kept, encoding: .utf8)
     #expect(answers.split(separator: "\n").count == 3)
-    // The last answer was truncated, so only that one is generated again.
-    try Data(answers.dropLast(20).utf8).write(to: URL(filePath: kept))
-    #expect(try await scores(words).map(\.accuracy) == first.map(\.accuracy))
-    let now = try String(contentsOfFile: kept, encoding: .utf8).split(separator: "\n")
-    #expect(now.count == 4 && now.last == answers.split(separator: "\n").last)
+    // What the ledger has is not generated again, and what it lacks is.
+    let change = "DELETE FROM results WHERE id = 1; UPDATE results SET text = 'saved'"
+    #expect(try ledgerRows("q-student", after: change) == 5)
+    _ = try await scores(words)
+    #expect(try String(contentsOfFile: kept, encoding: .utf8).ranges(of: "saved").count == 5)
+    #expect(try ledgerRows("q-student") == 6)
+    // A file of the user's is not replaced.
+    try Data("notes\n".utf8).write(to: URL(filePath: kept))
+    #expect(try await ComdProcess(["eval"] + words, in: scratch.folder.path).end().status == 2)
   }
 }

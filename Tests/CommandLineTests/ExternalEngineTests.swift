@@ -5,6 +5,7 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 /// A run that uses `comd serve` for inference, and a script that copies the model for fine-tuning.

@@ -6,6 +6,7 @@ import Tasks
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A student with a fallback", .timeLimit(.minutes(5)))
@@ -124,27 +125,26 @@ struct FallbackTests {
     #expect(server.requests.count { $0.hasPrefix("get ") } == 2)
   }
 
-  @Test("saves the teacher's answers that wait for an earlier image when it is interrupted")
-  func interrupted() async throws {
-    let first = try #require(FileManager.default.contentsOfDirectory(atPath: trial.images).min())
-    let (gate, opener) = AsyncStream<Void>.makeStream()
-    let teacher = TaskModel(ImageTask(prompt: "?", answer: .text), calibrates: false) { image in
-      if image.name.hasSuffix(first) {
-        for await _ in gate {}
-        throw CancellationError()
-      }
-      return GenerationResult(text: "a", tokens: [], stop: .stopToken, promptTokens: 0)
-    }
-    let folder = try FolderPrediction(
-      of: trial.images, to: trial.folder.path("a.jsonl"), settings: [:], scratch: trial.folder.path)
-    // Until a line is written, the window is asked for after every answer.
-    var turns = 0
-    try? await folder.run(Predictor(teacher, card: nil, fallback: nil), card: nil) {
-      turns += 1
-      if turns == 40 { opener.finish() }
-      return 40
-    }
-    #expect(try trial.lines("a.jsonl").count == 39)
+  @Test("pays for no answer twice, also if it was killed before it could write their lines")
+  func killed() async throws {
+    try writeCard(disagreed: 1)
+    let server = try ScriptedServer { _, _ in .json(completion("blue")) }
+    defer { server.close() }
+    let options = ["--fallback", server.url, "--teacher-model", "m", "--teacher-price", "1e6,0"]
+    let out = ["predict", student, trial.images, "--out", trial.folder.path("a.jsonl")]
+    try await trial.comd(more: out + options)
+    let whole = try trial.text("a.jsonl")
+    try trial.folder.write("a.jsonl", String(whole.prefix { $0 != "\n" }))
+    let (_, log) = try await trial.comd(more: out + options)
+    #expect(try trial.text("a.jsonl") == whole && server.questions.count == 40)
+    #expect(log.contains("39 of the teacher's answers were in") && log.contains("cost 280.00"))
+  }
+
+  @Test("warns that its threshold was measured in another precision than the one requested")
+  func precision() async throws {
+    try writeCard(disagreed: 0)
+    #expect(try await predict("a.jsonl", "--precision", "bf16").log.contains("validated in f32"))
+    #expect(try await !predict("b.jsonl", "--precision", "f32").log.contains("validated in"))
   }
 
   @Test("is served without a prompt, and keeps the images that the teacher has answered")
@@ -185,13 +185,9 @@ struct FallbackTests {
   func drift() {
     let record = ConfidenceRecord(
       agreed: Array(repeating: 0.95, count: 95), disagreed: Array(repeating: 0.5, count: 5))
-    var tally = PredictionTally(expecting: record, ConfidenceCalibration(record))
+    var drift = ConfidenceDrift(expecting: record)
     func warnings(at confidence: Double) -> Int {
-      let prediction = Prediction(
-        answer: TaskAnswer(text: "a"),
-        reply: GenerationResult(text: "a", tokens: [], stop: .stopToken, promptTokens: 0),
-        source: .student, studentConfidence: confidence)
-      return (0..<400).count { _ in tally.add(.success(prediction)) != nil }
+      (0..<400).count { _ in drift.add(confidence) != nil }
     }
     #expect(warnings(at: 0.85) == 0)
     #expect(warnings(at: 0.7) == 1)

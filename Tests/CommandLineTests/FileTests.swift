@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 import Transformer
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import DeveloperTool
 
@@ -161,7 +162,7 @@ struct OutputTests {
   func file(command: Int) async throws {
     let out = try scratch.write("mine", "mine")
     let words = Self.commands(scratch.path("model"), out)[command]
-    #expect(await execute(words, root: words[0] == "parity" ? ComdDev.self : Comd.self) == .usage)
+    #expect(await execute(words, root: words[0] == "parity" ? ComdDev.self : RootCommand.self) == .usage)
     #expect(FileManager.default.contents(atPath: out) == Data("mine".utf8))
   }
 

@@ -9,6 +9,7 @@ import Store
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("Instructions that the teacher generates", .timeLimit(.minutes(5)))
@@ -169,7 +170,7 @@ final class FirstInstructionsTests: Sendable {
       "--student", trial.folder + "/student", "--images", trial.folder + "/images",
       "--instructions-per-image", "2", "--max-teacher-requests", "500", "--selection", "margin",
     ])
-    let settings = try ClusterSettings.load(file: try options.write(into: trial.run))
+    let settings = try ClusterSettings.load(file: try options.save(in: trial.run))
     #expect(settings.reading.instructionsPerImage == 2)
     #expect(settings.method.selection == .margin && settings.method.maxTeacherRequests == 500)
     let key = FileManager.default.currentDirectoryPath + "/keys/t"

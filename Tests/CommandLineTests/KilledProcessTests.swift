@@ -4,6 +4,7 @@ import CoordinatorRuntime
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A run whose processes are killed", .timeLimit(.minutes(5)))

@@ -2,6 +2,7 @@ import ClusterFixtures
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A JSON log", .timeLimit(.minutes(5)))

@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A time in a run's history")

@@ -4,6 +4,7 @@ import Tasks
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("comd predict", .timeLimit(.minutes(5)))

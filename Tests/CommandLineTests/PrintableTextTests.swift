@@ -1,6 +1,7 @@
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("Untrusted text")

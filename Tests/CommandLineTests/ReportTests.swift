@@ -3,6 +3,7 @@ import Domain
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import Store
 

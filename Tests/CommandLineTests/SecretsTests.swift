@@ -4,6 +4,7 @@ import Locks
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 private let secret = "madeUp0123456789abcdef"

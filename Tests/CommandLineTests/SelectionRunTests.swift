@@ -5,6 +5,7 @@ import Tasks
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A run that selects what the teacher is asked", .timeLimit(.minutes(5)))

@@ -1,6 +1,7 @@
 import Settings
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import CoordinatorRuntime
 

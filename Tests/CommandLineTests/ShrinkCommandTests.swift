@@ -10,6 +10,7 @@ import TestSupport
 import Testing
 import Transformer
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("Shrinking from the command line", .timeLimit(.minutes(5)))
@@ -34,17 +35,17 @@ struct ShrinkCommandTests {
     func config(_ resolution: String) throws -> String {
       try SettingsFromOptions.parse([
         "--teacher", model, "--student", model, "--images", model, "--resolution", resolution,
-      ]).write(into: folder.path("run"))
+      ]).save(in: folder.path("run"))
     }
     let settings = try ClusterSettings.load(file: config("8"))
     #expect(try Model.load(settings.models.student.path).vlm?.tower.imageSize == 8)
     #expect(settings.finetune.trained == .projectorAndLanguage)
     #expect(settings.encoderDistillation?.teacher.path == model)
     #expect(try ClusterSettings.load(file: config("8")) == settings)
-    #expect(throws: CommandError.self) { try config("4") }
+    #expect(throws: ComdError.self) { try config("4") }
     // Without its config file, the folder's model may be somebody else's.
     try FileManager.default.removeItem(atPath: folder.path("run/cluster.yaml"))
-    #expect(throws: ValidationError.self) { try config("8") }
+    #expect(throws: ComdError.self) { try config("8") }
   }
 
   @Test("fine-tunes, and does not distill, an encoder with fewer image tokens than its original")
@@ -52,7 +53,7 @@ struct ShrinkCommandTests {
     let folder = try TemporaryFolder()
     let file = try SettingsFromOptions.parse([
       "--teacher", model, "--student", model, "--images", model, "--resolution", "4",
-    ]).write(into: folder.path("run"))
+    ]).save(in: folder.path("run"))
     let settings = try ClusterSettings.load(file: file)
     #expect(settings.encoderDistillation == nil && settings.finetune.trained == .all)
   }

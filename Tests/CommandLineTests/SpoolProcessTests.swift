@@ -6,6 +6,7 @@ import WireFormat
 import Testing
 import Transport
 
+@testable import Comd
 @testable import CommandLineTool
 
 /// A mock coordinator, scripted by the test, with real sockets and keys.

@@ -3,6 +3,7 @@ import CoordinatorRuntime
 import Foundation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("A run's status page")

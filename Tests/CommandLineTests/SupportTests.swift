@@ -1,5 +1,6 @@
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 @testable import DeveloperTool
 

@@ -6,6 +6,7 @@ import Tasks
 import TestSupport
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 /// A folder of Shapes images, and commands for a task about them.
@@ -216,6 +217,37 @@ struct TaskRunTests {
       "run", "--dir", trial.folder.path("second"), "--results-from", first, more: options)
     #expect(try trial.report("second").pretraining == nil)
     #expect(try Student(of: trial.folder.path("second")) == Student(of: first))
+  }
+
+  @Test("distills the encoder again for other weights at the same path, or another seed or recipe")
+  func otherEncoder() async throws {
+    let trial = try await TaskTrial(images: 24)
+    let (model, first) = (trial.folder.path("model"), trial.folder.path("first"))
+    try FileManager.default.copyItem(atPath: fixture("Transformer/smolvlm"), toPath: model)
+    func log(_ run: String, _ settings: String, _ more: [String]) async throws -> String {
+      let config = try trial.folder.write(
+        run + ".yaml",
+        """
+        models: { teacher: { path: \(fixture("Transformer/smolvlm")) }, student: { path: model } }
+        data: { images: \(trial.images) }
+        task: { prompt: What?, choices: [red, blue], resolution: 8 }
+        \(settings)
+        """)
+      return try await trial.comd(
+        "run", "--config", config, "--dir", trial.folder.path(run), "--workers", "1", more: more
+      ).log
+    }
+    _ = try await log("first", "", [])
+    let next = ["--results-from", first, "--preview"]
+    #expect(try await log("same", "", next).contains("is distilled already"))
+    #expect(try await log("seed", "method: { seed: 2 }", next).contains("differs in method.seed"))
+    let rate = try await log("rate", "pretrain: { learning_rate: 1e-4 }", next)
+    #expect(rate.contains("differs in pretrain.learning_rate"))
+    var weights = try Data(contentsOf: URL(filePath: model + "/model.safetensors"))
+    weights[weights.count - 4] ^= 1
+    try weights.write(to: URL(filePath: model + "/model.safetensors"))
+    let replaced = try await log("weights", "", next)
+    #expect(replaced.contains("differs in the student") && !replaced.contains("distilled already"))
   }
 
   @Test("does not blame the resolution if the images are no larger than the student's input")

@@ -1,6 +1,7 @@
 import Distillation
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 @Suite("The estimate of a run's time")

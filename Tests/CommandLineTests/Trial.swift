@@ -6,6 +6,7 @@ import Locks
 import Testing
 import Transport
 
+@testable import Comd
 @testable import CommandLineTool
 
 /// A run with injected faults, and the same run without faults as a baseline.

@@ -3,6 +3,7 @@ import Foundation
 import Store
 import Testing
 
+@testable import Comd
 @testable import CommandLineTool
 
 private let top = URL(filePath: #filePath).deletingLastPathComponent()

@@ -7,8 +7,9 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import IO
 
 
 class ComdError(RuntimeError):
@@ -55,38 +56,58 @@ def flags(options: Mapping[str, object]) -> Iterator[str]:
 
 
 def call(*arguments: str) -> bytes:
-    """Runs the program and returns its standard output.
-
-    Its log is relayed rather than inherited, because a notebook shows only `sys.stderr`.
-    """
+    """Runs the program and returns its standard output."""
     errors: collections.deque[str] = collections.deque(maxlen=20)
     with tempfile.TemporaryFile() as output:
-        process = subprocess.Popen(
-            [executable(), *arguments],
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.PIPE,
-            encoding="utf-8",
-            errors="replace",
-            env=os.environ | {"COMD_LOG_FORMAT": "json"},
-        )
+        process = start(arguments, stdin=subprocess.DEVNULL, stdout=output)
         try:
-            for line in process.stderr or ():
-                level, message = parse_log(line)
-                print(message if level == "info" else f"{level}: {message}", file=sys.stderr)
-                if level in ("error", "critical"):
-                    errors.append(message)
+            relay_log(process, errors)
         except BaseException:
             # A notebook interrupts only Python. SIGTERM lets the program keep its finished work.
             process.terminate()
             raise
         finally:
             process.communicate()
-        if code := process.returncode:
-            ending = f"exited with code {code}" if code > 0 else f"was killed by signal {-code}"
-            raise ComdError("\n".join(errors) or f"comd {ending}", code)
+        if process.returncode:
+            raise failure(errors, process.returncode)
         output.seek(0)
         return output.read()
+
+
+def start(
+    arguments: Sequence[str],
+    stdin: int,
+    stdout: int | IO[bytes],
+    cwd: str | None = None,
+    is_detached: bool = False,
+) -> subprocess.Popen[bytes]:
+    """Starts the program. The caller has to read its log with `relay_log`."""
+    return subprocess.Popen(
+        [executable(), *arguments],
+        stdin=stdin,
+        stdout=stdout,
+        stderr=subprocess.PIPE,
+        cwd=cwd,
+        env=os.environ | {"COMD_LOG_FORMAT": "json"},
+        start_new_session=is_detached,
+    )
+
+
+def relay_log(process: subprocess.Popen[bytes], errors: collections.deque[str]) -> None:
+    """Prints the program's log until it ends, and collects its errors.
+
+    The log is relayed rather than inherited, because a notebook shows only `sys.stderr`.
+    """
+    for line in process.stderr or ():
+        level, message = parse_log(line.decode(errors="replace"))
+        print(message if level == "info" else f"{level}: {message}", file=sys.stderr)
+        if level in ("error", "critical"):
+            errors.append(message)
+
+
+def failure(errors: Iterable[str], code: int) -> ComdError:
+    ending = f"exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
+    return ComdError("\n".join(errors) or f"comd {ending}", code)
 
 
 def parse_log(line: str) -> tuple[str, str]:

@@ -7,10 +7,10 @@ from typing import Any, Literal
 
 @dataclasses.dataclass(frozen=True)
 class Prediction:
-    """One line of the output of `comd predict`. `pandas.DataFrame` takes a list of these.
+    """The answer about one image. `pandas.DataFrame` takes a list of these.
 
     Attributes:
-        image: the path below the folder of images.
+        image: the path below the folder of images; from a `Student`, the path or the position.
         answer: text, a choice, or the parsed document of a schema.
         source: `student` for a student that answers its own task; otherwise `teacher`.
         confidence: from 0 to 1. For a student, the probability that the teacher would agree.

@@ -1,8 +1,9 @@
-import Measurements
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Foundation
 import Kernels
+import Measurements
 import ModelTypes
 import Transport
 import WorkerRuntime
@@ -68,7 +69,7 @@ struct BenchAllReduce: AsyncParsableCommand {
       var coordinator = SumCoordinator(server: server, members: workers)
       try await coordinator.seatAll()
       _ = try await coordinator.sum(round: 1)
-      let progress = CommandLineTool.Progress("bench allreduce", unit: "runs", total: rounds)
+      let progress = CommandLineTool.terminal.progress("bench allreduce", unit: "runs", total: rounds)
       var seconds: [Double] = []
       for round in 0..<rounds {
         seconds.append(try await coordinator.sum(round: round + 2))

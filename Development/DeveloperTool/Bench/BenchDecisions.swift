@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Foundation
 import Simulation
 
@@ -45,7 +46,7 @@ struct BenchDecisions: ParsableCommand {
     let clock = ContinuousClock()
     let begin = clock.measure { trial.begin() }
     let goal = min(jobs, 4 * instructions)
-    let progress = CommandLineTool.Progress("bench decisions", unit: "jobs", total: goal)
+    let progress = CommandLineTool.terminal.progress("bench decisions", unit: "jobs", total: goal)
     // Fill the queues first.
     trial.beat()
     let first = trial.done

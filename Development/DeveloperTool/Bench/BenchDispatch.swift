@@ -1,8 +1,9 @@
-import Measurements
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import CoordinatorRuntime
 import Foundation
+import Measurements
 import Transport
 
 struct BenchDispatch: AsyncParsableCommand {
@@ -53,7 +54,7 @@ struct BenchDispatch: AsyncParsableCommand {
     }
     if let rate { return try await tellLatencies(at: rate) }
     _ = try await trial(jobs: min(jobs, 1_000))
-    let progress = CommandLineTool.Progress("bench dispatch", unit: "runs", total: options.runs)
+    let progress = CommandLineTool.terminal.progress("bench dispatch", unit: "runs", total: options.runs)
     var rates: [Double] = []
     for run in 0..<options.runs {
       rates.append(Double(jobs) / (try await trial(jobs: jobs) / .seconds(1)))
@@ -63,7 +64,7 @@ struct BenchDispatch: AsyncParsableCommand {
   }
 
   private func tellLatencies(at rate: Int) async throws {
-    let progress = CommandLineTool.Progress("bench dispatch", unit: "runs", total: options.runs)
+    let progress = CommandLineTool.terminal.progress("bench dispatch", unit: "runs", total: options.runs)
     var late: [Double] = []
     for run in 0..<options.runs {
       let waited = try await latencies(at: rate).sorted()

@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
 import Kernels
 import Transformer
@@ -86,7 +87,7 @@ struct BenchDecode: ParsableCommand {
       return try ContinuousClock().measure { _ = try generator.run(inputs) } / .seconds(1)
     }
     _ = try seconds(generating: 1)
-    let progress = Progress("bench decode", unit: "runs", total: options.runs)
+    let progress = terminal.progress("bench decode", unit: "runs", total: options.runs)
     var (whole, apart): ([Double], [Double]) = ([], [])
     for run in 0..<options.runs {
       // Prefill and the first token cost the same in both; the difference is the decode time.

@@ -1,8 +1,9 @@
-import Measurements
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import CoordinatorRuntime
 import Foundation
+import Measurements
 import Transport
 
 struct BenchRestart: AsyncParsableCommand {
@@ -45,7 +46,7 @@ struct BenchRestart: AsyncParsableCommand {
     }
     let seconds = try await withBenchFolder { folder in
       let trial = RestartTrial(jobs: jobs, folder: folder, log: makeQuietLogger("restart"))
-      let progress = CommandLineTool.Progress("bench restart", unit: "jobs", total: jobs)
+      let progress = CommandLineTool.terminal.progress("bench restart", unit: "jobs", total: jobs)
       try trial.prepare { progress.update($0) }
       // The first start warms the page cache.
       _ = try await restart(trial, assigned: folder + "/assigned")

@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
 import Kernels
 import ModelTypes
@@ -44,7 +45,7 @@ struct BenchTrain: ParsableCommand {
     let compute = try options.computing.compute()
     let adapters = lora.map { LoRAConfig(rank: $0, alpha: Double($0)) }
     let model = try
-      (model.map { try Model.load(modelPath($0), adapters: adapters, seed: 1) }
+      (model.map { try Model.load(ModelSource.path(of: $0, terminal), adapters: adapters, seed: 1) }
       ?? Model.random(.decoder(shape.config), RandomInitialisation(seed: 1)))
       .with(matmul: options.computing.matmulFormat)
     let images = try benchImages(image, model)

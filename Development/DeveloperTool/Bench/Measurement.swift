@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Foundation
 import Kernels
 import ModelTypes
@@ -61,7 +62,7 @@ func measure(
   _ work: () throws -> Void
 ) throws {
   try work()
-  let progress = CommandLineTool.Progress("bench \(bench)", unit: "runs", total: options.runs)
+  let progress = CommandLineTool.terminal.progress("bench \(bench)", unit: "runs", total: options.runs)
   var rates: [Double] = []
   for run in 0..<options.runs {
     let elapsed = try ContinuousClock().measure(work)

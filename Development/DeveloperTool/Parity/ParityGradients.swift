@@ -1,6 +1,7 @@
-import ChatTemplates
-import CommandLineTool
 import ArgumentParser
+import ChatTemplates
+import Comd
+import CommandLineTool
 import Datasets
 import Distillation
 import Domain

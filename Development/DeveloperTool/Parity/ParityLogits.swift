@@ -1,8 +1,9 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
-import Measurements
 import Kernels
+import Measurements
 import Transformer
 
 struct ParityLogits: ParsableCommand {

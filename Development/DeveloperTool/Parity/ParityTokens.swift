@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
 import Measurements
 import Transformer
@@ -22,7 +23,7 @@ struct ParityTokens: ParsableCommand {
     let tokenizer =
       model.model.hasSuffix(".gguf")
       ? try GGUFFile(path: model.model).tokenizer()
-      : try Tokenizer(folder: modelPath(model.model, weights: false))
+      : try Tokenizer(folder: ModelSource.path(of: model.model, weights: false, terminal))
     let tokens = tokenizer.encodeWithSpecialTokens(text)
     if facts.json {
       try printJSON(["tokens": tokens])
@@ -54,7 +55,7 @@ struct ParityImage: ParsableCommand {
   }
 
   func run() throws {
-    let pixels = try ImageProcessor(folder: modelPath(model.model, weights: false)).pixelValues(
+    let pixels = try ImageProcessor(folder: ModelSource.path(of: model.model, weights: false, terminal)).pixelValues(
       try bytes(of: image), name: image)
     let shape = [pixels.channels, pixels.height, pixels.width]
     let isTiled = pixels.imageSize != nil

@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Domain
 import Executors
 import Foundation
@@ -47,7 +48,7 @@ struct Simulate: AsyncParsableCommand {
     let (range, threads, alone) = (seeds.seeds, threads, seeds.seeds.count == 1)
     let total = try await untilStopped { [self] in
       var total = Total()
-      let progress = CommandLineTool.Progress("simulating", unit: "seeds", total: range.count)
+      let progress = CommandLineTool.terminal.progress("simulating", unit: "seeds", total: range.count)
       try await forEachOutcome(of: range, threads: threads, faultSet, bug) { outcome in
         total.add(outcome)
         progress.update(total.seeds)

@@ -1,4 +1,5 @@
 public import ArgumentParser
+import Comd
 public import Distillation
 import Domain
 import Foundation
@@ -71,7 +72,7 @@ package struct FactOptions: ParsableArguments {
 }
 
 /// Options for commands that operate on an existing run.
-struct RunOptions: ParsableArguments {
+struct RunFolderOption: ParsableArguments {
   @Option(
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
@@ -88,36 +89,14 @@ package func require<Number: Comparable>(
   }
 }
 
-/// Checks that an option names a new or empty file, or a device, so that nothing is overwritten.
-package func requireNew(_ option: String, file path: String) throws {
-  var status = stat()
-  guard stat(path, &status) == 0 else { return }
-  let type = status.st_mode & S_IFMT
-  if type == S_IFDIR || type == S_IFREG && status.st_size > 0 { throw taken(option, path) }
-}
-
-/// Checks that a folder contains none of the files to be written, and no others that could be
-/// mistaken for part of the output.
-func requireNew(_ option: String, folder path: String, _ isWritten: (String) -> Bool) throws {
-  let files = FileManager.default
-  if !files.fileExists(atPath: path) { return }
-  guard let names = try? files.contentsOfDirectory(atPath: path) else { throw taken(option, path) }
-  if let name = names.sorted().first(where: isWritten) { throw taken(option, path + "/" + name) }
-}
-
-/// Whether a file belongs to a Hugging Face model: comd writes it, or `transformers` reads it.
-func isModelFile(_ name: String) -> Bool {
-  [".json", ".safetensors", ".jinja", ".bin", ".model"].contains { name.hasSuffix($0) }
-}
-
-private func taken(_ option: String, _ path: String) -> ValidationError {
-  ValidationError(
-    "\(option): '\(path)' already exists and would be overwritten: remove it or use another path.")
-}
-
 /// Checks that the file or folder named by an option exists.
 package func requireFile(_ option: String, _ path: String) throws {
   if !FileManager.default.fileExists(atPath: path) {
     throw ValidationError("\(option): there is no file or folder '\(path)'.")
   }
+}
+
+/// Checks that an option is an existing file or folder, or a well-formed Hub ID.
+package func requireModel(_ option: String, _ model: String) throws {
+  if hubName(model) == nil { try requireFile(option, model) }
 }

@@ -1,9 +1,7 @@
 import ArgumentParser
-import BlobStore
+import Comd
 import Logging
 import Settings
-import Store
-import Transformer
 import WorkerRuntime
 
 /// The exit codes of every command.
@@ -53,35 +51,32 @@ func report(
   case let error as CommandError:
     log("comd: \(error.description)", error.status == .stopped ? .info : .error)
     return error.status
-  case let error as InputError:
-    log("comd: \(error)", .error)
-    return .usage
   case let error as SettingsError:
     log(error.description, .error)
-    return .usage
-  case BlobError.taken, StoreError.blob(.taken):
-    log("comd: \(error)", .error)
     return .usage
   case let error as WorkerError where error.isRefusal:
     log("comd: \(error)", .error)
     return .refused
-  case is CancellationError:
-    log("comd: stopped")
-    return .stopped
   default:
     break
   }
-  // Help and version go to standard output; everything else is a usage error or a failure.
-  let text = root.fullMessage(for: error)
+  // Help and version go to standard output.
   switch root.exitCode(for: error) {
   case .success:
-    printFact(text)
+    printFact(root.fullMessage(for: error))
     return .done
   case .validationFailure:
-    log(text, .error)
+    log(root.fullMessage(for: error), .error)
     return .usage
   case _:
-    log("comd: \(error)", .error)
-    return .failed
+    let error = ComdError(error)
+    let status: ExitStatus =
+      switch error {
+      case .invalidInput: .usage
+      case .stopped: .stopped
+      case .unanswered, .failed: .failed
+      }
+    log("comd: \(error)", status == .stopped ? .info : .error)
+    return status
   }
 }

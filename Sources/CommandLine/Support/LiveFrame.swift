@@ -1,3 +1,4 @@
+import Comd
 import Foundation
 
 /// Several lines on standard error that are redrawn in place.

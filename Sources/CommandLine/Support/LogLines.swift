@@ -1,3 +1,4 @@
+import Comd
 import Foundation
 package import Logging
 

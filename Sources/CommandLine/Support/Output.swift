@@ -1,4 +1,5 @@
-package import Foundation
+import Comd
+import Foundation
 package import Logging
 
 /// Writes one or more lines of human-readable results to standard output.
@@ -33,25 +34,4 @@ func jsonLine(_ value: some Encodable) throws -> String {
   encoder.keyEncodingStrategy = .convertToSnakeCase
   encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
   return String(decoding: try encoder.encode(value), as: UTF8.self).escapedJSON
-}
-
-/// Creates or replaces a file atomically, by writing a temporary file and renaming it. Symlinks and
-/// devices such as `/dev/stdout` are written through, not replaced.
-package func write(_ data: Data, toFile path: String) throws {
-  let url = URL(fileURLWithPath: path)
-  let type = try? FileManager.default.attributesOfItem(atPath: path)[.type] as? FileAttributeType
-  if let type, type != .typeRegular { return try data.write(to: url) }
-  try FileManager.default.createDirectory(
-    at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
-  try data.write(to: url, options: .atomic)
-}
-
-/// Creates a new folder for a command's temporary files; the caller removes it.
-func makeScratchFolder(_ command: String) throws -> String {
-  let scratch = NSTemporaryDirectory() + "comd-\(command)-\(UUID().uuidString)"
-  guard mkdir(scratch, 0o700) == 0 else {
-    throw CommandError.failed(
-      "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
-  }
-  return scratch
 }

@@ -1,41 +1,34 @@
+package import Comd
 import CoordinatorCore
-import CoordinatorRuntime
 import Foundation
+import Logging
 
-/// Shows the progress of a long task on standard error. The throughput is the mean since the start,
-/// and the ETA is derived from it.
-package struct Progress {
-  let what: String
-  let unit: String
-  let total: Int?
-  private let start = ContinuousClock.now
-
-  package init(_ what: String, unit: String, total: Int?) {
-    self.what = what
-    self.unit = unit
-    self.total = total
+/// Shows the library's events on standard error.
+package let terminal: Reporter = {
+  var reporter = Reporter { event in
+    switch event {
+    case .info(let message): log("comd: " + message)
+    case .warning(let message): log("comd: " + message, .warning)
+    case .progress(let update) where update.isFinal: liveLine.finish(update.text)
+    case .progress(let update): liveLine.show(update.text.printableLine)
+    }
   }
+  reporter.serviceLog = makeLogger
+  reporter.onStatus = { liveLine.show($0.screenText) }
+  return reporter
+}()
 
-  package func update(_ done: Int) { liveLine.show(text(done).printableLine) }
-
-  /// Prints the final state as a permanent line.
-  package func finish(_ done: Int) { liveLine.finish(text(done)) }
-
-  private func text(_ done: Int) -> String {
-    progressLine(what, unit: unit, done: done, total: total, after: ContinuousClock.now - start)
+extension ProgressUpdate {
+  /// The throughput is the mean since the start, and the ETA is derived from it.
+  var text: String {
+    progressLine(phase, unit: unit, done: completed, total: total, after: elapsed ?? .zero)
   }
 }
 
 extension StatusReport {
   /// The state of the run in one line; a progress bar while its files are read.
   var progressText: String {
-    preparing?.text ?? line
-  }
-}
-
-extension PreparationStep {
-  var text: String {
-    progressLine(what, unit: unit, done: done, total: total, after: .seconds(seconds))
+    preparing.map { ProgressUpdate($0).text } ?? line
   }
 }
 
@@ -52,14 +45,4 @@ func progressLine(
   let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: 20 - filled)
   let left = rate > 0 && done < total ? "  \(clock(Double(total - done) / rate)) left" : ""
   return "\(what)  \(bar)  \(Int(share * 100))%  \(done)/\(total) \(unit)\(speed)\(left)"
-}
-
-/// Three significant digits without an exponent: `0.123`, `12.3`, `1230`.
-package func short(_ value: Double) -> String {
-  switch abs(value) {
-  case 100...: String(format: "%.0f", value)
-  case 10..<100: String(format: "%.1f", value)
-  case 1..<10: String(format: "%.2f", value)
-  case _: String(format: "%.3f", value)
-  }
 }

@@ -1,8 +1,8 @@
-import ArgumentParser
+public import ArgumentParser
+import Comd
 import Foundation
-import JSON
-import Schemas
-import Settings
+import Locations
+public import Settings
 import Tasks
 
 /// The options that define a task.
@@ -24,62 +24,92 @@ struct TaskOptions: ParsableArguments {
   var calibration = true
 
   func validate() throws {
-    if prompt?.allSatisfy(\.isWhitespace) == true { throw ValidationError("--prompt is empty.") }
-    if prompt == nil, choices != nil || schema != nil {
-      throw ValidationError("--choices and --schema need a --prompt.")
-    }
-    if choices != nil, schema != nil {
-      throw ValidationError("Pass --choices or --schema, not both.")
-    }
     if let schema { try requireFile("--schema", schema) }
     if let maxTokens { try require("--max-new-tokens", maxTokens, in: 1...100_000) }
   }
 
-  /// Nil without a prompt.
-  func task() throws -> ImageTask? {
-    guard let prompt else { return nil }
-    let names = choices?.components(separatedBy: ",").map {
-      $0.trimmingCharacters(in: .whitespacesAndNewlines)
-    }
-    do {
-      let answer: ImageTask.AnswerType =
-        try names.map { .choice(try Choices($0)) } ?? schema.map { try .init(schemaFile: $0) }
-        ?? .text
-      return ImageTask(
-        prompt: prompt, answer: answer, maxTokens: maxTokens ?? ImageTask.defaultMaxTokens)
-    } catch {
-      throw CommandError.usage("\(schema ?? "--choices"): \(error)")
-    }
+  var choiceNames: [String]? {
+    choices?.components(separatedBy: ",").map { $0.trimmingCharacters(in: .whitespacesAndNewlines) }
   }
 }
 
-/// The options of a teacher that is an OpenAI-compatible endpoint.
+/// The options of a teacher that is an OpenAI-compatible endpoint, in every command.
 struct EndpointOptions: ParsableArguments {
   @Option(help: ArgumentHelp("The model name, if the endpoint serves several.", valueName: "name"))
   var teacherModel: String?
   @Option(
     help: ArgumentHelp("The endpoint's API key, as env:NAME or file:PATH.", valueName: "source"))
   var teacherApiKey: String?
-}
+  @Option(
+    help: ArgumentHelp(
+      "The endpoint's prices for a million input and output tokens.", valueName: "in,out"))
+  var teacherPrice: TokenPrice?
 
-/// Whether a model is given as a URL, or as the place where a secret URL is.
-func isEndpoint(_ model: String) -> Bool {
-  model.contains("://") || KeySource(written: model) != nil
-}
-
-/// - Throws: `CommandError.usage` with the line or the keyword that is invalid.
-func readSchema(_ path: String) throws -> JSONSchema {
-  guard let bytes = FileManager.default.contents(atPath: path).map([UInt8].init) else {
-    throw CommandError.usage("--schema: \(path) is not a readable file")
+  /// - Parameter option: the one that has named the model.
+  func teacher(_ model: String, _ option: String) -> Teacher {
+    let hasSecret = model.contains("://") && !RedactedURL(model).secrets.isEmpty
+    return Teacher(
+      hasSecret ? "env:" + hide(model, of: option, in: "COMD_TEACHER_SECRET_URL") : model,
+      servedModel: teacherModel,
+      apiKey: teacherApiKey.map {
+        KeySource(written: $0)
+          ?? .environment(hide($0, of: "--teacher-api-key", in: "COMD_TEACHER_API_KEY"))
+      }, price: teacherPrice)
   }
-  do {
-    // Some editors write a byte order mark.
-    let text = Array(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]))
-    return try JSONSchema(JSONParser.parse(text, .strict))
-  } catch let error as JSONParser.Failure {
-    let line = 1 + bytes.prefix(error.place).count { $0 == UInt8(ascii: "\n") }
-    throw CommandError.usage("\(path):\(line): invalid JSON: expected \(error.expected)")
-  } catch {
-    throw CommandError.usage("\(path): \(error)")
+
+  /// Moves a secret into an environment variable of this process, so that a config file can name it.
+  /// Child processes do not inherit it; see `childEnvironment`.
+  private func hide(_ secret: String, of option: String, in variable: String) -> String {
+    setenv(variable, secret, 1)
+    log(
+      "comd: \(option) may contain a secret and is not saved: to resume, pass it again or set "
+        + "\(variable). `env:NAME` keeps it out of your shell's history")
+    return variable
+  }
+}
+
+extension TokenPrice: ExpressibleByArgument {
+  public init?(argument: String) {
+    let prices = argument.components(separatedBy: ",").map { Double($0) ?? -1 }
+    guard prices.count == 2, prices.allSatisfy((0...1e9).contains) else { return nil }
+    self.init(input: prices[0], output: prices[1])
+  }
+}
+
+/// The options of `comd predict` and `comd serve` for a fallback.
+struct FallbackOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      "The teacher that answers where the student is unsure: a model or a URL.",
+      valueName: "teacher"))
+  var fallback: String?
+  @Option(
+    help: ArgumentHelp(
+      "The agreement with the teacher that --fallback has to reach (default: 0.95).",
+      valueName: "fraction"))
+  var agreement: Double?
+  @Option(
+    help: ArgumentHelp(
+      "Where the teacher's answers are kept, to train the next student with --labels.",
+      valueName: "file"))
+  var teacherAnswers: String?
+  @OptionGroup var endpoint: EndpointOptions
+
+  func validate() throws {
+    if let fallback, !Teacher(fallback).isEndpoint { try requireModel("--fallback", fallback) }
+    if fallback == nil, agreement != nil || teacherAnswers != nil {
+      throw ValidationError("--agreement and --teacher-answers need --fallback.")
+    }
+  }
+
+  /// Nil without `--fallback`.
+  ///
+  /// - Parameter file: the default of `--teacher-answers`.
+  func make(keepingIn file: String? = nil) -> Fallback? {
+    guard let fallback else { return nil }
+    var made = Fallback(endpoint.teacher(fallback, "--fallback"))
+    made.agreement = agreement ?? made.agreement
+    made.answersFile = teacherAnswers ?? file ?? made.answersFile
+    return made
   }
 }

@@ -1,3 +1,4 @@
+import Comd
 import Foundation
 
 /// The capabilities of this process's terminal.

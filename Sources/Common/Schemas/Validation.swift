@@ -13,6 +13,24 @@ extension JSONSchema {
     try self.init(document)
   }
 
+  /// Reads the content of a user's file.
+  ///
+  /// - Throws: with the line of invalid JSON, or the path of an unsupported keyword.
+  public static func read(file bytes: [UInt8]) throws(SchemaError) -> (
+    schema: JSONSchema, document: JSONValue
+  ) {
+    // Some editors write a byte order mark.
+    let text = Array(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]))
+    let document: JSONValue
+    do {
+      document = try JSONParser.parse(text, .strict)
+    } catch {
+      let line = 1 + text.prefix(error.place).count { $0 == UInt8(ascii: "\n") }
+      throw SchemaError(path: "line \(line)", reason: "invalid JSON: expected \(error.expected)")
+    }
+    return (try JSONSchema(document), document)
+  }
+
   /// The document in a reply, as constrained decoding writes it; nil if it does not match.
   ///
   /// Text around an object or array, such as a Markdown fence, is dropped, and so are properties

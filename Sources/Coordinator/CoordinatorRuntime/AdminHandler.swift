@@ -196,7 +196,7 @@ struct AdminHandler: Sendable {
   let control: MessageServer
   let keys: KeyUpdates
   let store: RunStore
-  let ledger: TokenLedger
+  let budget: Budget
   let stop: Signal
   let log: Logger
 
@@ -218,7 +218,7 @@ struct AdminHandler: Sendable {
     switch request {
     case .status:
       var status = await loop.status()
-      status.servers = ledger.servers
+      status.servers = try budget.servers()
       return .status(status)
     case .explain(let words):
       return .explanation(await loop.explain(ExplanationSubject(words: words)))

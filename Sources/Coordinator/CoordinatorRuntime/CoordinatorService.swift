@@ -125,12 +125,12 @@ public struct CoordinatorService: Sendable {
     let updates = KeyUpdates(
       keys, allowList: allowList, revoked: revoked, control: control, loop: loop,
       blobs: blobServer, log: log)
-    let ledger = try TokenLedger(settings, store: store)
+    let budget = Budget(settings, store: store)
     let admin = AdminHandler(
-      loop: loop, control: control, keys: updates, store: store, ledger: ledger, stop: Signal(),
+      loop: loop, control: control, keys: updates, store: store, budget: budget, stop: Signal(),
       log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
-    let services = try ModelServices(settings, retriesMax: ledger.retriesLeft(settings)) {
+    let services = try ModelServices(settings, retriesMax: budget.retriesLeft()) {
       try fileDigests.content(of: $0)
     }
     let background = BackgroundTasks(
@@ -164,8 +164,7 @@ public struct CoordinatorService: Sendable {
           for service in services.services {
             group.addTask {
               try await EndpointWorker(
-                name: service.role.rawValue, model: service.model, client: service.client,
-                loop: loop, ledger: ledger, heartbeatEvery: runSettings.timing.heartbeatEvery,
+                service, image: services.image, loop: loop, budget: budget, heartbeatEvery: runSettings.timing.heartbeatEvery,
                 log: log
               ).run()
               return nil
@@ -305,15 +304,12 @@ enum Fact {
   /// Digests of the blobs with the `TaskPlan` of this run, and of the run that it follows.
   static let task = "task"
   static let previousTask = "previous_task"
-  static let previewAnswers = "preview_answers"
   /// Why journal recording ended early.
   static let journalEnd = "journal_end"
   /// "true" while the operator has paused the run.
   static let paused = "paused"
   static let config = "config_sha256"
   static let verificationSeed = "verification_seed"
-  /// Token usage reported by endpoints, by role.
-  static let tokens = "tokens"
   /// The report's counts of the instructions that the teacher generated.
   static let firstInstructions = "first_instructions"
   /// Number of pretraining samples.

@@ -4,6 +4,7 @@ import Endpoints
 import Executors
 import Foundation
 import Logging
+import Store
 import Transport
 
 /// Takes jobs like any other worker and sends them to an OpenAI-compatible endpoint. Runs in the
@@ -13,40 +14,44 @@ actor EndpointWorker {
   private let model: Digest
   private let client: ChatClient
   private let loop: ClusterLoop
-  private let ledger: TokenLedger
+  private let image: @Sendable (Digest) throws -> [UInt8]
+  private let budget: Budget
   private let log: Logger
   private let heartbeatEvery: Duration
+  /// The client behind the ledger, for each role that the model has.
+  private let backends: [ModelRole: LedgerBackend]
 
   private var questions: [JobID: Task<Void, Never>] = [:]
   /// Results not yet reported to the loop.
-  private var ended: [(report: JobReport, role: ModelRole, usage: TokenUsage)] = []
+  private var ended: [JobReport] = []
+  /// Why a reply could not be written to the ledger.
+  private var failure: (any Error)?
   private let endings = Signal()
   /// Results reported to the loop but not acknowledged. The loop drops results while it rereads its
   /// inputs after detecting a faulty worker.
   private var unacknowledged: [JobAttempt: JobReport] = [:]
   private var sequence: UInt64 = 0
   /// Set when the budget is spent and jobs remain: in-flight requests finish, then the run ends.
-  private var budgetEnd: TokenLedger.BudgetEnd?
+  private var budgetEnd: Budget.End?
   private var trouble: String?
   private var hasLoggedLogprobs = false
 
-  /// - Parameter name: of the worker, in logs and reports.
+  /// - Parameter image: reads an image of the run.
   init(
-    name: String, model: Digest, client: ChatClient, loop: ClusterLoop, ledger: TokenLedger,
-    heartbeatEvery: Duration, log: Logger
+    _ service: ModelServices.Service, image: @escaping @Sendable (Digest) throws -> [UInt8],
+    loop: ClusterLoop, budget: Budget, heartbeatEvery: Duration, log: Logger
   ) {
-    id = WorkerID(name: name, incarnation: .random(in: 1...UInt64.max))
-    self.model = model
-    self.client = client
-    self.loop = loop
-    self.ledger = ledger
-    self.heartbeatEvery = heartbeatEvery
-    self.log = log
+    id = WorkerID(name: service.role.rawValue, incarnation: .random(in: 1...UInt64.max))
+    (model, client, self.image) = (service.model, service.client, image)
+    (self.loop, self.budget, self.heartbeatEvery, self.log) = (loop, budget, heartbeatEvery, log)
+    backends = ModelRole.allCases.reduce(into: [:]) {
+      $0[$1] = LedgerBackend(service.client, as: $1, ledger: budget.ledger)
+    }
   }
 
   /// Works until the run is over or the task is cancelled.
   ///
-  /// - Throws: `TokenLedger.BudgetEnd` when the budget is spent.
+  /// - Throws: `Budget.End` when the budget is spent.
   func run() async throws {
     let (messages, inbox) = AsyncStream.makeStream(of: CoordinatorMessage.self)
     await loop.connect(id) { inbox.yield($0) }
@@ -61,7 +66,7 @@ actor EndpointWorker {
     switch message {
     case .helloWanted: try await sayHello()
     case .assign(let assignments):
-      budgetEnd = ledger.end
+      budgetEnd = try budget.end()
       try stopAtBudget()
       if budgetEnd != nil { break }
       let answered = answered
@@ -84,29 +89,34 @@ actor EndpointWorker {
   }
 
   private func ask(_ assignment: Assignment, as role: ModelRole) async {
-    guard let request = assignment.request.generation,
-      let (outcome, usage) = try? await client.answer(request)
-    else { return }
-    guard questions.removeValue(forKey: assignment.job) != nil else { return }
-    ended.append((JobReport(assignment, outcome), role, usage))
+    guard let request = assignment.request.generation, let backend = backends[role] else { return }
+    do {
+      let reply = try await backend.answer(request, images: request.prompt.images(from: image))
+      guard questions.removeValue(forKey: assignment.job) != nil else { return }
+      ended.append(JobReport(assignment, reply.outcome))
+    } catch is CancellationError {
+      return
+    } catch {
+      failure = error
+    }
     endings.raise()
   }
 
   /// Jobs whose results may still have to be reported.
   private var answered: Set<JobID> {
-    Set(ended.map(\.report.job) + unacknowledged.keys.map(\.job))
+    Set(ended.map(\.job) + unacknowledged.keys.map(\.job))
   }
 
   /// Reports results as they arrive, batching those that arrive together.
   private func report() async throws {
     while !Task.isCancelled {
       await endings.wait()
+      if let failure { throw failure }
       let taken = ended
       ended = []
       if taken.isEmpty { continue }
-      for (report, _, _) in taken { unacknowledged[report.jobAttempt] = report }
-      try ledger.add(taken.map { ($0.role, $0.usage) })
-      try await loop.handle(.received(.reports(taken.map(\.report)), from: id))
+      for report in taken { unacknowledged[report.jobAttempt] = report }
+      try await loop.handle(.received(.reports(taken), from: id))
       try stopAtBudget()
     }
   }
@@ -121,7 +131,7 @@ actor EndpointWorker {
       sequence += 1
       let holding = answered.union(questions.keys).sorted()
       // Once the budget is spent, one more job shows that the run cannot finish within it.
-      let most = ledger.end == nil ? await client.capacity : 1
+      let most = try await budget.end() == nil ? client.capacity : 1
       let free = most - holding.count
       try await loop.handle(
         .received(

@@ -40,7 +40,7 @@ struct FirstInstructions: Sendable {
     // No phase precedes this one, so all usage so far is its own.
     var counts = RunReport.FirstInstructions(
       images: plan.images.count, asked: decisions.count,
-      tokens: try TokenLedger(settings, store: store).servers?.first)
+      tokens: try Budget(settings, store: store).servers()?.first)
     var rejected = SkippedRecords(phase: "first-instructions")
     for decision in decisions {
       guard case .failure(let rejection) = decision.outcome else { continue }

@@ -16,15 +16,16 @@ struct ModelServices: Sendable {
   }
 
   var services: [Service] = []
+  /// Reads an image of the run.
+  let image: @Sendable (Digest) throws -> [UInt8]
 
-  /// - Parameters:
-  ///   - retriesMax: see `ChatClient`.
-  ///   - image: the content of an image's file.
+  /// - Parameter retriesMax: see `ChatClient`.
   /// - Throws: `PreparationError` if an API key cannot be read.
   init(
     _ settings: ClusterSettings, retriesMax: Int = .max,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
+    self.image = image
     for role in ModelRole.allCases {
       guard let endpoint = settings.endpoints[role],
         !services.contains(where: { $0.model == endpoint.digest })
@@ -33,7 +34,7 @@ struct ModelServices: Sendable {
         services.append(
           Service(
             role: role, model: endpoint.digest,
-            client: try endpoint.client(retriesMax: retriesMax, image: image)))
+            client: try endpoint.client(retriesMax: retriesMax)))
       } catch {
         throw PreparationError.model(path: "models.\(role.rawValue)", what: "\(error)")
       }
@@ -50,7 +51,7 @@ struct ModelServices: Sendable {
       switch await firstReply(of: service, log) {
       case .answer(_, let usage), .unusable(_, let usage):
         guard usage.uncounted > 0, settings.endpoints[service.role]?.price != nil else { continue }
-        let unknown = TokenLedger.BudgetEnd.uncounted(service.role)
+        let unknown = Budget.End.uncounted(service.role)
         if settings.budget != nil { throw unknown }
         log.warning("\(name) does not report token usage, so its cost is unknown")
       case .busy: continue
@@ -65,7 +66,8 @@ struct ModelServices: Sendable {
   /// Sends each endpoint one of the run's images: servers are often started without a vision tower.
   ///
   /// - Throws: `PreparationError` if an endpoint accepts only text.
-  func check(showing image: Digest) async throws {
+  func check(showing digest: Digest) async throws {
+    let image = InputImage(name: digest.hex, digest: digest) { try self.image(digest) }
     for service in services {
       let client = service.client
       func failure() async -> String? {
@@ -102,15 +104,12 @@ struct ModelServices: Sendable {
 }
 
 extension EndpointSettings {
-  /// - Parameter image: the content of an image's file.
   /// - Throws: `KeyError` if the URL or the API key cannot be read.
-  public func client(
-    retriesMax: Int = .max, image: @escaping @Sendable (Digest) throws -> [UInt8]
-  ) throws -> ChatClient {
+  public func client(retriesMax: Int = .max) throws -> ChatClient {
     let (url, key) = try readCredentials()
     return ChatClient(
       ChatEndpoint(url: url, model: model, key: key, options: options),
-      requestsMax: requestsMax, retriesMax: retriesMax, image: image)
+      requestsMax: requestsMax, retriesMax: retriesMax)
   }
 
   /// Identifies the model in result addresses. Independent of the endpoint's URL.

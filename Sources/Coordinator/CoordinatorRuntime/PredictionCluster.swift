@@ -1,7 +1,7 @@
 import BlobStore
 import ChatTemplates
 import CoordinatorCore
-package import Distillation
+import Distillation
 package import Domain
 import Executors
 import Foundation
@@ -26,8 +26,7 @@ package actor PredictionCluster {
     var waiting: [CheckedContinuation<JobOutcome, any Error>] = []
   }
 
-  private let prompt: TaskPrompt
-  private let model: Digest
+  package nonisolated let model: Digest
   private let store: RunStore
   private let files: FileDigestCache
   private let control: MessageServer
@@ -53,13 +52,13 @@ package actor PredictionCluster {
   ///   - folder: a new folder for temporary files.
   ///   - keysFolder: written by `KeyRing.make`.
   package init(
-    _ model: CheckedModel, prompt: TaskPrompt, at addresses: CoordinatorSettings,
+    _ model: CheckedModel, at addresses: CoordinatorSettings,
     keysFolder: String,
     folder: String, log: Logger
   ) throws {
     let (store, folder) = (try RunStore(folder: folder), RunFolder(path: folder))
     let files = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    (self.prompt, self.store, self.files) = (prompt, store, files)
+    (self.store, self.files) = (store, files)
     self.model = try store.blobs.put(files.manifest(of: model.paths, in: folder).canonicalBytes)
     let ring = try KeyRing(reading: keysFolder)
     let allowList = AllowList(ring.allowList(without: ring.revoked))
@@ -69,7 +68,7 @@ package actor PredictionCluster {
     log.info("waiting for workers: control \(control.endpoint), bulk \(bulk.endpoint)")
     let (requests, inbox) = AsyncStream<Request>.makeStream()
     let machine = RunMachine(
-      predictingWith: try RunSettings(predicting: prompt),
+      predictingWith: try RunSettings(predicting: TaskPrompt(text: "", form: .text, maxTokens: 1, template: .plain, precision: .f32)),
       firstJob: Int64(Date().timeIntervalSince1970) << 16, address: { Digest(of: $0) }, at: .zero)
     let loop = ClusterLoop(
       machine: machine, store: store, control: control, requests: inbox, log: log)
@@ -119,11 +118,6 @@ package actor PredictionCluster {
     if let failure { throw failure }
   }
 
-  /// Like `answer(_:file:)`, for one of a few images that are not files.
-  package func answer(image: [UInt8]) async throws -> JobOutcome {
-    try await answer(store.blobs.put(image), file: nil)
-  }
-
   /// The number of jobs that the connected workers should have waiting, to stay busy.
   package func demand() async -> Int {
     4 * Limits().heldJobsMax * (await loop.status().workers.count)
@@ -133,7 +127,7 @@ package actor PredictionCluster {
   ///
   /// - Parameter file: where the image is.
   /// - Throws: what ended `run`.
-  package func answer(_ image: Digest, file: String?) async throws -> JobOutcome {
+  package func answer(_ request: GenerationRequest, _ image: Digest, file: String?) async throws -> JobOutcome {
     if isOver { throw CancellationError() }
     let number = numbers[image] ?? submitted
     if numbers[image] == nil {
@@ -143,7 +137,7 @@ package actor PredictionCluster {
       submitted += 1
       (numbers[image], pending[number]) = (number, Pending(file: file, image: image))
       // A task of its own: this call has to be waiting before the answer can arrive.
-      let event = Event.submitted(prompt.request(about: image, to: model), number: number)
+      let event = Event.submitted(request, number: number)
       Task { [loop] in try await loop.handle(event) }
     }
     return try await withCheckedThrowingContinuation { pending[number]?.waiting.append($0) }
@@ -173,5 +167,12 @@ extension RunSettings {
       run: "predict", prompts: try PromptSet(), teacherTemplate: prompt.template,
       studentTemplate: prompt.template, teacher: sampling, student: sampling, judge: sampling,
       augmentor: sampling, pretrain: recipe, finetune: recipe, reuse: false, limits: limits)
+  }
+}
+extension PredictionCluster: Backend {
+  package var capacity: Int { get async { await demand() } }
+  package func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
+    if images[0].path == nil { _ = try store.blobs.put(images[0].read()) }
+    return Reply(try await answer(request, images[0].digest, file: images[0].path))
   }
 }

@@ -114,7 +114,7 @@ extension Preparation {
     func isAnswered(_ image: Digest) throws -> Bool {
       guard known.contains(image), let prompt = run.task?.teacher else { return false }
       let address = Digest(of: .generation(prompt.request(about: image, to: teacher)))
-      return try !store.results(for: [address]).isEmpty
+      return try !store.ledger.results(for: [address]).isEmpty
     }
     let calibrating = try calibration.count { try !isAnswered($0) }
     var (problems, sides) = ([DataProblem.Kind](), [Int]())

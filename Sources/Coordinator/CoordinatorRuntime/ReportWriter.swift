@@ -77,7 +77,7 @@ struct ReportWriter {
       first.records = Array(all.records.prefix(20))
       return first
     }
-    report.tokens = try TokenLedger(settings, store: store).servers?.map { counted in
+    report.tokens = try Budget(settings, store: store).servers()?.map { counted in
       var named = counted
       named.model = ModelRole(rawValue: counted.role).map(settings.name(of:))
       return named

@@ -91,7 +91,7 @@ struct RequestHandler: Sendable {
 extension RunStore {
   /// The answer to `Request.lookUp`.
   func lookUp(_ queries: [AddressQuery]) throws -> Event {
-    let known = try results(for: queries.map(\.address))
+    let known = try ledger.results(for: queries.map(\.address))
     let found = queries.compactMap { query in
       known[query.address].map { KnownResult(job: query.job, result: $0) }
     }

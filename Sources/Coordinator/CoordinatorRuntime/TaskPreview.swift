@@ -2,19 +2,18 @@ import BlobStore
 import CoordinatorCore
 import Datasets
 package import Domain
-package import Endpoints
 import Foundation
 package import Logging
 package import Settings
-import Store
+package import Store
 package import Tasks
 
 /// Plans a task's run without starting it, so that the teacher can be tried on a few of its images.
 /// The answers are stored in the run, which does not ask for them again.
 package final class TaskPreview: Sendable {
   package let split: TaskSplit
-  private let teacher: Digest
-  private let ledger: TokenLedger
+  /// The teacher's identity in requests.
+  package let teacher: Digest
   /// How many requests may repeat an invalid answer.
   package let retriesMax: Int
   private let store: RunStore
@@ -41,37 +40,12 @@ package final class TaskPreview: Sendable {
       preconditionFailure("a preview needs a task")
     }
     (split, teacher) = (plan.split, prepared.input.teacher)
-    ledger = try TokenLedger(settings, store: store)
-    retriesMax = try ledger.retriesLeft(settings)
+    retriesMax = try Budget(settings, store: store).retriesLeft()
   }
+
+  package var ledger: Ledger { store.ledger }
 
   package func close() { store.close() }
 
   package func content(of image: Digest) throws -> [UInt8] { try fileDigests.content(of: image) }
-
-  /// The teacher's stored result for a request, whatever its `model`.
-  package func result(of request: GenerationRequest) throws -> GenerationResult? {
-    try store.results(for: [address(request)]).values.first
-  }
-
-  package func keep(_ result: GenerationResult, for request: GenerationRequest) throws {
-    _ = try store.keep([address(request): result])
-  }
-
-  /// Adds what an endpoint was sent for these answers to the run's usage.
-  package func count(_ usage: TokenUsage, answers: Int) throws {
-    try ledger.add([(.teacher, usage)])
-    try store.setValue(Fact.previewAnswers, store.previewAnswers() + answers)
-  }
-
-  private func address(_ request: GenerationRequest) -> Digest {
-    var request = request
-    request.model = teacher
-    return Digest(of: .generation(request))
-  }
-}
-
-extension RunStore {
-  /// The number of answers that previews got from an endpoint.
-  func previewAnswers() throws -> Int { try value(Fact.previewAnswers) ?? 0 }
 }

@@ -195,7 +195,7 @@ extension TaskResults {
       return Verdict.Speed(cost(of: .teacher, in: report.costs ?? []))
     }
     let (results, seconds) = try store.endpointWork()
-    let answers = try results + store.previewAnswers()
+    let answers = try store.ledger.totals()[.teacher]?.answers ?? 0
     return Verdict.Speed(
       imagesPerSecond: seconds > 0 ? Double(results) / seconds : nil, peakBytes: nil,
       costPerImage: report.tokens?.first?.cost.map { $0 / Double(max(1, answers)) },

@@ -72,7 +72,7 @@ public final class TeacherBatch: Sendable {
   public func export(to path: String) throws -> Int {
     let digests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     let asked = try requests(digests)
-    let known = try store.results(for: asked.map(\.address))
+    let known = try store.ledger.results(for: asked.map(\.address))
     // With greedy decoding, identical prompts are the same request.
     var written: Set<Digest> = []
     let missing = asked.filter { known[$0.address] == nil && written.insert($0.address).inserted }
@@ -99,7 +99,7 @@ public final class TeacherBatch: Sendable {
   /// Stores the answers from a file of replies. Existing answers are kept.
   public func read(_ path: String) throws -> Replies {
     var replies = Replies()
-    var answers: [Digest: GenerationResult] = [:]
+    var answers: [Ledger.Entry] = []
     let content = try Data(contentsOf: URL(filePath: path), options: .mappedIfSafe)
     let form = try RunSettings(settings, kernelSet: nil).task?.teacher.form ?? .text
     for (number, line) in content.split(separator: UInt8(ascii: "\n")).enumerated() {
@@ -107,10 +107,11 @@ public final class TeacherBatch: Sendable {
       case nil:
         replies.problems.append("line \(number + 1): not a reply to a `comd batch` request")
       case (_, .failure(let reason))?: replies.problems.append("line \(number + 1): \(reason)")
-      case (let address, .success(let answer))?: answers[address] = answer
+      case (let address, .success(let answer))?:
+        answers.append(Ledger.Entry(Reply(.success(answer)), to: address, as: .teacher))
       }
     }
-    replies.answers = try store.keep(answers)
+    replies.answers = try store.ledger.record(answers)
     return replies
   }
 }

@@ -149,20 +149,6 @@ extension RunStore {
     }
   }
 
-  /// The accepted results of these requests; unknown ones are omitted.
-  public func results(
-    for addresses: [Digest]
-  ) throws(StoreError) -> [Digest: GenerationResult] {
-    try read { db in
-      let sql = "SELECT \(resultColumns) FROM results WHERE address = ?"
-      var found: [Digest: GenerationResult] = [:]
-      for address in addresses {
-        found[address] = try db.rows(sql, [address]) { try $0.result(from: 0) }.first
-      }
-      return found
-    }
-  }
-
   /// How many results endpoints have returned, and the seconds during which any of these requests
   /// was in flight.
   public func endpointWork() throws(StoreError) -> (results: Int, seconds: Double) {

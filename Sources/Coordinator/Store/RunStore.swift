@@ -187,24 +187,6 @@ public final class RunStore: Sendable {
     }
   }
 
-  /// Stores results that did not come from this run's jobs. Existing results are kept.
-  ///
-  /// - Returns: the number of new results.
-  public func keep(_ results: [Digest: GenerationResult]) throws(StoreError) -> Int {
-    try write { db in
-      try db.transaction {
-        try results.sorted { $0.key < $1.key }.reduce(0) { new, entry in
-          try new
-            + db.run(
-              """
-              INSERT OR IGNORE INTO results (address, at, \(resultColumns))
-              VALUES (?, ?, ?, ?, ?, ?, ?)
-              """, [entry.key, Date.now.milliseconds] + entry.value.columns)
-        }
-      }
-    }
-  }
-
   // Facts: a key-value store for short strings, such as the digest of the settings.
 
   public func setFact(_ key: String, _ value: String) throws(StoreError) {

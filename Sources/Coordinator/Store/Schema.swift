@@ -64,10 +64,7 @@ let tables = """
     PRIMARY KEY (job, attempt)) WITHOUT ROWID;
   CREATE INDEX attempts_failed ON attempts (job, attempt) WHERE outcome = 2;
 
-  CREATE TABLE results (
-    id INTEGER PRIMARY KEY, address BLOB NOT NULL UNIQUE, job INTEGER, attempt INTEGER,
-    worker INTEGER, at INTEGER NOT NULL, stop INTEGER NOT NULL, prompt_tokens INTEGER NOT NULL,
-    text TEXT NOT NULL, tokens BLOB NOT NULL);
+  \(Ledger.tables)
 
   CREATE TABLE duplicates (
     job INTEGER NOT NULL, attempt INTEGER NOT NULL, worker INTEGER NOT NULL, equal INTEGER NOT NULL,

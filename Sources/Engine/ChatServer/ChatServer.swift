@@ -1,6 +1,7 @@
-import Executors
+public import ChatTemplates
 import Foundation
 import HTTP
+public import Inference
 
 /// Serves a model over an OpenAI-compatible API: `GET /v1/models`, `POST /v1/chat/completions`.
 public struct ChatServer: Sendable {
@@ -16,10 +17,12 @@ public struct ChatServer: Sendable {
   ///   - name: the served model name.
   ///   - host: an address of this machine; nil: all of them.
   ///   - task: what the model was fine-tuned for, if it has one.
+  /// - Throws: if the model's `generation_config.json` has invalid sampling parameters.
   public init(
-    _ engine: ChatEngine, name: String, host: String?, port: UInt16, task: ServedTask? = nil
-  ) {
-    (self.engine, self.name, self.task) = (engine, name, task)
+    _ backend: LocalBackend, template: ChatTemplate, name: String, host: String?, port: UInt16,
+    task: ServedTask? = nil
+  ) throws {
+    (engine, self.name, self.task) = (try ChatEngine(backend, template: template), name, task)
     server = HTTPServer(host: host, port: port, bodyBytesMax: Self.requestBytesMax)
   }
 
@@ -27,10 +30,7 @@ public struct ChatServer: Sendable {
   ///
   /// - Parameter onListening: called with the port when clients can connect.
   public func run(onListening: @escaping @Sendable (UInt16) -> Void = { _ in }) async throws {
-    let (engine, server) = (engine, server)
-    try await race(
-      { await engine.run() },
-      { try await server.run(onListening: onListening) { await reply(to: $0) } })
+    try await server.run(onListening: onListening) { await reply(to: $0) }
   }
 
   private func reply(to request: HTTPRequest) async -> HTTPResponse {

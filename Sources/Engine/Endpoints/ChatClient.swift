@@ -11,8 +11,7 @@ import Locations
 /// During an outage, all requests wait.
 public actor ChatClient {
   private let endpoint: ChatEndpoint
-  private let image: @Sendable (Digest) throws -> [UInt8]
-  private var images = ImageURLs()
+  private var imageURLs = ImageURLs()
   private let start = ContinuousClock.now
   private var limit: ConcurrencyLimit
   /// Slow start after an outage: one request at first, then two for each response.
@@ -53,13 +52,8 @@ public actor ChatClient {
   /// - Parameters:
   ///   - requestsMax: the maximum number of concurrent requests.
   ///   - retriesMax: the maximum number of requests, in total, that repeat an invalid answer.
-  ///   - image: loads the bytes of an image file.
-  public init(
-    _ endpoint: ChatEndpoint, requestsMax: Int = 512, retriesMax: Int = .max,
-    image: @escaping @Sendable (Digest) throws -> [UInt8]
-  ) {
-    self.endpoint = endpoint
-    (self.image, retriesLeft) = (image, retriesMax)
+  public init(_ endpoint: ChatEndpoint, requestsMax: Int = 512, retriesMax: Int = .max) {
+    (self.endpoint, retriesLeft) = (endpoint, retriesMax)
     limit = ConcurrencyLimit(first: min(8, requestsMax), most: requestsMax)
   }
 
@@ -86,9 +80,7 @@ public actor ChatClient {
   private static let pauseMax = Duration.seconds(60)
 
   /// Like `answer`, but does not check the reply's format.
-  func anyAnswer(
-    _ request: GenerationRequest
-  ) async throws -> (outcome: JobOutcome, usage: TokenUsage) {
+  func anyAnswer(_ request: GenerationRequest, _ images: [InputImage]) async throws -> Reply {
     var usage = TokenUsage()
     var failures = RequestFailures()
     var refusals = RequestRefusals()
@@ -99,7 +91,7 @@ public actor ChatClient {
       try await takeRoom()
       if let reason = failures.verdict(outages: outages) {
         leave()
-        return (.failure(.requestRefused(reason)), usage)
+        return Reply(.failure(.requestRefused(reason)), usage: usage)
       }
       // Other requests may have discovered the server's capabilities in the meantime.
       if !isText {
@@ -110,7 +102,7 @@ public actor ChatClient {
       }
       let sent = now
       let (reply, second) = await sendUntilLate(
-        request, scores, isFirst: failures.count == 0)
+        request, images, scores, isFirst: failures.count == 0)
       usage += second
       leave()
       heardAt = now
@@ -133,7 +125,7 @@ public actor ChatClient {
           let numbers = result.text.split { !$0.isNumber }
           if numbers.count < 2 { continue }
         }
-        return (.success(result), usage)
+        return Reply(.success(result), usage: usage)
       case .refused(let reason, let counted):
         served()
         usage += counted
@@ -142,17 +134,17 @@ public actor ChatClient {
           (scores, lastError) = (simpler, reason)
           continue
         }
-        return (.failure(.requestRefused(reason)), usage)
+        return Reply(.failure(.requestRefused(reason)), usage: usage)
       case .unusable(let reason, let counted):
         served()
         usage += counted
-        return (.failure(.requestRefused(reason)), usage)
+        return Reply(.failure(.requestRefused(reason)), usage: usage)
       case .busy(let reason, let time):
         busy = (busy?.since ?? now, reason)
         limit.refused(accepted: inFlight)
         if refusals.add(at: now) {
           if await isAnsweringOthers() {
-            return (.failure(.requestRefused("only this request: \(reason)")), usage)
+            return Reply(.failure(.requestRefused("only this request: \(reason)")), usage: usage)
           }
           refusals = RequestRefusals()
         }
@@ -179,13 +171,14 @@ public actor ChatClient {
   ///   - shown: an image, to check that the model supports images.
   ///   - limit: the timeout; some servers load the model on the first request.
   public func check(
-    showing shown: Digest? = nil, within limit: Duration = .seconds(900)
+    showing shown: InputImage? = nil, within limit: Duration = .seconds(900)
   ) async -> ChatReply {
+    let images = shown.map { [$0] } ?? []
     let question = GenerationRequest(
       model: Digest(words: (0, 0, 0, 0)),
-      prompt: Prompt([.special("user")] + (shown.map { [.image($0)] } ?? []) + [.text("Hello")]),
+      prompt: Prompt([.special("user")] + images.map { .image($0.digest) } + [.text("Hello")]),
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
-    return await send(question, .plain, within: limit)
+    return await send(question, images, .plain, within: limit)
   }
 
   private func isAnsweringOthers() async -> Bool {
@@ -202,7 +195,7 @@ public actor ChatClient {
   /// - Parameter isFirst: the request has not failed before.
   /// - Returns: the reply, and the possible usage of the abandoned request.
   private func sendUntilLate(
-    _ request: GenerationRequest, _ scores: ScoreRequest, isFirst: Bool
+    _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest, isFirst: Bool
   ) async -> (ChatReply, second: TokenUsage) {
     let maxTokens = request.sampling.maxTokens
     let (sent, answersBefore) = (now, answers)
@@ -212,7 +205,7 @@ public actor ChatClient {
     return await withTaskGroup(of: ChatReply?.self) { group in
       func send() {
         let limit = RequestPatience.most(maxTokens: maxTokens)
-        group.addTask { await self.send(request, scores, within: limit) }
+        group.addTask { await self.send(request, images, scores, within: limit) }
       }
       func lookLater() {
         group.addTask {
@@ -259,11 +252,11 @@ public actor ChatClient {
   private static let sentAgainMax = 4
 
   private func send(
-    _ request: GenerationRequest, _ scores: ScoreRequest, within limit: Duration
+    _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest, within limit: Duration
   ) async -> ChatReply {
     let body: (json: Data, maxTokens: Int?)
     do {
-      body = try await makeBody(request, scores)
+      body = try await makeBody(request, images, scores)
     } catch {
       return .refused("\(error)", TokenUsage())
     }
@@ -279,11 +272,11 @@ public actor ChatClient {
 
   /// Retries once if an image cannot be read: its folder may be briefly unavailable.
   private func makeBody(
-    _ request: GenerationRequest, _ scores: ScoreRequest
+    _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest
   ) async throws -> (json: Data, maxTokens: Int?) {
     func make() throws -> (json: Data, maxTokens: Int?) {
       try chatBody(request, to: endpoint, scores) {
-        try images.url(of: $0, in: request.prompt, image)
+        try imageURLs.url(of: $0, in: request.prompt) { try images[$0].read() }
       }
     }
     if let body = try? make() { return body }

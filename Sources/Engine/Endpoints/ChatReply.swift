@@ -274,3 +274,11 @@ private struct Completion: Decodable {
   var choices: [Choice]
   var usage: Usage?
 }
+
+extension KeyedDecodingContainer {
+  /// An integer within these bounds; nil if the value is missing or invalid.
+  func integer(_ key: Key, in bounds: ClosedRange<Int>) -> Int? {
+    guard let number = try? decodeIfPresent(Int.self, forKey: key) else { return nil }
+    return bounds.contains(number) ? number : nil
+  }
+}

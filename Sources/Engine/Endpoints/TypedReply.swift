@@ -66,7 +66,7 @@ func classProbabilities(_ tokens: [ChatToken], of names: [String], chosen: Strin
   return weights.contains(0) ? nil : weights.map { $0 / sum }
 }
 
-extension ChatClient {
+extension ChatClient: Backend {
   /// How often a reply that does not have the format of its task is requested again.
   private static let invalidRetriesMax = 2
 
@@ -76,23 +76,21 @@ extension ChatClient {
   /// stored and not paid for again.
   /// - Returns: the result, and the token usage of all attempts together.
   /// - Throws: `CancellationError`
-  public func answer(
-    _ request: GenerationRequest
-  ) async throws -> (outcome: JobOutcome, usage: TokenUsage) {
-    var (outcome, usage) = try await anyAnswer(request)
+  public func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
+    var reply = try await anyAnswer(request, images)
     var again = request
     // Greedy decoding would repeat itself.
     again.sampling.temperature = max(request.sampling.temperature, 0.7)
     for _ in 0..<Self.invalidRetriesMax {
-      guard case .success(let result) = outcome, request.form.canonical(result.text) == nil,
+      guard case .success(let result) = reply.outcome, request.form.canonical(result.text) == nil,
         retriesLeft > 0
       else { break }
       retriesLeft -= 1
       again.sampling.seed &+= 1
-      let retry = try await anyAnswer(again)
-      usage += retry.usage
-      if case .success = retry.outcome { outcome = retry.outcome }
+      let retry = try await anyAnswer(again, images)
+      reply.usage += retry.usage
+      if case .success = retry.outcome { reply.outcome = retry.outcome }
     }
-    return (outcome, usage)
+    return reply
   }
 }

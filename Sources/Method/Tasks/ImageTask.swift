@@ -68,16 +68,8 @@ extension ImageTask.AnswerType {
   ///
   /// - Throws: `SchemaError` for invalid JSON, an unsupported keyword or an unbounded array.
   public init(schema bytes: [UInt8]) throws(SchemaError) {
-    // Some editors write a byte order mark.
-    let text = Array(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]))
-    let document: JSONValue
-    do {
-      document = try JSONParser.parse(text, .strict)
-    } catch {
-      let line = 1 + text.prefix(error.place).count { $0 == UInt8(ascii: "\n") }
-      throw SchemaError(path: "line \(line)", reason: "invalid JSON: expected \(error.expected)")
-    }
-    if let path = try JSONSchema(document).unboundedArray {
+    let (schema, document) = try JSONSchema.read(file: bytes)
+    if let path = schema.unboundedArray {
       throw SchemaError(path: path, reason: "the array is unbounded; add maxItems")
     }
     let source = String(decoding: strictSchema(document).encoded(indented: false), as: UTF8.self)

@@ -21,17 +21,14 @@ actor ExternalServer {
   private static let startMax = Duration.seconds(3600)
 
   /// - Parameter path: the model's folder or file.
-  init(
-    _ command: String, path: String, folder: String, log: Logger,
-    image: @escaping @Sendable (Digest) throws -> [UInt8]
-  ) throws {
+  init(_ command: String, path: String, folder: String, log: Logger) throws {
     let port = try freePort()
     self.command = command
     values = ["model": path, "port": "\(port)"]
     self.folder = folder
     self.log = log
     client = ChatClient(
-      ChatEndpoint(url: "http://127.0.0.1:\(port)/v1", model: path), image: image)
+      ChatEndpoint(url: "http://127.0.0.1:\(port)/v1", model: path))
   }
 
   /// Starts the command and returns once the server responds.

@@ -180,14 +180,11 @@ public struct WorkerService: Sendable {
       members: members, fence: fence, control: control,
       compute: compute, outbox: uploads, log: log)
     let links = LinkTester(control: control)
-    let own = GenerationEngine(
-      library: library, compute: compute, memoryBytes: options.memoryBytes.map { Int($0) })
     let activity = Activity()
-    let external = try options.engine.map {
-      try ExternalEngine(
-        $0, own: own, library: library, blobs: blobs, cache: cache, folder: folder + "/engine",
-        activity: activity, log: log)
-    }
+    let runner = try JobRunner(
+      library: library, blobs: blobs, compute: compute,
+      memoryBytes: options.memoryBytes.map { Int($0) }, commands: options.engine,
+      folder: folder + "/engine", activity: activity, log: log)
     let session = WorkerSession(
       identity: WorkerSession.Identity(
         worker: me, threads: options.threads,
@@ -196,7 +193,7 @@ public struct WorkerService: Sendable {
         peerEndpoint: announced(mesh.endpoint, host: options.advertised),
         peerPublicKey: peerKeys.publicKey, canFineTune: options.engine?.train != nil),
       control: control, spool: spool, library: library,
-      generation: external ?? own, rank: rank, links: links, activity: activity,
+      runner: runner, rank: rank, links: links, activity: activity,
       awayMax: options.awayMax, log: log)
     log.info("waiting for the coordinator at \(access.control)")
     onListening()
@@ -258,12 +255,12 @@ public struct WorkerService: Sendable {
         end = .stopped
       } catch {
         group.cancelAll()
-        await external?.close()
+        await runner.close()
         await close(control, bulk, [sharing])
         throw error
       }
       group.cancelAll()
-      await external?.close()
+      await runner.close()
       await close(control, bulk, [sharing])
       return end ?? .stopped
     }

@@ -23,8 +23,6 @@ actor WorkerSession {
     var canFineTune: Bool
   }
 
-  /// Maximum concurrent jobs in the built-in engine.
-  private static let runningMax = 32
   /// How long a result waits for others, to be written and sent together with them.
   static let gathering = Duration.milliseconds(5)
   /// Unacknowledged results are resent after this many heartbeats.
@@ -42,7 +40,7 @@ actor WorkerSession {
   /// Results that are being written to the spool. They are reported only after that.
   private var unspooled: Set<JobAttempt> = []
   private let library: ModelLibrary
-  private let generation: any JobEngine
+  private let runner: JobRunner
   private let rank: TrainingWorker
   private let links: LinkTester
   private let log: Logger
@@ -74,7 +72,7 @@ actor WorkerSession {
 
   init(
     identity: Identity, control: MessageClient, spool: consuming Spool, library: ModelLibrary,
-    generation: any JobEngine, rank: TrainingWorker, links: LinkTester, activity: Activity,
+    runner: JobRunner, rank: TrainingWorker, links: LinkTester, activity: Activity,
     awayMax: Duration?, log: Logger
   ) {
     self.identity = identity
@@ -83,7 +81,7 @@ actor WorkerSession {
       unacknowledged: spool.pending.compactMap { try? decodeJobReport($0.payload) })
     self.spool = SpoolWriter(spool)
     self.library = library
-    self.generation = generation
+    self.runner = runner
     self.rank = rank
     self.links = links
     self.awayMax = awayMax
@@ -168,32 +166,31 @@ actor WorkerSession {
       if !unwanted.isEmpty {
         let jobs = unwanted
         unwanted.removeAll()
-        await generation.drop(jobs)
+        await runner.drop(jobs)
       }
-      let next = queue.begin(generation is GenerationEngine ? Self.runningMax : .max)
+      let next = queue.begin(runner.runningMax)
       guard let model = next.first?.request.served else {
         await work.wait()
         continue
       }
       activity.text = "loading a model"
-      let failure = await generation.use(model)
+      let failure = await runner.use(model)
       activity.text = ""
       if let failure {
         finish(next.map { JobReport($0, .failure(failure)) })
         continue
       }
-      let failed = await generation.take(next.filter { queue.running($0.job) != nil })
-      if !failed.isEmpty { finish(failed) }
+      await runner.take(next.filter { queue.running($0.job) != nil })
       steps.raise()
     }
   }
 
-  /// Runs the decode loop, and reports each job when it finishes.
+  /// Reports each job when it ends, and measures the time during which any is running.
   func compute() async throws {
     let clock = ContinuousClock()
     while !Task.isCancelled {
       let begun = clock.now
-      let (reports, continues) = await generation.step()
+      let (reports, continues) = await runner.nextReports()
       heartbeats.worked(clock.now - begun)
       if !reports.isEmpty { finish(reports) }
       if !continues { await steps.wait() }

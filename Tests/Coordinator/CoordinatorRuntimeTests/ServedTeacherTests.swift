@@ -50,7 +50,7 @@ struct ServedTeacherTests {
     let cluster = try cluster(server)
     defer { cluster.remove() }
     for _ in 0..<2 {
-      await #expect(throws: TokenLedger.BudgetEnd.self) { try await run(cluster, budget: 30) }
+      await #expect(throws: Budget.End.self) { try await run(cluster, budget: 30) }
       #expect(server.questions.count == 5)
       guard case .failed(let reason) = state(cluster) else {
         Issue.record("\(state(cluster))")
@@ -172,7 +172,7 @@ struct ServedTeacherTests {
     defer { server.close() }
     let cluster = try cluster(server)
     defer { cluster.remove() }
-    await #expect(throws: TokenLedger.BudgetEnd.self) { try await run(cluster, budget: 30) }
+    await #expect(throws: Budget.End.self) { try await run(cluster, budget: 30) }
     #expect(server.questions.isEmpty)
   }
 
@@ -184,7 +184,7 @@ struct ServedTeacherTests {
     defer { server.close() }
     let cluster = try cluster(server)
     defer { cluster.remove() }
-    await #expect(throws: TokenLedger.BudgetEnd.self) { try await run(cluster, budget: 30) }
+    await #expect(throws: Budget.End.self) { try await run(cluster, budget: 30) }
     #expect(server.questions.count == 5)
   }
 }

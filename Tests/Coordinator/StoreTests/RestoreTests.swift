@@ -22,7 +22,7 @@ struct RestoreTests {
     store = try RunStore(folder: folder)
     #expect(try store.restore() == run.model.restored)
     for (address, result) in run.model.results {
-      #expect(try store.results(for: [address])[address] == result)
+      #expect(try store.ledger.results(for: [address])[address] == result)
     }
     store.close()
   }

@@ -50,7 +50,7 @@ struct StoredProbabilitiesTests {
     store.close()
     let second = try RunStore(folder: folder.path("second"))
     #expect(try second.importResults(from: folder.path("first")) == 3)
-    #expect(try second.results(for: [address])[address] == result)
+    #expect(try second.ledger.results(for: [address])[address] == result)
   }
 
   @Test("are unknown in a database of 1.0, which a reader leaves unchanged and a writer migrates")
@@ -64,14 +64,14 @@ struct StoredProbabilitiesTests {
     store.close()
     let plain = GenerationResult(text: "a", tokens: [1, 2], stop: .stopToken, promptTokens: 3)
     let reader = try RunStore(reading: folder.path("old"))
-    #expect(try reader.results(for: [address])[address] == plain)
+    #expect(try reader.ledger.results(for: [address])[address] == plain)
     #expect(try reader.read { try $0.count("PRAGMA user_version") } == oldestSchemaVersion)
     let other = try RunStore(folder: folder.path("new"))
     #expect(try other.importResults(from: folder.path("old")) == 3)
-    #expect(try other.results(for: [address])[address] == plain)
+    #expect(try other.ledger.results(for: [address])[address] == plain)
     let migrated = try RunStore(folder: folder.path("old"))
-    #expect(try migrated.keep([digest(1): result]) == 1)
-    #expect(try reader.results(for: [address, digest(1)]) == [address: plain, digest(1): result])
+    #expect(try migrated.ledger.record([.init(Reply(.success(result)), to: digest(1), as: .teacher)]) == 1)
+    #expect(try reader.ledger.results(for: [address, digest(1)]) == [address: plain, digest(1): result])
   }
 
   @Test(
@@ -82,6 +82,6 @@ struct StoredProbabilitiesTests {
     let folder = try TemporaryFolder()
     let (store, address) = try filled(folder.path("run"))
     try store.write { try $0.execute("UPDATE results SET probabilities = x'\(hex)'") }
-    #expect(throws: StoreError.self) { try store.results(for: [address]) }
+    #expect(throws: StoreError.self) { try store.ledger.results(for: [address]) }
   }
 }

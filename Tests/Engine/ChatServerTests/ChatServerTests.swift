@@ -1,9 +1,10 @@
-import ClusterFixtures
 import ChatTemplates
+import ClusterFixtures
 import Domain
 import Endpoints
 import Formats
 import Foundation
+import Inference
 import Kernels
 import PromptEncoding
 import TestSupport
@@ -23,10 +24,10 @@ struct ChatServerTests {
     defer { cluster.remove() }
     let folder = model ?? cluster.folder + "/teacher"
     let compute = try Compute(threads: 1)
-    let engine = try ChatEngine(
-      try Model.load(folder, for: .generation(.f32, on: compute)),
-      template: model == nil ? .plain : .chatML, compute: compute, limits: limits)
-    let server = ChatServer(engine, name: "tiny", host: "127.0.0.1", port: 0)
+    let backend = try LocalBackend(
+      Model.load(folder, for: .generation(.f32, on: compute)), on: compute, limits: limits)
+    let server = try ChatServer(
+      backend, template: model == nil ? .plain : .chatML, name: "tiny", host: "127.0.0.1", port: 0)
     let (ports, listening) = AsyncStream.makeStream(of: UInt16.self)
     try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {
@@ -61,13 +62,13 @@ struct ChatServerTests {
     try await serving { url, model in
       let texts = ["how many red", "how many blue", "what is left of red", "how many red circles"]
       let expected = try Self.native(texts, model, seed: 7)
-      let client = ChatClient(ChatEndpoint(url: url, model: "tiny"), image: { _ in [] })
+      let client = ChatClient(ChatEndpoint(url: url, model: "tiny"))
       try await withThrowingTaskGroup(of: (Int, JobOutcome).self) { group in
         for (place, text) in texts.enumerated() {
           let request = GenerationRequest(
             model: Digest(words: (0, 0, 0, 0)), prompt: Prompt([.special("user"), .text(text)]),
             sampling: Sampling(temperature: 1, maxTokens: 12, seed: 7))
-          group.addTask { (place, try await client.answer(request).outcome) }
+          group.addTask { (place, try await client.answer(request, images: []).outcome) }
         }
         for try await (place, outcome) in group {
           guard case .success(let result) = outcome else {

@@ -17,10 +17,8 @@ private func client(
   _ server: ScriptedServer, path: String = "/v1/", key: String = "secret", options: String = "{}"
 ) -> ChatClient {
   let url = "http://127.0.0.1:\(server.port)\(path)"
-  return ChatClient(ChatEndpoint(url: url, model: "m", key: key, options: options)) { _ in pixel }
+  return ChatClient(ChatEndpoint(url: url, model: "m", key: key, options: options))
 }
-
-private let pixel = Image(width: 1, height: 1, pixels: [1, 2, 3]).png()
 
 /// The reply `3`, compressed with gzip.
 private let compressed = Data(
@@ -39,7 +37,8 @@ struct ChatClientTests {
       server, options: #"{"max_tokens": null, "chat_template_kwargs": {"enable_thinking": false}}"#)
     var request = question()
     request.prompt.parts.insert(.image(Digest(words: (9, 9, 9, 9))), at: 3)
-    let (outcome, usage) = try await asked.answer(request)
+    let reply = try await asked.answer(request)
+    let (outcome, usage) = (reply.outcome, reply.usage)
     #expect(
       outcome
         == .success(GenerationResult(text: "3", tokens: [], stop: .stopToken, promptTokens: 7)))
@@ -84,7 +83,7 @@ struct ChatClientTests {
     let asked = client(server)
     // The connection of the first response may be reused.
     _ = try await asked.answer(question())
-    let (outcome, _) = try await asked.answer(question("and now?"))
+    let outcome = try await asked.answer(question("and now?")).outcome
     guard case .success(let result) = outcome else {
       Issue.record("\(outcome)")
       return
@@ -131,7 +130,8 @@ struct ChatClientTests {
     defer { server.close() }
     let asked = client(server)
     _ = try await asked.answer(question())
-    let (outcome, usage) = try await asked.answer(question("the desert"))
+    let reply = try await asked.answer(question("the desert"))
+    let (outcome, usage) = (reply.outcome, reply.usage)
     #expect(outcome == .success(testAnswer) && server.questions.count == 3)
     // The cost of the first request is unknown.
     #expect(usage.requests == 2 && usage.uncounted == 1)
@@ -240,7 +240,7 @@ struct ChatClientTests {
   func slow() async throws {
     let server = try ScriptedServer { _, _ in .late(.seconds(2), .json(completion("3"))) }
     defer { server.close() }
-    let (outcome, _) = try await client(server).answer(question())
+    let outcome = try await client(server).answer(question()).outcome
     #expect(outcome != .failure(.requestRefused("")) && server.requests.count == 1)
   }
 
@@ -254,7 +254,7 @@ struct ChatClientTests {
     defer { server.close() }
     let asked = client(server)
     _ = try await asked.answer(question())
-    let (outcome, _) = try await asked.answer(question("a long one"))
+    let outcome = try await asked.answer(question("a long one")).outcome
     guard case .failure(.requestRefused(let reason)) = outcome else {
       Issue.record("\(outcome)")
       return
@@ -323,7 +323,7 @@ struct ChatClientTests {
     defer { server.close() }
     let asked = client(server)
     for _ in 0..<2 {
-      let (outcome, _) = try await asked.answer(question(form: .scores(lead: "")))
+      let outcome = try await asked.answer(question(form: .scores(lead: ""))).outcome
       guard case .success(let result) = outcome else {
         Issue.record("no answer")
         return
@@ -343,7 +343,7 @@ struct ChatClientTests {
     defer { server.close() }
     let asked = client(server)
     for _ in 0..<2 {
-      let (outcome, _) = try await asked.answer(question(form: .preference(lead: "")))
+      let outcome = try await asked.answer(question(form: .preference(lead: ""))).outcome
       guard case .success(let result) = outcome else {
         Issue.record("\(outcome)")
         return
@@ -385,7 +385,7 @@ struct ChatClientTests {
     try await withThrowingTaskGroup { group in
       for _ in 0..<24 {
         group.addTask {
-          let (outcome, _) = try await asked.answer(question(form: .scores(lead: "")))
+          let outcome = try await asked.answer(question(form: .scores(lead: ""))).outcome
           guard case .success(let result) = outcome, result.text == "8 6" else {
             Issue.record("no scores")
             return

@@ -17,7 +17,7 @@ struct LogprobRequestTests {
   }
 
   private func client(_ server: ScriptedServer) -> ChatClient {
-    ChatClient(ChatEndpoint(url: server.url, model: "m"), image: { _ in [] })
+    ChatClient(ChatEndpoint(url: server.url, model: "m"))
   }
 
   private func logprobs(_ client: ChatClient, _ text: String = "how many?") async throws -> [Float]?

@@ -13,9 +13,7 @@ struct TypedReplyTests {
     async throws -> GenerationResult?
   {
     defer { server.close() }
-    let client = ChatClient(ChatEndpoint(url: server.url, model: "m"), retriesMax: retries) { _ in
-      []
-    }
+    let client = ChatClient(ChatEndpoint(url: server.url, model: "m"), retriesMax: retries)
     let request = GenerationRequest(
       model: Digest(words: (1, 2, 3, 4)), prompt: Prompt([.special("user"), .text("What?")]),
       sampling: Sampling(temperature: 0, maxTokens: 16, seed: 0), form: form)

@@ -53,8 +53,7 @@ struct ExternalCommandTests {
     var log = Logger(label: "server")
     log.logLevel = .critical
     let server = try ExternalServer(
-      "echo started; exit 3 # {port}", path: "model", folder: folder.path, log: log,
-      image: { _ in [] })
+      "echo started; exit 3 # {port}", path: "model", folder: folder.path, log: log)
     _ = try await server.run()
     #expect(await server.keep()?.status == 3)
     let written = try String(contentsOfFile: folder.path + "/server.log", encoding: .utf8)

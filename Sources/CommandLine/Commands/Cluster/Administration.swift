@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import CoordinatorRuntime
 
 struct Explain: AsyncParsableCommand {
@@ -16,7 +17,7 @@ struct Explain: AsyncParsableCommand {
     help: "A job number, `instruction N`, or a worker name (default: the run itself)."
   )
   var subject: [String] = []
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @OptionGroup var facts: FactOptions
 
   func run() async throws {
@@ -38,7 +39,7 @@ struct Pause: AsyncParsableCommand {
         comd pause --dir runs/first
       """)
 
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.pause)
@@ -54,7 +55,7 @@ struct Resume: AsyncParsableCommand {
         comd resume --dir runs/first
       """)
 
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.resume)
@@ -72,7 +73,7 @@ struct Drain: AsyncParsableCommand {
 
   @Argument(help: "The worker's name.")
   var worker: String
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.drain(worker: worker))
@@ -92,7 +93,7 @@ struct Admit: AsyncParsableCommand {
 
   @Argument(help: "The worker's name.")
   var worker: String
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
 
   func run() async throws {
     try await AdminClient(runFolder: place.folder).perform(.admit(worker: worker))
@@ -113,7 +114,7 @@ struct Revoke: AsyncParsableCommand {
 
   @Argument(help: "The worker's name.")
   var worker: String
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @Option(help: "The cluster's keys folder (default: the one the running coordinator uses).")
   var keys: String?
 

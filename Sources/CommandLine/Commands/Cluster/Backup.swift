@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Store
 
 struct Backup: AsyncParsableCommand {
@@ -12,12 +13,12 @@ struct Backup: AsyncParsableCommand {
         comd run --config cluster/cluster.yaml --dir backups/first --workers 2
       """)
 
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @Option(name: .customLong("to"), help: "The destination folder; must not exist yet.")
   var target: String
 
   func run() async throws {
-    let progress = Progress("copying", unit: "files", total: nil)
+    let progress = terminal.progress("copying", unit: "files", total: nil)
     var files = 0
     try RunStore.backup(of: place.folder, to: target) { done, _ in
       files = done

@@ -1,4 +1,6 @@
 import ArgumentParser
+import Comd
+import Comd
 import CoordinatorRuntime
 import Foundation
 import Settings
@@ -78,6 +80,3 @@ private func hostName(_ endpoint: String) -> String? {
   }
   return host.trimmingCharacters(in: ["[", "]"])
 }
-
-/// `w1`, `w2`, …
-package func workerNames(_ count: Int) -> [String] { (1...count).map { "w\($0)" } }

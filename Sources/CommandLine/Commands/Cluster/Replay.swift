@@ -1,5 +1,6 @@
-import CoordinatorCore
 import ArgumentParser
+import Comd
+import CoordinatorCore
 import CoordinatorRuntime
 import Foundation
 import Settings
@@ -38,7 +39,7 @@ struct Replay: AsyncParsableCommand {
     let explain = explain
     let told = try await untilStopped {
       var happenings: [StatusReport.Happening] = []
-      var progress: Progress?
+      var progress: ProgressMeter?
       let replayed = try run.run(
         until: window.upperBound,
         onHappening: { happening in
@@ -51,7 +52,7 @@ struct Replay: AsyncParsableCommand {
         },
         onProgress: { done, total in
           try Task.checkCancellation()
-          let shown = progress ?? Progress("replaying", unit: "batches", total: total)
+          let shown = progress ?? terminal.progress("replaying", unit: "batches", total: total)
           progress = shown
           shown.update(done)
         })

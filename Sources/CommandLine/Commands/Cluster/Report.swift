@@ -1,8 +1,9 @@
-import Store
 import ArgumentParser
+import Comd
 import CoordinatorRuntime
 import Domain
 import Foundation
+import Store
 
 struct Report: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -13,7 +14,7 @@ struct Report: ParsableCommand {
         comd report --compare runs/plain runs/demo
       """)
 
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @Option(help: "Write the report to a self-contained HTML file.")
   var html: String?
   @Option(
@@ -52,13 +53,4 @@ struct Report: ParsableCommand {
       }
     }
   }
-}
-
-/// Writes a run's report as a single HTML file, with examples if the run's store is there.
-func writeReportPage(_ report: RunReport, runFolder: String, toFile path: String) throws {
-  let run = RunExamples(runFolder: runFolder)
-  let page = reportPage(
-    report, examples: (try? exampleSections(run)) ?? "", manifest: RunManifest(runFolder: runFolder)
-  ) { try? run.image($0.hex, edge: 320) }
-  try write(Data(page.utf8), toFile: path)
 }

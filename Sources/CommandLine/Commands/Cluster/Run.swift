@@ -1,10 +1,12 @@
 import ArgumentParser
+import Comd
 import Executors
 import Foundation
 import Settings
 
-struct Run: AsyncParsableCommand {
+struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "run",
     abstract: "Run distillation on this machine, with a coordinator and local workers.",
     discussion: """
       The coordinator and workers communicate over authenticated TCP, as in a cluster. To resume \
@@ -50,42 +52,33 @@ struct Run: AsyncParsableCommand {
   func validate() throws {
     try require("--workers", workers, in: 1...256)
     if let threads { try require("--threads", threads, in: 1...256) }
-    if config == nil, !inPlaceOfSettings.isUsed {
+  }
+
+  func run() async throws {
+    defer { liveLine.clear() }
+    let options = inPlaceOfSettings.options
+    if config == nil, options.teacher.model.isEmpty || options.images.isEmpty {
       throw ValidationError("Pass either --config, or --teacher and --images.")
     }
-    if config != nil, inPlaceOfSettings.isUsed {
+    if config != nil, options != RunOptions(teacher: Teacher(""), images: "") {
       throw ValidationError(
         "--config cannot be combined with --teacher, --images, --iterations or the other options "
           + "under \"without a config file\" in --help: set them in that file.")
     }
-  }
-
-  func run() async throws {
-    let config = try config ?? inPlaceOfSettings.write(into: folder)
-    if preview, try ClusterSettings.load(file: config).task == nil {
-      throw CommandError.usage("--preview needs a task: pass --prompt, or set `task:` in \(config)")
-    }
-    let settings = try loadRunSettings(config, runFolder: folder, after: others.resultsFrom)
+    let run = try Run(
+      config.map { .config($0) } ?? .options(options), folder: folder,
+      resultsFrom: others.resultsFrom, terminal)
     if preview {
-      defer { liveLine.clear() }
-      let preview = try Preview(settings, runFolder: folder, resultsFrom: others.resultsFrom)
-      return try await untilStopped { try await preview.run(json: facts.json) }
+      let (findings, text) = try await untilStopped { try await run.preview() }
+      return facts.json ? try printJSON(findings) : printFact(text)
     }
-    let cores = availableProcessors()
-    let run = LocalRun(
-      settings: settings, configText: try configText(config), folder: folder, workers: workers,
-      threads: threads ?? max(1, cores / workers), resultsFrom: others.resultsFrom)
-    defer { liveLine.clear() }
-    let end = try await untilStopped {
+    let threads = threads ?? max(1, availableProcessors() / workers)
+    let result = try await untilStopped {
       try await withDashboard(
-        at: settings.coordinator.dashboard, allowsOtherPort: true, runFolder: folder
-      ) {
-        try await run.run(log: makeLogger("coordinator")) {
-          liveLine.show($0.screenText)
-        }
-      }
+        at: run.settings.coordinator.dashboard, allowsOtherPort: true, runFolder: folder
+      ) { try await run.start(.processes(workers), threads: threads) }
     }
-    try conclude(end, runFolder: folder, json: facts.json)
+    try printResult(result, json: facts.json)
   }
 }
 

@@ -16,7 +16,7 @@ struct ShowDashboard: AsyncParsableCommand {
         comd dashboard --dir runs/first
       """)
 
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
   var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
   @Option(help: ArgumentHelp("The parent process ID.", visibility: .hidden))

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import CoordinatorRuntime
 import Domain
 import Store
@@ -17,7 +18,7 @@ struct ShowInstruction: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("The instruction's number.", valueName: "instruction"))
   var question: Int64
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @OptionGroup var facts: FactOptions
 
   func run() async throws {

@@ -1,5 +1,6 @@
-import CoordinatorCore
 import ArgumentParser
+import Comd
+import CoordinatorCore
 import CoordinatorRuntime
 
 struct Status: AsyncParsableCommand {
@@ -13,7 +14,7 @@ struct Status: AsyncParsableCommand {
         comd status --dir runs/first --watch
       """)
 
-  @OptionGroup var place: RunOptions
+  @OptionGroup var place: RunFolderOption
   @Flag(help: "Refresh until stopped; on a terminal, the output updates in place.")
   var watch = false
   @OptionGroup var facts: FactOptions

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import CoordinatorRuntime
 import Domain
 import Settings
@@ -41,7 +42,7 @@ struct BatchExport: AsyncParsableCommand {
   func validate() throws { try requireNew("--out", file: out) }
 
   func run() async throws {
-    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder)
+    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder, terminal)
     let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
     let count = try batch.export(to: out)
     try batch.close()
@@ -66,7 +67,7 @@ struct BatchImport: AsyncParsableCommand {
 
   func run() async throws {
     try requireFile("replies", replies)
-    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder)
+    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder, terminal)
     let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
     let found = try batch.read(replies)
     try batch.close()

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Datasets
 import Distillation
 import Foundation
@@ -33,7 +34,7 @@ struct DataCaptions: ParsableCommand {
   }
 
   func run() throws {
-    let progress = Progress("reading captions", unit: "captions", total: nil)
+    let progress = terminal.progress("reading captions", unit: "captions", total: nil)
     var filter = CaptionFilter()
     var records: [CaptionRecord] = []
     var language = CaptionLanguage()

@@ -1,12 +1,13 @@
-import Store
 import ArgumentParser
+import BlobStore
+import Comd
 import CoordinatorRuntime
 import Distillation
 import Domain
 import Executors
 import Foundation
-import BlobStore
 import Settings
+import Store
 import WorkerRuntime
 
 struct DataCheck: AsyncParsableCommand {
@@ -38,7 +39,7 @@ struct DataCheck: AsyncParsableCommand {
     let scratch = try makeScratchFolder("check")
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     settings = try settings.withModels(
-      of: folder ?? (settings.task == nil ? nil : scratch + "/run"))
+      of: folder ?? (settings.task == nil ? nil : scratch + "/run"), terminal)
     let found = try await untilStopped { [settings] in try await check(settings, scratch: scratch) }
     if facts.json { try printJSON(found) }
     if !found.inputs.problems.isEmpty {
@@ -55,7 +56,7 @@ struct DataCheck: AsyncParsableCommand {
     let (inputs, trialInputs) = try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {
         while !Task.isCancelled {
-          if let step = check.step { liveLine.show(step.text) }
+          if let step = check.step { liveLine.show(ProgressUpdate(step).text) }
           try await Task.sleep(for: .milliseconds(200))
         }
       }
@@ -98,19 +99,18 @@ struct DataCheck: AsyncParsableCommand {
       // A short trial mostly measures the workers' startup time for each phase.
       if number > 1, let last = trials.last, last.seconds.values.reduce(0, +) > 15 { break }
       let folder = "\(scratch)/trial-\(number)"
-      let run = LocalRun(
-        settings: try check.writeTrial(
-          trialInputs, questions: size.questions, conversations: size.conversations,
-          to: folder + "/data"),
-        configText: "", folder: folder + "/run", workers: 1,
-        threads: availableProcessors())
-      try makeRunFolder(run.folder)
-      let end = try await run.run(log: makeQuietLogger("trial")) { status in
-        liveLine.show("trial with \(size.questions) instructions: \(status.progressText)")
+      var reporter = Reporter { _ in }
+      reporter.serviceLog = makeQuietLogger
+      reporter.onStatus = {
+        liveLine.show("trial with \(size.questions) instructions: \($0.progressText)")
       }
-      guard case .finished = end else { throw CancellationError() }
+      let trial = try check.writeTrial(
+        trialInputs, questions: size.questions, conversations: size.conversations,
+        to: folder + "/data")
+      _ = try await Run(trying: trial, folder: folder + "/run", reporter)
+        .start(.processes(1), threads: availableProcessors())
       var seconds: [String: Double] = [:]
-      let store = try RunStore(reading: run.folder)
+      let store = try RunStore(reading: folder + "/run")
       let phases = try store.phases()
       for (phase, next) in zip(phases, phases.dropFirst()) {
         seconds[String(phase.name.prefix { $0 != " " })] = next.at - phase.at

@@ -1,3 +1,4 @@
+import Comd
 import CoordinatorCore
 import CoordinatorRuntime
 import Foundation

@@ -1,13 +1,13 @@
 import ArgumentParser
+import Comd
 import CoordinatorRuntime
 import Datasets
 import Domain
 import Evaluation
 import Foundation
 import Settings
-import Transformer
 
-struct Evaluate: ParsableCommand {
+struct Evaluate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "eval",
     abstract: "Evaluate models on a benchmark.",
@@ -72,18 +72,16 @@ struct Evaluate: ParsableCommand {
     }
   }
 
-  func run() throws {
+  func run() async throws {
     let path = data ?? questions
     let form = data == nil ? EvaluationFormat(of: path) : EvaluationFormat(rawValue: questions)
     guard let form else { return }
     var set = try readEvaluation(form, at: path)
     set.items = set.places(limit: limit).map { set.items[$0] }
-    let rows =
-      if let predictions {
-        [try scored(set.items, predictions)]
-      } else {
-        try zip(model, distinctNames(ofModels: model)).flatMap { try ask($0, named: $1, set, path) }
-      }
+    var rows = try predictions.map { [try scored(set.items, $0)] } ?? []
+    for (model, name) in zip(model, distinctNames(ofModels: model)) {
+      rows += try await ask(model, named: name, set, path)
+    }
     if rows.allSatisfy({ $0.tally.all.items == 0 }) {
       throw CommandError.failed("\(path): only a judge can score these questions")
     }
@@ -109,19 +107,13 @@ struct Evaluate: ParsableCommand {
 
   private func ask(
     _ path: String, named name: String, _ set: Datasets.EvaluationSet, _ questions: String
-  ) throws -> [ScoredAnswers] {
+  ) async throws -> [ScoredAnswers] {
     let kind = URL(filePath: questions).deletingPathExtension().lastPathComponent
-    let path = try modelPath(path)
-    // 8-bit precisions change a few replies in a hundred, compared with transformers.
-    let model = try LocalModel(path, conversation: conversation, computing, allows8Bit: false)
+    let model = try EvaluatedModel(path, template: conversation, computing.options, terminal)
     let file = "\(answers)/\(kind)-\(name.replacing("/", with: "-")).answers.jsonl"
-    var kept = try ReplyFile(file, key: \EvaluationAnswer.key)
-    let identity = try ModelFiles(path).paths.map(fileIdentity) + [model.precision.rawValue]
-    // Tables name images by absolute paths anywhere. Only a local model sees them.
-    let given = try kept.complete(
-      set.items, in: ImageFolder(set.imageFolder, roots: ["/"]), by: model, named: name,
-      identity: identity.joined(separator: "\n"), system: systemPrompt, maxTokens: maxTokens)
-    log("comd: all answers: \(kept.path)")
+    let given = try await model.answer(
+      set, as: name, system: systemPrompt, maxTokens: maxTokens, to: file)
+    log("comd: all answers: \(file)")
     let unanswered = given.count { $0.answer == nil }
     if unanswered > 0 {
       log(

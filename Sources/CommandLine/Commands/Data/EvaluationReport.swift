@@ -1,3 +1,4 @@
+import Comd
 import CoordinatorRuntime
 import Datasets
 import Distillation

@@ -1,18 +1,7 @@
 import ArgumentParser
-import BlobStore
-import ChatServer
-import ChatTemplates
-import CoordinatorRuntime
-import Distillation
-import Domain
-import Executors
+import Comd
 import Foundation
-import Logging
-import Kernels
-import PromptEncoding
-import Settings
 import Tasks
-import Transformer
 
 struct Predict: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -54,147 +43,35 @@ struct Predict: AsyncParsableCommand {
   @OptionGroup var computing: ComputeOptions
 
   func validate() throws {
-    if !isEndpoint(model) { try requireModel("the model", model) }
+    if !Teacher(model).isEndpoint { try requireModel("the model", model) }
     try requireFile("the folder of images", images)
     if ["csv", "tsv", "parquet", "xlsx"].contains(URL(filePath: out).pathExtension.lowercased()) {
       throw ValidationError("--out is written as JSON Lines: use a name such as answers.jsonl.")
     }
     if let workers { try require("--workers", workers, in: 1...256) }
     if let cluster { try requireFile("--cluster", cluster) }
-    if [workers != nil, cluster != nil, isEndpoint(model)].count(where: \.self) > 1 {
+    if [workers != nil, cluster != nil, Teacher(model).isEndpoint].count(where: \.self) > 1 {
       throw ValidationError("Pass only one of --workers, --cluster and the URL of an endpoint.")
     }
   }
 
   func run() async throws {
-    let path = isEndpoint(model) ? nil : try modelPath(model)
-    let (task, card) = try task(of: path)
-    let endpoint = path == nil ? try EndpointSettings(model, teacher.endpoint) : nil
-    let prompt =
-      try path.map {
-        let precision = computing.precision(of: $0, unless: card?.precision)
-        return try task.prompt(forModel: $0, precision, isFineTuned: card != nil)
-      } ?? task.prompt(in: .messages, .f32)
-    let compute = try Compute(threads: computing.threads, isPinned: computing.pinsThreads)
-    let fallback = try teacher.make(
-      for: card.map { ($0, task) }, on: compute,
-      keepingIn: (out as NSString).deletingPathExtension + ".teacher.jsonl")
-    let scratch = try makeScratchFolder("predict")
-    defer { try? FileManager.default.removeItem(atPath: scratch) }
     defer { liveLine.clear() }
-    let folder = try FolderPrediction(
-      of: images, to: out, settings: settings(prompt, path: path, endpoint: endpoint),
-      scratch: scratch)
-    if folder.missing == 0 { return }
-    let calibrates = asked.calibration && card == nil
-    @Sendable func predict(
-      with generate: @escaping TaskModel.Generate,
-      while serve: @escaping @Sendable () async throws -> Void,
-      window: @escaping @Sendable () async -> Int = { 256 }
-    ) async throws {
-      let model = TaskModel(task, calibrates: calibrates, generate)
-      let predictor = Predictor(model, card: card, fallback: fallback)
-      let isDone = try await race(
-        {
-          try await folder.run(predictor, card: card, window: window)
-          return true
-        },
-        {
-          async let teaching: Void? = fallback?.engine?.run()
-          try await serve()
-          await teaching
-          return false
-        })
-      if !isDone { throw CancellationError() }
-    }
+    var request = PredictionPlan.Request()
+    request.task = try ImageTask(
+      prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,
+      maxTokens: asked.maxTokens)
+    (request.maxTokens, request.calibrates) = (asked.maxTokens, asked.calibration)
+    let fallback = teacher.make(keepingIn: teacherAnswersFile(beside: out))
+    let plan = try PredictionPlan(
+      fallback == nil ? teacher.endpoint.teacher(model, "the model's URL") : Teacher(model),
+      asked: request, options: computing.options, fallback: fallback, terminal)
+    let placement: PredictionPlan.Placement =
+      workers.map { .localWorkers($0) } ?? cluster.map { .cluster(config: $0) } ?? .thisProcess
     do {
-      try await untilStopped {
-        if let endpoint {
-          let server = try TaskEndpoint(endpoint)
-          try await predict(with: server.generate(prompt, waits: true), while: server.watch)
-        } else if let path, workers != nil || cluster != nil {
-          let (coordinator, serve) = try await listen(path, prompt, scratch: scratch)
-          try await predict(with: coordinator.generate, while: serve) {
-            max(256, await coordinator.demand())
-          }
-        } else if let path {
-          let engine = try ChatEngine.load(path, prompt.template, prompt.precision, on: compute)
-          try await predict(with: engine.generate(prompt), while: engine.run)
-        }
-      }
+      try await untilStopped { try await plan.predict(folder: images, to: out, on: placement) }
     } catch is CancellationError {
-      throw CommandError.stopped("stopped; rerun the same command to resume")
+      throw ComdError.stopped("stopped; rerun the same command to resume")
     }
-  }
-
-  /// The task, and the student's card if the task is its own.
-  private func task(of path: String?) throws -> (ImageTask, TaskCard?) {
-    let (given, own) = (try asked.task(), try path.flatMap { try TaskCard.read(inModel: $0) })
-    if let (card, trained) = own,
-      given.map({ ($0.prompt, $0.answer) == (trained.prompt, trained.answer) }) ?? true
-    {
-      var task = trained
-      task.maxTokens = asked.maxTokens ?? task.maxTokens
-      return (task, card)
-    }
-    guard let given else {
-      throw CommandError.usage(
-        "pass --prompt: only a student of `comd run --prompt` has its own task")
-    }
-    if own != nil { log("comd: this is not the task that the student was trained for", .warning) }
-    return (given, nil)
-  }
-
-  /// Starts a coordinator.
-  ///
-  /// - Returns: also the work that serves its workers until it is cancelled.
-  private func listen(_ path: String, _ prompt: TaskPrompt, scratch: String) async throws -> (
-    PredictionCluster, @Sendable () async throws -> Void
-  ) {
-    var addresses = CoordinatorSettings()
-    let local = LocalCluster(
-      folder: scratch + "/run", workers: workers ?? 0,
-      threads: max(1, computing.threads / (workers ?? 1)))
-    var keys = local.keysFolder
-    if let cluster {
-      addresses = try ClusterSettings.load(file: cluster).coordinator
-      keys = URL(filePath: cluster).deletingLastPathComponent().appending(path: "keys").path
-    } else {
-      let anyPort = Endpoint(host: "127.0.0.1", port: 0)
-      (addresses.control, addresses.bulk) = (anyPort, anyPort)
-      try local.makeKeys(control: anyPort.zeroMQ, bulk: anyPort.zeroMQ)
-    }
-    let coordinator = try PredictionCluster(
-      CheckedModel(path, prompt.template), prompt: prompt, at: addresses, keysFolder: keys,
-      folder: local.folder, log: makeLogger("coordinator"))
-    if cluster != nil { return (coordinator, { try await coordinator.run() }) }
-    return (
-      coordinator,
-      {
-        try await local.run { onListening in
-          onListening(coordinator.endpoints.control, coordinator.endpoints.bulk)
-          try await coordinator.run()
-        }
-      }
-    )
-  }
-
-  /// Everything that the answers depend on, besides the images' contents.
-  private func settings(_ prompt: TaskPrompt, path: String?, endpoint: EndpointSettings?) throws
-    -> [String: String]
-  {
-    let files = try path.map { try ModelFiles($0).paths.map { try fileIdentity(resolved($0)) } }
-    return [
-      "the model's files": files?.joined(separator: "\n") ?? endpoint?.model ?? "",
-      predictedFolderKey: resolved(images), "--precision": prompt.precision.rawValue,
-      "--prompt": prompt.text, "--choices": prompt.form.choices.joined(separator: "\n"),
-      "--calibration": "\(asked.calibration)", "--schema": prompt.form.schema ?? "",
-      "--max-new-tokens": "\(prompt.maxTokens)", "--fallback": "\(teacher.fallback != nil)",
-      "--agreement": "\(teacher.agreement ?? Verdict.fallbackAgreement)",
-    ]
-  }
-
-  private func resolved(_ path: String) -> String {
-    URL(filePath: path).absoluteURL.resolvingSymlinksInPath().path
   }
 }

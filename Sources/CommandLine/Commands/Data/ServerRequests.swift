@@ -1,3 +1,4 @@
+import Comd
 import CoordinatorRuntime
 import Distillation
 import Domain

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Formats
 import Foundation
 import ModelTypes
@@ -58,8 +59,8 @@ struct Assemble: ParsableCommand {
   }
 
   mutating func run() throws {
-    vision = try modelPath(vision)
-    var text = try Model.load(modelPath(language))
+    vision = try ModelSource.path(of: vision, terminal)
+    var text = try Model.load(ModelSource.path(of: language, terminal))
     if let layers { text = text.cut(layers: min(layers, text.text.layerCount)) }
     let processor = try self.imageProcessor()
     let model = try Model.assemble(

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Formats
 import Foundation
 import Tasks
@@ -61,7 +62,7 @@ struct Convert: ParsableCommand {
   }
 
   func run() throws {
-    var model = try Model.load(modelPath(source))
+    var model = try Model.load(ModelSource.path(of: source, terminal))
     if let imageSide {
       guard let limited = model.imageProcessor?.limited(toSide: imageSide) else {
         throw CommandError.usage(
@@ -72,16 +73,15 @@ struct Convert: ParsableCommand {
     switch to {
     case .hf: try model.save(folder: out, precision: precision.precision)
     case .peft:
-      let base = try ModelSource(base ?? "")
-      try base.download()
-      try base.saveAdapter(of: model, to: out, precision: precision.precision)
+      let base = try ModelSource(base ?? "", terminal)
+      try base.saveAdapter(of: model, to: out, precision: precision.precision, terminal)
     case .gguf:
       try FileManager.default.createDirectory(atPath: out, withIntermediateDirectories: true)
       try model.save(
         gguf: out + "/model.gguf", mmproj: out + "/mmproj.gguf", precision: precision.precision)
     }
     // A student keeps its task.
-    let card = try modelPath(source) + "/" + TaskCard.fileName
+    let card = try ModelSource.path(of: source, terminal) + "/" + TaskCard.fileName
     if to != .gguf, let content = FileManager.default.contents(atPath: card) {
       try write(content, toFile: out + "/" + TaskCard.fileName)
     }

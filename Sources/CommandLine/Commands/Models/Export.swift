@@ -1,10 +1,11 @@
-import ChatTemplates
 import ArgumentParser
+import BlobStore
+import ChatTemplates
+import Comd
 import CoordinatorRuntime
 import Domain
 import Formats
 import Foundation
-import BlobStore
 import Store
 import Transformer
 import WorkerRuntime
@@ -83,9 +84,8 @@ struct Export: ParsableCommand {
         "\(plan.training) has no checkpoint yet; `save_steps` sets the checkpoint interval")
     }
     if peft {
-      let base = try ModelSource(model.model)
-      try base.download()
-      try base.saveAdapter(of: student, to: out, precision: precision.precision)
+      try ModelSource(model.model, terminal)
+        .saveAdapter(of: student, to: out, precision: precision.precision, terminal)
     } else {
       try student.save(folder: out, precision: precision.precision)
     }

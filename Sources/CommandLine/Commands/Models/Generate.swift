@@ -1,14 +1,19 @@
-import ChatTemplates
 import ArgumentParser
+import BlobStore
+import ChatTemplates
+import Comd
 import Domain
 import Formats
-import Kernels
+import Foundation
+import Inference
+import JSON
 import Logging
 import ModelTypes
 import PromptEncoding
+import Schemas
 import Transformer
 
-struct Generate: ParsableCommand {
+struct Generate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Generate text from a prompt and an optional image.",
     discussion: """
@@ -50,51 +55,63 @@ struct Generate: ParsableCommand {
     if let schema { try requireFile("--schema", schema) }
   }
 
-  func run() throws {
-    let schema = try schema.map(readSchema)
-    let (loaded, compute, limits, _) = try computing.load(
-      model.path, limits: GenerationLimits(batchMax: 1))
-    let tokenizer = try requireTokenizer(of: loaded, at: model.model)
-    let template =
-      raw ? .plain : try chatTemplate(named: conversation, for: loaded, at: model.model)
-    let shown = try image.map { try modelImage($0, for: loaded) }
-    let parts =
-      raw
-      ? (shown.map { [.image($0.digest)] } ?? []) + [.text(prompt)]
-      : template.prompt([.user(prompt, images: shown.map { [$0.digest] } ?? [])]).parts
-    let stops = raw ? [] : template.stops.compactMap { tokenizer.specialToken($0) }
-    let encoder = try PromptEncoder(loaded)
-    var request: GenerationInput
+  func run() async throws {
+    let form = try schema.map { ReplyForm.json(schema: try readSchema($0)) } ?? .text
+    let (path, options) = (try model.path, computing.options)
+    let backend = try LocalBackend(
+      loading: path, options.precision(of: path, terminal), on: options.compute(),
+      limits: GenerationLimits(batchMax: 1), implying: raw ? .bosAndEOS : .eos)
+    let (tokenizer, images) = (backend.encoder.tokenizer, try [image].compactMap(\.self).map { try InputImage(file: $0) })
+    var request = GenerationRequest(
+      model: try Digest(ofModelAt: path),
+      prompt: Prompt(images.map { .image($0.digest) } + [.text(prompt)]),
+      sampling: Sampling(temperature: temperature, topP: topP, maxTokens: maxTokens, seed: seed),
+      form: form)
+    if !raw {
+      let template = try chatTemplate(named: conversation, for: backend.model, at: model.model)
+      request.prompt = template.prompt([.user(prompt, images: images.map(\.digest))])
+      request.sampling.stops = template.stops.filter { tokenizer.specialToken($0) != nil }
+    }
+    let result = try await answer(request, images, on: backend)
+    if schema != nil, result.stop != .stopToken {
+      log("comd: the token limit was reached, so comd completed the document", .warning)
+    }
+    // With its reasoning, unlike `result.text`.
+    let text = tokenizer.decode(result.tokens)
+    guard facts.json else { return printAnswer(text) }
+    try printJSON(
+      Answer(
+        text: text, promptTokens: result.promptTokens, tokens: result.tokens,
+        logprobs: result.logprobs, stop: "\(result.stop)"))
+  }
+
+  private func answer(_ request: GenerationRequest, _ images: [InputImage], on backend: any Backend)
+    async throws -> GenerationResult
+  {
     do {
-      request = try encoder.input(
-        Prompt(parts),
-        Sampling(temperature: temperature, topP: topP, maxTokens: maxTokens, seed: seed),
-        endTokens: loaded.endTokens + stops
-      ) { _ in
-        guard let shown else { preconditionFailure("the prompt has no image") }
-        return shown.image
+      switch try await backend.answer(request, images: images).outcome {
+      case .success(let result): return result
+      case .failure(.promptTooLong(let tokens, let limit)):
+        throw InputError.tooLong(positions: tokens, limit: limit)
+      case .failure(.imageUnreadable(_, let reason)): throw ComdError.failed(reason)
+      case let other: throw ComdError.failed("\(other)")
       }
     } catch PromptEncoder.Mismatch.unknownControl(let name) {
       throw missingSpecialToken(name)
+    } catch PromptEncoder.Mismatch.noVision {
+      throw missingVision
     }
-    if raw {
-      request.input.segments.insert(contentsOf: tokenizer.prefixTokens.map { .token($0) }, at: 0)
+  }
+
+  /// The text of a valid schema.
+  private func readSchema(_ path: String) throws -> String {
+    guard let bytes = FileManager.default.contents(atPath: path).map([UInt8].init) else {
+      throw ComdError.invalidInput("--schema: \(path) is not a readable file")
     }
-    request.schema = try schema.map { try encoder.constraint($0) }
-    let generator = Generator(
-      model: loaded, compute: compute, limits: limits)
-    guard let answer = try generator.run([request]).first else { return }
-    let text = tokenizer.decode(answer.tokens)
-    if schema != nil, answer.stop != .stopToken {
-      log("comd: the token limit was reached, so comd completed the document", .warning)
-    }
-    if facts.json {
-      try printJSON(
-        Answer(
-          text: text, promptTokens: answer.promptTokens, tokens: answer.tokens,
-          logprobs: encoder.result(of: answer).logprobs, stop: "\(answer.stop)"))
-    } else {
-      printAnswer(text)
+    do {
+      return String(decoding: try JSONSchema.read(file: bytes).document.encoded(indented: false), as: UTF8.self)
+    } catch {
+      throw ComdError.invalidInput("\(path): \(error)")
     }
   }
 

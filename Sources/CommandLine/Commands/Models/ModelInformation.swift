@@ -1,11 +1,12 @@
-import Domain
-import WorkerRuntime
 import ArgumentParser
+import Comd
+import Domain
 import Formats
 import Foundation
 import Kernels
 import ModelTypes
 import Transformer
+import WorkerRuntime
 
 struct ModelInformation: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -85,7 +86,7 @@ struct ModelInformation: ParsableCommand {
   }
 
   func run() throws {
-    let model = try modelPath(model, weights: false)
+    let model = try ModelSource.path(of: model, weights: false, terminal)
     var outline = try ModelOutline(model)
     if let weights { outline = outline.quantised(weights.encoding) }
     let context = min(context ?? outline.text.contextLength, outline.text.contextLength)

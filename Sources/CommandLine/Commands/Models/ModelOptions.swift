@@ -1,4 +1,5 @@
 public import ArgumentParser
+import Comd
 package import Domain
 import Executors
 import Foundation
@@ -44,34 +45,10 @@ package struct ComputeOptions: ParsableArguments {
     }
   }
 
-  /// The requested precision, or else the model's default one.
-  ///
-  /// - Parameter validated: the precision in which a student was validated, which is its default.
-  func precision(of path: String, unless validated: Precision? = nil, allows8Bit: Bool = true)
-    -> Precision
-  {
-    if let precision = requested.precision { return precision }
-    let precision = validated ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
-    if precision != .f32 { log("comd: computing in \(precision.rawValue); see --precision") }
-    return precision
-  }
-
-  /// Loads a model for inference, in the requested precision or in its default one.
-  ///
-  /// - Parameter allows8Bit: whether the default may be an 8-bit precision.
-  /// - Returns: also `limits`, lowered to fit the available memory.
-  func load(_ path: String, limits: GenerationLimits = GenerationLimits(), allows8Bit: Bool = true)
-    throws -> (
-      model: Model, compute: Compute, limits: GenerationLimits, precision: Precision
-    )
-  {
-    let precision = precision(of: path, allows8Bit: allows8Bit)
-    let compute = try Compute(threads: threads, isPinned: pinsThreads)
-    let limits = try ModelOutline(path, precision)
-      .fitting(limits, into: availableMemoryBytes(), on: compute)
-    return (
-      try Model.load(path, for: .generation(precision, on: compute)), compute, limits, precision
-    )
+  var options: InferenceOptions {
+    var options = InferenceOptions(threads: threads, precision: requested.precision)
+    options.pinsThreads = pinsThreads
+    return options
   }
 
   /// Loads a model for a benchmark or a parity check.
@@ -106,7 +83,7 @@ package struct ModelOptions: ParsableArguments {
   package var model: String
 
   /// The model's local path; downloads it from the Hub if necessary.
-  package var path: String { get throws { try modelPath(model) } }
+  package var path: String { get throws { try ModelSource.path(of: model, terminal) } }
 
   package init() {}
 

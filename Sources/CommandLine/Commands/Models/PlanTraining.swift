@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import CoordinatorCore
 import ExchangePlan
 import ModelTypes
@@ -60,7 +61,7 @@ struct PlanTraining: ParsableCommand {
 
   private func forecasts() throws -> [TrainingForecast] {
     let trained =
-      try parameters ?? ModelOutline(modelPath(model ?? "", weights: false)).parameterCount
+      try parameters ?? ModelOutline(ModelSource.path(of: model ?? "", weights: false, terminal)).parameterCount
     return workers.numbers.map {
       TrainingForecast(
         parameters: trained, members: Int($0), virtualRanks: virtualRanks,

@@ -1,12 +1,12 @@
-import ChatTemplates
 import ArgumentParser
+import BlobStore
 import ChatServer
+import ChatTemplates
+import Comd
 import Domain
 import Foundation
-import Kernels
-import Locks
+import Inference
 import Tasks
-import Transformer
 
 struct Serve: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -45,58 +45,56 @@ struct Serve: AsyncParsableCommand {
       discussion: "One of: \(ChatTemplate.names.joined(separator: ", ")) "
         + "(default: the model's own).", valueName: "template"))
   var conversation: String?
+  @Flag(help: "Answer a student's task over standard input and output, without a port.")
+  var stdio = false
   @OptionGroup(title: "Teacher") var teacher: FallbackOptions
   @OptionGroup var computing: ComputeOptions
 
   func validate() throws { try requireModel("MODEL", model) }
 
   func run() async throws {
-    let path = try modelPath(model)
-    let student = try TaskCard.read(inModel: path)
-    var computing = computing
-    computing.requested.precision = computing.precision(of: path, unless: student?.card.precision)
-    let (loaded, compute, limits, precision) = try computing.load(path)
-    let template = try chatTemplate(named: conversation, for: loaded, at: model)
-    let engine = try ChatEngine(loaded, template: template, compute: compute, limits: limits)
-    let fallback = try teacher.make(for: student, on: compute, keepingIn: "teacher-answers.jsonl")
-    let task = student.map { card, task in
-      let generate = engine.generate(task.prompt(in: template, precision, isFineTuned: true))
-      let model = TaskModel(task, calibrates: false, generate)
-      return ServedTask(Predictor(model, card: card, fallback: fallback), card: card)
+    let path = try ModelSource.path(of: model, terminal)
+    let (options, fallback) = (computing.options, teacher.make())
+    let backend: LocalBackend
+    var predictor: Predictor?
+    if try stdio || fallback != nil || TaskCard.read(inModel: path) != nil {
+      let plan = try PredictionPlan(
+        student: path, template: conversation, options: options, fallback: fallback, terminal)
+      backend = try plan.load()
+      predictor = plan.predictor(on: backend)
+    } else {
+      backend = try LocalBackend(
+        loading: path, options.precision(of: path, terminal), on: options.compute())
+    }
+    if let predictor, stdio {
+      try await serveStandardStreams(predictor)
+      return await predictor.finish()
     }
     let name =
       name ?? hubName(model)?.repository
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent
-    let server = ChatServer(
-      engine, name: name, host: host == "all" ? nil : host, port: port, task: task)
+    let server = try ChatServer(
+      backend, template: chatTemplate(named: conversation, for: backend.model, at: model),
+      name: name, host: host == "all" ? nil : host, port: port, task: predictor.map(ServedTask.init))
     let host = host == "all" ? "HOST" : host
     try await untilStopped {
-      async let _: Void? = fallback?.engine?.run()
       try await server.run { log("comd: serving \(name) at http://\(host):\($0)/v1") }
     }
+    await predictor?.finish()
   }
 }
 
 extension ServedTask {
-  fileprivate init(_ predictor: Predictor, card: TaskCard) {
-    final class Tally: Sendable {
-      let counts: Mutex<PredictionTally>
-      init(_ counts: PredictionTally) { self.counts = Mutex(counts) }
-    }
-    let tally = Tally(PredictionTally(expecting: card.validation, predictor.calibration))
-    self.init(prompt: predictor.model.task.prompt, hasFallback: predictor.fallback != nil) {
-      bytes in
-      do {
-        let prediction = try await predictor.predict(
-          InputImage(name: "the image", content: .bytes(bytes)))
-        tally.counts.withLock { _ = $0.add(.success(prediction)) }
+  fileprivate init(_ predictor: Predictor) {
+    self.init(prompt: predictor.task.prompt, hasFallback: predictor.hasFallback) { bytes in
+      switch try await predictor.predict(InputImage(bytes, name: "the image")) {
+      case .failure(let problem): throw Refusal("\(problem)")
+      case .success(let prediction):
         var reply = prediction.reply
-        reply.text = prediction.answer.text
+        reply.text = prediction.answer
         return Reply(
           reply, confidence: prediction.confidence, source: prediction.source.rawValue,
-          fallback: prediction.fallback)
-      } catch let problem as Unanswered {
-        throw Refusal("\(problem)")
+          fallback: prediction.fallback?.rawValue)
       }
     }
   }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Formats
 import Transformer
 
@@ -38,33 +39,8 @@ struct Shrink: ParsableCommand {
   }
 
   func run() throws {
-    try shrunkModel(model, resolution: resolution, decoderLayers: decoderLayers)
+    try shrunkModel(model, resolution: resolution ?? 0, terminal)
       .save(folder: out, precision: precision.precision)
     printFact(out)
   }
-}
-
-/// Loads and shrinks a model. The options are checked before its weights are downloaded.
-func shrunkModel(_ name: String, resolution: Int?, decoderLayers: Int?) throws -> Model {
-  let before = try ModelOutline(modelPath(name, weights: false))
-  if let decoderLayers, !(1...before.text.layerCount).contains(decoderLayers) {
-    throw CommandError.usage("--decoder-layers: the model has \(before.text.layerCount) layers")
-  }
-  do throws(ShrinkError) {
-    if let resolution {
-      guard let vlm = before.vlm else { throw .noVision }
-      _ = try vlm.shrunk(toResolution: resolution)
-    }
-  } catch {
-    throw CommandError.usage("--resolution: \(error)")
-  }
-  var model = try Model.load(modelPath(name))
-  if let resolution { model = try model.shrunk(toResolution: resolution) }
-  if let decoderLayers { model = model.cut(layers: decoderLayers) }
-  if let old = before.imageOperations,
-    let new = ModelOutline(model.config, model.imageProcessor).imageOperations
-  {
-    log("comd: \(short(new.total / 1e9)) GFLOP per image, instead of \(short(old.total / 1e9))")
-  }
-  return model
 }

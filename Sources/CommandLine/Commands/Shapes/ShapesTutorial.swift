@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Shapes
 
 struct ShapesTutorial: ParsableCommand {

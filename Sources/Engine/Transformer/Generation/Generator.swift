@@ -86,6 +86,9 @@ public final class Generator {
     return weights + pool.allocatedBytes + 4 * arena.peakCount + features.bytes
   }
 
+  /// Whether the features of the image with this key are cached, so that its pixels are not needed.
+  public func hasFeatures(of key: String) -> Bool { features.features(of: key) != nil }
+
   /// The number of positions that an image takes in a prompt.
   public func positions(of image: PixelValues) throws(InputError) -> Int {
     try model.arrange(image).layout.rows

@@ -1,0 +1,129 @@
+package import CoordinatorCore
+package import Logging
+
+/// What the library reports while it works. It prints nothing itself.
+///
+/// A message may quote a file or a server, so it may contain control characters.
+public enum Event: Hashable, Sendable {
+  case info(String)
+  /// Something was skipped or is in doubt, but the work continues.
+  case warning(String)
+  case progress(ProgressUpdate)
+}
+
+/// Receives events. It is called from any thread, also concurrently, and should return quickly.
+public typealias EventHandler = @Sendable (Event) -> Void
+
+/// How far one phase of the work has come.
+public struct ProgressUpdate: Hashable, Sendable {
+  /// Such as `predicting`.
+  public var phase: String
+  /// What `completed` and `total` count, such as `images`.
+  public var unit: String
+  public var completed: Int
+  /// Nil if it is not known yet.
+  public var total: Int?
+  /// Whether this is the phase's last update.
+  public var isFinal = false
+  /// Since the phase began; nil for the phases of a run, which may have been resumed.
+  public var elapsed: Duration?
+}
+
+/// Where the library's events go. The command line also takes a coordinator's log and status as they
+/// are; other callers get them as events.
+package struct Reporter: Sendable {
+  private let send: EventHandler
+  package var serviceLog: @Sendable (_ label: String) -> Logger
+  package var onStatus: @Sendable (StatusReport) -> Void
+
+  package init(_ send: @escaping EventHandler) {
+    self.send = send
+    serviceLog = { Logger(label: $0) { _ in EventLog(send: send) } }
+    onStatus = { send(.progress(ProgressUpdate($0))) }
+  }
+
+  package func info(_ message: String) { send(.info(message)) }
+  package func warning(_ message: String) { send(.warning(message)) }
+
+  /// Begins a phase.
+  package func progress(_ phase: String, unit: String, total: Int?) -> ProgressMeter {
+    ProgressMeter(first: ProgressUpdate(phase: phase, unit: unit, completed: 0, total: total), send: send)
+  }
+}
+
+/// Sends the updates of one phase.
+package struct ProgressMeter: Sendable {
+  fileprivate let first: ProgressUpdate
+  fileprivate let send: EventHandler
+  private let start = ContinuousClock.now
+
+  package func update(_ completed: Int) { report(completed, isFinal: false) }
+  package func finish(_ completed: Int) { report(completed, isFinal: true) }
+
+  private func report(_ completed: Int, isFinal: Bool) {
+    var update = first
+    (update.completed, update.isFinal, update.elapsed) = (completed, isFinal, .now - start)
+    send(.progress(update))
+  }
+}
+
+extension ProgressUpdate {
+  package init(_ step: PreparationStep) {
+    self.init(phase: step.what, unit: step.unit, completed: step.done, total: step.total)
+    elapsed = .seconds(step.seconds)
+  }
+
+  fileprivate init(_ status: StatusReport) {
+    if let step = status.preparing {
+      self.init(step)
+    } else if let training = status.training {
+      self.init(
+        phase: status.phase, unit: "steps", completed: training.steps, total: training.stepsTotal)
+    } else {
+      let (jobs, ended) = (status.jobs, status.jobs.done + status.jobs.quarantined)
+      self.init(
+        phase: status.phase, unit: "jobs", completed: ended,
+        total: ended + jobs.leased + jobs.waiting)
+    }
+  }
+}
+
+private struct EventLog: LogHandler {
+  let send: EventHandler
+  var logLevel = Logger.Level.info
+  var metadata = Logger.Metadata()
+
+  subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+    get { metadata[key] }
+    set { metadata[key] = newValue }
+  }
+
+  func log(event: LogEvent) {
+    send(event.level < .warning ? .info("\(event.message)") : .warning("\(event.message)"))
+  }
+}
+
+extension Reporter {
+  /// Transforms the elements concurrently, as one phase. Enough are started at a time to keep a model
+  /// in this process busy.
+  func map<Element: Sendable, Output: Sendable>(
+    _ elements: [Element], _ phase: String, unit: String,
+    _ transform: @escaping @Sendable (Element) async throws -> Output
+  ) async throws -> [Output] {
+    let (meter, window) = (progress(phase, unit: unit, total: elements.count), 64)
+    var outputs = [Output?](repeating: nil, count: elements.count)
+    try await withThrowingTaskGroup(of: (Int, Output).self) { group in
+      var started = 0
+      for completed in elements.indices {
+        while started < min(elements.count, completed + window) {
+          group.addTask { [started] in (started, try await transform(elements[started])) }
+          started += 1
+        }
+        if let (index, output) = try await group.next() { outputs[index] = output }
+        meter.update(completed + 1)
+      }
+    }
+    meter.finish(elements.count)
+    return outputs.compactMap(\.self)
+  }
+}

@@ -1,0 +1,64 @@
+package import Foundation
+
+// Rules for the files that users name as outputs.
+
+/// Creates or replaces a file atomically, by writing a temporary file and renaming it. Symlinks and
+/// devices such as `/dev/stdout` are written through, not replaced.
+package func write(_ data: Data, toFile path: String) throws {
+  let url = URL(fileURLWithPath: path)
+  let type = try? FileManager.default.attributesOfItem(atPath: path)[.type] as? FileAttributeType
+  if let type, type != .typeRegular { return try data.write(to: url) }
+  try FileManager.default.createDirectory(
+    at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
+  try data.write(to: url, options: .atomic)
+}
+
+/// Creates a new folder for a command's temporary files; the caller removes it.
+package func makeScratchFolder(_ command: String) throws -> String {
+  let scratch = NSTemporaryDirectory() + "comd-\(command)-\(UUID().uuidString)"
+  guard mkdir(scratch, 0o700) == 0 else {
+    throw ComdError.failed(
+      "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
+  }
+  return scratch
+}
+
+/// Checks that an option names a new or empty file, or a device, so that nothing is overwritten.
+package func requireNew(_ option: String, file path: String) throws {
+  var status = stat()
+  guard stat(path, &status) == 0 else { return }
+  let type = status.st_mode & S_IFMT
+  if type == S_IFDIR || type == S_IFREG && status.st_size > 0 { throw taken(option, path) }
+}
+
+/// Checks that a folder contains none of the files to be written, and no others that could be
+/// mistaken for part of the output.
+package func requireNew(_ option: String, folder path: String, _ isWritten: (String) -> Bool) throws {
+  let files = FileManager.default
+  if !files.fileExists(atPath: path) { return }
+  guard let names = try? files.contentsOfDirectory(atPath: path) else { throw taken(option, path) }
+  if let name = names.sorted().first(where: isWritten) { throw taken(option, path + "/" + name) }
+}
+
+/// Whether a file belongs to a Hugging Face model: comd writes it, or `transformers` reads it.
+package func isModelFile(_ name: String) -> Bool {
+  [".json", ".safetensors", ".jinja", ".bin", ".model"].contains { name.hasSuffix($0) }
+}
+
+private func taken(_ option: String, _ path: String) -> ComdError {
+  .invalidInput(
+    "\(option): '\(path)' already exists and would be overwritten: remove it or use another path")
+}
+
+/// Refuses a folder, a pipe or a device as an output file that is read again when resuming.
+func requireRegularOrAbsent(_ option: String, _ path: String) throws {
+  var status = stat()
+  guard stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
+    throw ComdError.invalidInput("\(option): \(path) is not a regular file; name one")
+  }
+}
+
+/// The absolute path, without symbolic links.
+func resolved(_ path: String) -> String {
+  URL(filePath: path).absoluteURL.resolvingSymlinksInPath().path
+}

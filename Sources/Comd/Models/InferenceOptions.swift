@@ -1,0 +1,97 @@
+import BlobStore
+package import ChatTemplates
+package import Domain
+public import Executors
+package import Formats
+import Foundation
+package import Kernels
+public import ModelTypes
+import PromptEncoding
+import Transformer
+
+/// How a model runs in this process.
+public struct InferenceOptions: Hashable, Sendable {
+  /// The number of compute threads, from 1 to 256.
+  public var threads: Int
+  /// Whether each thread is pinned to its own CPU core.
+  public var pinsThreads = false
+  /// Nil: for a student, the one in which it was validated; for any other model, the fastest that
+  /// costs no accuracy.
+  public var precision: Precision?
+
+  public init(threads: Int = availableProcessors(), precision: Precision? = nil) {
+    (self.threads, self.precision) = (threads, precision)
+  }
+
+  package func compute() throws -> Compute {
+    guard (1...256).contains(threads) else {
+      throw ComdError.invalidInput("--threads takes 1 to 256, \(threads) given")
+    }
+    return try Compute(threads: threads, isPinned: pinsThreads)
+  }
+
+  /// - Parameters:
+  ///   - validated: the precision in which a student was validated.
+  ///   - allows8Bit: whether the default may be an 8-bit precision.
+  package func precision(
+    of path: String, validated: Precision? = nil, allows8Bit: Bool = true, _ reporter: Reporter
+  ) -> Precision {
+    guard let precision else {
+      let chosen = validated ?? defaultPrecision(ofModel: path, allows8Bit: allows8Bit)
+      if chosen != .f32 { reporter.info("computing in \(chosen.rawValue); see --precision") }
+      return chosen
+    }
+    if let validated, validated != precision {
+      reporter.warning(
+        "the student was validated in \(validated.rawValue), so its verdict, its confidence and the "
+          + "threshold of a fallback may not hold in \(precision.rawValue): omit --precision")
+    }
+    return precision
+  }
+}
+
+extension ChatTemplate {
+  /// A model's chat template. Reads no weights.
+  ///
+  /// - Parameters:
+  ///   - name: of a built-in template; nil for the model's own.
+  ///   - fallback: for a model that has neither its own template nor ChatML's tokens.
+  package init(
+    named name: String?, _ tokenizer: Tokenizer?, _ config: ModelConfig, of path: String,
+    otherwise fallback: ChatTemplate = .vicunaV1
+  ) throws {
+    guard let tokenizer else {
+      throw ComdError.failed("\(path): there is no tokenizer.json; put it next to the weights")
+    }
+    if let name, name != Self.ownName {
+      guard let template = Self.named(name) else {
+        let names = ([Self.ownName] + Self.names).joined(separator: ", ")
+        throw ComdError.invalidInput("--chat-template takes one of: \(names); '\(name)' given")
+      }
+      self = template.bound(to: tokenizer)
+    } else {
+      self =
+        try OwnTemplate(tokenizer, config).chatTemplate(of: path)
+        ?? (tokenizer.specialToken("<|im_end|>") == nil ? fallback : .chatML).bound(to: tokenizer)
+    }
+  }
+
+  /// A built-in template, with the tokens that this tokenizer prepends to every text.
+  func bound(to tokenizer: Tokenizer) -> ChatTemplate {
+    beginning(with: tokenizer.prefixTokens.compactMap(tokenizer.name))
+  }
+}
+
+extension Digest {
+  /// The identity of a model that belongs to no run: the paths, sizes and dates of its files, because
+  /// hashing gigabytes would delay every command.
+  package init(ofModelAt path: String) throws {
+    let files = try ModelFiles(path).paths.map { file in
+      let file = resolved(file)
+      let found = try FileManager.default.attributesOfItem(atPath: file)
+      let date = (found[.modificationDate] as? Date)?.timeIntervalSince1970
+      return "\(file) \(found[.size] ?? "") \(date ?? 0)"
+    }
+    self.init(hashing: files.joined(separator: "\n").utf8)
+  }
+}

@@ -1,0 +1,196 @@
+import BlobStore
+package import Domain
+package import Formats
+import Foundation
+import Hub
+package import Transformer
+
+/// Where the files of a model are: in one folder or GGUF file, or in the folders of a PEFT adapter
+/// and its base model. Users name a folder, a file or a Hugging Face Hub ID.
+package struct ModelSource {
+  /// The folder or GGUF file of the model; for an adapter, of its base model.
+  private let base: String
+  /// The Hub model that `base` belongs to.
+  private let baseSnapshot: HubSnapshot?
+  /// Nil also for an adapter in the folder of a whole model: `ModelFiles` finds that one.
+  private(set) var adapter: (config: AdapterConfig, name: String)?
+  /// The Hub models among them, whose weights may still be missing.
+  private(set) var snapshots: [HubSnapshot]
+
+  /// - Parameters:
+  ///   - hubName: nil if `path` is local.
+  ///   - followsAdapter: false if other programs load the model, and so resolve an adapter.
+  ///   - fetch: downloads the small files of a Hub model.
+  init(
+    _ path: String, _ hubName: HubName?, followsAdapter: Bool,
+    fetch: (HubName) throws -> HubSnapshot
+  ) throws {
+    let snapshot = try hubName.map { try fetch($0) }
+    let folder = snapshot?.folder ?? path
+    // As in `transformers`, an adapter on the Hub is applied to the model that it names: weights in
+    // the same repository usually have it merged in already.
+    guard followsAdapter, let config = try AdapterConfig.find(in: folder),
+      snapshot != nil || !config.isEmbedded
+    else {
+      (base, baseSnapshot) = (folder, snapshot)
+      snapshots = [snapshot].compactMap(\.self)
+      return
+    }
+    func failure(_ problem: String) -> ComdError {
+      .failed(
+        "\(path) is a PEFT adapter, and \(problem); set base_model_name_or_path in its "
+          + "adapter_config.json to the folder or the Hub ID of the model that it was trained on")
+    }
+    guard let name = config.base else { throw failure("it names no base model") }
+    // PEFT resolves a relative path from the working directory, often the adapter's parent.
+    let local = (name.hasPrefix("/") ? [name] : [name, "\(folder)/../\(name)"]).first {
+      FileManager.default.fileExists(atPath: $0 + "/config.json")
+    }
+    let pinned = name + (config.revision.map { "@" + $0 } ?? "")
+    if let local {
+      (base, baseSnapshot) = (local, nil)
+    } else if let id = HubName(pinned, exists: { _ in false }) {
+      let found: HubSnapshot
+      do {
+        found = try fetch(id)
+      } catch let error as HubError {
+        throw ComdError.failed("the base model of the PEFT adapter \(path): \(error)")
+      }
+      (base, baseSnapshot) = (found.folder, found)
+    } else {
+      throw failure("its base model '\(name)' is not a Hugging Face folder on this machine")
+    }
+    if FileManager.default.fileExists(atPath: base + "/" + AdapterConfig.fileName) {
+      throw failure("so is its base model '\(name)'")
+    }
+    adapter = (config, hubName?.name ?? URL(filePath: folder).standardizedFileURL.lastPathComponent)
+    snapshots = [snapshot, baseSnapshot].compactMap(\.self)
+  }
+
+  /// The path from which the model is loaded.
+  ///
+  /// For an adapter, this is a folder of links to the files of both models that exist by now. It is
+  /// what `transformers` calls a model with an embedded adapter, and what workers receive.
+  func path() throws -> String {
+    guard let adapter else { return base }
+    let weights = try FileManager.default.contentsOfDirectory(atPath: base)
+      .filter { $0.hasSuffix(".safetensors") && $0 != AdapterConfig.weightsName }
+    let paths = try adapter.config.files(withBase: base) + weights.sorted().map { "\(base)/\($0)" }
+    let here = FileManager.default.currentDirectoryPath
+    let files = paths.map { $0.hasPrefix("/") ? $0 : "\(here)/\($0)" }
+    let variables = ProcessInfo.processInfo.environment.filter { $0.value.hasPrefix("/") }
+    let home = variables["HOME"] ?? NSHomeDirectory()
+    let cache = variables["XDG_CACHE_HOME"] ?? "\(home)/.cache"
+    // The same files get the same folder, so that their digests and answers stay cached.
+    let key = Digest(hashing: files.joined(separator: "\0").utf8).hex.prefix(32)
+    let folder = "\(cache)/comd/adapters/\(key)/\(adapter.name)"
+    do {
+      try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+      for file in files {
+        let link = folder + "/" + URL(filePath: file).lastPathComponent
+        guard symlink(file, link) == 0 || errno == EEXIST else {
+          throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
+        }
+      }
+    } catch {
+      throw ComdError.failed(
+        "the adapter \(adapter.name) cannot be linked with its base model in \(folder) "
+          + "(\(error.localizedDescription)); set XDG_CACHE_HOME to a writable folder")
+    }
+    return folder
+  }
+
+  /// Reads everything but the weights, so that none are downloaded for a model that cannot be used.
+  /// - Throws: `FormatError` naming the architecture, quantization or option that is not supported.
+  func checkSupport() throws {
+    guard FileManager.default.fileExists(atPath: base + "/config.json") else { return }
+    if case .vision = try ModelConfig(folder: base) { return }
+    let folder = try path()
+    _ = try ModelOutline(folder)
+    if FileManager.default.fileExists(atPath: folder + "/tokenizer.json") {
+      _ = try Tokenizer(folder: folder)
+    }
+  }
+
+  /// Writes the PEFT adapter that turns this source's base model into `student`.
+  package func saveAdapter(
+    of student: Model, to folder: String, precision: TensorEncoding, _ reporter: Reporter
+  ) throws {
+    guard FileManager.default.fileExists(atPath: base + "/config.json"),
+      try AdapterConfig.find(in: base) == nil
+    else {
+      throw ComdError.invalidInput(
+        "\(base) cannot be the base model of a PEFT adapter: it must be a Hugging Face folder "
+          + "without an adapter of its own")
+    }
+    let name = baseSnapshot?.name.repository ?? URL(filePath: base).resolvingSymlinksInPath().path
+    let rank = try student.save(
+      adapter: folder, base: ModelFiles(base), name: name, revision: baseSnapshot?.commit,
+      precision: precision)
+    reporter.info("the adapter has rank \(rank), and its base model is \(name)")
+  }
+}
+
+// MARK: - Downloads
+
+extension ModelSource {
+  /// The local path of a model. A Hub model is downloaded first, unless it is cached.
+  ///
+  /// - Parameter weights: false if only the config and the tokenizer are needed.
+  package static func path(of model: String, weights: Bool = true, _ reporter: Reporter) throws
+    -> String
+  {
+    try ModelSource(model, weights: weights, reporter).path()
+  }
+
+  /// Downloads what is missing. The weights come last, unless the small files show that the model is
+  /// not supported.
+  package init(_ model: String, weights: Bool = true, _ reporter: Reporter) throws {
+    let files = FileManager.default
+    if hubName(model) == nil, !files.fileExists(atPath: model) {
+      throw ComdError.invalidInput("there is no file or folder '\(model)'")
+    }
+    if files.fileExists(atPath: model + "/run.sqlite"), !files.fileExists(atPath: model + "/config.json") {
+      throw ComdError.invalidInput("'\(model)' is a run's folder; its model is \(model)/student")
+    }
+    try self.init(model, hubName(model), followsAdapter: true) {
+      try HubSnapshot.fetchMetadata(of: $0, reporter)
+    }
+    guard weights else { return }
+    if snapshots.contains(where: { $0.missingBytes > 0 }) { try checkSupport() }
+    for snapshot in snapshots { try snapshot.fetchWeights(reporter) }
+  }
+}
+
+package func hubName(_ model: String) -> HubName? {
+  HubName(model) { FileManager.default.fileExists(atPath: $0) }
+}
+
+extension HubSnapshot {
+  static func fetchMetadata(of name: HubName, isWhole: Bool = false, _ reporter: Reporter) throws
+    -> HubSnapshot
+  {
+    let hub = ModelHub(environment: ProcessInfo.processInfo.environment) { reporter.warning($0) }
+    let snapshot = try hub.snapshot(of: name, isWhole: isWhole)
+    try snapshot.fetch(weights: false, onWait: reporter.waiting)
+    return snapshot
+  }
+
+  func fetchWeights(_ reporter: Reporter) throws {
+    let (bytes, megabyte) = (missingBytes, 1_000_000)
+    let total = (bytes + megabyte - 1) / megabyte
+    let progress = reporter.progress("fetching \(name)", unit: "MB", total: total)
+    var done = 0
+    try fetch(onWait: reporter.waiting) { count in
+      done += count
+      if done % megabyte < count { progress.update(done / megabyte) }
+    }
+    if bytes > 0 { progress.finish(total) }
+  }
+}
+
+extension Reporter {
+  fileprivate func waiting(for file: String) {
+    info("another process is fetching \(file); waiting for it to finish")
+  }
+}

@@ -1,0 +1,92 @@
+import Endpoints
+import Foundation
+import HTTPClient
+import Locations
+public import Settings
+
+/// A teacher, as a user names it: a local model, or one at an OpenAI-compatible endpoint.
+public struct Teacher: Hashable, Sendable {
+  /// A model folder, PEFT adapter, GGUF file, Hub model ID or URL. A URL with a secret is given as
+  /// `env:NAME` or `file:PATH`.
+  public var model: String
+  /// The model's name at the endpoint; nil if it serves only one.
+  public var servedModel: String?
+  /// Where the API key is read from. The key itself is never stored.
+  public var apiKey: KeySource?
+  public var price: TokenPrice?
+
+  public init(
+    _ model: String, servedModel: String? = nil, apiKey: KeySource? = nil, price: TokenPrice? = nil
+  ) {
+    (self.model, self.servedModel, self.apiKey, self.price) = (model, servedModel, apiKey, price)
+  }
+
+  package var isEndpoint: Bool { model.contains("://") || KeySource(written: model) != nil }
+
+  /// The settings of its endpoint; nil for a local model. Unless `servedModel` is set, it blocks
+  /// while the endpoint lists its models.
+  ///
+  /// - Parameter mayBeAway: wait only briefly, and throw `EndpointAway` if the endpoint does not
+  ///   answer or is not ready.
+  /// - Throws: `KeyError` or `ComdError.invalidInput`.
+  func endpoint(mayBeAway: Bool = false) throws -> EndpointSettings? {
+    guard isEndpoint else {
+      if servedModel == nil, apiKey == nil, price == nil { return nil }
+      throw ComdError.invalidInput(
+        "--teacher-model, --teacher-api-key and --teacher-price need a URL as the teacher")
+    }
+    var settings = EndpointSettings(url: model, model: servedModel ?? "", key: apiKey)
+    settings.price = price
+    if case .file(let path) = KeySource(written: model) { settings.url = "file:" + absolutePath(path) }
+    if case .file(let path) = apiKey { settings.key = .file(absolutePath(path)) }
+    _ = try EndpointSettings.readURL(settings.url)
+    // In `env:$NAME`, the shell has put the secret itself in place of the name, which gets saved.
+    if case .environment = apiKey { _ = try apiKey?.read() }
+    if servedModel == nil {
+      let (url, key) = try settings.readCredentials()
+      settings.model = try onlyModel(at: url, key: key, mayBeAway: mayBeAway)
+    }
+    return settings
+  }
+}
+
+private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> String {
+  struct Listing: Decodable {
+    struct Model: Decodable { var id: String }
+    var data: [Model]
+  }
+  let address = appending(route: "/models", to: url)
+  let reply = Result { try httpGet(address, key: key, within: .seconds(mayBeAway ? 10 : 60)) }
+  let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
+  let names = (try? JSONDecoder().decode(Listing.self, from: data))?.data.map(\.id) ?? []
+  if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
+  // 501 is "not implemented", which waiting does not change.
+  let isAway = status == 0 || status >= 500 && status != 501
+  let problem =
+    switch (reply, status) {
+    case (.failure(let error), _): "does not answer (\(error)); check its URL"
+    case (_, 401), (_, 403): "refuses to list its models (HTTP \(status)); check --teacher-api-key"
+    case _ where isAway: "is not ready (HTTP \(status)); try again when it has loaded its model"
+    case _ where names.isEmpty:
+      "lists no model; check that its URL ends in /v1, or name one with --teacher-model"
+    default: "has \(names.joined(separator: ", ").prefix(300)); choose one with --teacher-model"
+    }
+  if mayBeAway, isAway { throw EndpointAway("its endpoint \(problem)") }
+  throw ComdError.invalidInput("the teacher's endpoint \(problem)")
+}
+
+extension ChatClient {
+  /// Checks the URL, the key and the model name, then reports outages until it is cancelled.
+  func watch(_ reporter: Reporter) async throws -> Never {
+    switch await check(within: .seconds(60)) {
+    case .denied(let reason), .away(let reason): throw ComdError.failed(reason)
+    case .answer, .refused, .unusable, .busy, .trouble: break
+    }
+    var reported: String?
+    while true {
+      try await Task.sleep(for: .seconds(1))
+      if trouble != reported { reporter.warning(trouble ?? "the endpoint is responding again") }
+      reported = trouble
+    }
+  }
+}

@@ -1,0 +1,118 @@
+import BlobStore
+import ChatTemplates
+package import Datasets
+import Domain
+import Formats
+import Foundation
+import Inference
+import PromptEncoding
+import Store
+import Transformer
+
+/// A model's answer to a question: the generated reply and the most likely choice.
+package struct EvaluationAnswer: Codable, Sendable {
+  package var id: String
+  /// Nil if the prompt exceeds the context length, or an image cannot be read.
+  package var answer: String?
+  package var choice: String?
+  /// True if the reply ended at the token limit; otherwise nil.
+  package var truncated: Bool?
+}
+
+/// A local model that is asked the questions of a benchmark.
+package struct EvaluatedModel: Sendable {
+  /// `model_type` of a vision-language model; nil for a text model.
+  package let modelType: String?
+  private let backend: LocalBackend
+  private let identity: Digest
+  private let template: ChatTemplate
+  private let precision: Precision
+  private let reporter: Reporter
+
+  /// - Parameter template: the name of a built-in chat template; nil for the model's own.
+  package init(_ model: String, template: String?, _ options: InferenceOptions, _ reporter: Reporter)
+    throws
+  {
+    let path = try ModelSource.path(of: model, reporter)
+    // 8-bit precisions change a few replies in a hundred, compared with transformers.
+    precision = options.precision(of: path, allows8Bit: false, reporter)
+    backend = try LocalBackend(loading: path, precision, on: options.compute(), implying: .eos)
+    let config = backend.model.config
+    self.template = try ChatTemplate(named: template, backend.model.tokenizer, config, of: path)
+    (identity, self.reporter) = (try Digest(ofModelAt: path), reporter)
+    modelType = if case .visionLanguage(let config) = config { config.modelType } else { nil }
+  }
+
+  /// Answers the questions, and writes the answers to a JSON Lines file. The ledger beside that file
+  /// gets each one on arrival, so the same call resumes after an interruption.
+  ///
+  /// - Parameter system: the system prompt; if empty, that of the model's chat template.
+  /// - Returns: one answer for each item, in the same order.
+  /// - Throws: `BlobError.taken` if the file has other content.
+  package func answer(
+    _ set: Datasets.EvaluationSet, as name: String, system: String, maxTokens: Int, to file: String
+  ) async throws -> [EvaluationAnswer] {
+    try requireRegularOrAbsent("--answers", file)
+    let newline = UInt8(ascii: "\n")
+    if let line = FileManager.default.contents(atPath: file)?.prefix(while: { $0 != newline }),
+      !line.isEmpty, (try? JSONDecoder().decode(EvaluationAnswer.self, from: line)) == nil
+    {
+      throw BlobError.taken(path: file)
+    }
+    let recorded = LedgerBackend(backend, as: .student, ledger: try Ledger(beside: file))
+    // Tables name images by absolute paths anywhere. Only a local model sees them.
+    let folder = ImageFolder(set.imageFolder, roots: ["/"])
+    let answers = try await reporter.map(set.items, "evaluating \(name)", unit: "questions") {
+      try await answer($0, in: folder, on: recorded, system: system, maxTokens: maxTokens)
+    }
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    try write(Data(try answers.flatMap { try encoder.encode($0) + [newline] }), toFile: file)
+    return answers
+  }
+
+  private func answer(
+    _ item: EvaluationItem, in folder: ImageFolder, on backend: any Backend, system: String,
+    maxTokens: Int
+  ) async throws -> EvaluationAnswer {
+    var answer = EvaluationAnswer(id: item.name)
+    let images: [InputImage]
+    do {
+      images = try item.images.map { name in
+        try inlineImage(name).map { InputImage($0, name: "the image embedded in a record") }
+          ?? InputImage(file: folder.file(name))
+      }
+    } catch {
+      reporter.warning("question \(item.name): \(error)")
+      return answer
+    }
+    let wording = item.prompt(PromptStyle(modelType: modelType))
+    let prompt = template.prefilling(
+      template.prompt([.user(wording.text, images: images.map(\.digest))], system: system),
+      with: wording.answerPrefix)
+    @Sendable func ask(_ form: ReplyForm?, maxTokens: Int) async throws -> JobOutcome? {
+      guard let form else { return nil }
+      let stops = template.stops.filter { self.backend.encoder.tokenizer.specialToken($0) != nil }
+      let request = GenerationRequest(
+        model: identity, prompt: prompt,
+        sampling: Sampling(temperature: 0, maxTokens: maxTokens, seed: 0, stops: stops),
+        precision: precision, form: form)
+      return try await backend.answer(request, images: images).outcome
+    }
+    var letter: ReplyForm?
+    if case .choice(_, let choices) = item.expected, !choices.isEmpty {
+      letter = template.choice(of: Array(letters.prefix(choices.count)), after: wording.answerPrefix)
+    }
+    // Concurrently, so that both requests share the image's features and the prompt's KV cache.
+    async let choice = ask(letter, maxTokens: 1)
+    switch try await ask(.text, maxTokens: maxTokens) {
+    case .success(let reply):
+      (answer.answer, answer.truncated) = (reply.text, reply.stop.isTruncated ? true : nil)
+    case .failure(.imageUnreadable(_, let reason)):
+      reporter.warning("question \(item.name): \(reason)")
+    case .failure, .fineTuned, nil: break
+    }
+    if case .success(let reply) = try await choice { answer.choice = reply.text }
+    return answer
+  }
+}

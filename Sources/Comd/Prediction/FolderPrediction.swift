@@ -1,0 +1,124 @@
+import Datasets
+import Domain
+import Foundation
+import Store
+
+/// Predicts the images of a folder that a file does not have yet, in memory that does not depend on
+/// their number. The answers are written in the order of the names, whatever order they come in.
+struct FolderPrediction: Sendable {
+  private let folder: String
+  private let out: String
+  private let names: NameQueue
+  private let file: PredictionFile
+  private let answered: Int
+  let missing: Int
+  /// Entries of the folder that are not images.
+  private let unlisted: Int
+  private let reporter: Reporter
+
+  /// - Parameters:
+  ///   - settings: see `PredictionFile`.
+  ///   - scratch: a folder for temporary files.
+  init(of folder: String, to out: String, settings: [String: String], scratch: String, _ reporter: Reporter) throws {
+    let names = try NameQueue(path: scratch + "/names.sqlite")
+    let progress = reporter.progress("listing", unit: "images", total: nil)
+    var (listed, failure) = (0, StoreError?.none)
+    let listing = try ImageListing(folder: folder) { name in
+      do throws(StoreError) { try names.insert(name.text) } catch { failure = error }
+      listed += 1
+      progress.update(listed)
+      return failure == nil
+    }
+    if let failure { throw failure }
+    for warning in listing.warnings { reporter.warning("\(warning)") }
+    var (answered, newer, example) = (0, 0, "")
+    let written = modificationTime(out)
+    file = try PredictionFile(out, settings: settings) { name in
+      guard try names.remove(name) else { return }
+      answered += 1
+      if modificationTime(folder + "/" + name) > written { (newer, example) = (newer + 1, name) }
+    }
+    if answered > 0 { reporter.info("\(out) already has \(answered) of the images") }
+    if newer > 0 {
+      reporter.warning("\(newer) of these images, such as \(example), were modified after \(out). To have "
+          + "them answered again, delete their lines")
+    }
+    (self.folder, self.out, self.names, self.reporter) = (folder, out, names, reporter)
+    (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
+  }
+
+  func run(_ predictor: Predictor) async throws {
+    _ = try await predictor.model.prior()
+    let progress = reporter.progress("predicting", unit: "images", total: missing)
+    var tally = Tally()
+    typealias Ended = (name: String, result: Result<Prediction, ComdError>)
+    try await withThrowingTaskGroup(of: (Int, Ended).self) { group in
+      // `window` images may be started but not written.
+      var (last, started, window, early) = ("", 0, 0, [Int: Ended]())
+      while true {
+        if tally.images % 64 == 0 { window = max(256, await predictor.model.backend.capacity) }
+        while started - tally.images < window, let name = try names.name(after: last) {
+          group.addTask { [started] in
+            (started, (name, try await predictor.predict(file: folder + "/" + name)))
+          }
+          (last, started) = (name, started + 1)
+        }
+        guard let (number, ended) = try await group.next() else { return }
+        early[number] = ended
+        while let (name, result) = early.removeValue(forKey: tally.images) {
+          if case .success(let prediction) = result {
+            try file.append(prediction.json(image: name, predictor.task))
+          }
+          tally.add(result, reporter)
+        }
+        progress.update(tally.images + early.count)
+      }
+    }
+    progress.finish(tally.images)
+    if tally.skipped == tally.images, answered == 0 {
+      throw ComdError.failed("no image got an answer")
+    }
+    await predictor.finish()
+    conclude(tally, hasFallback: predictor.hasFallback)
+  }
+
+  private func conclude(_ tally: Tally, hasFallback: Bool) {
+    if tally.truncated > 0 {
+      reporter.warning("\(tally.truncated) answers reached the token limit; see --max-new-tokens")
+    }
+    if tally.marked > 0 {
+      reporter.warning(
+        "\(tally.marked) answers are the student's although it was unsure; they have `fallback` in "
+          + "\(out). To ask the teacher again, delete their lines and rerun the command")
+    }
+    let teacher = hasFallback ? ", \(tally.fromTeacher) of them the teacher's" : ""
+    reporter.info(
+      "wrote \(tally.images - tally.skipped) answers to \(out)\(teacher); skipped \(tally.skipped) "
+        + "images" + (unlisted > 0 ? " and \(unlisted) other files" : ""))
+  }
+}
+
+private func modificationTime(_ path: String) -> Date {
+  (try? FileManager.default.attributesOfItem(atPath: path))?[.modificationDate] as? Date
+    ?? .distantPast
+}
+
+private struct Tally {
+  /// Further skipped images are only counted.
+  private static let loggedMax = 100
+
+  var (images, skipped, truncated, fromTeacher, marked) = (0, 0, 0, 0, 0)
+
+  mutating func add(_ result: Result<Prediction, ComdError>, _ reporter: Reporter) {
+    images += 1
+    switch result {
+    case .failure(let problem):
+      skipped += 1
+      if skipped <= Self.loggedMax { reporter.warning("skipped \(problem)") }
+    case .success(let prediction):
+      truncated += prediction.isTruncated ? 1 : 0
+      fromTeacher += prediction.source == .teacher ? 1 : 0
+      marked += prediction.fallback == nil ? 0 : 1
+    }
+  }
+}

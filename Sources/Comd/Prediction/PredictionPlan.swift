@@ -1,0 +1,208 @@
+import ChatTemplates
+import CoordinatorRuntime
+import Distillation
+package import Domain
+import Endpoints
+import Executors
+import Foundation
+package import Inference
+import Kernels
+import PromptEncoding
+import Settings
+import Store
+package import Tasks
+import Transformer
+
+/// Which model is asked what. Making a plan checks the options and loads no weights, but for those of
+/// a fallback.
+package struct PredictionPlan: Sendable {
+  /// What the user has asked for; a student has its own task.
+  package struct Request: Sendable {
+    package var task: ImageTask?
+    package var maxTokens: Int?
+    /// Whether choices are corrected for the bias of a model that is not a student.
+    package var calibrates = true
+    /// Nil for the model's own.
+    package var chatTemplate: String?
+
+    package init() {}
+  }
+
+  /// Where a local model answers the images of a folder.
+  package enum Placement: Sendable {
+    case thisProcess
+    case localWorkers(Int)
+    /// On the workers that connect to the addresses of this config file.
+    case cluster(config: String)
+  }
+
+  private enum Model {
+    case local(path: String)
+    case endpoint(EndpointSettings)
+  }
+
+  private let model: Model
+  private let identity: Digest
+  private let task: ImageTask
+  /// Nil unless the model is a student, and is asked its own task.
+  private let card: TaskCard?
+  private let prompt: TaskPrompt
+  private let calibrates: Bool
+  private let compute: Compute
+  private let fallback: (options: Fallback, teacher: FallbackTeacher)?
+  private let reporter: Reporter
+
+  package init(
+    _ named: Teacher, asked request: Request = Request(), options: InferenceOptions,
+    fallback: Fallback?, _ reporter: Reporter
+  ) throws {
+    let path = named.isEndpoint ? nil : try ModelSource.path(of: named.model, reporter)
+    let (task, card) = try request.task(for: path, reporter)
+    if let endpoint = try named.endpoint() {
+      (model, identity) = (.endpoint(endpoint), endpoint.digest)
+      prompt = task.prompt(in: .messages, .f32)
+    } else {
+      let path = path ?? named.model
+      (model, identity) = (.local(path: path), try Digest(ofModelAt: path))
+      prompt = try task.prompt(
+        forModel: path, options.precision(of: path, validated: card?.precision, reporter),
+        template: request.chatTemplate, isFineTuned: card != nil)
+    }
+    let compute = try options.compute()
+    self.fallback = try fallback.map { options in
+      guard let card else {
+        throw ComdError.invalidInput(
+          "--fallback needs a student of `comd run --prompt`, asked its own task; its folder has "
+            + TaskCard.fileName)
+      }
+      return (options, try FallbackTeacher(options, for: task, card, on: compute, reporter))
+    }
+    (self.task, self.card, self.compute, self.reporter) = (task, card, compute, reporter)
+    calibrates = request.calibrates
+  }
+
+  package init(student: String, template: String? = nil, options: InferenceOptions, fallback: Fallback?, _ reporter: Reporter) throws {
+    var request = Request()
+    request.chatTemplate = template
+    try self.init(Teacher(student), asked: request, options: options, fallback: fallback, reporter)
+  }
+
+  /// Loads a local model into this process.
+  package func load() throws -> LocalBackend {
+    guard case .local(let path) = model else {
+      throw ComdError.invalidInput("an endpoint cannot be loaded: name a model's folder")
+    }
+    return try LocalBackend(loading: path, prompt.precision, on: compute)
+  }
+
+  /// - Parameter identity: of the model on this backend, if it has another one there.
+  package func predictor(on backend: any Backend, identity: Digest? = nil) -> Predictor {
+    let model = TaskModel(
+      task, prompt, identity: identity ?? self.identity, on: backend,
+      calibrates: calibrates && card == nil, reporter)
+    return Predictor(model, card: card, fallback: fallback?.teacher, reporter)
+  }
+
+  /// Appends a line to `out` for each image of the folder that it does not have yet.
+  package func predict(folder images: String, to out: String, on placement: Placement) async throws
+  {
+    let scratch = try makeScratchFolder("predict")
+    defer { try? FileManager.default.removeItem(atPath: scratch) }
+    let folder = try FolderPrediction(
+      of: images, to: out, settings: settings(images), scratch: scratch, reporter)
+    if folder.missing == 0 { return }
+    switch (model, placement) {
+    case (.endpoint(let endpoint), _):
+      let client = try endpoint.client()
+      let ledger = try Ledger(beside: teacherAnswersFile(beside: out))
+      let backend = LedgerBackend(client, as: .teacher, ledger: ledger)
+      try await race({ try await folder.run(predictor(on: backend)) }, { try await client.watch(reporter) })
+      await backend.reportCost(at: endpoint.price, reporter)
+    case (.local, .thisProcess): try await folder.run(predictor(on: load()))
+    case (.local(let path), .cluster(let config)):
+      let cluster = try PredictionCluster(
+        CheckedModel(path, prompt.template), at: ClusterSettings.load(file: config).coordinator,
+        keysFolder: keysFolder(beside: config), folder: scratch + "/run",
+        log: reporter.serviceLog("coordinator"))
+      try await predict(folder, on: cluster, while: cluster.run)
+    case (.local(let path), .localWorkers(let count)):
+      let local = LocalCluster(
+        folder: scratch + "/run", workers: .processes(count),
+        threads: max(1, compute.threads / count), reporter: reporter)
+      var addresses = CoordinatorSettings()
+      (addresses.control.port, addresses.bulk.port) = (0, 0)
+      let cluster = try PredictionCluster(
+        CheckedModel(path, prompt.template), at: local.prepare(addresses),
+        keysFolder: local.keysFolder, folder: local.folder, log: reporter.serviceLog("coordinator"))
+      try await predict(folder, on: cluster) {
+        try await local.run { onListening in
+          onListening(cluster.endpoints.control, cluster.endpoints.bulk)
+          try await cluster.run()
+        }
+      }
+    }
+  }
+
+  private func predict(
+    _ folder: FolderPrediction, on cluster: PredictionCluster,
+    while serve: @escaping @Sendable () async throws -> Void
+  ) async throws {
+    try await race(
+      { try await folder.run(predictor(on: cluster, identity: cluster.model)) },
+      {
+        try await serve()
+        throw CancellationError()
+      })
+  }
+
+  /// Everything that the answers depend on, besides the images' contents.
+  private func settings(_ images: String) -> [String: String] {
+    [
+      "the model": identity.hex, predictedFolderKey: resolved(images),
+      "--precision": prompt.precision.rawValue, "--prompt": prompt.text,
+      "--choices": prompt.form.choices.joined(separator: "\n"), "--calibration": "\(calibrates)",
+      "--schema": prompt.form.schema ?? "", "--max-new-tokens": "\(prompt.maxTokens)",
+      "--fallback": "\(fallback != nil)",
+      "--agreement": "\(fallback?.options.agreement ?? Verdict.fallbackAgreement)",
+    ]
+  }
+}
+
+/// Where `comd predict` keeps the teacher's answers by default.
+package func teacherAnswersFile(beside out: String) -> String {
+  (out as NSString).deletingPathExtension + ".teacher.jsonl"
+}
+
+extension PredictionPlan.Request {
+  /// The task, and the student's card if the task is its own.
+  fileprivate func task(for path: String?, _ reporter: Reporter) throws -> (ImageTask, TaskCard?) {
+    let own = try path.flatMap { try TaskCard.read(inModel: $0) }
+    if let (card, trained) = own,
+      task.map({ ($0.prompt, $0.answer) == (trained.prompt, trained.answer) }) ?? true
+    {
+      var trained = trained
+      trained.maxTokens = maxTokens ?? trained.maxTokens
+      return (trained, card)
+    }
+    guard let task else {
+      throw ComdError.invalidInput(
+        "\(path ?? "an endpoint") has no task of its own, unlike a student of `comd run --prompt`; "
+          + "to use it, pass --prompt to `comd predict`")
+    }
+    if own != nil { reporter.warning("this is not the task that the student was trained for") }
+    return (task, nil)
+  }
+}
+
+extension ImageTask {
+  /// The task in a local model's chat template. Reads no weights.
+  func prompt(
+    forModel path: String, _ precision: Precision, template name: String? = nil,
+    isFineTuned: Bool = false
+  ) throws -> TaskPrompt {
+    let files = try ModelFiles(path)
+    let template = try ChatTemplate(named: name, files.tokenizer, files.config, of: path)
+    guard files.seesImages else { throw PromptEncoder.Mismatch.noVision }
+    return prompt(in: template, precision, isFineTuned: isFineTuned)
+  }
+}

@@ -1,0 +1,119 @@
+import BlobStore
+import ChatTemplates
+import Distillation
+import Domain
+import Formats
+import Foundation
+import Locks
+import Tasks
+
+/// A model that answers a task, on any backend.
+actor TaskModel {
+  nonisolated let task: ImageTask
+  nonisolated let backend: any Backend
+  private let prompt: TaskPrompt
+  private let identity: Digest
+  private let calibrates: Bool
+  private let reporter: Reporter
+  private var measurement: Task<[Double]?, any Error>?
+  /// The result of the measurement, once there is one.
+  private var measured: [Double]??
+  /// The requests that wait for the measurement. It is cancelled only when all of them are.
+  private let waiting = Mutex<Set<UUID>>([])
+
+  /// - Parameters:
+  ///   - identity: of the model, in requests.
+  ///   - calibrates: whether to measure the model's prior, if the task has choices.
+  init(
+    _ task: ImageTask, _ prompt: TaskPrompt, identity: Digest, on backend: any Backend,
+    calibrates: Bool, _ reporter: Reporter
+  ) {
+    (self.task, self.prompt, self.identity) = (task, prompt, identity)
+    (self.backend, self.calibrates, self.reporter) = (backend, calibrates, reporter)
+  }
+
+  /// - Throws: `ComdError.unanswered`, also for a reply that is not of the task's type.
+  nonisolated func answer(_ image: InputImage) async throws -> (
+    answer: TaskAnswer, reply: GenerationResult
+  ) {
+    let prior = try await prior()
+    let reply = try await ask(about: image)
+    guard let answer = task.answer(in: reply, prior: prior) else {
+      let text = String(reply.text.prefix(100)).debugDescription
+      throw ComdError.unanswered("\(image.name): the reply \(text) is not a valid answer")
+    }
+    return (answer, reply)
+  }
+
+  /// The model's bias toward each choice, measured when it is first needed.
+  func prior() async throws -> [Double]? {
+    guard calibrates, let choices = task.choices else { return nil }
+    if let measured { return measured }
+    let request = UUID()
+    waiting.withLock { _ = $0.insert(request) }
+    defer { waiting.withLock { _ = $0.remove(request) } }
+    if measurement?.isCancelled == true { measurement = nil }
+    let running = measurement ?? Task { try await measurePrior(of: choices) }
+    measurement = running
+    do {
+      let prior = try await withTaskCancellationHandler {
+        try await running.value
+      } onCancel: {
+        waiting.withLock {
+          $0.remove(request)
+          if $0.isEmpty { running.cancel() }
+        }
+      }
+      measured = .some(prior)
+      return prior
+    } catch {
+      if measurement == running { measurement = nil }
+      throw error
+    }
+  }
+
+  private nonisolated func ask(about image: InputImage) async throws -> GenerationResult {
+    if prompt.template == .messages {
+      // An endpoint might bill an answer about the intact part of a corrupt image.
+      do { _ = try Image.decode(image.read(), name: image.name) } catch {
+        throw ComdError.unanswered("\(error)")
+      }
+    }
+    let request = prompt.request(about: image.digest, to: identity)
+    return try await backend.answer(request, images: [image]).result(about: image)
+  }
+
+  private nonisolated func measurePrior(of choices: Choices) async throws -> [Double]? {
+    let numbers = Array(0..<calibrationImageCount)
+    let logprobs = try await reporter.map(numbers, "calibrating", unit: "images") { [self] number in
+      let image = InputImage(calibrationImage(number).png(), name: "a calibration image")
+      do {
+        return try await ask(about: image).choiceLogprobs
+      } catch ComdError.unanswered(let reason) {
+        reporter.warning("no answer about \(reason)")
+        return []
+      }
+    }
+    let prior = choices.prior(from: logprobs)
+    if prior == nil {
+      reporter.warning(
+        "the endpoint does not give the probability of every choice, so its answers are taken as "
+          + "they are, without calibration")
+    }
+    return prior
+  }
+}
+
+extension Reply {
+  fileprivate func result(about image: InputImage) throws(ComdError) -> GenerationResult {
+    switch outcome {
+    case .success(let result): return result
+    case .failure(.imageUnreadable(let digest, let reason)):
+      // Workers know an image only by its digest.
+      let reason = reason.replacing(digest.hex, with: image.name)
+      throw .unanswered(reason.contains(image.name) ? reason : "\(image.name): \(reason)")
+    case .failure(let failure): throw .unanswered("\(image.name): \(failure)")
+    case .fineTuned: preconditionFailure("a generation request admits no student")
+    }
+  }
+}

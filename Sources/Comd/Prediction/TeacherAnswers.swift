@@ -1,0 +1,80 @@
+import BlobStore
+import Domain
+import Executors
+import Formats
+import Foundation
+import JSON
+
+/// A file of labels to which the answers of a fallback are appended. Labels may name only images
+/// below their own folder, so any other image is copied there.
+final class TeacherAnswers {
+  /// Clients of `comd serve` must not fill the disk.
+  private static let imageBytesMax = 4 << 30
+
+  let path: String
+  private let file: FileHandle
+  private let reporter: Reporter
+  private var imageFolder: String { (path as NSString).deletingPathExtension + "-images" }
+  private var imageBytes = 0
+  private var hasStopped = false
+  private var hasSkipped = false
+
+  init(_ path: String, _ reporter: Reporter) throws {
+    (self.path, self.reporter) = (path, reporter)
+    try requireRegularOrAbsent("--teacher-answers", path)
+    try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
+    file = try openToAppend(path)
+    // Nothing follows the last line break, unless a write was interrupted.
+    let saved = try Data(contentsOf: URL(filePath: path), options: .alwaysMapped)
+    let end = saved.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0
+    let rest = [UInt8](saved[end...])
+    if rest.first == UInt8(ascii: "{"), (try? JSONParser.parse(rest, .strict)) == nil {
+      try file.truncate(atOffset: UInt64(end))
+    } else if !rest.isEmpty {
+      try file.write(contentsOf: Data("\n".utf8))
+    }
+    for name in (try? FileManager.default.contentsOfDirectory(atPath: imageFolder)) ?? [] {
+      let found = try? FileManager.default.attributesOfItem(atPath: imageFolder + "/" + name)
+      imageBytes += found?[.size] as? Int ?? 0
+    }
+  }
+
+  /// A failure is logged once, and ends the keeping, not the predictions.
+  func add(_ answer: JSONValue, about image: InputImage) {
+    if hasStopped { return }
+    do {
+      let members: [(String, JSONValue)] = [
+        ("image", .string(try name(of: image))), ("answer", answer), ("source", .string("teacher")),
+      ]
+      try file.write(contentsOf: JSONValue.members(members).encoded(indented: false) + "\n".utf8)
+    } catch {
+      hasStopped = true
+      reporter.warning("no more of the teacher's answers are kept in \(path): \(error)")
+    }
+  }
+
+  /// As a label, a truncated answer would teach the next student to stop in mid-sentence.
+  func skipTruncated() {
+    if hasSkipped { return }
+    hasSkipped = true
+    reporter.warning("the teacher's answers that reach the token limit are not kept in \(path)")
+  }
+
+  private func name(of image: InputImage) throws -> String {
+    if let original = image.path {
+      let whole = URL(filePath: original).standardizedFileURL.path
+      let folder = URL(filePath: path).standardizedFileURL.deletingLastPathComponent()
+      if whole.hasPrefix(folder.path + "/") { return whole }
+    }
+    let bytes = try image.read()
+    let name = "/\(image.digest.hex).\(try ImageFormat(of: bytes))"
+    if !FileManager.default.fileExists(atPath: imageFolder + name) {
+      imageBytes += bytes.count
+      guard imageBytes <= Self.imageBytesMax else {
+        throw ComdError.failed("\(imageFolder) has reached \(Self.imageBytesMax >> 30) GiB")
+      }
+      try write(Data(bytes), toFile: imageFolder + name)
+    }
+    return (imageFolder as NSString).lastPathComponent + name
+  }
+}

@@ -1,0 +1,232 @@
+import CoordinatorRuntime
+import Domain
+import Foundation
+package import Store
+import Tasks
+
+/// A run's report as a self-contained HTML file: a summary, charts, tables, examples with images,
+/// and instructions for reproducing the run.
+///
+/// - Parameters:
+///   - examples: `exampleSections` of the run.
+///   - manifest: nil if the run has no manifest.
+///   - image: see `Verdict.html`.
+func reportPage(
+  _ report: RunReport, examples: String = "", manifest: RunManifest? = nil,
+  image: (Digest) -> [UInt8]? = { _ in nil }
+) -> String {
+  let results = """
+    <p class="summary">\(escaped(summary(of: report).joined(separator: " ")))</p>
+    <section class="charts">\(charts(report).joined(separator: "\n"))</section>
+    \(report.evaluationRuns.map(accuracyTable).joined(separator: "\n"))
+    """
+  let body = """
+    <h1>\(escaped(report.run))</h1>
+    \(report.verdict?.html(image: image) ?? results)
+    \(LearningCurve(report)?.html ?? "")
+    \(report.judgeTrial.map { "<p>\(escaped(capitalized($0.summary))).</p>" } ?? "")
+    \(truncatedText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
+    \(judgeText(report).map { "<p>\(escaped(capitalized($0))).</p>" } ?? "")
+    \(examples)
+    \(htmlTable("Iterations", iterationTable(report)))
+    \(htmlTable("Tokens and images", CostTables(report.costs ?? []).tokens))
+    \(htmlTable("Time breakdown", CostTables(report.costs ?? []).seconds))
+    \(htmlTable("Workers", workerTable(report.workers ?? [])))
+    \(htmlTable("Endpoint usage", tokenTable(report.tokens ?? [])))
+    <h2>Versions</h2>
+    \(facts(report, manifest))
+    \(manifest?.settings.map(instructionsToRepeat) ?? "")
+    """
+  return htmlPage(title: report.run + titleEnd, body)
+}
+
+/// A self-contained page in the style of the report.
+func htmlPage(title: String, _ body: String) -> String {
+  """
+  \(pageStart)
+  <title>\(escaped(title))</title>
+  <style>\(styleSheet)</style></head>
+  <body><main>\(body)
+  </main></body></html>
+
+  """
+}
+
+private let pageStart = """
+  <!doctype html>
+  <html lang="en"><head><meta charset="utf-8">
+  <meta name="viewport" content="width=device-width, initial-scale=1">
+  <meta name="color-scheme" content="light dark">
+  """
+private let titleEnd = ": report"
+
+/// Whether `reportPage` generated this file, in which case it is safe to overwrite.
+package func isReportPage(_ path: String) -> Bool {
+  guard let file = FileHandle(forReadingAtPath: path),
+    let start = try? file.read(upToCount: 4_096)
+  else { return false }
+  let text = String(decoding: start, as: UTF8.self)
+  return text.hasPrefix(pageStart) && text.contains(titleEnd + "</title>")
+}
+
+private func instructionsToRepeat(_ settings: String) -> String {
+  """
+  <h2>Reproduce this run</h2>
+  <p>Save these settings as <code>cluster.yaml</code>. Paths refer to the machine of the original
+  run.</p>
+  <pre>comd run --config cluster.yaml --dir runs/again</pre>
+  <details><summary>Settings</summary>
+  <pre>\(escaped(settings))</pre></details>
+  """
+}
+
+private func facts(_ report: RunReport, _ manifest: RunManifest?) -> String {
+  var facts: [(String, String)] = []
+  if let version = report.version { facts.append(("version", version)) }
+  if let kernelSet = report.kernelSet { facts.append(("kernels", kernelSet)) }
+  if let digest = report.configSha256 { facts.append(("settings", digest)) }
+  if let first = firstInstructionsText(report) { facts.append(("first instructions", first)) }
+  if let stage = pretrainingText(report) { facts.append(("pretraining", stage)) }
+  if let jobs = report.jobs { facts.append(("jobs", jobsText(jobs))) }
+  if let manifest {
+    facts += [("teacher", manifest.teacher), ("base student", manifest.student)]
+  }
+  if let student = report.student {
+    facts.append(("fine-tuned student", student.path))
+    if let weights = student.weightsSha256 { facts.append(("weights SHA-256", weights)) }
+  }
+  let rows = facts.map { "<dt>\(escaped($0.0))</dt><dd>\(escaped($0.1))</dd>" }
+  return "<dl>\(rows.joined())</dl>"
+}
+
+private func charts(_ report: RunReport) -> [String] {
+  let iterations = report.iterations
+  func curve(_ name: String, _ value: (RunReport.Iteration) -> Double?) -> ChartLine {
+    ChartLine(
+      name: name,
+      points: iterations.compactMap { iteration in
+        value(iteration).map { (x: Double(iteration.index), y: $0) }
+      })
+  }
+  let labels = iterations.map { "\($0.index)" }
+  let percentTick = { (value: Double) in String(format: "%.0f %%", value * 100) }
+  let countTick = { (value: Double) in short(value) }
+  let first = report.evaluationRuns.first
+  func accuracy(
+    _ name: String, _ share: (RunReport.Evaluation) -> Double?
+  ) -> ChartLine {
+    ChartLine(
+      name: name,
+      points: (first?.student ?? []).compactMap { iteration, evaluation in
+        share(evaluation).map { (x: Double(iteration), y: $0) }
+      })
+  }
+  var student = accuracy("student") { $0.accuracy }
+  student.margins = (first?.student ?? []).map { $0.evaluation.margin ?? 0 }
+  // The teacher is evaluated once.
+  let teacher = (first?.baselines ?? []).filter { $0.subject == "teacher" }.map { teacher in
+    ChartLine(name: "teacher", points: student.points.map { (x: $0.x, y: teacher.accuracy) })
+  }
+  let categories = (first?.categories ?? []).map { category in
+    accuracy(category) { $0.byCategory?[category] }
+  }
+  return [
+    lineChart(
+      "Accuracy by iteration, with 95 % confidence intervals", [student] + teacher, top: 1,
+      tick: percentTick),
+    lineChart("Accuracy by category", categories, top: 1, tick: percentTick),
+    lineChart(
+      "Fine-tuning loss",
+      [
+        curve("first step") { $0.fineTuning?.lossFirst },
+        curve("last step") { $0.fineTuning?.lossLast },
+      ], tick: countTick),
+    barChart(
+      "Instructions by difficulty", labels: labels,
+      names: ["difficult", "easy", "unparsed"],
+      values: iterations.map { iteration in
+        let found = iteration.assessment
+        return [found?.difficult, found?.easy, found?.unparsed].map { Double($0 ?? 0) }
+      }, tick: countTick),
+    barChart(
+      "Generated instructions", labels: labels,
+      names: ["accepted", "too similar", "empty", "malformed"],
+      values: iterations.map { iteration in
+        let found = iteration.augmentation
+        return [
+          found?.accepted, found?.rejectedRougeL, found?.rejectedEmpty, found?.rejectedForm,
+        ].map { Double($0 ?? 0) }
+      }, tick: countTick),
+    barChart(
+      "Pool sizes", labels: labels, names: ["tuning pool (this iteration)", "cache pool (total)"],
+      values: iterations.map { [$0.pools?.tuning, $0.pools?.cache].map { Double($0 ?? 0) } },
+      tick: countTick),
+  ].filter { !$0.isEmpty }
+}
+
+private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
+  let rows = accuracyRows(evaluationRun)
+  let title = "Accuracy by category" + (evaluationRun.name.map { ", \(displayName($0))" } ?? "")
+  return htmlTable(title, (["kind"] + accuracyHeader(evaluationRun), rows))
+    + (rows.joined().contains { $0.hasSuffix("(?)") }
+      ? "<p>(?): not statistically significant.</p>" : "")
+}
+
+func htmlTable(_ title: String, _ table: Table) -> String {
+  if table.rows.isEmpty { return "" }
+  let head = table.header.map { "<th>\(escaped($0))</th>" }.joined()
+  let body = table.rows.map { row in
+    "<tr>" + row.map { "<td>\(escaped($0))</td>" }.joined() + "</tr>"
+  }
+  return """
+    <h2>\(escaped(title))</h2><div class="wide"><table><thead><tr>\(head)</tr></thead>
+    <tbody>\(body.joined(separator: "\n"))</tbody></table></div>
+    """
+}
+
+/// Lines and bars use the colorblind-safe palette of Okabe & Ito 2008.
+private let styleSheet = """
+  :root { --back: #fff; --text: #1b1f24; --faint: #6b7280; --rule: #d8dde3; }
+  @media (prefers-color-scheme: dark) {
+    :root { --back: #14171a; --text: #e6e8ea; --faint: #9aa3ad; --rule: #333a41; }
+  }
+  body { background: var(--back); color: var(--text); margin: 0; }
+  body { font: 15px/1.5 system-ui, sans-serif; }
+  main { max-width: 1100px; margin: 0 auto; padding: 24px; }
+  h1 { font-size: 24px; } h2 { font-size: 17px; margin-top: 32px; }
+  dl { display: grid; grid-template-columns: max-content 1fr; gap: 2px 16px; }
+  dt { color: var(--faint); } dd { margin: 0; overflow-wrap: anywhere; }
+  .charts { display: grid; grid-template-columns: repeat(auto-fit, minmax(320px, 1fr)); gap: 24px; }
+  figure { margin: 0; } figcaption { font-weight: 600; } svg { width: 100%; height: auto; }
+  svg text { fill: var(--faint); font-size: 12px; } .grid { stroke: var(--rule); }
+  .line { fill: none; stroke-width: 2; stroke: var(--c); } .dot, .bar { fill: var(--c); }
+  .legend { font-size: 13px; } .key { margin-right: 14px; white-space: nowrap; }
+  .key i { display: inline-block; width: 10px; height: 10px; margin-right: 5px; }
+  .key i { background: var(--c); }
+  .s0 { --c: #0072b2; } .s1 { --c: #e69f00; } .s2 { --c: #009e73; } .s3 { --c: #cc79a7; }
+  .s4 { --c: #56b4e9; } .s5 { --c: #d55e00; } .s6 { --c: #b8a900; } .s7 { --c: #8c8c8c; }
+  .wide, pre { overflow-x: auto; } .summary { font-size: 17px; max-width: 48em; }
+  article { display: grid; grid-template-columns: minmax(96px, 240px) 1fr; gap: 16px; }
+  article { padding: 12px 0; border-top: 1px solid var(--rule); } article img { width: 100%; }
+  h3 { font-size: 15px; margin: 0 0 8px; } article p { margin: 0; white-space: pre-line; }
+  .answers { display: grid; grid-template-columns: repeat(auto-fit, minmax(180px, 1fr)); }
+  .answers { gap: 16px; overflow-wrap: anywhere; }
+  .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(220px, 1fr)); gap: 24px; }
+  .cards img { width: 100%; height: 180px; object-fit: contain; } .cards dl { margin: 0; }
+  .cards figcaption { color: var(--faint); font-weight: 400; overflow-wrap: anywhere; }
+  .matrix td { text-align: center; padding: 4px; min-width: 2em; }
+  .matrix thead th { padding: 4px; text-align: center; vertical-align: bottom; }
+  .matrix span { writing-mode: vertical-rl; rotate: 180deg; }
+  table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
+  th, td { padding: 4px 12px 4px 0; text-align: right; border-bottom: 1px solid var(--rule); }
+  th:first-child, td:first-child { text-align: left; } th { font-weight: 600; white-space: nowrap; }
+  """
+
+/// Writes a run's report as a single HTML file, with examples if the run's store is there.
+package func writeReportPage(_ report: RunReport, runFolder: String, toFile path: String) throws {
+  let run = RunExamples(runFolder: runFolder)
+  let page = reportPage(
+    report, examples: (try? exampleSections(run)) ?? "", manifest: RunManifest(runFolder: runFolder)
+  ) { try? run.image($0.hex, edge: 320) }
+  try write(Data(page.utf8), toFile: path)
+}

@@ -1,0 +1,224 @@
+import CoordinatorRuntime
+import Domain
+import Evaluation
+import Foundation
+package import Store
+import Tasks
+
+/// The tables of a run, as text.
+package func reportText(_ report: RunReport) -> String {
+  var parts = ["run \(report.run)" + (report.version.map { ", comd \($0)" } ?? "")]
+  if let kernelSet = report.kernelSet { parts[0] += "\nkernels \(kernelSet)" }
+  if let verdict = report.verdict { parts.insert(verdict.text, at: 0) }
+  func add(_ table: Table) {
+    if !table.rows.isEmpty { parts.append(textTable(table.header, table.rows)) }
+  }
+  if let first = firstInstructionsText(report) { parts.append("first instructions: " + first) }
+  if let stage = pretrainingText(report) { parts.append("pretraining: " + stage) }
+  add(iterationTable(report))
+  if let truncated = truncatedText(report) { parts.append(truncated) }
+  if let trial = report.judgeTrial { parts.append(trial.summary) }
+  if let judge = judgeText(report) { parts.append(judge) }
+  parts += report.evaluationRuns.map(accuracyTable)
+  if let curve = LearningCurve(report) { parts.append(curve.text) }
+  let costs = CostTables(report.costs ?? [])
+  add(costs.tokens)
+  add(costs.seconds)
+  add(workerTable(report.workers ?? []))
+  if let jobs = report.jobs { parts.append("jobs: " + jobsText(jobs)) }
+  if let faulty = report.faultyWorkers, !faulty.isEmpty {
+    parts.append(faulty.map(\.reason).joined(separator: "\n"))
+  }
+  add(tokenTable(report.tokens ?? []))
+  if let skipped = skippedText(report) { parts.append(skipped) }
+  if report.verdict == nil, let validation = validationText(report) { parts.append(validation) }
+  if let student = report.student {
+    parts.append(
+      "student: \(student.path)" + (student.weightsSha256.map { "\nweights \($0)" } ?? ""))
+  }
+  return parts.joined(separator: "\n\n")
+}
+
+/// Nil if nothing was skipped.
+func skippedText(_ report: RunReport) -> String? {
+  guard let skipped = report.skipped, !skipped.isEmpty else { return nil }
+  let lines = skipped.map { "  \(phaseTitle($0.phase)): \($0.count): \(reasonsText($0.reasons))" }
+  return "skipped (report.json lists the first few):\n" + lines.joined(separator: "\n")
+}
+
+/// A table for both the text and the HTML report.
+typealias Table = (header: [String], rows: [[String]])
+
+/// Nil unless the teacher generated the first instructions.
+func firstInstructionsText(_ report: RunReport) -> String? {
+  guard let first = report.firstInstructions else { return nil }
+  var parts = ["\(first.accepted) of \(first.asked) accepted, about \(first.images) images"]
+  if !first.rejected.isEmpty { parts.append("rejected: " + reasonsText(first.rejected)) }
+  if let tokens = first.tokens {
+    parts.append(
+      "\(tokens.requests) requests" + (tokens.cost.map { String(format: ", cost %.2f", $0) } ?? ""))
+  }
+  return parts.joined(separator: "; ")
+}
+
+func pretrainingText(_ report: RunReport) -> String? {
+  guard let stage = report.pretraining, stage.steps > 0 else { return nil }
+  return "\(stage.pairs) samples, \(stage.steps) steps, loss "
+    + arrow(stage.lossFirst, stage.lossLast)
+}
+
+func tokenTable(_ tokens: [ServerTokens]) -> Table {
+  let rows = tokens.map { used in
+    [
+      used.role, used.model ?? "–", "\(used.requests)", "\(used.promptTokens)",
+      "\(used.replyTokens)",
+      used.cost.map { String(format: "%.2f", $0) } ?? "–",
+    ]
+  }
+  return (["role", "model", "requests", "input tokens", "output tokens", "cost"], rows)
+}
+
+func iterationTable(_ report: RunReport) -> Table {
+  let header = [
+    "iteration", "trained on", "steps", "loss", "accuracy", "judged", "unparsed", "consistent",
+    "difficult", "easy", "requested", "new", "cache",
+  ]
+  let rows = report.iterations.map { iteration in
+    let (fineTuning, assessment) = (iteration.fineTuning, iteration.assessment)
+    let skipped = report.skipped?.first { $0.phase == "tuning-\(iteration.index)" }?.count ?? 0
+    return [
+      "\(iteration.index)", number(fineTuning.map { max(0, $0.instructions - skipped) }),
+      number(fineTuning?.steps),
+      fineTuning.map { arrow($0.lossFirst, $0.lossLast) } ?? "–",
+      percent(iteration.evaluation?.accuracy), number(assessment?.judged),
+      number(assessment?.unparsed), percent(assessment?.orderConsistent),
+      number(assessment?.difficult), number(assessment?.easy),
+      number(iteration.augmentation?.asked), number(iteration.augmentation?.accepted),
+      number(iteration.pools?.cache),
+    ]
+  }
+  return (header, rows)
+}
+
+/// How many teacher answers were truncated; nil if none was.
+func truncatedText(_ report: RunReport) -> String? {
+  let counts = report.iterations.compactMap { iteration in
+    iteration.fineTuning.flatMap { fineTuning in
+      fineTuning.answersTruncated.map {
+        "\($0) of \(fineTuning.instructions) in iteration \(iteration.index)"
+      }
+    }
+  }
+  if counts.isEmpty { return nil }
+  return "teacher answers truncated at max_new_tokens.answer, and trained on without an "
+    + "end-of-turn token: " + counts.joined(separator: ", ")
+}
+
+/// The judge's accuracy on instructions that have a reference answer in the instruction file.
+func judgeText(_ report: RunReport) -> String? {
+  let tried = report.iterations.compactMap { iteration in
+    iteration.assessment.flatMap { found in
+      found.judgeRight.map { (iteration.index, $0, found.judgeTried ?? 0) }
+    }
+  }
+  if tried.isEmpty { return nil }
+  let shares = tried.map { "\(percent($1)) of \($2) after iteration \($0)" }
+  return "judge accuracy on pairs with exactly one correct answer: "
+    + shares.joined(separator: ", ")
+}
+
+private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
+  let rows = accuracyRows(evaluationRun)
+  let title = "accuracy" + (evaluationRun.name.map { ", \(displayName($0))" } ?? "")
+  return textTable([title] + accuracyHeader(evaluationRun), rows)
+    + (rows.joined().contains { $0.hasSuffix("(?)") } ? "\n(?): not statistically significant" : "")
+}
+
+/// The headers of the columns after the category.
+func accuracyHeader(_ evaluationRun: RunReport.EvaluationRun) -> [String] {
+  accuracyColumns(evaluationRun).map(\.name) + (evaluationRun.change(nil) == nil ? [] : ["change"])
+}
+
+/// One row for each category, one for all items, and one for the confidence interval.
+func accuracyRows(_ evaluationRun: RunReport.EvaluationRun) -> [[String]] {
+  let evaluations = accuracyColumns(evaluationRun).map(\.evaluation)
+  let hasChange = evaluationRun.change(nil) != nil
+  func change(_ category: String?) -> [String] {
+    hasChange ? [evaluationRun.change(category)?.text ?? "–"] : []
+  }
+  return evaluationRun.categories.map { category in
+    [category] + evaluations.map { percent($0.byCategory?[category]) } + change(category)
+  } + [
+    ["all"] + evaluations.map { percent($0.accuracy) } + change(nil),
+    ["95 % CI: ±"] + evaluations.map { percent($0.margin) } + (hasChange ? [""] : []),
+  ]
+}
+
+/// The columns of the accuracy table: first the baselines, then the student per iteration.
+func accuracyColumns(
+  _ evaluationRun: RunReport.EvaluationRun
+) -> [(name: String, evaluation: RunReport.Evaluation)] {
+  evaluationRun.baselines.map {
+    (name: $0.subject == "student-blind" ? "no images" : $0.subject ?? "–", evaluation: $0)
+  }
+    + evaluationRun.student.map { iteration, evaluation in
+      (name: iteration == 0 ? "before" : "after \(iteration)", evaluation: evaluation)
+    }
+}
+
+func workerTable(_ workers: [RunReport.Worker]) -> Table {
+  (
+    ["worker", "jobs", "busy", "joined", "left", "reason"],
+    workers.map { worker in
+      [
+        worker.name, "\(worker.jobs)", percent(worker.busy), timeText(worker.joined),
+        timeText(worker.left), worker.reason ?? "–",
+      ]
+    }
+  )
+}
+
+/// In UTC, like `2026-01-31T12:00:00Z`.
+func timeText(_ time: Date?) -> String { time?.formatted(.iso8601) ?? "–" }
+
+/// The reasons why records were skipped, the most frequent first.
+package func reasonsText(_ reasons: [String: Int]) -> String {
+  reasons.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+    .map { "\($0.value) \(displayName($0.key))" }.joined(separator: ", ")
+}
+
+/// Job counts by outcome.
+func jobsText(_ jobs: RunReport.Jobs) -> String {
+  "\(jobs.accepted) accepted in \(jobs.attempts) attempts, "
+    + "\(jobs.reused ?? 0) cache hits, \(jobs.reassigned) reassigned, "
+    + "\(jobs.duplicatesCompared) results checked (\(jobs.duplicatesDiffering) differing), "
+    + "\(jobs.stepsConfirmed ?? 0) training steps verified by recomputation, "
+    + "\(jobs.quarantined) quarantined, \(jobs.lost) lost"
+}
+
+/// A table as text, without a trailing newline.
+package func textTable(_ header: [String], _ rows: [[String]]) -> String {
+  String(renderTable([header] + rows.map { $0.map(\.printableLine) }).dropLast())
+}
+
+package func number(_ value: Int?) -> String { value.map { "\($0)" } ?? "–" }
+
+/// A fraction 0…1 in percent, with one decimal.
+package func percent(_ share: Double?) -> String {
+  share.map { String(format: "%.1f %%", $0 * 100) } ?? "–"
+}
+
+private func arrow(_ first: Double?, _ last: Double?) -> String {
+  guard let first, let last else { return "–" }
+  return String(format: "%.3f → %.3f", first, last)
+}
+
+/// Three significant digits without an exponent: `0.123`, `12.3`, `1230`.
+package func short(_ value: Double) -> String {
+  switch abs(value) {
+  case 100...: String(format: "%.0f", value)
+  case 10..<100: String(format: "%.1f", value)
+  case 1..<10: String(format: "%.2f", value)
+  case _: String(format: "%.3f", value)
+  }
+}

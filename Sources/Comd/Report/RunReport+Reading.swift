@@ -1,0 +1,136 @@
+import CoordinatorRuntime
+import Domain
+import Evaluation
+import Foundation
+package import Store
+
+extension RunReport.Evaluation {
+  /// Half the width of the accuracy's 95 % confidence interval.
+  var margin: Double? {
+    items.flatMap { items in
+      confidenceInterval(correct: accuracy * Double(items), of: items).map {
+        ($0.upperBound - $0.lowerBound) / 2
+      }
+    }
+  }
+}
+
+/// Two accuracies on the same questions.
+struct ScoreChange {
+  var before: Double
+  var after: Double
+  /// The number of questions, if it is known.
+  var items: Int?
+
+  /// Whether the change is within two standard errors of the difference of two proportions. This
+  /// is conservative: both evaluations use the same questions, which reduces the variance.
+  var mayBeChance: Bool {
+    guard let items, items > 0 else { return false }
+    let mean = (before + after) / 2
+    return abs(after - before) <= 2 * (2 * mean * (1 - mean) / Double(items)).squareRoot()
+  }
+
+  /// In percentage points.
+  var text: String {
+    let points = String(format: "%+.1f", (after - before) * 100)
+    return after == before ? "same" : points + (mayBeChance ? " (?)" : "")
+  }
+}
+
+extension RunReport {
+  /// Reads the report of a run.
+  ///
+  /// - Throws: `ComdError` if the report is missing or invalid.
+  package init(runFolder: String) throws {
+    let path = URL(fileURLWithPath: runFolder).appendingPathComponent("report.json").path
+    guard let data = FileManager.default.contents(atPath: path) else {
+      throw ComdError.failed(
+        "\(path) not found: the run has not written a report yet, or this is not a run folder")
+    }
+    try self.init(json: data, path: path)
+    // The run may have been moved or copied since its report was written.
+    student?.path = (runFolder as NSString).appendingPathComponent("student")
+  }
+
+  init(json: Data, path: String) throws {
+    do {
+      self = try RunReport.decoder().decode(RunReport.self, from: json)
+    } catch {
+      throw ComdError.failed("\(path) is not a valid run report: \(error)")
+    }
+    let counts = (costs ?? []).flatMap(\.models.values).flatMap { cost in
+      WorkCost.counts.map { cost[keyPath: $0] }
+    }
+    if let invalid = counts.first(where: { !WorkCost.countRange.contains($0) }) {
+      throw ComdError.failed("\(path) is corrupt: `costs` has the invalid count \(invalid)")
+    }
+  }
+
+  /// The results of one evaluation set.
+  struct EvaluationRun {
+    var name: String?
+    /// The student's results after projector pretraining (0) and after each iteration.
+    var student: [(iteration: Int, evaluation: Evaluation)]
+    /// The results of subjects that are evaluated once: the teacher, the student without images.
+    var baselines: [Evaluation]
+    /// The iteration whose student the run saves, if it is known.
+    var savedIteration: Int?
+
+    /// The result of the saved student, or else the latest result.
+    var saved: Evaluation? {
+      (student.first { $0.iteration == savedIteration } ?? student.last)?.evaluation
+    }
+
+    /// The change in a category's accuracy from the first evaluation to the saved student; nil
+    /// with a single evaluation.
+    ///
+    /// - Parameter category: nil for all questions.
+    func change(_ category: String?) -> ScoreChange? {
+      guard student.count > 1, let first = student.first?.evaluation,
+        let last = saved
+      else { return nil }
+      func share(_ evaluation: Evaluation) -> Double? {
+        category.map { evaluation.byCategory?[$0] } ?? evaluation.accuracy
+      }
+      guard let before = share(first), let after = share(last) else { return nil }
+      return ScoreChange(
+        before: before, after: after,
+        items: category.map { last.itemsByCategory?[$0] } ?? last.items)
+    }
+
+    /// The categories of all evaluations, sorted.
+    var categories: [String] {
+      let all = student.map(\.evaluation) + baselines
+      return Set(all.flatMap { $0.byCategory?.keys.map(\.self) ?? [] }).sorted()
+    }
+  }
+
+  /// The results of each evaluation set, in the order of the sets.
+  var evaluationRuns: [EvaluationRun] {
+    let first = firstEvaluations ?? []
+    var evaluated = [(iteration: 0, evaluations: first)]
+    evaluated += iterations.map { iteration in
+      (iteration.index, iteration.evaluations ?? [iteration.evaluation].compactMap(\.self))
+    }
+    let all = evaluated.flatMap(\.evaluations)
+    // An evaluation without a set name belongs to the only evaluation set.
+    let unnamed = all.lazy.compactMap(\.set).first
+    var names: [String?] = []
+    for evaluation in all where !names.contains(evaluation.set ?? unnamed) {
+      names.append(evaluation.set ?? unnamed)
+    }
+    return names.map { name in
+      func isOfStudent(_ evaluation: Evaluation) -> Bool {
+        (evaluation.subject ?? "student") == "student"
+      }
+      let student = evaluated.flatMap { iteration, evaluations in
+        evaluations.filter { ($0.set ?? unnamed) == name && isOfStudent($0) }
+          .map { (iteration: iteration, evaluation: $0) }
+      }
+      return EvaluationRun(
+        name: name, student: student,
+        baselines: first.filter { ($0.set ?? unnamed) == name && !isOfStudent($0) },
+        savedIteration: self.student?.iteration)
+    }
+  }
+}

@@ -1,0 +1,96 @@
+import Domain
+import Store
+import CoordinatorCore
+import CoordinatorRuntime
+import Foundation
+
+/// One sentence each on a run's training data, accuracy and cost, where available.
+func summary(of report: RunReport) -> [String] {
+  [work(report), result(report), validationText(report), cost(report)].compactMap(\.self)
+}
+
+private func work(_ report: RunReport) -> String? {
+  let fineTunings = report.iterations.compactMap(\.fineTuning).filter {
+    // An external trainer does not report its steps.
+    $0.steps > 0 || $0.weightsSha256 != nil
+  }
+  if fineTunings.isEmpty { return nil }
+  // An iteration may train on earlier instructions again; its pool has only the new ones.
+  let questions = zip(report.iterations, fineTunings).reduce(0) {
+    $0 + min($1.0.pools?.tuning ?? .max, $1.1.instructions)
+  }
+  let new = questions - fineTunings[0].instructions
+  return (report.finished == false ? "So far, the student" : "The student")
+    + " was fine-tuned on the teacher's answers to \(grouped(questions)) instructions in "
+    + "\(fineTunings.count) \(fineTunings.count == 1 ? "iteration" : "iterations")"
+    + (new > 0 ? "; \(grouped(new)) of them were generated during the run." : ".")
+}
+
+private func result(_ report: RunReport) -> String? {
+  guard
+    let set = report.evaluationRuns.first(where: {
+      $0.student.count > 1 && $0.name != RunReport.validationSet
+    }),
+    let first = set.student.first, let saved = set.saved
+  else { return nil }
+  let questions = saved.items.map { " (\(grouped($0)) questions)" } ?? ""
+  let margin = saved.margin.map { " (± \(percent($0)))" } ?? ""
+  let teacher = set.baselines.first { $0.subject == "teacher" }
+  return "Accuracy\(set.name.map { " on \($0)" } ?? "")\(questions) is "
+    + "\(percent(saved.accuracy))\(margin); "
+    + (first.iteration == 0 ? "before fine-tuning" : "after iteration \(first.iteration)")
+    + " it was \(percent(first.evaluation.accuracy))"
+    + (teacher.map { ", and the teacher scores \(percent($0.accuracy))." } ?? ".")
+}
+
+/// Which student is saved, and how its agreement with the teacher changed; nil without a
+/// validation set.
+func validationText(_ report: RunReport) -> String? {
+  guard let set = report.evaluationRuns.first(where: { $0.name == RunReport.validationSet }),
+    let change = set.change(nil), let iteration = set.savedIteration
+  else { return nil }
+  return "The best iteration is \(iteration); its student is saved. Its agreement with the "
+    + "teacher is \(percent(change.after)) on the validation set; before fine-tuning it was "
+    + "\(percent(change.before))."
+    + (change.after < change.before
+      ? " Fine-tuning made it worse: try a lower finetune.learning_rate." : "")
+}
+
+private func cost(_ report: RunReport) -> String? {
+  var parts: [String] = []
+  if report.finished == true, let first = report.phases?.first, let last = report.phases?.last {
+    parts.append("the run took \(clock(last.began.timeIntervalSince(first.began)))")
+    let workers = (report.workers ?? []).filter { $0.busy > 0 }
+    let seconds = workers.reduce(0) { sum, worker in
+      // A worker has one entry for each time it joined.
+      let joined = worker.joined ?? first.began
+      return sum + (worker.left ?? last.began).timeIntervalSince(joined) * worker.busy
+    }
+    let count = Set(workers.map(\.name)).count
+    if count > 0 {
+      parts.append(
+        "\(clock(seconds)) of compute on \(count == 1 ? "one worker" : "\(count) workers")")
+    }
+  }
+  if let tokens = report.tokens {
+    let all = tokens.reduce(0) { $0 + $1.promptTokens + $1.replyTokens }
+    let prices = tokens.compactMap(\.cost)
+    let which = prices.count == tokens.count ? "which" : "of which the priced ones"
+    parts.append(
+      "\(grouped(all)) endpoint tokens"
+        + (prices.isEmpty ? "" : String(format: ", \(which) cost %.2f", prices.reduce(0, +))))
+  }
+  guard let first = parts.first else { return nil }
+  return capitalized(first)
+    + (parts.count > 1 ? ", with " + parts.dropFirst().joined(separator: " and ") : "") + "."
+}
+
+/// Uppercases the first letter.
+func capitalized(_ sentence: String) -> String {
+  sentence.prefix(1).uppercased() + sentence.dropFirst()
+}
+
+/// Like `12,345`, in every locale.
+package func grouped(_ number: Int) -> String {
+  number.formatted(.number.locale(Locale(identifier: "en_US")))
+}

@@ -1,0 +1,232 @@
+import CoordinatorCore
+import Foundation
+package import Store
+import Tasks
+
+/// What a task's run prints when it ends: the verdict, and where the student is.
+package func taskText(_ report: RunReport) -> String {
+  var parts = [report.verdict?.text, LearningCurve(report)?.text, skippedText(report)].compactMap(
+    \.self)
+  if let student = report.student?.path {
+    parts.append(
+      "student: \(student)\nto use it: comd predict \(student) IMAGES --out answers.jsonl")
+  }
+  return parts.joined(separator: "\n\n")
+}
+
+// The verdict in words and tables, for the terminal and the report page alike.
+
+extension Verdict {
+  /// More classes than this are listed only in the report page.
+  private static let rowsMax = 20
+
+  var text: String {
+    var parts = [([headline] + reasons).joined(separator: " ")]
+    if !advice.isEmpty {
+      parts.append("What to change:\n" + advice.map { "- " + $0 }.joined(separator: "\n"))
+    }
+    let tables = [
+      agreementTable(rowsMax: Self.rowsMax), accuracyTable, confusionTable, disagreementTable,
+      speedTable,
+    ]
+    for table in tables where !table.rows.isEmpty {
+      parts.append(textTable(table.header, table.rows))
+    }
+    if !remarks.isEmpty { parts.append(remarks.joined(separator: "\n")) }
+    return parts.joined(separator: "\n\n")
+  }
+
+  var headline: String {
+    switch outcome {
+    case .goodEnough:
+      "The student is \(isClearlyGoodEnough ? "" : "probably ")good enough to replace the teacher."
+    case .needsFallback: "The student is not good enough on its own, but it is with --fallback."
+    case .notGoodEnough: "The student is not good enough."
+    case .unknown: "There are too few validation images to tell whether the student is good enough."
+    }
+  }
+
+  var reasons: [String] {
+    var all = [
+      "It agrees with the teacher on \(text(agreement.student)) of \(agreement.student.total) "
+        + "validation images"
+        + (restsOnLabels
+          ? "." : "; without labels, \(percent(Self.agreementMin)) counts as good enough.")
+    ]
+    if let unmeasuredImages {
+      all.append(
+        "Another \(unmeasuredImages) are not measured, because the teacher gave no valid answer.")
+    }
+    if let lookalikeImages {
+      all.append(
+        "That may be optimistic: \(lookalikeImages) validation images look like many others. If "
+          + "they are frames of a few sources, use --group-by folder.")
+    }
+    if !beatsMajority, outcome != .goodEnough {
+      all.append(
+        "That is not clearly better than always giving the most frequent answer, which agrees on "
+          + "\(percent(agreement.majority.value)).")
+    }
+    if let accuracy {
+      let points = 100 * (accuracy.student.value - accuracy.teacher.value)
+      let margin = accuracy.margin.map { String(format: " ± %.1f", 100 * $0) } ?? ""
+      all.append(
+        "On \(accuracy.student.total) labeled images, its accuracy is "
+          + "\(percent(accuracy.student.value)) "
+          + "and the teacher's \(percent(accuracy.teacher.value)) "
+          + "(\(String(format: "%+.1f", points))\(margin) points); "
+          + (restsOnLabels
+            ? "a loss of up to \(Int(100 * Self.accuracyLossMax)) points counts as good enough."
+            : accuracy.isRepresentative
+              ? "\(Self.labelsMin) labels are needed to judge by them."
+              : "they look like corrections, not a random sample, so they decide nothing."))
+    }
+    if let share = fallbackShare, share > 0 {
+      all.append(
+        "For \(percent(Self.fallbackAgreement)) agreement, --fallback sends \(percent(share)) of "
+          + "the images to the teacher."
+      )
+      if restsOnLabels, let accuracy, accuracy.student.count > accuracy.teacher.count {
+        all.append("It may lower the accuracy, because the teacher is the less accurate model.")
+      }
+    }
+    return all
+  }
+
+  var advice: [String] {
+    var all: [String] = []
+    if 20 * (unmeasuredImages ?? 0) > agreement.student.total {
+      all.append(
+        "The student has not learned the images that the teacher did not answer, and they may be "
+          + "of one kind. Its replies are in the run's folder `skipped`. Change the prompt, or "
+          + "pass --labels for these images.")
+    }
+    let rare = classes.filter { $0.examples ?? 0 < Self.examplesMin }
+    if !rare.isEmpty {
+      let names = rare.prefix(Self.rowsMax).map { "\($0.name) (\($0.examples ?? 0))" }
+      all.append(
+        "These classes have fewer than \(Self.examplesMin) training images, too few to trust the "
+          + "student on them: "
+          + names.joined(separator: ", ") + (rare.count > names.count ? ", …" : "")
+          + ". Add images of them.")
+    }
+    let weak = classes.filter { $0.student.interval.upperBound < Self.agreementMin }
+    if outcome == .goodEnough {
+      if weak.isEmpty { return all }
+      let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
+      return all + [
+        "It often disagrees where the teacher answers " + names.joined(separator: ", ")
+          + ". If these classes matter, look at the disagreements in report.html."
+      ]
+    }
+    if agreement.majority.value >= Self.agreementMin {
+      all.append(
+        "The teacher nearly always gives the same answer. If that is wrong, change the prompt and "
+          + "check it with --preview; otherwise add images that have other answers.")
+    }
+    if let fullResolution {
+      all.append(
+        "The student was shrunk, which loses small details such as text. If they matter, pass "
+          + "--resolution \(fullResolution)."
+      )
+    }
+    all.append(
+      unusedImages > 0
+        ? "It had \(trainingImages) training images, and \(unusedImages) more are unused: raise "
+          + "--max-teacher-requests."
+        : "It had \(trainingImages) training images: add more.")
+    all.append("If that does not help, try a larger --student, which is slower.")
+    if agreement.student.total < Self.labelsMin {
+      all.append(
+        "For a reliable verdict, set `data.validation_size` to \(Self.labelsMin) or more.")
+    } else if !restsOnLabels {
+      all.append(
+        "Where they disagree, the teacher may be the one that is wrong. To measure both, fill in "
+          + "`label` in the first \(Self.labelsMin) or more rows of the run's review.csv, also "
+          + "where the teacher is right, and pass it as --labels.")
+    }
+    return all + [
+      "Give the next run another --dir and --results-from this one: no answer is paid for twice."
+    ]
+  }
+
+  /// What the run has saved, and the notes.
+  var remarks: [String] {
+    guard let teacher, outcome == .goodEnough || outcome == .needsFallback else { return notes }
+    let isSlower = student?.imagesPerSecond ?? .infinity <= teacher.imagesPerSecond ?? 0
+    let payback =
+      breakEvenImages.map {
+        "The run has paid for itself after the student has answered \(grouped($0)) images, in "
+          + (teacher.isEndpoint ? "requests to the teacher." : "compute time.")
+      }
+    return [payback, isSlower ? "The student is not faster than the teacher." : nil]
+      .compactMap(\.self) + notes
+  }
+
+  /// - Parameter rowsMax: of more classes, those with the lowest agreement are shown.
+  func agreementTable(rowsMax: Int = .max) -> Table {
+    var parts = classes + fields
+    if parts.count > rowsMax {
+      parts = Array(
+        parts.filter { $0.student.total > 0 }.sorted { $0.student.value < $1.student.value }.prefix(
+          rowsMax))
+    }
+    func cell(_ share: Proportion) -> String { share.total == 0 ? "–" : percent(share.value) }
+    let rows = ([agreement] + parts).map {
+      [
+        shortened($0.name), "\($0.student.total)", text($0.student), cell($0.untrained),
+        cell($0.majority),
+      ]
+    }
+    return (
+      ["agreement", "images", "student (95 % interval)", "before fine-tuning", "majority answer"],
+      rows
+    )
+  }
+
+  var accuracyTable: Table {
+    let rows = accuracy.map {
+      [["\($0.student.total) labels", text($0.student), text($0.teacher)]]
+    }
+    return (["accuracy", "student", "teacher"], rows ?? [])
+  }
+
+  /// Classes are numbered, so that the columns fit into a terminal.
+  private var confusionTable: Table {
+    if classes.count > Self.rowsMax { return ([], []) }
+    let rows = zip(classes, confusion).enumerated().map { index, row -> [String] in
+      ["\(index + 1) \(shortened(row.0.name))"] + row.1.map { $0 == 0 ? "·" : String($0) }
+    }
+    return (["teacher ↓ student →"] + classes.indices.map { String($0 + 1) }, rows)
+  }
+
+  /// The report page has more of them, with their images.
+  private var disagreementTable: Table {
+    let rows = disagreements.prefix(3).map { [$0.image, $0.teacher, $0.student].map(shortened) }
+    return (["most confident disagreements", "teacher", "student"], rows)
+  }
+
+  var speedTable: Table {
+    let rows = [("student", student), ("teacher", teacher)].compactMap { name, speed -> [String]? in
+      guard let speed else { return nil }
+      let rate = speed.imagesPerSecond
+      return [
+        name + (speed.isEndpoint ? " (endpoint)" : " (per worker)"), rate.map(short) ?? "–",
+        speed.peakBytes.map { "\(short(Double($0) / 0x1p20)) MiB" } ?? "–",
+        rate.map { clock(1_000 / $0) } ?? "–", speed.costPerImage.map { short(1_000 * $0) } ?? "–",
+      ]
+    }
+    return (["", "images/s", "memory", "time for 1,000", "cost of 1,000"], rows)
+  }
+
+  private func text(_ share: Proportion) -> String {
+    if share.total == 0 { return "–" }
+    let ends = [share.interval.lowerBound, share.interval.upperBound].map {
+      String(format: "%.0f", 100 * $0)
+    }
+    return "\(percent(share.value)) (\(ends[0])–\(ends[1]))"
+  }
+}
+
+/// A text that fits into a cell of a table.
+func shortened(_ text: String) -> String { text.count > 60 ? text.prefix(59) + "…" : text }

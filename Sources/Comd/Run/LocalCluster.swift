@@ -1,0 +1,112 @@
+import CoordinatorRuntime
+import Executors
+import Foundation
+import Settings
+import Transport
+import WorkerRuntime
+
+/// Workers on this machine, for a coordinator in this process. They connect over authenticated TCP,
+/// as in a cluster.
+package struct LocalCluster: Sendable {
+  package enum Workers: Sendable {
+    /// Processes of this program, which has to be `comd`. The run survives the loss of any of them.
+    case processes(Int)
+    /// Tasks of this process.
+    case tasks(Int)
+
+    var count: Int {
+      switch self {
+      case .processes(let count), .tasks(let count): count
+      }
+    }
+  }
+
+  typealias Listener = @Sendable (_ control: String, _ bulk: String) -> Void
+
+  var folder: String
+  var workers: Workers
+  /// Per worker.
+  var threads: Int
+  var reporter: Reporter
+  var engine: EngineSettings?
+  /// Environment variables with secrets, which worker processes do not inherit.
+  var keyVariables: Set<String> = []
+
+  var keysFolder: String { folder + "/keys" }
+
+  /// Creates the keys.
+  ///
+  /// - Returns: these addresses, on the loopback interface only.
+  func prepare(_ addresses: CoordinatorSettings) throws -> CoordinatorSettings {
+    if let control = KeyRing.knownControl(folder: keysFolder), !control.contains("//127.0.0.1:") {
+      throw ComdError.invalidInput(
+        "\(keysFolder) has the keys of a cluster whose coordinator is at \(control), and "
+          + "`comd run` would change them: use another --dir")
+    }
+    var addresses = addresses
+    (addresses.control.host, addresses.bulk.host) = ("127.0.0.1", "127.0.0.1")
+    try makeKeys(control: addresses.control.zeroMQ, bulk: addresses.bulk.zeroMQ)
+    return addresses
+  }
+
+  /// Runs until either the coordinator or the workers exit, then stops the other side.
+  ///
+  /// - Parameter coordinator: calls the listener with its endpoints, which starts the workers.
+  func run<End: Sendable>(_ coordinator: @escaping @Sendable (Listener) async throws -> End)
+    async throws -> End
+  {
+    let (listening, heard) = AsyncStream.makeStream(of: (control: String, bulk: String).self)
+    return try await running {
+      try await coordinator { heard.yield(($0, $1)) }
+    } until: {
+      for await endpoints in listening {
+        try makeKeys(control: endpoints.control, bulk: endpoints.bulk)
+        switch workers {
+        case .processes(let count): try await runProcesses(workerNames(count))
+        case .tasks(let count): try await runTasks(workerNames(count))
+        }
+      }
+    }
+  }
+
+  /// Creates keys and access files with these endpoints for the workers, plus one spare.
+  private func makeKeys(control: String, bulk: String) throws {
+    _ = try KeyRing.make(
+      folder: keysFolder, workers: workerNames(workers.count + 1), control: control, bulk: bulk)
+  }
+
+  private func runProcesses(_ names: [String]) async throws {
+    var options = ["--threads", "\(threads)"]
+    let commands = ["serve": engine?.serve, "train": engine?.train].compactMapValues(\.self)
+    if engine != nil {
+      // JSON is valid YAML.
+      let path = folder + "/workers/engine.yaml"
+      try write(JSONEncoder().encode(["engine": commands]), toFile: path)
+      options += ["--engine", path]
+    }
+    let processes = WorkerProcesses(
+      runFolder: folder, options: options,
+      environment: childEnvironment(running: Array(commands.values), keys: keyVariables), reporter)
+    do {
+      try await processes.run(names)
+    } catch {
+      await processes.end()
+      throw error
+    }
+    await processes.end()
+  }
+
+  private func runTasks(_ names: [String]) async throws {
+    try await withThrowingDiscardingTaskGroup { group in
+      for name in names {
+        let options = WorkerOptions(
+          access: try AccessFile(reading: "\(keysFolder)/workers/\(name).access"),
+          folder: "\(folder)/workers/\(name)", threads: threads, engine: engine)
+        group.addTask { _ = try await WorkerService(options, log: reporter.serviceLog(name)).run() }
+      }
+    }
+  }
+}
+
+/// `w1`, `w2`, …
+package func workerNames(_ count: Int) -> [String] { (1...count).map { "w\($0)" } }

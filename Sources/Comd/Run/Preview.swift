@@ -1,0 +1,203 @@
+import ChatTemplates
+import CoordinatorCore
+import CoordinatorRuntime
+import Distillation
+import Domain
+import Endpoints
+import Executors
+import Foundation
+import Inference
+import Settings
+import Store
+import Tasks
+
+extension Run {
+  /// Asks the teacher about a few images of a task, and writes `preview.html`. The answers go into
+  /// the run's ledger, so the run does not ask for them again.
+  ///
+  /// - Returns: the findings, also as text.
+  package func preview() async throws -> (findings: some Encodable & Sendable, text: String) {
+    try await Preview(self).run()
+  }
+}
+
+/// The teacher's answers about a few images, and a forecast.
+private struct Preview: Sendable {
+  /// What `--json` prints.
+  struct Findings: Encodable {
+    struct Answer: Encodable {
+      var image: String
+      /// Absent if the reply is invalid; `problem` then says why.
+      var answer: String?
+      var confidence: Double?
+      var label: String?
+      var problem: String?
+    }
+    var answers: [Answer]
+    var teacherRequests: Int
+    /// Absent if all answers were stored already.
+    var teacherSeconds: Double?
+    var teacherTokens: Int?
+    var teacherCost: Double?
+    var studentSeconds: Double?
+  }
+
+  private static let images = 20
+
+  private let settings: ClusterSettings
+  private let task: TaskSettings
+  private let runFolder: String
+  private let stored: TaskPreview
+  private let reporter: Reporter
+
+  init(_ run: Run) throws {
+    (settings, runFolder, reporter) = (run.settings, run.folder, run.reporter)
+    guard let task = settings.task else {
+      throw ComdError.invalidInput("--preview needs a task: pass --prompt, or set `task:`")
+    }
+    guard !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil else {
+      throw ComdError.invalidInput(
+        "--preview cannot start an external engine; set the teacher's `endpoint`")
+    }
+    self.task = task
+    stored = try TaskPreview(
+      settings, runFolder: runFolder, resultsFrom: run.resultsFrom,
+      log: reporter.serviceLog("preview"))
+  }
+
+  func run() async throws -> (Findings, String) {
+    defer { stored.close() }
+    let teacher = settings.models.teacher
+    let client = try settings.endpoints[.teacher]?.client(retriesMax: stored.retriesMax)
+    let backend = LedgerBackend(
+      try client
+        ?? LocalBackend(loading: teacher.path, teacher.precision, on: InferenceOptions().compute()),
+      as: .teacher, ledger: stored.ledger)
+    let model = TaskModel(
+      task.definition, task.definition.prompt(in: teacher.chatTemplate, teacher.precision),
+      identity: stored.teacher, on: backend, calibrates: task.calibrates, reporter)
+    let start = ContinuousClock.now
+    let answers =
+      if let client {
+        try await race({ try await ask(model) }, { try await client.watch(reporter) })
+      } else {
+        try await ask(model)
+      }
+    let findings = try forecast(
+      answers, requests: await backend.misses, seconds: (.now - start) / .seconds(1))
+    let path = runFolder + "/preview.html"
+    try write(Data(page(findings).utf8), toFile: path)
+    reporter.info(
+      "preview: \(path). To start the run, rerun the command without --preview; it reuses these "
+        + "answers")
+    let table = distribution(answers)
+    return (
+      findings,
+      textTable(table.header, table.rows) + "\n\n" + sentences(findings).joined(separator: "\n")
+    )
+  }
+
+  /// Images that the run asks the teacher about anyway.
+  private var shown: [TaskSplit.Item] {
+    let (validation, training) = (stored.split.validation, stored.split.training)
+    return Array((validation + training.filter { $0.label == nil }).prefix(Self.images))
+  }
+
+  private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
+    _ = try await model.prior()
+    return try await reporter.map(shown, "answering", unit: "images") { item in
+      var row = Findings.Answer(image: item.name, label: item.label?.text)
+      let image = InputImage(name: item.name, digest: item.digest) {
+        try stored.content(of: item.digest)
+      }
+      do {
+        let answer = try await model.answer(image).answer
+        (row.answer, row.confidence) = (answer.text, task.definition.zeroShotConfidence(of: answer))
+        if answer.isTruncated { row.problem = "it reached --max-new-tokens" }
+      } catch ComdError.unanswered(let reason) {
+        row.problem = reason
+      }
+      return row
+    }
+  }
+
+  /// - Parameter requests: those that the teacher has been sent now, in this time.
+  private func forecast(_ answers: [Findings.Answer], requests: Int, seconds: Double) throws
+    -> Findings
+  {
+    let split = stored.split
+    var findings = Findings(answers: answers, teacherRequests: split.requests)
+    findings.studentSeconds = try? studentSeconds(settings, split)
+    guard requests > 0 else { return findings }
+    findings.teacherSeconds = seconds * Double(split.requests) / Double(requests)
+    guard let total = try stored.ledger.totals()[.teacher], total.usage.promptTokens > 0 else {
+      return findings
+    }
+    let (usage, scale) = (total.usage, Double(split.requests) / Double(max(1, total.answers)))
+    findings.teacherTokens = Int(min(1e18, Double(usage.promptTokens + usage.replyTokens) * scale))
+    findings.teacherCost = settings.endpoints[.teacher]?.price?.cost(of: usage).map { scale * $0 }
+    return findings
+  }
+
+  /// How often each answer was given; for a schema, each value of each field.
+  private func distribution(_ answers: [Findings.Answer]) -> Table {
+    var counts = Dictionary(
+      uniqueKeysWithValues: (task.definition.choices?.names ?? []).map { ($0, 0) })
+    for answer in answers {
+      for value in answer.answer.map(task.definition.fieldValues) ?? ["(invalid)"] {
+        counts[value, default: 0] += 1
+      }
+    }
+    let field = { (value: String) in
+      self.task.definition.schema == nil ? "" : value.prefix { $0 != ":" }
+    }
+    let rows = counts.sorted {
+      (field($0.key), $1.value, $0.key) < (field($1.key), $0.value, $1.key)
+    }
+    return (["answer", "images"], rows.map { [shortened($0.key), "\($0.value)"] })
+  }
+
+  private func sentences(_ findings: Findings) -> [String] {
+    var teacher = "The run sends the teacher \(findings.teacherRequests) requests"
+    if let seconds = findings.teacherSeconds { teacher += ", which take about \(clock(seconds))" }
+    if let tokens = findings.teacherTokens { teacher += " and \(grouped(tokens)) tokens" }
+    if let cost = findings.teacherCost {
+      teacher += String(format: ", and cost about %.2f", cost)
+    } else if findings.teacherTokens != nil {
+      teacher += " (--teacher-price gives their cost)"
+    }
+    let labeled = findings.answers.compactMap { row in
+      row.label.map { label in row.answer.map { task.definition.agree($0, label) } == true }
+    }
+    return [
+      labeled.isEmpty
+        ? nil
+        : "The teacher gets \(labeled.count(where: \.self)) of \(labeled.count) labels right.",
+      teacher + ".",
+      findings.studentSeconds.map {
+        "Training the student takes roughly \(clock($0)) on this machine."
+      },
+    ].compactMap(\.self)
+  }
+
+  private func page(_ findings: Findings) -> String {
+    let cards = zip(shown, findings.answers).map { item, row in
+      imageCard(
+        try? thumbnail(stored.content(of: item.digest), name: item.name), name: item.name,
+        [
+          ("teacher", row.answer), ("confidence", row.confidence.map(percent)),
+          ("label", row.label),
+          ("problem", row.problem),
+        ])
+    }
+    return htmlPage(
+      title: "\(settings.run): preview",
+      """
+      <h1>\(escaped(task.definition.prompt))</h1>
+      <p class="summary">\(escaped(sentences(findings).joined(separator: " ")))</p>
+      \(htmlTable("The teacher's answers", distribution(findings.answers)))
+      <h2>\(cards.count) random images</h2>
+      <section class="cards">\(cards.joined(separator: "\n"))</section>
+      """)
+  }
+}

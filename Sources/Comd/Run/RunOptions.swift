@@ -1,0 +1,219 @@
+import Datasets
+public import Distillation
+import Domain
+import Formats
+import Foundation
+import Locations
+public import Settings
+package import Tasks
+import Transformer
+
+/// The options of a run without a config file: those of `comd run`. Nil selects the default.
+public struct RunOptions: Hashable, Sendable {
+  public var teacher: Teacher
+  /// The folder of images; subfolders are included.
+  public var images: String
+  /// A model folder, GGUF file or Hub model ID. A task has a default; any other run needs one.
+  public var student: String?
+  /// The most requests that the teacher gets in the whole run, apart from retries of failed ones.
+  public var maxTeacherRequests: Int?
+  /// Rounds of asking the teacher and fine-tuning.
+  public var iterations: Int?
+  /// How later iterations choose from the data that the limit on requests does not cover.
+  public var selection: SelectionRule?
+  /// The token limit of an answer.
+  public var maxNewTokens: Int?
+  /// The image resolution to which the student is shrunk.
+  public var resolution: TaskSettings.Resolution?
+  /// The peak learning rate of fine-tuning.
+  public var learningRate: Double?
+  /// A file of captioned images, for projector pretraining and for new instructions.
+  public var captions: String?
+
+  /// What is asked about every image. Without it, the student learns to follow instructions, by
+  /// competitive distillation.
+  public var prompt: String?
+  /// With a prompt: the allowed answers, or the file of a JSON Schema that they match.
+  public var choices: [String]?
+  public var schema: String?
+  /// With a prompt: files or class folders with human labels.
+  public var labels: [String] = []
+  /// With a prompt: whether the images of a folder stay on one side of the validation split.
+  public var groupsByFolder = false
+  /// With a prompt: whether the teacher's choices are corrected for its bias.
+  public var calibrates = true
+
+  /// Without a prompt: a dataset of instructions, or else how many the teacher generates per image.
+  public var instructions: String?
+  public var instructionsPerImage: Int?
+
+  public static let defaultInstructionsPerImage = 3
+
+  public init(teacher: Teacher, images: String, prompt: String? = nil, choices: [String]? = nil) {
+    (self.teacher, self.images, self.prompt, self.choices) = (teacher, images, prompt, choices)
+  }
+}
+
+extension ImageTask {
+  /// The task that options describe; nil without a prompt.
+  package init?(prompt: String?, choices: [String]?, schema: String?, maxTokens: Int?) throws {
+    guard let prompt else {
+      if choices == nil, schema == nil { return nil }
+      throw ComdError.invalidInput("--choices and --schema need a --prompt")
+    }
+    if prompt.allSatisfy(\.isWhitespace) { throw ComdError.invalidInput("--prompt is empty") }
+    if choices != nil, schema != nil {
+      throw ComdError.invalidInput("pass --choices or --schema, not both")
+    }
+    do {
+      let answer: AnswerType =
+        try choices.map { .choice(try Choices($0)) } ?? schema.map { try .init(schemaFile: $0) }
+        ?? .text
+      self.init(prompt: prompt, answer: answer, maxTokens: maxTokens ?? Self.defaultMaxTokens)
+    } catch {
+      throw ComdError.invalidInput("\(schema ?? "--choices"): \(error)")
+    }
+  }
+}
+
+// MARK: - From options to settings
+
+extension RunOptions {
+  var pixels: Int? { if case .pixels(let pixels) = resolution { pixels } else { nil } }
+
+  /// - Parameter saved: the settings in the run's folder, if there are any. A resumed run keeps what
+  ///   was chosen by looking at the endpoint, the images or the student.
+  func settings(in folder: String, saved: ClusterSettings?, _ reporter: Reporter) throws
+    -> ClusterSettings
+  {
+    let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
+    try requireConsistency()
+    guard let student = student ?? (task == nil ? nil : TaskSettings.defaultStudent) else {
+      throw ComdError.invalidInput("pass --prompt or --student")
+    }
+    var teacher = teacher
+    if teacher.isEndpoint { teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model }
+    let endpoint = try teacher.endpoint()
+    let models = ModelsSettings(
+      teacher: endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint,
+      student: named(student, ModelSettings.student))
+    var data = DataSettings(instructions: "", images: absolutePath(images))
+    data.captions = captions.map { absolutePath($0) }
+    var settings =
+      if let task {
+        try taskSettings(task, models, data, reporter)
+      } else {
+        try loopSettings(models, data, in: folder, saved: saved, reporter)
+      }
+    settings.run = runName(ofFolder: folder)
+    settings.endpoints[.teacher] = endpoint
+    settings.method.iterations = iterations ?? settings.method.iterations
+    settings.method.selection = selection ?? settings.method.selection
+    settings.maxTokens.answer = maxNewTokens ?? settings.maxTokens.answer
+    settings.task?.definition.maxTokens = settings.maxTokens.answer
+    settings.finetune.learningRate = learningRate ?? settings.finetune.learningRate
+    return settings
+  }
+
+  /// Refuses options that would have no effect.
+  private func requireConsistency() throws {
+    if prompt == nil, !labels.isEmpty || groupsByFolder || !calibrates {
+      throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
+    }
+    if [prompt != nil, instructions != nil, instructionsPerImage != nil].count(where: \.self) > 1 {
+      throw ComdError.invalidInput(
+        "pass only one of --prompt, --instructions and --instructions-per-image")
+    }
+    if teacher.model.contains("://"), !RedactedURL(teacher.model).secrets.isEmpty {
+      throw ComdError.invalidInput(
+        "the teacher's URL may contain a secret, which a run does not save: give it as env:NAME")
+    }
+  }
+
+  private func taskSettings(
+    _ definition: ImageTask, _ models: ModelsSettings, _ data: DataSettings, _ reporter: Reporter
+  ) throws -> ClusterSettings {
+    var task = TaskSettings(definition, schemaFile: schema.map { absolutePath($0) })
+    task.labels = labels.map { absolutePath($0) }
+    task.maxTeacherRequests = maxTeacherRequests ?? task.maxTeacherRequests
+    task.resolution = resolution ?? task.resolution
+    (task.groupsByFolder, task.calibrates) = (groupsByFolder, calibrates)
+    var settings = ClusterSettings(task: task, models: models, data: data)
+    // The student is shrunk when the run starts: see `prepareStudent`.
+    if let pixels {
+      let path = try ModelSource.path(of: models.student.path, weights: false, reporter)
+      if try !distillsEncoder(of: path), try pixels < ModelOutline(path).vlm?.tower.imageSize ?? 0 {
+        settings.fineTuneAllWeights()
+      }
+    }
+    return settings
+  }
+
+  private func loopSettings(
+    _ models: ModelsSettings, _ data: DataSettings, in folder: String, saved: ClusterSettings?,
+    _ reporter: Reporter
+  ) throws -> ClusterSettings {
+    var settings = ClusterSettings(models: models, data: data)
+    settings.data.instructions = absolutePath(instructions ?? folder + "/questions.json")
+    if instructions == nil {
+      settings.reading.instructionsPerImage = instructionsPerImage ?? Self.defaultInstructionsPerImage
+    }
+    settings.method.maxTeacherRequests = maxTeacherRequests
+    if maxTeacherRequests != nil { settings.scores = .agreement }
+    if let pixels {
+      let name = shrunkFolder(of: models.student.path, at: pixels, in: folder)
+      settings.models.student = .student(path: absolutePath(name))
+      guard
+        try saved.map({ $0.encoderDistillation != nil })
+          ?? distillsEncoder(of: ModelSource.path(of: models.student.path, weights: false, reporter))
+      else {
+        settings.fineTuneAllWeights()
+        return settings
+      }
+      // Fine-tuning a distilled encoder on a few hundred answers made it worse: docs/results.md.
+      settings.distillEncoder(from: named(models.student.path, ModelSettings.teacher))
+      settings.finetune.batch = 8
+    }
+    if saved.map({ $0.minSteps.finetune != nil }) ?? hasFewSamples {
+      (settings.finetune.batch, settings.minSteps.finetune) = (8, 15)
+    }
+    return settings
+  }
+
+  /// Whether the default batch size of 16 would give an iteration fewer than about 20 steps.
+  private var hasFewSamples: Bool {
+    let count = (try? ImageListing(folder: images))?.images.count ?? 0
+    return (1..<320).contains(count) || (maxTeacherRequests ?? .max) < 10_000
+  }
+
+  /// Whether the shrunk student can start by learning the image tokens of its original.
+  private func distillsEncoder(of path: String) throws -> Bool {
+    guard let pixels, captions == nil else { return false }
+    return try canDistillEncoder(of: path, at: pixels)
+  }
+
+  private func named(_ model: String, _ make: (String) -> ModelSettings) -> ModelSettings {
+    var settings = make(hubName(model)?.description ?? absolutePath(model))
+    settings.hubName = hubName(model)
+    return settings
+  }
+}
+
+extension ClusterSettings {
+  /// For a shrunk student whose encoder cannot be distilled.
+  fileprivate mutating func fineTuneAllWeights() {
+    (finetune.trained, finetune.batch, finetune.learningRate) = (.all, 8, 5e-5)
+    (finetune.epochs, minSteps.finetune) = (2, nil)
+  }
+}
+
+/// A valid run name for a folder of any name: `Ubung-2` for `Übung 2`.
+package func runName(ofFolder folder: String) -> String {
+  let name = URL(filePath: absolutePath(folder)).lastPathComponent
+  let unaccented = name.decomposedStringWithCanonicalMapping.unicodeScalars.filter {
+    !$0.properties.isGraphemeExtend
+  }
+  let words = String(unaccented).matches(of: /[A-Za-z0-9._-]+/).map(\.output)
+  let valid = words.joined(separator: "-").drop { $0 == "." }.prefix(64)
+  return valid.isEmpty ? "run" : String(valid)
+}

@@ -1,0 +1,71 @@
+import BlobStore
+import Domain
+import Executors
+public import Foundation
+import Tasks
+
+/// A student in memory, which answers the task that it was trained for.
+///
+///     let student = try Student.load("runs/first/student")
+///     let prediction = try await student.predict(imageAt: "photo.jpg")
+///
+/// Its answers are those of `comd predict`. Concurrent calls are batched.
+public struct Student: Sendable {
+  private let predictor: Predictor
+
+  /// The prompt that is asked about every image.
+  public var prompt: String { predictor.task.prompt }
+  /// The allowed answers; nil for free text or JSON.
+  public var choices: [String]? { predictor.task.choices?.names }
+
+  /// Loads the weights. It blocks, for a download also for minutes.
+  ///
+  /// - Parameters:
+  ///   - model: the folder `student` of a run with a prompt, or its Hugging Face Hub ID.
+  ///   - fallback: the teacher that answers where the student is unsure.
+  ///   - onEvent: also receives the warnings of later predictions.
+  /// - Throws: `invalidInput` if the model is not a task's student, `failed` if it is corrupt or does
+  ///   not fit in memory.
+  public static func load(
+    _ model: String, options: InferenceOptions = InferenceOptions(), fallback: Fallback? = nil,
+    onEvent: @escaping EventHandler = { _ in }
+  ) throws(ComdError) -> Student {
+    do {
+      let plan = try PredictionPlan(student: model, options: options, fallback: fallback, Reporter(onEvent))
+      return Student(predictor: try plan.predictor(on: plan.load()))
+    } catch {
+      throw ComdError(error)
+    }
+  }
+
+  /// Answers the task for an image file.
+  ///
+  /// - Throws: `unanswered` if the file is missing or cannot be decoded.
+  public func predict(imageAt path: String) async throws(ComdError) -> Prediction {
+    do { return try await predictor.predict(file: path).get() } catch { throw ComdError(error) }
+  }
+
+  /// Answers the task for an encoded image, such as the content of a JPEG file.
+  ///
+  /// - Throws: `unanswered` if it cannot be decoded.
+  public func predict(image data: Data) async throws(ComdError) -> Prediction {
+    let image = InputImage([UInt8](data), name: "the image")
+    do { return try await predictor.predict(image).get() } catch { throw ComdError(error) }
+  }
+
+  /// Answers the task for many image files, in batches.
+  ///
+  /// - Returns: one result for each path, in the same order. A failure is `unanswered`.
+  /// - Throws: an error that concerns all images.
+  public func predict(imagesAt paths: [String]) async throws(ComdError) -> [Result<
+    Prediction, ComdError
+  >] {
+    do {
+      return try await predictor.reporter.map(paths, "predicting", unit: "images") {
+        try await predictor.predict(file: $0)
+      }
+    } catch {
+      throw ComdError(error)
+    }
+  }
+}

@@ -1,0 +1,74 @@
+package import ArgumentParser
+import COpenFiles
+import CoordinatorRuntime
+import Foundation
+import Settings
+
+/// The root command. Each subcommand has a file of its own under `Commands`.
+package struct RootCommand: AsyncParsableCommand {
+  package static let configuration = CommandConfiguration(
+    commandName: "comd",
+    abstract: "Competitive distillation of vision-language models (VLMs), on one machine or many.",
+    discussion: """
+      A small student is fine-tuned on a large teacher's answers to instructions about images. A \
+      judge compares both models' answers, new instructions are generated from those that the \
+      student finds difficult, and the loop repeats.
+
+      Example:
+        comd init --dir cluster --workers 2
+        comd run --config cluster/cluster.yaml --dir runs/first --workers 2
+
+      Exit codes: 0 success; 1 failure; 2 invalid usage or config; 3 the coordinator rejected \
+      this worker; 130 interrupted (rerun the command to resume).
+      """,
+    version: "comd " + comdVersion,
+    groupedSubcommands: [
+      CommandGroup(
+        name: "Run",
+        subcommands: [Init.self, RunCommand.self, Report.self, ShowInstruction.self, Replay.self]),
+      CommandGroup(name: "Cluster", subcommands: [Coordinate.self, Work.self]),
+      CommandGroup(
+        name: "Monitoring and control",
+        subcommands: [
+          Status.self, ShowDashboard.self, Explain.self, Pause.self, Resume.self, Drain.self,
+          Revoke.self, Admit.self,
+          Backup.self,
+        ]),
+      CommandGroup(
+        name: "Model and data",
+        subcommands: [
+          ModelCommand.self, PlanTraining.self, Generate.self, Predict.self, Serve.self,
+          Export.self, DataCommand.self, Batch.self, Evaluate.self,
+          ShapesCommand.self,
+        ]),
+    ])
+
+  package init() {}
+}
+
+/// Runs this process's command line, then exits.
+package func runProgram(_ root: any ParsableCommand.Type) async {
+  leaveNoMemoryBehind()
+  endAtOnceWhenAborted()
+  co_raise_open_files()
+  ArgumentSecrets.hideFromProcessList()
+  exit(await execute(Array(CommandLine.arguments.dropFirst()), root: root).rawValue)
+}
+
+/// Parses and runs one command line.
+func execute(_ arguments: [String], root: any ParsableCommand.Type = RootCommand.self) async -> ExitStatus
+{
+  let arguments = root == RootCommand.self ? Aliases.resolve(arguments) : arguments
+  do {
+    if let problem = unknownCommand(in: arguments, root: root) { throw problem }
+    var command = try root.parseAsRoot(withPathsResolved(arguments))
+    if var command = command as? any AsyncParsableCommand {
+      try await command.run()
+    } else {
+      try command.run()
+    }
+    return .done
+  } catch {
+    return report(error, of: root, hiding: ArgumentSecrets(arguments))
+  }
+}

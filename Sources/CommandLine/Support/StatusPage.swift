@@ -1,0 +1,100 @@
+import Comd
+import CoordinatorCore
+import CoordinatorRuntime
+import Domain
+import Foundation
+
+extension StatusReport {
+  /// The live progress display: several lines on a terminal, otherwise a single line.
+  var screenText: String {
+    let terminal = Terminal.current()
+    guard terminal.movesCursor, preparing == nil else { return progressText }
+    // Events are already in the log above.
+    return statusPage(self, rows: min(terminal.rows, 20), hasEvents: false).joined(separator: "\n")
+  }
+}
+
+/// The status of a run as lines: the phase and what it waits for, pools and jobs, the workers, and
+/// the latest events.
+///
+/// - Parameter rows: the height of the page; workers that do not fit are only counted.
+func statusPage(_ status: StatusReport, rows: Int, hasEvents: Bool = true) -> [String] {
+  // Sanitized, so that text reported by a worker cannot inject lines.
+  statusLines(status, rows: rows, hasEvents: hasEvents).map(\.printableLine)
+}
+
+private func statusLines(_ status: StatusReport, rows: Int, hasEvents: Bool) -> [String] {
+  var lines = ["run \(status.run): \(status.progressText)"]
+  if let bar = bar(of: status) { lines.append(bar) }
+  if let eta = status.runEtaSeconds, eta >= 1 {
+    let end = Date().addingTimeInterval(eta).timeIntervalSince1970
+    lines.append("ETA         in about \(clock(eta)), at \(timeOfDay(end).prefix(5))")
+  }
+  lines.append("status      \(status.waitingFor)")
+  lines.append(
+    "pools       tuning \(status.tuningPool), cache \(status.cachePool); "
+      + "judged \(status.judged), difficult \(status.difficult)")
+  let jobs = status.jobs
+  lines.append(
+    "jobs        \(jobs.waiting) queued, \(jobs.leased) leased, \(jobs.done) done, "
+      + "\(jobs.quarantined) quarantined; \(jobs.reassigned) reassigned, "
+      + "\(jobs.speculated) speculated (this phase)")
+  for server in status.servers ?? [] where rows > 16 {
+    lines.append(
+      "tokens      \(server.role): \(server.promptTokens) in, \(server.replyTokens) out, "
+        + "\(server.requests) requests"
+        + (server.cost.map { "; cost \(String(format: "%.2f", $0))" } ?? ""))
+  }
+  if let training = status.training {
+    lines.append("training    \(phaseTitle(training.name)): \(training.doing)")
+  }
+  if let end = status.journalEnd { lines.append("journal     ended: \(end)") }
+  let happened = !hasEvents ? [] : status.recent.map { "\(timeOfDay($0.at))  \($0.what)" }
+  // Reserve a line below the page for the cursor.
+  let tableRows = rows == .max ? Int.max : max(3, rows - lines.count - min(happened.count, 4) - 4)
+  lines += workerLines(status.workers, rows: tableRows)
+  let left = rows == .max ? Int.max : rows - lines.count - 3
+  if happened.isEmpty || left < 1 { return lines }
+  return lines + ["", "recent events"] + happened.suffix(left).map { "  \($0)" }
+}
+
+/// A progress bar for the current phase.
+private func bar(of status: StatusReport) -> String? {
+  let (done, total): (Int, Int)
+  if let training = status.training {
+    (done, total) = (training.steps, training.stepsTotal)
+  } else {
+    done = status.jobs.done
+    total = done + status.jobs.waiting + status.jobs.leased
+  }
+  guard total > 0 else { return nil }
+  let filled = done * 40 / total
+  return String(repeating: "█", count: filled) + String(repeating: "░", count: 40 - filled)
+    + "  \(done * 100 / total) %"
+}
+
+private func workerLines(_ workers: [StatusReport.Worker], rows: Int) -> [String] {
+  if workers.isEmpty { return [] }
+  let shown = workers.count <= rows ? workers.count : rows - 1
+  let noneDropped = workers.allSatisfy { $0.dropped == 0 }
+  let table = textTable(
+    ["worker", "health", "threads", "accepted", "busy", "last seen"]
+      + (noneDropped ? [] : ["dropped"]),
+    workers.prefix(shown).map { worker in
+      [
+        worker.name, worker.health, "\(worker.threads)", "\(worker.accepted)",
+        clock(worker.busySeconds), clock(worker.silentSeconds),
+      ] + (noneDropped ? [] : ["\(worker.dropped)"])
+    })
+  // Appended separately, because table columns are right-aligned.
+  let doing = ["activity", ""] + workers.map { $0.doing ?? "holds \($0.holding) jobs" }
+  var lines = [""] + zip(table.split(separator: "\n"), doing).map { "\($0)  \($1)" }
+  if shown < workers.count { lines.append("and \(workers.count - shown) more workers") }
+  return lines
+}
+
+private func timeOfDay(_ seconds: Double) -> String {
+  let formatter = DateFormatter()
+  formatter.dateFormat = "HH:mm:ss"
+  return formatter.string(from: Date(timeIntervalSince1970: seconds))
+}

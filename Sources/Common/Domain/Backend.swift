@@ -1,0 +1,68 @@
+/// Answers requests with one model. Every command gets its answers through this interface.
+///
+/// - `LocalBackend` runs the model in this process.
+/// - `ChatClient` asks an OpenAI-compatible endpoint.
+/// - `PredictionCluster` schedules the request on workers.
+/// - `LedgerBackend` wraps any of them, and asks only what a ledger does not have.
+///
+/// Callers send many requests concurrently. A backend batches them, and makes those wait for which
+/// it has no room.
+public protocol Backend: Sendable {
+  /// The number of concurrent requests that keeps the backend busy. It may change over time.
+  var capacity: Int { get async }
+
+  /// - Parameter images: every image that the request's prompt refers to.
+  /// - Returns: the result, or a failure that concerns only this request, such as an unreadable
+  ///   image.
+  /// - Throws: `CancellationError`, or an error that other requests would run into as well.
+  func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply
+}
+
+/// A backend's response to one request, and what it cost.
+public struct Reply: Hashable, Sendable {
+  public var outcome: JobOutcome
+  /// What an endpoint bills, for all retries together. Zero for any other backend.
+  public var usage: TokenUsage
+  /// The compute time and memory of a model in this process.
+  public var cost: WorkCost?
+
+  public init(_ outcome: JobOutcome, usage: TokenUsage = TokenUsage(), cost: WorkCost? = nil) {
+    (self.outcome, self.usage, self.cost) = (outcome, usage, cost)
+  }
+}
+
+/// An encoded image, such as a JPEG file. It is read only when a backend needs its pixels, so that
+/// waiting requests take little memory.
+public struct InputImage: Sendable {
+  /// For error messages.
+  public var name: String
+  /// SHA-256 of the encoded image, by which prompts refer to it.
+  public var digest: Digest
+  /// Nil unless the image is a file on this machine.
+  public var path: String?
+  public var read: @Sendable () throws -> [UInt8]
+
+  public init(
+    name: String, digest: Digest, path: String? = nil,
+    read: @escaping @Sendable () throws -> [UInt8]
+  ) {
+    (self.name, self.digest, self.path, self.read) = (name, digest, path, read)
+  }
+}
+
+extension [InputImage] {
+  /// - Precondition: the list has an image with this digest.
+  public subscript(digest: Digest) -> InputImage {
+    guard let image = first(where: { $0.digest == digest }) else {
+      preconditionFailure("a request was sent without its image \(digest)")
+    }
+    return image
+  }
+}
+
+extension Prompt {
+  /// The prompt's images, from a content-addressed store.
+  public func images(from read: @escaping @Sendable (Digest) throws -> [UInt8]) -> [InputImage] {
+    images.map { digest in InputImage(name: digest.hex, digest: digest) { try read(digest) } }
+  }
+}

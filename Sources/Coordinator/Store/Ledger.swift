@@ -1,0 +1,198 @@
+import BlobStore
+public import Domain
+import Foundation
+import Locks
+
+/// Keeps answers and what they cost, so that no request is paid for twice.
+///
+/// The key of an answer is its *address*, `Digest(of: request)`: the SHA-256 of the model's identity,
+/// the prompt, the contents of its images, the sampling parameters, the seed and the format of the
+/// answer. Paths and URLs are not part of it. A deliberate second attempt, such as a judge's, has the
+/// next seed, and so its own address.
+///
+/// A run's ledger is part of its database, so that the scheduler finds an answer from a preview, a
+/// batch API or another run, and ends a job in the transaction that stores its result. Commands
+/// without a run keep the same tables in a file of their own, which processes may share.
+public struct Ledger: Sendable {
+  /// What a role's endpoint has been sent in all.
+  public struct Total: Hashable, Sendable {
+    /// The requests that have led to a result; `usage` also has retries and failures.
+    public var answers = 0
+    public var usage = TokenUsage()
+
+    public init() {}
+  }
+
+  /// A reply that has arrived.
+  public struct Entry: Sendable {
+    var address: Digest
+    var role: ModelRole
+    var reply: Reply
+
+    public init(_ reply: Reply, to address: Digest, as role: ModelRole) {
+      (self.address, self.role, self.reply) = (address, role, reply)
+    }
+  }
+
+  /// `charges` has a row for each reply of an endpoint, and `totals` their sums.
+  static let tables = """
+    CREATE TABLE results (
+      id INTEGER PRIMARY KEY, address BLOB NOT NULL UNIQUE, job INTEGER, attempt INTEGER,
+      worker INTEGER, at INTEGER NOT NULL, stop INTEGER NOT NULL, prompt_tokens INTEGER NOT NULL,
+      text TEXT NOT NULL, tokens BLOB NOT NULL, probabilities BLOB);
+
+    CREATE TABLE charges (
+      address BLOB NOT NULL, role TEXT NOT NULL, at INTEGER NOT NULL, requests INTEGER NOT NULL,
+      prompt_tokens INTEGER NOT NULL, reply_tokens INTEGER NOT NULL, uncounted INTEGER NOT NULL);
+
+    CREATE TABLE totals (
+      role TEXT PRIMARY KEY, answers INTEGER NOT NULL, requests INTEGER NOT NULL,
+      prompt_tokens INTEGER NOT NULL, reply_tokens INTEGER NOT NULL, uncounted INTEGER NOT NULL,
+      max_prompt_tokens INTEGER NOT NULL, max_reply_tokens INTEGER NOT NULL) WITHOUT ROWID;
+    """
+
+  /// SQLite's `application_id` ("cmdl") and `user_version` of a ledger's own file.
+  private static let (applicationID, formatVersion) = (0x636d_646c, 1)
+
+  private enum Storage {
+    case run(RunStore)
+    case file(Connection)
+  }
+
+  private final class Connection: Sendable {
+    let db: Mutex<Database>
+    init(_ db: Database) { self.db = Mutex(db) }
+  }
+
+  public let path: String
+  private let storage: Storage
+
+  fileprivate init(_ store: RunStore) { (path, storage) = (store.path, .run(store)) }
+
+  /// Opens or creates a ledger that belongs to no run. Only its owner can read a new one.
+  ///
+  /// - Throws: also if the file has other content, which is left as it is.
+  public init(file path: String) throws(StoreError) {
+    let db = try naming(path) {
+      try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
+      // Without blocking: the name may be that of a pipe.
+      let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
+      guard descriptor >= 0 else { throw StoreError.io(path: path, reason: String(cString: strerror(errno))) }
+      var status = stat()
+      fstat(descriptor, &status)
+      // Before SQLite opens it: closing any descriptor of a file releases the process's locks.
+      close(descriptor)
+      guard status.st_mode & S_IFMT == S_IFREG else { throw BlobError.taken(path: path) }
+      // It keeps the default rollback journal, which also works on network file systems.
+      let db = try Database(path)
+      try db.transaction {
+        if try db.count("SELECT count(*) FROM sqlite_master") == 0 {
+          try db.execute(
+            Self.tables + "PRAGMA application_id = \(Self.applicationID);"
+              + "PRAGMA user_version = \(Self.formatVersion)")
+        }
+        guard try db.count("PRAGMA application_id") == Self.applicationID else {
+          throw BlobError.taken(path: path)
+        }
+        guard try db.count("PRAGMA user_version") == Self.formatVersion else {
+          throw StoreError.io(path: path, reason: "another version of comd has written it; move it")
+        }
+      }
+      return db
+    }
+    (self.path, storage) = (path, .file(Connection(db)))
+  }
+
+  /// The results with these addresses; unknown ones are omitted.
+  public func results(for addresses: [Digest]) throws(StoreError) -> [Digest: GenerationResult] {
+    try read { db in
+      let sql = "SELECT \(resultColumns) FROM results WHERE address = ?"
+      var found: [Digest: GenerationResult] = [:]
+      for address in addresses {
+        found[address] = try db.rows(sql, [address]) { try $0.result(from: 0) }.first
+      }
+      return found
+    }
+  }
+
+  /// A role is absent until its endpoint has replied.
+  public func totals() throws(StoreError) -> [ModelRole: Total] { try read { try $0.totals() } }
+
+  /// Stores results and their costs in one transaction, which is durable on return. An address
+  /// keeps its first result. Of a failure, only the cost is stored.
+  ///
+  /// - Returns: the number of new results.
+  @discardableResult
+  public func record(_ entries: [Entry]) throws(StoreError) -> Int {
+    try write { db in
+      let (before, now) = (try db.totals(), Date.now.milliseconds)
+      var (totals, added) = (before, 0)
+      for entry in entries {
+        var isAnswered = false
+        if case .success(let result) = entry.reply.outcome {
+          isAnswered = true
+          added += try db.run(
+            """
+            INSERT OR IGNORE INTO results (address, at, \(resultColumns))
+            VALUES (?, ?, ?, ?, ?, ?, ?)
+            """, [entry.address, now] + result.columns)
+        }
+        let usage = entry.reply.usage
+        if usage == TokenUsage() { continue }
+        try db.run(
+          "INSERT INTO charges VALUES (?, ?, ?, ?, ?, ?, ?)",
+          [entry.address, entry.role.rawValue, now] + usage.columns)
+        totals[entry.role, default: Total()].answers += isAnswered ? 1 : 0
+        totals[entry.role, default: Total()].usage += usage
+      }
+      for (role, total) in totals where total != before[role] {
+        try db.run(
+          "INSERT OR REPLACE INTO totals VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+          [role.rawValue, total.answers] + total.usage.columns
+            + [total.usage.promptTokensMost, total.usage.replyTokensMost])
+      }
+      return added
+    }
+  }
+
+  private func read<Value: Sendable>(_ body: (Database) throws -> Value) throws(StoreError) -> Value
+  {
+    switch storage {
+    case .run(let store): try store.read(body)
+    case .file(let connection): try naming(path) { try connection.db.withLock { try body($0) } }
+    }
+  }
+
+  private func write<Value: Sendable>(_ body: (Database) throws -> Value) throws(StoreError)
+    -> Value
+  {
+    switch storage {
+    case .run(let store): try store.write { db in try db.transaction { try body(db) } }
+    case .file: try read { db in try db.transaction { try body(db) } }
+    }
+  }
+}
+
+extension RunStore {
+  public var ledger: Ledger { Ledger(self) }
+}
+
+extension TokenUsage {
+  fileprivate var columns: SQLValues { [requests, promptTokens, replyTokens, uncounted] }
+}
+
+extension Database {
+  fileprivate func totals() throws -> [ModelRole: Ledger.Total] {
+    let found = try rows("SELECT * FROM totals") { fields in
+      guard let role = ModelRole(rawValue: try fields.text(0)) else { throw fields.damaged(0) }
+      let sums = try (1...7).map { try fields.integer($0, in: 0...1 << 60) }
+      var total = Ledger.Total()
+      total.answers = sums[0]
+      total.usage = TokenUsage(
+        requests: sums[1], promptTokens: sums[2], replyTokens: sums[3], uncounted: sums[4],
+        most: (sums[5], sums[6]))
+      return (role, total)
+    }
+    return Dictionary(found, uniquingKeysWith: { first, _ in first })
+  }
+}

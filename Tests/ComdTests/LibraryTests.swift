@@ -1,0 +1,96 @@
+import Comd
+import Foundation
+import Locks
+import Shapes
+import Tasks
+import TestSupport
+import Testing
+
+@Suite("The library", .timeLimit(.minutes(10)))
+struct LibraryTests {
+  private let folder: TemporaryFolder
+  private var options: RunOptions
+
+  init() throws {
+    folder = try TemporaryFolder()
+    try Tutorial.write(to: folder.path)
+    options = RunOptions(
+      teacher: Teacher(folder.path("teacher")), images: folder.path("new-photos"),
+      prompt: "what covers the ground ?", choices: ["sand", "water", "grass", "stars"])
+    (options.student, options.learningRate) = (folder.path("student"), 1e-3)
+  }
+
+  @Test("trains a student in this process, resumes after a cancellation, and predicts with it")
+  func runAndPredict() async throws {
+    let (training, began) = AsyncStream<Void>.makeStream()
+    let first = try Run(options, folder: folder.path("run")) { event in
+      if case .info(let message) = event, message.contains("fine-tuning") { began.finish() }
+    }
+    let interrupted = Task { try await first.start(threads: 1) }
+    for await _ in training {}
+    interrupted.cancel()
+    guard case .failure(ComdError.stopped) = await interrupted.result else {
+      Issue.record("the run was not stopped")
+      return
+    }
+
+    let phases = Mutex<Set<String>>([])
+    @Sendable func note(_ event: Comd.Event) {
+      if case .progress(let update) = event { phases.withLock { _ = $0.insert(update.phase) } }
+    }
+    let result = try await Run(options, folder: folder.path("run"), onEvent: note).start(workers: 2)
+    #expect(result.verdict?.beatsMajority == true && !phases.withLock(\.isEmpty))
+    #expect(FileManager.default.fileExists(atPath: folder.path("run/report.html")))
+
+    let student = try Student.load(result.student, options: .init(threads: 1), onEvent: note)
+    let paths = (0..<100).map { folder.path(String(format: "photos/%03d.png", $0)) }
+    let all = try await student.predict(imagesAt: paths + [folder.path("labels.csv")])
+    #expect(phases.withLock { $0.contains("predicting") })
+    let labels = try String(contentsOfFile: folder.path("labels.csv"), encoding: .utf8)
+    let correct = try zip(paths, all).count { path, result in
+      labels.contains("\(path.suffix(7)),\(try result.get().answer)\n")
+    }
+    #expect(correct > 60)
+    #expect(try await student.predict(imageAt: paths[7]) == all[7].get())
+    let data = try Data(contentsOf: URL(filePath: paths[9]))
+    #expect(try await student.predict(image: data) == all[9].get())
+    guard case .failure(.unanswered(let reason)) = all[100] else {
+      Issue.record("\(all[100])")
+      return
+    }
+    #expect(reason.contains("labels.csv"))
+  }
+
+  @Test("refuses unusable options as invalid input, before it creates the run's folder")
+  func invalidOptions() throws {
+    let changes: [(String, (inout RunOptions) -> Void)] = [
+      ("learning_rate", { $0.learningRate = 7 }), ("nowhere", { $0.images = "/nowhere" }),
+      ("iterations", { $0.iterations = -1 }), ("need a --prompt", { $0.prompt = nil }),
+      ("need a URL", { $0.teacher.servedModel = "m" }),
+      ("only one of", { $0.instructionsPerImage = 2 }),
+      ("secret", { $0.teacher = Teacher("http://me:madeUp01234@127.0.0.1:1/v1") }),
+    ]
+    for (message, change) in changes {
+      var options = options
+      change(&options)
+      let error = #expect(throws: ComdError.self) { try Run(options, folder: folder.path("run")) }
+      guard case .invalidInput(let reason) = error else {
+        Issue.record("\(message): \(String(describing: error))")
+        continue
+      }
+      #expect(reason.contains(message) && !reason.contains("madeUp"))
+    }
+    #expect(!FileManager.default.fileExists(atPath: folder.path("run")))
+  }
+
+  @Test("loads only a student as a student")
+  func noStudent() {
+    for name in ["teacher", "nowhere/at/all"] {
+      let error = #expect(throws: ComdError.self) { try Student.load(folder.path(name)) }
+      guard case .invalidInput = error else {
+        Issue.record("\(name): \(String(describing: error))")
+        continue
+      }
+    }
+  }
+}

@@ -1,0 +1,114 @@
+import BlobStore
+import Domain
+import Foundation
+import Locks
+import TestSupport
+import Testing
+
+@testable import Store
+
+/// Answers with the number of the request, and refuses the prompt "no".
+private final class CountingBackend: Backend {
+  let requests = Mutex(0)
+  let capacity = 1
+
+  func answer(_ request: GenerationRequest, images: [InputImage]) -> Reply {
+    let number = requests.withLock { count in
+      count += 1
+      return count
+    }
+    let result = GenerationResult(text: "\(number)", tokens: [], stop: .stopToken, promptTokens: 7)
+    return Reply(
+      request.prompt.parts.contains(.text("no")) ? .failure(.requestRefused("no")) : .success(result),
+      usage: TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
+  }
+}
+
+@Suite("A ledger")
+struct LedgerTests {
+  private let folder: TemporaryFolder
+  private let teacher = CountingBackend()
+
+  init() throws { folder = try TemporaryFolder() }
+
+  private func request(_ text: String = "what?") -> GenerationRequest {
+    GenerationRequest(
+      model: Digest(hashing: [1]), prompt: Prompt([.image(Digest(hashing: [2])), .text(text)]),
+      sampling: Sampling(temperature: 0, maxTokens: 8, seed: 0))
+  }
+
+  private func backend(inRun: Bool = false) throws -> LedgerBackend {
+    let ledger =
+      try inRun ? RunStore(folder: folder.path("run")).ledger : Ledger(file: folder.path("a.ledger"))
+    return LedgerBackend(teacher, as: .teacher, ledger: ledger)
+  }
+
+  @Test("answers a request again only if its content differs", arguments: [false, true])
+  func keys(inRun: Bool) async throws {
+    var requests = Array(repeating: request(), count: 6) + [request("who?")]
+    requests[1].model = Digest(hashing: [3])
+    requests[2].prompt.parts[0] = .image(Digest(hashing: [4]))
+    requests[3].sampling.temperature = 0.5
+    // A second attempt.
+    requests[4].sampling.seed = 1
+    requests[5].form = .classification(["a", "b"], lead: "")
+    func answers() async throws -> [JobOutcome] {
+      let backend = try backend(inRun: inRun)
+      var outcomes: [JobOutcome] = []
+      for request in requests { outcomes.append(try await backend.answer(request, images: []).outcome) }
+      #expect(try backend.ledger.totals()[.teacher]?.usage.promptTokens == 7 * 7)
+      return outcomes
+    }
+    let first = try await answers()
+    #expect(try await answers() == first && Set(first).count == 7)
+    #expect(teacher.requests.withLock { $0 } == 7)
+  }
+
+  @Test("keeps the cost of a failure, and lets its request be sent again")
+  func failure() async throws {
+    let backend = try backend()
+    for text in ["no", "no", "yes"] { _ = try await backend.answer(request(text), images: []) }
+    let total = try #require(try backend.ledger.totals()[.teacher])
+    #expect(total.answers == 1 && total.usage.requests == 3 && total.usage.replyTokens == 6)
+    #expect(total.usage.promptTokensMost == 7)
+    let charged = try Database(backend.ledger.path).count(
+      "SELECT sum(prompt_tokens) FROM charges WHERE address = ?", [Digest(of: request("no"))])
+    #expect(charged == 14)
+  }
+
+  @Test("has each answer on disk when it is returned, also with two writers")
+  func shared() async throws {
+    let (writers, reader) = (try [backend(), backend()], try backend().ledger)
+    try await withThrowingDiscardingTaskGroup { group in
+      for number in 0..<200 {
+        group.addTask {
+          let request = request("\(number)")
+          _ = try await writers[number % 2].answer(request, images: [])
+          #expect(try reader.results(for: [Digest(of: request)]).count == 1)
+        }
+      }
+    }
+    #expect(try reader.totals()[.teacher]?.usage.requests == 200)
+  }
+
+  @Test("leaves other files alone, and those of another format version")
+  func otherFiles() throws {
+    try folder.write("notes", "The user's notes, which are longer than a few bytes.")
+    try Database(folder.path("database")).execute("CREATE TABLE own (x)")
+    _ = try Ledger(file: folder.path("newer"))
+    try Database(folder.path("newer")).execute("PRAGMA user_version = 2")
+    for path in ["notes", "database", "newer"].map(folder.path) + ["/dev/null"] {
+      let before = FileManager.default.contents(atPath: path)
+      #expect(throws: StoreError.self) { try Ledger(file: path) }
+      #expect(FileManager.default.contents(atPath: path) == before)
+    }
+  }
+
+  @Test("reports totals that cannot be true as corruption")
+  func corrupt() async throws {
+    let backend = try backend()
+    _ = try await backend.answer(request(), images: [])
+    try Database(backend.ledger.path).execute("UPDATE totals SET prompt_tokens = -18")
+    #expect(throws: StoreError.self) { try backend.ledger.totals() }
+  }
+}

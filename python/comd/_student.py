@@ -1,0 +1,242 @@
+"""A student in memory: a child process that keeps its model loaded."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import io
+import json
+import os
+import subprocess
+import threading
+import weakref
+from collections.abc import Iterable, Iterator
+from typing import IO, TYPE_CHECKING, Any, cast, overload
+
+from comd._process import ComdError, failure, flags, relay_log, start
+from comd._results import Prediction
+
+if TYPE_CHECKING:
+    from PIL.Image import Image
+
+    ImageInput = str | os.PathLike[str] | bytes | bytearray | memoryview | Image
+
+# Images that are sent before their answers are read: enough for a full batch, and fewer than the
+# program accepts, so that neither side blocks the other.
+WINDOW = 32
+
+
+class ImageError(ComdError):
+    """An image is missing or cannot be decoded. The student can still be used.
+
+    Attributes:
+        index: the image's position in the call.
+    """
+
+    def __init__(self, message: str, index: int = 0) -> None:
+        super().__init__(message)
+        self.index = index
+
+
+def load(model: str | os.PathLike[str], **options: Any) -> Student:
+    """Loads a student, once for any number of calls.
+
+    Args:
+        model: the folder `student` of a run with a prompt, or its Hub ID.
+        **options: options of `comd serve`, such as `threads`, `fallback` or `agreement`.
+
+    Raises:
+        ComdError: the options are invalid, or the model is not the student of a task.
+    """
+    return Student(["serve", "--stdio", *flags(options), "--", os.path.expanduser(model)])
+
+
+class Student:
+    """Answers the task that it was trained for, as `comd predict` does. `load` returns one.
+
+    Calls from several threads take turns. The model is freed by `close`, at the end of a `with`
+    block, or with this object. A call after that, after an interruption, or in a forked process
+    loads it again.
+
+    Attributes:
+        prompt: what is asked about every image.
+        choices: the allowed answers; None for free text or JSON.
+    """
+
+    def __init__(self, arguments: list[str]) -> None:
+        self._arguments, self._folder = arguments, os.getcwd()
+        self._lock = threading.Lock()
+        self._server = Server(arguments, self._folder)
+        self.prompt: str = self._server.task["prompt"]
+        self.choices: list[str] | None = self._server.task["choices"]
+
+    @overload
+    def __call__(self, images: ImageInput) -> Prediction: ...  # type: ignore[overload-overlap]
+    @overload
+    def __call__(self, images: Iterable[ImageInput]) -> list[Prediction]: ...
+    def __call__(self, images: Any) -> Prediction | list[Prediction]:
+        """Answers one image, or many in batches.
+
+        Args:
+            images: a path, the bytes of an image file, or a PIL image; or an iterable of these.
+
+        Returns:
+            One prediction, or a list in the order of the images. `Prediction.image` is the path,
+            or else the image's position.
+
+        Raises:
+            ImageError: an image is missing or cannot be decoded. For a folder with damaged files,
+                use `predict`, which skips them.
+            ComdError: the program has failed.
+            TypeError: something else than an image was given.
+        """
+        if is_image(images):
+            return self([images])[0]
+        if hasattr(images, "__array__") and getattr(images, "ndim", 0) > 1:
+            raise TypeError("an array is not an image: convert it with PIL.Image.fromarray")
+        with self._lock:
+            if not self._server.is_usable():
+                self._server = Server(self._arguments, self._folder)
+            return self._server.predict(images)
+
+    def close(self) -> None:
+        """Frees the model."""
+        self._server.close()
+
+    def __enter__(self) -> Student:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"Student({self._arguments[-1]!r}, prompt={self.prompt!r})"
+
+
+class Server:
+    """A process of `comd serve --stdio`. It exits when its input is closed, also if Python dies."""
+
+    def __init__(self, arguments: list[str], folder: str) -> None:
+        # In its own session, so that Ctrl-C at a prompt does not end it.
+        self.process = start(
+            arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, is_detached=True
+        )
+        self.owner, self.next_id = os.getpid(), 0
+        self.errors: collections.deque[str] = collections.deque(maxlen=20)
+        self.log = threading.Thread(target=relay_log, args=(self.process, self.errors), daemon=True)
+        self.log.start()
+        self.close = weakref.finalize(self, stop, self.process, self.log, self.owner)
+        with self.closing_on_error():
+            self.task = self.receive()
+
+    def is_usable(self) -> bool:
+        return self.owner == os.getpid() and self.close.alive and self.process.poll() is None
+
+    def predict(self, images: Iterable[Any]) -> list[Prediction]:
+        first, names = self.next_id, []
+        replies: dict[int, dict[str, Any]] = {}
+
+        def receive() -> None:
+            with self.closing_on_error():
+                reply = self.receive()
+            # Earlier ones are left over from a call that has raised an error.
+            if (index := int(reply["image"]) - first) >= 0:
+                if "error" in reply:
+                    raise ImageError(f"image {index}: {reply['error']}", index)
+                replies[index] = reply
+
+        for index, image in enumerate(images):
+            header, content = request(image)
+            names.append(os.fspath(image) if "path" in header else str(index))
+            self.send({"id": str(self.next_id)} | header, content)
+            self.next_id += 1
+            while len(names) - len(replies) >= WINDOW:
+                receive()
+        while len(replies) < len(names):
+            receive()
+        return [Prediction(**replies[index] | {"image": name}) for index, name in enumerate(names)]
+
+    def send(self, header: dict[str, Any], content: bytes | memoryview) -> None:
+        pipe = cast(IO[bytes], self.process.stdin)
+        with self.closing_on_error():
+            try:
+                pipe.write(json.dumps(header).encode() + b"\n")
+                pipe.write(content)
+                pipe.flush()
+            except BrokenPipeError:
+                raise self.ending() from None
+
+    def receive(self) -> dict[str, Any]:
+        if line := cast(IO[bytes], self.process.stdout).readline():
+            return cast(dict[str, Any], json.loads(line))
+        raise self.ending()
+
+    def ending(self) -> ComdError:
+        self.close()
+        return failure(self.errors, self.process.returncode)
+
+    @contextlib.contextmanager
+    def closing_on_error(self) -> Iterator[None]:
+        """After an interruption, a pipe may be in the middle of a message."""
+        try:
+            yield
+        except BaseException:
+            self.process.kill()
+            self.close()
+            raise
+
+
+def stop(process: subprocess.Popen[bytes], log: threading.Thread, owner: int) -> None:
+    if os.getpid() != owner:
+        return
+    with contextlib.suppress(OSError):
+        cast(IO[bytes], process.stdin).close()
+    try:
+        process.wait(2)
+    except subprocess.TimeoutExpired:  # it is busy, or a forked process holds its input open
+        process.kill()
+        process.wait()
+    if log is threading.current_thread():  # the garbage collector may run on any thread
+        return
+    log.join()
+    for pipe in (process.stdout, process.stderr):
+        cast(IO[bytes], pipe).close()
+
+
+def is_image(value: object) -> bool:
+    # PIL is optional, so its class is not imported.
+    is_encoded = isinstance(value, str | os.PathLike | bytes | bytearray | memoryview)
+    return is_encoded or hasattr(value, "getexif")
+
+
+def request(image: Any) -> tuple[dict[str, Any], bytes | memoryview]:
+    """Returns the header of a request about this image, and the bytes that follow it."""
+    if not is_image(image):
+        raise TypeError(f"expected a path, bytes or a PIL image, got {type(image).__name__}")
+    if isinstance(image, str | os.PathLike):
+        path = os.path.abspath(os.path.expanduser(os.fsdecode(image)))
+        try:
+            path.encode()
+            return {"path": path}, b""
+        except UnicodeEncodeError:
+            raise ValueError(f"{path!r} is not UTF-8: pass the file's bytes") from None
+    content = encoded(image) if hasattr(image, "getexif") else bytes(image)
+    return {"bytes": len(content)}, content
+
+
+def encoded(image: Image) -> memoryview:
+    """Returns a lossless file of a PIL image, turned upright as its own file would be."""
+    from PIL import ImageOps
+
+    if image.getexif().get(0x0112, 1) != 1:
+        image = ImageOps.exif_transpose(image)
+    if image.mode in ("I", "F"):
+        raise ValueError(f"the range of an image of mode {image.mode} is unknown: convert it to L")
+    file = io.BytesIO()
+    if image.mode in ("CMYK", "YCbCr", "HSV", "RGBX"):
+        image = image.convert("RGB")
+    if image.mode == "RGB" and "transparency" not in image.info:
+        image.save(file, "BMP")  # the fastest to write and to read
+    else:
+        image.save(file, "PNG", compress_level=0)
+    return file.getbuffer()
