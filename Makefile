@@ -36,7 +36,7 @@ dev: build ## also build .build/release/comd-dev, for benchmarks, parity checks 
 test sanitize: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell echo $$(( 4 * $$(nproc) )))
 test: export COMPILE_FUZZ_TARGETS = 1
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
-	@for program in curl xz; do command -v $$program >/dev/null || scripts/packages.sh curl xz-utils; done
+	@command -v curl >/dev/null || scripts/packages.sh curl
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
 	$(if $(ONLY),,$(TEST_PACKAGE))

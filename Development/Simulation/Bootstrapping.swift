@@ -11,10 +11,8 @@ extension World {
     if case .questions = hopeless { return }
     var random = SeededRandom(seed: seed, "bootstrapping")
     let images = (0..<(3 + random.below(6))).map { simulatedDigest("image", UInt64($0)) }
-    let stored = FirstReply(image: images[1], turn: 0, task: .detail, text: "a stored reply")
     pool = []
-    input.bootstrap = BootstrapPlan(
-      images: images, perImage: 2 + random.below(2), stored: random.below(2) == 0 ? [stored] : [])
+    input.bootstrap = BootstrapPlan(images: images, perImage: 2 + random.below(2))
   }
 }
 

@@ -31,7 +31,7 @@ struct World: Sendable {
     }
     let items = (0..<(1 + random.below(3))).map { item in
       EvaluationQuestion(
-        image: random.below(3) == 0 ? nil : images[random.below(images.count)],
+        images: random.below(3) == 0 ? [] : [images[random.below(images.count)]],
         text: "examination \(item)")
     }
     captions = random.below(4) == 0 ? 0 : 4 + random.below(6)
@@ -52,7 +52,8 @@ struct World: Sendable {
     draw = SeededRandom(seed: seed, "held out")
     if draw.below(8) == 0 {
       input.validation = 0
-      settings.method.iterations = 3
+      // A run can stop early after its third iteration.
+      settings.method.iterations = seed.isMultiple(of: 2) ? 3 : 4
     }
     if draw.below(3) == 0 {
       input.freshImages = (1...3).map { simulatedDigest("fresh picture", UInt64($0)) }

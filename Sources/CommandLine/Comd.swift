@@ -2,7 +2,6 @@ package import ArgumentParser
 import COpenFiles
 import CoordinatorRuntime
 import Foundation
-import Settings
 
 /// The root command. Each subcommand has a file of its own under `Commands`.
 package struct Comd: AsyncParsableCommand {
@@ -58,7 +57,6 @@ package func runProgram(_ root: any ParsableCommand.Type) async {
 /// Parses and runs one command line.
 func execute(_ arguments: [String], root: any ParsableCommand.Type = Comd.self) async -> ExitStatus
 {
-  let arguments = root == Comd.self ? Aliases.resolve(arguments) : arguments
   do {
     if let problem = unknownCommand(in: arguments, root: root) { throw problem }
     var command = try root.parseAsRoot(withPathsResolved(arguments))

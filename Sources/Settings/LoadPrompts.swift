@@ -4,18 +4,17 @@ import Foundation
 extension ClusterSettings {
   /// The built-in prompts, except those for which the folder `prompts` has a replacement.
   ///
-  /// - Parameter isLegacy: whether the built-in prompts are those of 1.0.
   /// - Throws: a problem for each file that is not named after a prompt, cannot be read, or lacks
   ///   something that its role needs.
-  public func loadPrompts(isLegacy: Bool = false) throws(SettingsError) -> PromptSet {
-    try Settings.loadPrompts(folder: prompts, isLegacy: isLegacy)
+  public func loadPrompts() throws(SettingsError) -> PromptSet {
+    try Settings.loadPrompts(folder: prompts)
   }
 }
 
 /// The maximum size of a prompt file.
 private let promptBytesMax = 64 << 10
 
-func loadPrompts(folder: String?, isLegacy: Bool = false) throws(SettingsError) -> PromptSet {
+func loadPrompts(folder: String?) throws(SettingsError) -> PromptSet {
   var texts: [PromptRole: String] = [:]
   var problems: [SettingsProblem] = []
   if let folder {
@@ -36,7 +35,7 @@ func loadPrompts(folder: String?, isLegacy: Bool = false) throws(SettingsError) 
     }
   }
   do throws(PromptError) {
-    let prompts = try PromptSet(replacing: texts, isLegacy: isLegacy)
+    let prompts = try PromptSet(replacing: texts)
     if problems.isEmpty { return prompts }
   } catch {
     problems.append(

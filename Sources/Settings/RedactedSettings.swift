@@ -123,7 +123,7 @@ extension ClusterSettings {
 
   private var methodText: String {
     let shared: [(key: String, value: Any?)] = [
-      ("iterations", method.iterations), ("selection", method.selection?.rawValue),
+      ("iterations", method.iterations), ("selection", method.selection.rawValue),
       ("candidates_per_answer", method.candidatesPerAnswer), ("seed", method.seed),
     ]
     if task != nil { return mapping(shared) }

@@ -41,8 +41,7 @@ final class Section {
     self.log = log
     self.isStandIn = isStandIn
     entries = mapping.map { key, value in
-      let name = Aliases.key(key.scalar?.string ?? "?", in: path)
-      return (name, Entry(line: key.mark?.line ?? line, node: value))
+      (key.scalar?.string ?? "?", Entry(line: key.mark?.line ?? line, node: value))
     }
   }
 
@@ -151,13 +150,8 @@ final class Section {
     log.note(kind, line: line, key: path(to: key))
   }
 
-  /// Reports unknown keys, and keys that are set under both their name and their alias.
+  /// Reports unknown keys.
   func close() {
-    var seen: Set<String> = []
-    for (key, entry) in entries where !seen.insert(key).inserted {
-      let problem = "it is set twice, once under its name from comd 1.0; remove one of the two"
-      note(.conflict(problem), key, line: entry.line)
-    }
     for (key, entry) in entries where !asked.contains(key) {
       let kind = SettingsProblem.Kind.unknownKey(
         nearest: nearest(to: key, among: asked), allowed: asked)
@@ -194,7 +188,7 @@ final class Section {
   private func read<Value>(_ node: Node, _ parser: ValueParser<Value>, line: Int, key: String)
     -> Value?
   {
-    if let text = node.scalar?.string, let value = parser.read(Aliases.values[key]?[text] ?? text) {
+    if let text = node.scalar?.string, let value = parser.read(text) {
       return value
     }
     let given = node.scalar.flatMap { parser.redacted?($0.string) } ?? node.shortText

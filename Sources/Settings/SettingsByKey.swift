@@ -13,13 +13,12 @@ public func settingsByKey(_ text: String) throws -> [String: String] {
     if left < 0 { return }
     if let mapping = node.mapping {
       for (key, value) in mapping {
-        add(value, path + [Aliases.key(key.scalar?.string ?? "?", in: path.joined(separator: "."))])
+        add(value, path + [key.scalar?.string ?? "?"])
       }
     } else if let sequence = node.sequence {
       for (place, value) in sequence.enumerated() { add(value, path + ["\(place)"]) }
     } else {
-      let key = path.joined(separator: ".")
-      found[key] = node.scalar.map { Aliases.values[key]?[$0.string] ?? $0.string }
+      found[path.joined(separator: ".")] = node.scalar?.string
     }
   }
   if let root = try Yams.compose(yaml: text) { add(root, []) }

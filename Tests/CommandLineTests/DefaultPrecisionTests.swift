@@ -82,13 +82,4 @@ struct DefaultPrecisionTests {
     // This model stands in for a CPU with another default.
     #expect(try settings(teacher: "path: \(small)").models.teacher.precision == chosen)
   }
-
-  @Test("is f32 for a run that comd 1.0 started, which resumes as if f32 were configured")
-  func earlierRun() throws {
-    try startRun()
-    let resumed = try settings(teacher: "path: large")
-    #expect(resumed.models.teacher.precision == .f32)
-    #expect(
-      try resumed.pinnedDigests == settings(teacher: "path: large, precision: f32").pinnedDigests)
-  }
 }

@@ -152,7 +152,7 @@ struct ParityCommandTests {
     ]
     let told = try decoded(
       await comd(
-        words + ["--conversation", "plain", "--conversations", conversations]
+        words + ["--chat-template", "plain", "--conversations", conversations]
           + ["--out", folder.path("told")], in: folder.path), Facts.self)
     #expect(told.tokens.count == 1 && told.mask.count == 1 && told.loss > 0)
     let model = try Model.load(world + "/student")

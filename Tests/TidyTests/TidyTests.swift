@@ -124,33 +124,4 @@ struct TidyTests {
       }
     }
   }
-
-  /// Names that this project made up where the field has a word; `docs/glossary.md` has the words.
-  private static let retired = """
-    Office RunClerk AdminDesk WorkerDesk Inventory Recorder BlobArrivals Giver Wish shutOut letIn
-    hungry makeHomeless askLater askMore letGo pardon Nonsense nonsense twinDiffers Purpose
-    Examination Pace StepPatience ObserverClock MachineStanding Standing MemberMachine Ownership
-    SegmentKeepers SavedSegment keeper keepers buddy buddies newcomer TrainingStanding StandingBoard
-    TrainingRank StepExchange RunningMark WireNumbers Pulse SpoolKeeper Loan WakefulCore
-    BorrowedMemory HeldFile Parcel Bell Guarded Product CodeForm CodeLayout CODE_NEST ck_half_rate
-    ck_whole_rate half16 keep1 middleNorm furtherNorm tokensMax foreseen isFixed
-    takeMemory works_alone ck_cut take_apart pack_lying_pairs pack_standing_pairs beginByMatching
-    MatMulPrecision WirePrecision GenerationPrecision StoredPrecision GenerationStop AdapterTarget
-    AdapterShape AdamWOptimizer
-    """
-
-  @Test("has none of the names that were retired")
-  func retiredNames() throws {
-    let retired = Set(Self.retired.split { $0.isWhitespace })
-    for file in try Self.files("Sources") + Self.files("Development") + Self.files("Tests")
-    where !file.path.hasSuffix("/TidyTests.swift") {
-      for (number, line) in file.lines.enumerated() {
-        let words = line.split { !$0.isLetter && !$0.isNumber && $0 != "_" }
-        // A string may hold the name of a file's key.
-        for word in words where retired.contains(word) && !line.contains("\"\(word)\"") {
-          Issue.record("\(file.path):\(number + 1) says \(word)")
-        }
-      }
-    }
-  }
 }

@@ -34,7 +34,7 @@ struct ParityTraining: ParsableCommand {
     var weightDecay: Double
     var maxGradNorm: Double
 
-    /// Renamed members are encoded under their names from 1.0.
+    /// The names in JSON, which other programs read.
     private enum CodingKeys: String, CodingKey {
       case steps, betas, epsilon, weightDecay
       case maxGradNorm = "clipNorm"

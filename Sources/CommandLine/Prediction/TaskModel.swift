@@ -297,7 +297,7 @@ actor FallbackEndpoint {
 
   /// - Throws: `CommandError` or `KeyError` for a problem that waiting does not solve.
   init(_ url: String, _ options: EndpointOptions, prompt: TaskPrompt) throws {
-    let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey, savedURL: nil)
+    let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey)
     connect = { [named = options.teacherModel] in
       let model = try named ?? endpoint.servedModel(mayBeAway: true)
       return try TaskEndpoint(EndpointSettings(endpoint, model: model))
@@ -328,7 +328,7 @@ actor FallbackEndpoint {
 
 extension EndpointSettings {
   init(_ url: String, _ options: EndpointOptions) throws {
-    let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey, savedURL: nil)
+    let endpoint = try TeacherEndpoint(url: url, key: options.teacherApiKey)
     self.init(endpoint, model: try options.teacherModel ?? endpoint.servedModel())
   }
 

@@ -42,6 +42,7 @@ extension RunReport {
   ///
   /// - Throws: `CommandError` if the report is missing or invalid.
   init(runFolder: String) throws {
+    try RunStore.requireCurrentFormat(of: runFolder)
     let path = URL(fileURLWithPath: runFolder).appendingPathComponent("report.json").path
     guard let data = FileManager.default.contents(atPath: path) else {
       throw CommandError.failed(

@@ -3,6 +3,7 @@ public import Distillation
 import Domain
 import Foundation
 public import Settings
+import Store
 
 extension FloatFormat: ExpressibleByArgument {}
 extension SelectionRule: ExpressibleByArgument {}
@@ -76,6 +77,12 @@ struct RunOptions: ParsableArguments {
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
   var folder = "."
+
+  func validate() throws {
+    do { try RunStore.requireCurrentFormat(of: folder) } catch {
+      throw ValidationError("\(error).")
+    }
+  }
 }
 
 /// Checks the range of a numeric option; the message names the option and the range.

@@ -151,7 +151,7 @@ extension ClusterSettings {
 
 extension RunStore {
   /// The precision of a model for which none is configured. A run that has not started stores
-  /// `fastest`; comd 1.0 stored none, and used f32.
+  /// `fastest`.
   func pinnedPrecision(of role: ModelRole, unlessStarted fastest: Precision) throws -> Precision {
     try pinnedPrecision(named: role.rawValue, unlessStarted: fastest)
   }

@@ -65,8 +65,8 @@ extension GenerationRequest {
 extension JobRequest {
   /// The canonical encoding of this request; its SHA-256 is the job's content address.
   ///
-  /// Fine-tuning keeps the encoding of 1.0, so that a resumed run finds its trainer's checkpoints:
-  /// a generation request to `ExternalFineTuning.model`, with one `name=value` text per member.
+  /// Fine-tuning is encoded as a generation request to `ExternalFineTuning.model`, with one
+  /// `name=value` text per member.
   public var canonicalBytes: [UInt8] {
     switch self {
     case .generation(let request): return request.canonicalBytes

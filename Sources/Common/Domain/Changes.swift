@@ -129,7 +129,7 @@ public struct EvaluationScore: Hashable, Codable, Sendable {
   /// Items and correct answers for each category, sorted by name.
   public var categories: [CategoryScore]
   /// The credit of each item in percent, for paired comparisons. Only the student's scores on the
-  /// validation set have it, and none of 1.0.
+  /// validation set have it.
   public var credits: [UInt8]?
 
   public init(

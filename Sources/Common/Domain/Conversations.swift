@@ -46,11 +46,8 @@ public struct Instruction: Hashable, Codable, Sendable {
   /// - Parameter messages: an optional system message, earlier turns, and the user message to
   ///   answer.
   public init(id: InstructionID, messages: [Message<Digest>], task: TaskType, lineage: Lineage) {
-    let asked = messages.last?.text ?? ""
-    let first = messages.first { $0.role == .system }
-    let system = first?.text ?? ""
     self.init(
-      id: id, images: messages.flatMap(\.images), text: asked.isEmpty ? system : asked, task: task,
+      id: id, images: messages.flatMap(\.images), text: messages.question, task: task,
       lineage: lineage)
     if messages != self.messages { explicitMessages = messages }
   }
@@ -71,6 +68,14 @@ public struct Instruction: Hashable, Codable, Sendable {
       }.joined(separator: " ")
       return messages.count > 1 ? "\(message.role.rawValue): \(content)" : content
     }.joined(separator: "\n")
+  }
+}
+
+extension [Message<Digest>] {
+  /// The text of the last message, or the system prompt if that message has only images.
+  public var question: String {
+    let asked = last?.text ?? ""
+    return asked.isEmpty ? first { $0.role == .system }?.text ?? "" : asked
   }
 }
 

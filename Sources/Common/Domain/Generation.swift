@@ -9,12 +9,6 @@ public enum PromptPart: Hashable, Codable, Sendable {
   case special(String)
   /// The image, by its digest.
   case image(Digest)
-
-  /// Renamed members are encoded under their names from 1.0.
-  private enum CodingKeys: String, CodingKey {
-    case text, image
-    case special = "control"
-  }
 }
 
 /// The complete input of a generation request.

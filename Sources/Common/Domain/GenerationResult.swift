@@ -1,7 +1,6 @@
 /// The output of a generation request.
 ///
-/// Log probabilities are in nats and within `ClosedRange.logprobs`. Results that 1.0 computed have
-/// neither log probabilities nor `scores`.
+/// Log probabilities are in nats and within `ClosedRange.logprobs`.
 public struct GenerationResult: Hashable, Sendable {
   /// The answer without reasoning; of a constrained reply, its printed form.
   public var text: String

@@ -31,9 +31,7 @@ public enum JobRequest: Hashable, Sendable {
   public func admits(_ outcome: JobOutcome) -> Bool {
     switch (self, outcome) {
     case (_, .failure), (.fineTuning, .fineTuned): true
-    case (.generation, .fineTuned): false
-    // See `JobOutcome.student`.
-    case (.fineTuning, .success): true
+    case (.generation, .fineTuned), (.fineTuning, .success): false
     case (.generation(let request), .success(let result)):
       result.choiceLogprobs.isEmpty || result.choiceLogprobs.count == request.form.allowedCount
     }

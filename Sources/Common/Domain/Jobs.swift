@@ -135,15 +135,8 @@ public enum JobOutcome: Hashable, Sendable {
   case fineTuned(student: Digest)
   case failure(JobFailure)
 
-  /// The new student, if this is the outcome of a fine-tuning job. The spools and journals of 1.0
-  /// have it as the text of a result.
-  public var student: Digest? {
-    switch self {
-    case .fineTuned(let student): student
-    case .success(let result): Digest(hex: result.text)
-    case .failure: nil
-    }
-  }
+  /// The new student, if this is the outcome of a fine-tuning job.
+  public var student: Digest? { if case .fineTuned(let student) = self { student } else { nil } }
 }
 
 /// A worker's report of a finished job. It stays in the worker's spool until acknowledged.

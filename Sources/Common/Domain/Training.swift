@@ -77,14 +77,6 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
     }
     return recipe
   }
-
-  /// Renamed members are encoded under their names from 1.0.
-  private enum CodingKeys: String, CodingKey {
-    case batch, learningRate, warmupRatio, epochs, weightDecay, beta1, beta2, epsilon, trained
-    case optimizer, virtualRanks, checkpointEvery, optimizerReplicas, gradientCheckpointing
-    case gradientFormat, adapters, encoderTeacher, seed, precision
-    case maxGradNorm = "clipNorm"
-  }
 }
 
 /// Everything that a worker needs to join a training run.

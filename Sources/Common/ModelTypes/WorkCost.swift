@@ -65,7 +65,7 @@ public struct WorkCost: Hashable, Codable, Sendable {
     if let bytes = more.peakBytes { sum.peakBytes = max(sum.peakBytes ?? 0, bytes) }
   }
 
-  /// Renamed members are encoded under their names from 1.0.
+  /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case tokensRead, tokensCached, tokensWritten, prefillSeconds, decodeSeconds, headSeconds
     case towerSeconds, trainingSeconds, exchangeSeconds, operations, peakOperations, peakBytes

@@ -170,14 +170,14 @@ public final class AdminClient: Sendable {
 }
 
 extension ExplanationSubject {
-  /// Parses the subject: `17` or `job 17`; `instruction 17` (or `question 17`, as in 1.0); `w2` or
+  /// Parses the subject: `17` or `job 17`; `instruction 17`; `w2` or
   /// `worker w2`; and `phase`, `run` or nothing for the run itself.
   init(words: String?) {
     let words = words?.trimmingCharacters(in: .whitespaces) ?? ""
     let isJob = words.allSatisfy(\.isNumber) || words.lowercased().hasPrefix("job")
     if ["", "phase", "run"].contains(words) {
       self = .phase
-    } else if ["instruction ", "question "].contains(where: { words.hasPrefix($0) }),
+    } else if words.hasPrefix("instruction "),
       let number = Int64(words.drop { $0 != " " }.dropFirst())
     {
       self = .question(InstructionID(number))

@@ -255,7 +255,7 @@ func local(_ endpoint: String) -> String {
 
 extension RunStore {
   func runSettings(_ settings: ClusterSettings) throws -> RunSettings {
-    var run = try RunSettings(settings, kernelSet: kernelSet(), isLegacy: isLegacy())
+    var run = try RunSettings(settings, kernelSet: kernelSet())
     if settings.verify > 0 {
       run.verification = Verification(share: settings.verify, seed: try verificationSeed())
     }
@@ -284,9 +284,8 @@ extension RunStore {
 
 /// Names of the facts in a run's store.
 enum Fact {
-  static let method = "method_sha256"
-  /// The version that began the run; absent if that was 1.0.
-  static let firstVersion = "first_version"
+  /// The digest of each setting and input file that the run was started with.
+  static let pinned = "pinned"
   /// Digest of the blob with the `RequestPlan`.
   static let requestPlan = "request_plan"
   /// The questions in use from an evaluation set, by its title.
@@ -294,11 +293,11 @@ enum Fact {
   /// Digest of the blob with the student's `EvaluationCredits`.
   static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
   /// Digest of the blob with the validation set.
-  static let validation = "held_out"
+  static let validation = "validation"
   /// Digest of the blob with the reference answer of each validation question.
   static let validationReferences = "validation_references"
   /// Digest of the blob with the digests of the images for new instructions.
-  static let freshImages = "fresh_pictures"
+  static let freshImages = "fresh_images"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
   static let chatTemplate = "chat_template"
@@ -319,7 +318,7 @@ enum Fact {
   /// Number of pretraining samples.
   static let pairs = "pretraining_pairs"
   /// Number of truncated teacher answers in the student's training data.
-  static func answersTruncated(iteration: Int) -> String { "answers_cut_off_\(iteration)" }
+  static func answersTruncated(iteration: Int) -> String { "answers_truncated_\(iteration)" }
   /// Digest of the blob with the instruction file's short answers.
   static let knownAnswers = "known_answers"
   static func judgeCheck(iteration: Int) -> String { "judge_check_\(iteration)" }

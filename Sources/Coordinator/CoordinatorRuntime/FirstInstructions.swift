@@ -54,7 +54,6 @@ struct FirstInstructions: Sendable {
     try rejected.finish(of: decisions.count, atMost: 1, in: folder, log)
     try store.setValue(Fact.firstInstructions, counts)
     try write(decisions, to: path)
-    try? FileManager.default.removeItem(atPath: repliesFile)
     log.info("saved \(counts.accepted) instructions about \(counts.images) images as \(path)")
   }
 
@@ -94,37 +93,5 @@ struct FirstInstructions: Sendable {
     } catch {
       throw PreparationError.instructionsNotSaved(file: path, reason: error.localizedDescription)
     }
-  }
-}
-
-// MARK: - Runs of comd 1.0
-
-extension FirstInstructions {
-  /// comd 1.0 generated the instructions before the run, and appended each reply to this file.
-  private var repliesFile: String { settings.data.instructions + ".replies" }
-
-  /// Adds the replies that an interrupted comd 1.0 has stored to the plan.
-  mutating func readStoredReplies() {
-    struct Line: Decodable {
-      struct Place: Decodable {
-        var image: FileName
-        var turn: Int
-      }
-      var place: Place
-      var type: String
-      var text: String
-    }
-    guard let content = FileManager.default.contents(atPath: repliesFile) else { return }
-    let images = Dictionary(uniqueKeysWithValues: names.map { (FileName($1), $0) })
-    // The last line may be truncated.
-    let stored: [FirstReply] = content.split(separator: UInt8(ascii: "\n")).compactMap { bytes in
-      guard let line = try? JSONDecoder().decode(Line.self, from: bytes),
-        let image = images[line.place.image], (0..<plan.perImage).contains(line.place.turn)
-      else { return nil }
-      return FirstReply(
-        image: image, turn: line.place.turn, task: TaskType(line.type), text: line.text)
-    }
-    var seen: Set<JobKind> = []
-    plan.stored = stored.filter { seen.insert($0.job).inserted }
   }
 }

@@ -35,7 +35,7 @@ public final class InputCheck: Sendable {
     store = try RunStore(folder: runFolder)
     let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
     try store.pin(settings, in: folder, fileDigests)
-    run = try RunSettings(settings, kernelSet: nil, isLegacy: store.isLegacy())
+    run = try RunSettings(settings, kernelSet: nil)
     reader = RecordReader(
       fileDigests: fileDigests,
       folder: ImageFolder(settings.data.images, roots: settings.reading.imageRoots),
@@ -135,7 +135,7 @@ public final class InputCheck: Sendable {
         report.sources.append(
           InputReport.Source(
             first.skipped.phase, settings.data.images, records: first.files, first.skipped))
-        report.firstInstructions = first.plan.jobs.count - first.plan.stored.count
+        report.firstInstructions = first.plan.jobs.count
         var placeholders = preparation
         let path = NSTemporaryDirectory() + "comd-placeholders-\(UUID().uuidString).json"
         defer { try? FileManager.default.removeItem(atPath: path) }

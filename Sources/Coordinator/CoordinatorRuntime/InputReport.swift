@@ -62,7 +62,7 @@ public struct InputReport: Encodable, Sendable {
   /// instructions' difficulty.
   public var trainings: [Training] = []
 
-  /// Renamed members are encoded under their names from 1.0.
+  /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case problems, sources, questions, repeatedQuestions, questionTokens, sampleTokens
     case contextLength, trainings, firstInstructions, requestsForTraining

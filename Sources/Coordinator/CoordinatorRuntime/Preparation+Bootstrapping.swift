@@ -25,7 +25,7 @@ extension Preparation {
       return nil
     }
     for (model, _) in models { try model.requireVision() }
-    var first = try readImages(perImage: perImage, evaluated: evaluated())
+    let first = try readImages(perImage: perImage, evaluated: evaluated())
     guard let image = first.plan.images.first else {
       throw PreparationError.noImages(
         folder: settings.data.images, first: first.skipped.records.first)
@@ -35,7 +35,7 @@ extension Preparation {
     {
       for turn in 0..<perImage {
         let prompt = run.prompts.firstInstruction(about: image, turn: turn, in: template)
-        guard let prompt, !teacher.fits(prompt) else { continue }
+        if teacher.fits(prompt) { continue }
         throw PreparationError.model(
           path: "models.teacher",
           what: "the prompt for first instructions has \(teacher.length(of: prompt)) tokens, but "
@@ -54,7 +54,6 @@ extension Preparation {
     }
     let validation = settings.data.validationSize(of: used)
     if validation > used / 2 { throw PreparationError.validationSetTooLarge(validation, of: used) }
-    first.readStoredReplies()
     return first
   }
 

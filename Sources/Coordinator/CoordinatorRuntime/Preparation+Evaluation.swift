@@ -40,8 +40,6 @@ private struct KeptQuestions: Codable {
   /// The index of each question in its file, from 0.
   var places: [Int]
   var asked: EvaluationQuestions
-  /// Nil in a run of 1.0, which had one prompt for all models and no circular evaluation.
-  var followsVLMEvalKit: Bool?
 }
 
 extension Preparation {
@@ -59,14 +57,6 @@ extension Preparation {
     var skipped = SkippedRecords(phase: title)
     if let kept = try keptQuestions(title), kept.places.allSatisfy(all.indices.contains) {
       set.items = kept.places.map { all[$0] }
-      if kept.followsVLMEvalKit == nil, all.contains(where: { $0.source != nil }) {
-        for place in set.items.indices { set.items[place].rotationOf = nil }
-        log.warning(
-          """
-          \(title): this run keeps the prompts of comd 1.0 and has no circular evaluation; new \
-          scores use the present metrics. For VLMEvalKit's scores, use `comd eval`
-          """)
-      }
       return LoadedEvaluationSet(
         scored: set, asked: kept.asked, total: chosen.count, skipped: skipped)
     }
@@ -102,8 +92,7 @@ extension Preparation {
       sampling: RoleSampling(
         temperature: evaluation.temperature, maxTokens: settings.maxTokens.answer))
     asked.teacherItems = teacher == student ? nil : teacher
-    try store.setLargeValue(
-      Fact.evaluation(title), KeptQuestions(places: places, asked: asked, followsVLMEvalKit: true))
+    try store.setLargeValue(Fact.evaluation(title), KeptQuestions(places: places, asked: asked))
     set.items = places.map { all[$0] }
     logDifferences(set, asked, modelTypes: types)
     return LoadedEvaluationSet(scored: set, asked: asked, total: chosen.count, skipped: skipped)

@@ -84,8 +84,7 @@ struct Preparation {
     input.freshImages = try freshImages(without: input.evaluationSets)
     (input.judge, input.augmentor) = (digests[.judge], digests[.augmentor])
     input.encoderTeacher = try encoderTeacher(for: student)
-    let served = Set(settings.endpoints.values.map(\.digest)).sorted()
-    input.served = served.isEmpty ? nil : served
+    input.served = Set(settings.endpoints.values.map(\.digest)).sorted()
     input.bootstrap = first?.plan
     input.requestPlan = try requestPlan(for: &pool, input, ofTask: imported?.plan)
     try KnownAnswers(store: store).keep(referencesOf: pool)

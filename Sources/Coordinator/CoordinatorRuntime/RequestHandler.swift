@@ -68,7 +68,7 @@ struct RequestHandler: Sendable {
     if subject == .student {
       let graded = EvaluationCredits(answers, to: items)
       try graded.keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
-      if set == input.validation, !samples.run.method.isLegacy {
+      if set == input.validation {
         score.credits = graded.credits.compactMap { $0.map { UInt8((100 * $0).rounded()) } }
       }
     }

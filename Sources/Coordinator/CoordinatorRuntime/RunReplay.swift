@@ -147,6 +147,7 @@ public struct ReplayedRun {
 
   /// Builds a state machine as the coordinator did, from the store's contents at this start.
   private mutating func begin(_ start: CoordinatorStart) throws {
+    guard start.version == comdVersion else { throw JournalError.otherVersion(start.version) }
     present = start
     moment = .zero
     effects = EffectsHash()

@@ -7,9 +7,7 @@ import Tasks
 
 extension RunSettings {
   /// The part of `cluster.yaml` that the state machine needs.
-  ///
-  /// - Parameter isLegacy: see `RunStore.isLegacy`.
-  init(_ settings: ClusterSettings, kernelSet: String?, isLegacy: Bool = false) throws {
+  init(_ settings: ClusterSettings, kernelSet: String?) throws {
     let temperature = settings.method.temperature
     func role(_ maxTokens: Int) -> RoleSampling {
       RoleSampling(temperature: temperature, maxTokens: maxTokens)
@@ -21,8 +19,8 @@ extension RunSettings {
     timing.leaseDuration = settings.timing.lease
     timing.firstStepPatience = settings.timing.firstStep
     self.init(
-      run: settings.run, method: isLegacy ? settings.method.legacy : settings.method,
-      prompts: try settings.loadPrompts(isLegacy: isLegacy),
+      run: settings.run, method: settings.method,
+      prompts: try settings.loadPrompts(),
       teacherTemplate: settings.models.teacher.chatTemplate,
       studentTemplate: settings.models.student.chatTemplate,
       teacher: role(settings.maxTokens.answer), student: role(settings.maxTokens.answer),

@@ -40,7 +40,7 @@ public final class TeacherBatch: Sendable {
   private func requests(
     _ digests: FileDigestCache
   ) throws -> [(address: Digest, request: GenerationRequest)] {
-    let run = try RunSettings(settings, kernelSet: store.kernelSet(), isLegacy: store.isLegacy())
+    let run = try RunSettings(settings, kernelSet: store.kernelSet())
     let progress = PreparationProgress()
     let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
     let prepared = try Preparation(

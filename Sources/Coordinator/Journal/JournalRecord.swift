@@ -50,7 +50,7 @@ public struct StoredParts: Sendable {
   public static let none = StoredParts(result: { _ in nil }, pool: { _ in nil })
 }
 
-/// Why a journal cannot be read. The cause is the disk or another release, never a bug.
+/// Why a journal cannot be read. The cause is the disk or another version, never a bug.
 public enum JournalError: Error, Hashable, Sendable, CustomStringConvertible {
   case notThere(folder: String)
   /// A record that this release cannot have written.
@@ -59,18 +59,18 @@ public enum JournalError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The store's result differs from the reported one.
   case resultDiffers(JobID)
   case poolMissing(Int)
-  case settings(String)
+  /// Only the version of comd that recorded a journal makes the same decisions.
+  case otherVersion(String)
 
   public var description: String {
     switch self {
     case .notThere(let folder): "\(folder): no run journal found"
-    case .malformed(let what): "the journal is corrupt or from another version: \(what)"
+    case .malformed(let what): "the journal is corrupt: \(what)"
     case .resultMissing(let job): "the store has no result for \(job)"
     case .resultDiffers(let job): "the stored result for \(job) differs from the reported one"
     case .poolMissing(let count): "the store does not have the run's \(count) instructions"
-    case .settings(let reason):
-      "the recorded settings do not match this release's format (\(reason)); use the release that "
-        + "recorded them"
+    case .otherVersion(let version):
+      "the journal was recorded by comd \(version); replay it with that version"
     }
   }
 }

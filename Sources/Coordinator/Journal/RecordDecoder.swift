@@ -45,15 +45,9 @@ public struct RecordDecoder {
   }
 
   private func start(_ reader: inout ByteReader) throws -> CoordinatorStart {
-    let bytes = Data(try reader.block())
-    let start: CoordinatorStart
-    do {
-      start = try JSONDecoder().decode(CoordinatorStart.self, from: bytes)
-    } catch {
-      throw JournalError.settings("\(error)")
-    }
+    let start = try json(CoordinatorStart.self, &reader)
     guard start.settings.isSound, ClosedRange.milliseconds.contains(Int(start.startedAt))
-    else { throw JournalError.settings("a number is out of range") }
+    else { throw JournalError.malformed("a number is out of range") }
     return start
   }
 

@@ -172,8 +172,8 @@ private func reusedJobs(_ effects: [Effect]) -> Set<JobID> {
 }
 
 /// A checksum to verify that the stored result matches the recorded one: FNV-1a over text and
-/// tokens, folded to 32 bits. It omits probabilities, because the store may keep an equal result
-/// from 1.0, which has none.
+/// tokens, folded to 32 bits. It omits probabilities, which vary between an endpoint's equal
+/// results.
 func mark(of result: GenerationResult) -> UInt32 {
   var hash = fnv1a(result.text.utf8)
   for token in result.tokens {

@@ -1,5 +1,6 @@
 import CSQLite
 import Domain
+import Foundation
 import Locks
 
 /// A connection to SQLite, which is closed with the last reference to it. A transaction belongs to
@@ -13,12 +14,14 @@ import Locks
   /// Bounded, because dashboard searches keep producing new SQL.
   private static let idleMax = 200
 
-  init(_ path: String, isReadOnly: Bool = false) throws {
+  /// - Parameter isImmutable: reads the file as it is, without locks and without the WAL.
+  init(_ path: String, isReadOnly: Bool = false, isImmutable: Bool = false) throws {
     self.path = path
     var opened: OpaquePointer?
     let access = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
     // A name that begins with `file:` would be read as a URI.
-    let name = path.hasPrefix("/") ? path : "./" + path
+    var name = path.hasPrefix("/") ? path : "./" + path
+    if isImmutable { name = URL(filePath: path).absoluteString + "?immutable=1" }
     let status = unsafe sqlite3_open_v2(
       name, &opened, access | SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX, nil)
     unsafe connection = opened

@@ -21,7 +21,7 @@ public struct JudgedExample: Hashable, Codable, Sendable {
   public var difficulty: Double
   public var isDifficult: Bool
 
-  /// Renamed members are encoded under their names from 1.0.
+  /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case id, question, task, parent, parentId, written, writtenIds, teacher, student, teacherFirst
     case studentFirst, difficulty, isDifficult

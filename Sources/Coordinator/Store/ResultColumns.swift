@@ -26,7 +26,7 @@ extension JobOutcome {
 }
 
 /// The column `probabilities`: two lists of big-endian f32, each after its count, then the two
-/// scores in hundredths if there are any. It is NULL if all are unknown, as in the results of 1.0.
+/// scores in hundredths if there are any. It is NULL if all are unknown.
 struct StoredProbabilities {
   var logprobs: [Float] = []
   var choiceLogprobs: [Float] = []

@@ -17,6 +17,7 @@ extension RunStore {
     guard files.fileExists(atPath: folder + "/run.sqlite") else {
       throw .io(path: folder, reason: "there is no run in it")
     }
+    try requireCurrentFormat(of: folder)
     // If the folder is not writable there is no lock, but then nothing can be removed either.
     let lock = CopyLock(folder: folder, alone: false)
     defer { withExtendedLifetime(lock) {} }

@@ -43,7 +43,7 @@ package struct RunReport: Codable, Equatable, Sendable {
     /// All subjects' scores on all evaluation sets.
     package var evaluations: [Evaluation]?
 
-    /// Renamed members are encoded under their names from 1.0.
+    /// The names in JSON, which other programs read.
     private enum CodingKeys: String, CodingKey {
       case index, assessment, augmentation, pools, candidates, evaluation, evaluations
       case fineTuning = "tuning"
@@ -59,7 +59,7 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var lossLast: Double?
     package var weightsSha256: String?
 
-    /// Renamed members are encoded under their names from 1.0.
+    /// The names in JSON, which other programs read.
     private enum CodingKeys: String, CodingKey {
       case instructions, steps, lossFirst, lossLast, weightsSha256
       case answersTruncated = "answersCutOff"
@@ -174,6 +174,8 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var models: [String: WorkCost]
   }
 
+  /// Incremented when a key is removed or changes its meaning.
+  package var formatVersion: Int? = 1
   package var run: String
   package var configSha256: String?
   package var kernelSet: String?
@@ -216,11 +218,11 @@ package struct RunReport: Codable, Equatable, Sendable {
     return decoder
   }
 
-  /// Renamed members are encoded under their names from 1.0.
+  /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case run, configSha256, kernelSet, version, finished, pretraining, firstEvaluations
     case iterations, jobs, workers, student, tokens, phases, costs, skipped, firstInstructions,
-      verdict, judgeTrial
+      verdict, judgeTrial, formatVersion
     case faultyWorkers = "wrongWorkers"
   }
 }

@@ -27,6 +27,7 @@ public final class RunStore: Sendable {
   /// - Throws: also if the run would overwrite the user's files.
   public init(folder: String) throws(StoreError) {
     let path = folder + "/run.sqlite"
+    try Self.requireCurrentFormat(of: folder)
     try naming(folder) {
       try claim(folder, marker: "run.sqlite", names: runFileNames + processFileNames)
     }
@@ -42,12 +43,27 @@ public final class RunStore: Sendable {
   ///
   /// - Throws: if there is no run, or it has an incompatible schema version.
   public init(reading folder: String) throws(StoreError) {
+    try Self.requireCurrentFormat(of: folder)
     (self.folder, path) = (folder, folder + "/run.sqlite")
     writer = Mutex(nil)
     lock = Mutex(nil)
     blobs = BlobFolder(reading: folder + "/blobs")
     uploads = Uploads(into: blobs)
     _ = try read { try $0.hasSchema(folder: folder) }
+  }
+
+  /// Checks the format version of the run in a folder, if there is one, without creating or
+  /// changing any file.
+  ///
+  /// - Throws: `StoreError.otherVersion`.
+  public static func requireCurrentFormat(of folder: String) throws(StoreError) {
+    // Even a read-only connection would create the WAL's files. Whatever else is wrong with the
+    // database is reported when it is opened.
+    let database = try? Database(folder + "/run.sqlite", isReadOnly: true, isImmutable: true)
+    let version = (try? database?.count("PRAGMA user_version")) ?? 0
+    if version != 0, version != schemaVersion {
+      throw .otherVersion(folder: folder, format: version)
+    }
   }
 
   deinit { close() }
@@ -66,17 +82,7 @@ public final class RunStore: Sendable {
     guard isOpen else { throw .io(path: path, reason: "it is closed") }
     return try naming(path) {
       let db = try idle ?? Database(path, isReadOnly: true)
-      // Temporary tables would hide those that a coordinator adds later, so such a connection is
-      // not reused.
-      let version = try idle == nil ? db.count("PRAGMA user_version") : schemaVersion
-      let isOlder = version < schemaVersion
-      for table in addedTables where version == oldestSchemaVersion {
-        try db.execute("CREATE TEMP TABLE \(table)")
-      }
-      for (table, name) in addedColumns where try isOlder && !db.hasColumn(name, of: table) {
-        try db.execute("CREATE TEMP VIEW \(table) AS SELECT *, NULL AS \(name) FROM main.\(table)")
-      }
-      defer { if !isOlder { readers.withLock { $0?.append(db) } } }
+      defer { readers.withLock { $0?.append(db) } }
       return try db.transaction("BEGIN") { try body(db) }
     }
   }
@@ -162,6 +168,7 @@ public final class RunStore: Sendable {
   /// - Returns: the number of new results.
   /// - Throws: `StoreError.otherKernelSet` if this run already uses another kernel set.
   public func importResults(from other: String) throws(StoreError) -> Int {
+    try Self.requireCurrentFormat(of: other)
     let source = URL(filePath: other + "/run.sqlite")
     return try write { db in
       try naming(source.path) {
@@ -175,12 +182,10 @@ public final class RunStore: Sendable {
           }
           try db.setFact(kernelSetFact, theirs)
         }
-        let isOlder = try !db.hasColumn("probabilities", of: "results", in: "other")
         return try db.run(
           """
           INSERT OR IGNORE INTO results (address, at, \(resultColumns))
-          SELECT address, at, stop, prompt_tokens, text, tokens,
-            \(isOlder ? "NULL" : "probabilities") FROM other.results
+          SELECT address, at, \(resultColumns) FROM other.results
           WHERE length(address) = 32 AND prompt_tokens BETWEEN 0 AND \(UInt32.max)
           """)
       }
@@ -305,20 +310,13 @@ private func commonKernelSet(_ db: Database, of schema: String) throws -> String
 private func openForWriting(_ path: String, folder: String) throws(StoreError) -> Database {
   try naming(path) {
     let db = try Database(path)
-    let isNew = try !db.hasSchema(folder: folder)
+    try db.execute("PRAGMA synchronous = FULL")
+    // Before WAL mode, so that the version is in the file itself: see `requireCurrentFormat`.
+    if try !db.hasSchema(folder: folder) {
+      try db.transaction { try db.execute(tables + "PRAGMA user_version = \(schemaVersion)") }
+    }
     guard try db.rows("PRAGMA journal_mode = WAL", [], { try $0.text(0) }) == ["wal"] else {
       throw StoreError.io(path: path, reason: "SQLite cannot use WAL mode here; use a local disk")
-    }
-    try db.execute("PRAGMA synchronous = FULL")
-    if try db.count("PRAGMA user_version") < schemaVersion {
-      try db.transaction {
-        if isNew { try db.execute(tables) }
-        for table in addedTables { try db.execute("CREATE TABLE IF NOT EXISTS \(table)") }
-        for (table, name) in addedColumns where try !db.hasColumn(name, of: table) {
-          try db.execute("ALTER TABLE \(table) ADD COLUMN \(name) BLOB")
-        }
-        try db.execute("PRAGMA user_version = \(schemaVersion)")
-      }
     }
     // A run writes its students only when it ends: until then, a model there is the user's.
     if try db.phase() != .finished { try requireFree(folder, ["student", "students"]) }
@@ -333,16 +331,9 @@ extension Database {
     let names = try rows("SELECT name FROM sqlite_master") { try $0.text(0) }
     if names.isEmpty { return false }
     guard names.contains("facts") else { throw BlobError.taken(path: path) }
-    if oldestSchemaVersion...schemaVersion ~= (try count("PRAGMA user_version")) { return true }
-    throw StoreError.otherVersion(folder: folder)
-  }
-
-  /// - Parameter schema: SQLite's name for the database: `main`, or that of an attached one.
-  fileprivate func hasColumn(
-    _ name: String, of table: String, in schema: String = "main"
-  ) throws -> Bool {
-    try count("SELECT count(*) FROM pragma_table_info(?, ?) WHERE name = ?", [table, schema, name])
-      > 0
+    let version = try count("PRAGMA user_version")
+    if version == schemaVersion { return true }
+    throw StoreError.otherVersion(folder: folder, format: version)
   }
 
   fileprivate func fact(_ key: String) throws -> String? {

@@ -1,24 +1,7 @@
-/// SQLite's `user_version` of a run's database. Increment it whenever the stored format changes:
-/// older versions then reject the run. All later versions must read 16, the schema of 1.0: a
-/// coordinator may migrate a database, but `RunStore(reading:)` must not modify it.
-let schemaVersion = 18
-let oldestSchemaVersion = 16
-
-/// The tables that 1.0 did not have, as they follow `CREATE TABLE`. A coordinator adds them to an
-/// older database; a reader sees them as empty temporary tables.
-let addedTables = [
-  // A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
-  "instruction_details (instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT)"
-]
-
-/// The columns that 1.0 did not have, all of them blobs. A coordinator appends them to the tables
-/// of an older database; a reader sees them as NULL.
-let addedColumns = [
-  // See `StoredProbabilities`.
-  (table: "results", name: "probabilities"), (table: "duplicates", name: "probabilities"),
-  // See `EvaluationScore.credits`.
-  (table: "evaluations", name: "credits"),
-]
+/// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
+/// facts and the blobs that they name: increment it whenever one of them changes. A run of another
+/// version is neither read nor modified. comd 1.x wrote 16 to 18.
+let schemaVersion = 19
 
 /// The instructions that were selected or generated in iteration `?1` or later.
 let isAddedSince = "tuning > max(1, ?1)"
@@ -30,6 +13,7 @@ let disagreement = "abs(first_teacher - first_student - second_teacher + second_
 ///   a commit rewrites few pages.
 /// - Times are milliseconds since 1970, digests blobs of 32 bytes, tokens little-endian i32.
 /// - Codes for purposes, states and proposals are defined in Codes.swift.
+/// - For `probabilities` see `StoredProbabilities`, for `credits` `EvaluationScore.credits`.
 /// - The outcome of an attempt is 1 with a result, 2 with a failure, NULL before either.
 /// - `workers` has a row for each process.
 let tables = """
@@ -47,6 +31,9 @@ let tables = """
     id INTEGER PRIMARY KEY, image BLOB, text TEXT NOT NULL, task TEXT NOT NULL,
     record TEXT, turn INTEGER, parent INTEGER, written INTEGER, tuning INTEGER NOT NULL);
   CREATE INDEX instructions_tuning ON instructions (tuning);
+
+  -- A row for each instruction that has either; `messages` is encoded by `ByteWriter.messages`.
+  CREATE TABLE instruction_details (instruction INTEGER PRIMARY KEY, messages BLOB, reference TEXT);
 
   CREATE TABLE jobs (
     id INTEGER PRIMARY KEY, purpose INTEGER NOT NULL, iteration INTEGER, instruction INTEGER,
@@ -67,12 +54,12 @@ let tables = """
   CREATE TABLE results (
     id INTEGER PRIMARY KEY, address BLOB NOT NULL UNIQUE, job INTEGER, attempt INTEGER,
     worker INTEGER, at INTEGER NOT NULL, stop INTEGER NOT NULL, prompt_tokens INTEGER NOT NULL,
-    text TEXT NOT NULL, tokens BLOB NOT NULL);
+    text TEXT NOT NULL, tokens BLOB NOT NULL, probabilities BLOB);
 
   CREATE TABLE duplicates (
     job INTEGER NOT NULL, attempt INTEGER NOT NULL, worker INTEGER NOT NULL, equal INTEGER NOT NULL,
     at INTEGER NOT NULL, stop INTEGER, prompt_tokens INTEGER, text TEXT, tokens BLOB,
-    PRIMARY KEY (job, attempt, worker)) WITHOUT ROWID;
+    probabilities BLOB, PRIMARY KEY (job, attempt, worker)) WITHOUT ROWID;
 
   CREATE TABLE assessments (
     instruction INTEGER NOT NULL, iteration INTEGER NOT NULL,
@@ -109,7 +96,7 @@ let tables = """
 
   CREATE TABLE evaluations (
     iteration INTEGER NOT NULL, eval_set INTEGER NOT NULL, subject TEXT NOT NULL,
-    items INTEGER NOT NULL, correct INTEGER NOT NULL,
+    items INTEGER NOT NULL, correct INTEGER NOT NULL, credits BLOB,
     PRIMARY KEY (iteration, eval_set, subject)) WITHOUT ROWID;
 
   CREATE TABLE evaluation_categories (

@@ -6,8 +6,8 @@ public import BlobStore
 public enum StoreError: Error, Hashable, Sendable {
   /// Another process has locked the run's folder.
   case locked(folder: String, holder: Int32?)
-  /// The folder was written by another release.
-  case otherVersion(folder: String)
+  /// The folder was written by another release, in this format version.
+  case otherVersion(folder: String, format: Int)
   case corrupt(path: String, reason: String)
   case diskFull(path: String)
   case io(path: String, reason: String)
@@ -24,8 +24,11 @@ extension StoreError: CustomStringConvertible {
     case .locked(let folder, let holder):
       "\(folder) is in use by \(holder.map { "process \($0)" } ?? "another process"); stop it "
         + "or choose another folder"
-    case .otherVersion(let folder):
-      "\(folder) was written by a newer version of comd, or one before 1.0; use that version"
+    case .otherVersion(let folder, let format) where format < schemaVersion:
+      "\(folder) is a run of comd 1.x, which this version cannot read; it is left unchanged. Use "
+        + "comd 1.1 for it, or start a new run in another folder. Its `student` still loads"
+    case .otherVersion(let folder, _):
+      "\(folder) was written by a newer version of comd; use that version"
     case .corrupt(let path, let reason):
       "\(path) is corrupt (\(reason)); restore it from a backup, or start in a new folder"
     case .diskFull(let path): "\(path): no space left on the device; free up space and rerun"

@@ -37,7 +37,7 @@ public struct InstructionHistory: Hashable, Codable, Sendable {
   /// The iterations in which it was judged.
   public var iterations: [Iteration]
 
-  /// Renamed members are encoded under their names from 1.0.
+  /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case id, question, task, record, written, ancestors, teacher, reference, prompt, iterations
     case teacherLogprobs

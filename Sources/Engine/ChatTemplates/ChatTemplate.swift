@@ -78,15 +78,6 @@ public struct ChatTemplate: Hashable, Codable, Sendable {
     for case .special(let name) in parts { names.insert(name) }
     return names.sorted()
   }
-
-  /// Renamed members are encoded under their names from 1.0.
-  private enum CodingKeys: String, CodingKey {
-    case name, stop, opening, system, withoutSystem, question, textLead, questionEnd
-    case earlierQuestionEnd, answerLead, answerTail, nextTurn, trims
-    case nextTurnWithImage, betweenTexts
-    case imagesFirst = "picturesFirst"
-    case imagesLast = "picturesLast"
-  }
 }
 
 extension ChatTemplate {

@@ -65,9 +65,7 @@ public func admit(
       if proposal.isTruncated { throw .form("cut off") }
       let text = try cleanProposal(
         reply, like: source.text, charactersMax: method.instructionCharactersMax)
-      if !method.isLegacy, let prompt = prompts?.augmentorWording(for: source.task),
-        isEcho(text, of: prompt)
-      {
+      if let prompt = prompts?.augmentorWording(for: source.task), isEcho(text, of: prompt) {
         throw .form("repeats the prompt")
       }
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))

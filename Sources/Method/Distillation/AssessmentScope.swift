@@ -9,7 +9,7 @@ extension Method {
   /// - Parameter cache: the size of D_C.
   public func assessedCount(in iteration: Int, cache: Int) -> Int {
     if iteration < iterations, usesDifficulty(cache: cache) { return cache }
-    return min(cache, 500, isLegacy ? .max : max(20, cache / 10))
+    return min(cache, 500, max(20, cache / 10))
   }
 
   /// The instructions to assess, in id order.
@@ -47,7 +47,7 @@ extension Method {
   /// False by default, and if the paper's rule would choose every instruction: no difficulty is
   /// below that of two perfect answers.
   private func usesDifficulty(cache: Int) -> Bool {
-    isLegacy || (minNewInstructions ?? cache) < cache && threshold > 1 / scoreRange.upperBound
+    (minNewInstructions ?? cache) < cache && threshold > 1 / scoreRange.upperBound
   }
 }
 

@@ -10,14 +10,10 @@ public struct BootstrapPlan: Hashable, Codable, Sendable {
   /// Distinct images, in the order of the pool.
   public var images: [Digest]
   public var perImage: Int
-  /// Replies that were stored outside the run's database, by comd 1.0. They are not requested
-  /// again.
-  public var stored: [FirstReply]
 
-  public init(images: [Digest], perImage: Int, stored: [FirstReply] = []) {
+  public init(images: [Digest], perImage: Int) {
     self.images = images
     self.perImage = perImage
-    self.stored = stored
   }
 
   /// One job for each instruction, in the order of the pool.
@@ -27,7 +23,7 @@ public struct BootstrapPlan: Hashable, Codable, Sendable {
 }
 
 /// The teacher's reply to a request for a first instruction.
-public struct FirstReply: Hashable, Codable, Sendable {
+public struct FirstReply: Hashable, Sendable {
   public var image: Digest
   /// The instruction's index among those about its image, from 0.
   public var turn: Int
@@ -44,8 +40,6 @@ public struct FirstReply: Hashable, Codable, Sendable {
     self.text = text
     self.isTruncated = isTruncated
   }
-
-  public var job: JobKind { .firstInstruction(image: image, turn: turn) }
 }
 
 /// A reply, with the instruction that it yields or the reason why it yields none.
@@ -75,11 +69,8 @@ public func admitFirstInstructions(
       guard let raw = reply.text else { throw .failed }
       if reply.isTruncated { throw .form("truncated at max_new_tokens.instruction") }
       let text = try cleanProposal(raw, like: "", charactersMax: method.instructionCharactersMax)
-      if let (preamble, rest) = prompts.bootstrapText(for: reply.task),
-        isEcho(text, of: preamble + "\n" + rest)
-      {
-        throw .form("repeats the prompt")
-      }
+      let (preamble, rest) = prompts.bootstrapText(for: reply.task)
+      if isEcho(text, of: preamble + "\n" + rest) { throw .form("repeats the prompt") }
       try index.insert(text, of: [reply.image], as: InstructionID(Int64(number)))
       return FirstDecision(reply, .success(text))
     } catch {

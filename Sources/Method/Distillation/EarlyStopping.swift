@@ -10,21 +10,15 @@ private let gainMin = 0.02
 extension Collection<EvaluationScore> {
   /// The latest iteration whose student is not significantly worse than the one with the highest
   /// score; nil until the first iteration is evaluated.
-  ///
-  /// A run of 1.0 has no credits, and keeps the earliest student with the highest score.
   public func bestIteration(on set: Int) -> Int? {
     let scores = students(on: set)
     guard let top = scores.highest else { return nil }
-    guard scores.arePaired else { return top.iteration }
     return scores.last { $0.gainMax(over: top) >= 0 }?.iteration
   }
 
   /// Whether the last iterations, up to this one, are shown to have gained next to nothing.
-  ///
-  /// A run of 1.0 stops at the first iteration without a higher score.
   public func hasPlateaued(in iteration: Int, on set: Int) -> Bool {
     let scores = students(on: set).filter { $0.iteration <= iteration }
-    guard scores.arePaired else { return scores.highest?.iteration != iteration }
     guard let before = scores.dropLast(earlyStoppingPatience).highest else { return false }
     return scores.suffix(earlyStoppingPatience).allSatisfy { $0.gainMax(over: before) < gainMin }
   }
@@ -35,7 +29,6 @@ extension Collection<EvaluationScore> {
   }
 
   private var highest: EvaluationScore? { self.max { $0.correct < $1.correct } }
-  private var arePaired: Bool { allSatisfy { $0.credits != nil } }
 }
 
 extension EvaluationScore {

@@ -85,26 +85,15 @@ public struct Method: Hashable, Codable, Sendable {
   /// Maximum characters of a new instruction.
   public var instructionCharactersMax: Int
 
-  // The rest is not in the paper, and is nil in a run that 1.0 began.
+  // The rest is not in the paper.
 
   /// The most requests to teacher and augmentor together; nil for no limit. A task has its own.
   public var maxTeacherRequests: Int?
-  public var selection: SelectionRule? = .random
+  public var selection = SelectionRule.random
   /// Candidates that the student answers for each one that is selected; nil for the default.
   public var candidatesPerAnswer: Int?
   /// Whether the judge has to pass a `JudgeTrial`.
-  public var checksJudge: Bool? = true
-  private var revision: Int? = 1
-
-  /// Whether the run judges every instruction and sends no pilot requests, as 1.0 did.
-  public var isLegacy: Bool { revision == nil }
-
-  /// The method for a run that 1.0 began, which has to end with the same student.
-  public var legacy: Method {
-    var method = self
-    (method.revision, method.checksJudge, method.candidatesPerAnswer) = (nil, nil, nil)
-    return method
-  }
+  public var checksJudge = true
 
   public init(
     iterations: Int = 4, threshold: Double = 0.33, minNewInstructions: Int? = nil,
@@ -120,14 +109,6 @@ public struct Method: Hashable, Codable, Sendable {
     self.seed = seed
     self.turnsMax = turnsMax
     self.instructionCharactersMax = instructionCharactersMax
-  }
-
-  /// Renamed members are encoded under their names from 1.0.
-  private enum CodingKeys: String, CodingKey {
-    case iterations, threshold, rougeLMax, temperature, judgeAttempts, seed, turnsMax
-    case instructionCharactersMax, maxTeacherRequests, selection, candidatesPerAnswer
-    case checksJudge, revision
-    case minNewInstructions = "newQuestions"
   }
 }
 

@@ -12,7 +12,7 @@ public enum Pilot {
 extension Method {
   /// A random sample of the requests, in their order; nil if they are too few to need a pilot.
   public func pilot<Request>(of requests: [Request]) -> [Request]? {
-    if isLegacy || requests.count <= 2 * Pilot.size { return nil }
+    if requests.count <= 2 * Pilot.size { return nil }
     var random = SeededRandom(seed: seed, "pilot")
     return random.shuffled(Array(requests.indices)).prefix(Pilot.size).sorted().map { requests[$0] }
   }

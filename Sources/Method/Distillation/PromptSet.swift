@@ -7,13 +7,11 @@ public import Domain
 public struct PromptSet: Hashable, Codable, Sendable {
   /// `P` of eq. 2. May be empty.
   public var system: String
-  /// Nil in a run that 1.0 began, which sends the built-in system prompt to every model.
-  private var isSystemBuiltIn: Bool?
+  private var isSystemBuiltIn: Bool
   public var judge: PromptTemplate
   public var preference: PromptTemplate
   public var augmentor: PromptTemplate
-  /// Nil only in journals of comd 1.0.
-  public var bootstrap: PromptTemplate?
+  public var bootstrap: PromptTemplate
   /// Captioning instructions; never empty.
   public var captions: [String]
   /// Descriptions of task types; a type without one is described by its name.
@@ -21,15 +19,10 @@ public struct PromptSet: Hashable, Codable, Sendable {
 
   /// Uses the default texts, except for those given.
   ///
-  /// - Parameter isLegacy: whether the defaults are those of 1.0.
   /// - Throws: `PromptError` if a text is invalid for its role.
-  public init(replacing texts: [PromptRole: String] = [:], isLegacy: Bool = false)
-    throws(PromptError)
-  {
-    func text(_ role: PromptRole) -> String {
-      texts[role] ?? (isLegacy ? legacyPrompt(role) : defaultPrompt(role))
-    }
-    isSystemBuiltIn = isLegacy ? nil : texts[.system] == nil
+  public init(replacing texts: [PromptRole: String] = [:]) throws(PromptError) {
+    func text(_ role: PromptRole) -> String { texts[role] ?? defaultPrompt(role) }
+    isSystemBuiltIn = texts[.system] == nil
     system = trimmed(text(.system))
     judge = try PromptTemplate(text(.judge), role: .judge)
     try checkScale(text(.judge))
@@ -54,7 +47,7 @@ extension PromptSet {
   /// own template, here or behind an endpoint, has the default that the model was trained with.
   public func system(in template: ChatTemplate) -> String {
     let hasOwn = [ChatTemplate.ownName, ChatTemplate.messages.name].contains(template.name)
-    return hasOwn && isSystemBuiltIn == true ? "" : system
+    return hasOwn && isSystemBuiltIn ? "" : system
   }
 
   /// Builds the prompt for an answer: `T(V_k, X_k)` and `S(V_k, X_k)` of eq. 5.
@@ -120,15 +113,15 @@ extension PromptSet {
   }
 
   /// Builds the teacher's prompt for first instruction `turn` (from 0) about an image.
-  public func firstInstruction(
-    about image: Digest, turn: Int, in template: ChatTemplate
-  ) -> Prompt? {
-    bootstrapText(for: task(ofTurn: turn)).map { prompt($0, [image], $1, in: template) }
+  public func firstInstruction(about image: Digest, turn: Int, in template: ChatTemplate) -> Prompt
+  {
+    let (preamble, rest) = bootstrapText(for: task(ofTurn: turn))
+    return prompt(preamble, [image], rest, in: template)
   }
 
   /// The request for a first instruction: the text before the image, and the text after it.
-  func bootstrapText(for type: TaskType) -> (String, String)? {
-    bootstrap?.filled([.task: tasks[type] ?? type.name])
+  func bootstrapText(for type: TaskType) -> (String, String) {
+    bootstrap.filled([.task: tasks[type] ?? type.name])
   }
 
   /// Turns an image-caption pair into a single-turn conversation for projector pretraining: a

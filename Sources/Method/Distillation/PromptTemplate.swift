@@ -44,10 +44,7 @@ public enum Placeholder: String, Hashable, Codable, Sendable, CaseIterable {
   case task
   /// If omitted, images come before the text. Static text that precedes both this and `question` is
   /// served from the prefix cache.
-  case image = "picture"  // The raw value is stored in journals, and accepted as an alias.
-
-  /// The name between the braces.
-  var name: String { self == .image ? "image" : rawValue }
+  case image
 }
 
 /// An error in a user's prompt template.
@@ -78,9 +75,9 @@ public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .empty(let role): "the \(role.rawValue) prompt is empty: write its text"
     case .missing(let placeholder, let role):
-      "the \(role.rawValue) prompt lacks {\(placeholder.name)}: put it where the text belongs"
+      "the \(role.rawValue) prompt lacks {\(placeholder.rawValue)}: put it where the text belongs"
     case .repeated(let placeholder, let role):
-      "the \(role.rawValue) prompt has {\(placeholder.name)} more than once: keep one"
+      "the \(role.rawValue) prompt has {\(placeholder.rawValue)} more than once: keep one"
     case .unknown(let name, let role):
       "the \(role.rawValue) prompt has {\(name)}, which nothing fills in: \(allowed(in: role))"
     case .taskLine(let line, let text):
@@ -92,7 +89,7 @@ public enum PromptError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 
   private func allowed(in role: PromptRole) -> String {
-    let names = role.allowedPlaceholders.map { "{\($0.name)}" }
+    let names = role.allowedPlaceholders.map { "{\($0.rawValue)}" }
     return names.isEmpty
       ? "it has no placeholders, remove the braces" : "allowed are " + names.joined(separator: ", ")
   }
@@ -125,10 +122,7 @@ public struct PromptTemplate: Hashable, Codable, Sendable {
         rest = inner
         continue
       }
-      guard
-        let placeholder = role.allowedPlaceholders.first(where: {
-          $0.name == name || $0.rawValue == name
-        })
+      guard let placeholder = role.allowedPlaceholders.first(where: { $0.rawValue == name })
       else { throw .unknown(String(name), role) }
       guard !segments.contains(.placeholder(placeholder)) else {
         throw .repeated(placeholder, role)

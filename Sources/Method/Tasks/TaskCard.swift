@@ -11,6 +11,8 @@ public struct TaskCard: Hashable, Codable, Sendable {
   public static let fileName = "comd_task.json"
   private static let fileBytesMax = 16 << 20
 
+  /// Absent in the cards of comd 1.1, which have version 1.
+  private var formatVersion: Int? = 1
   private var prompt: String
   private var choices: [String]?
   private var schema: String?
@@ -20,6 +22,13 @@ public struct TaskCard: Hashable, Codable, Sendable {
   /// Whether the teacher's choices were calibrated; a fallback is asked in the same way.
   public var teacherCalibration: Bool
   public var validation: ConfidenceRecord
+
+  private enum CodingKeys: String, CodingKey {
+    case prompt, choices, schema, precision, validation
+    case formatVersion = "format_version"
+    case maxNewTokens = "max_new_tokens"
+    case teacherCalibration = "teacher_calibration"
+  }
 
   public init(
     _ task: ImageTask, precision: Precision, teacherCalibration: Bool, validation: ConfidenceRecord
@@ -43,10 +52,11 @@ public struct TaskCard: Hashable, Codable, Sendable {
       guard found[.type] as? FileAttributeType == .typeRegular,
         found[.size] as? Int ?? 0 <= fileBytesMax
       else { throw Invalid(description: "expected a file of at most \(fileBytesMax) bytes") }
-      let decoder = JSONDecoder()
-      decoder.keyDecodingStrategy = .convertFromSnakeCase
-      guard let card = try? decoder.decode(TaskCard.self, from: Data(contentsOf: file)) else {
+      guard let card = try? JSONDecoder().decode(TaskCard.self, from: Data(contentsOf: file)) else {
         throw Invalid(description: "it is unreadable or incomplete")
+      }
+      guard card.formatVersion ?? 1 == 1 else {
+        throw Invalid(description: "it was written by a newer version of comd")
       }
       return (card, try card.task())
     } catch {

@@ -145,7 +145,7 @@ struct ModelManifestTests {
     }
   }
 
-  @Test("is materialized as copies, which also replace the hard links of comd 1.0")
+  @Test("is materialized as copies, which also replace hard links to blobs")
   func copies() throws {
     let model = try modelFolder()
     try withFolder { folder in

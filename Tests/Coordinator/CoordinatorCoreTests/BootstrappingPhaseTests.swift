@@ -6,21 +6,20 @@ import Testing
 
 @Suite("The bootstrapping phase")
 struct BootstrappingPhaseTests {
-  private func input(images: [UInt64], stored: [FirstReply] = []) -> RunInput {
+  private func input(images: [UInt64]) -> RunInput {
     var input = testInput()
-    input.bootstrap = BootstrapPlan(images: images.map(digest), perImage: 1, stored: stored)
+    input.bootstrap = BootstrapPlan(images: images.map(digest), perImage: 1)
     return input
   }
 
   private func job(_ image: UInt64) -> JobKind { .firstInstruction(image: digest(image), turn: 0) }
 
-  @Test("requests no stored reply, and ends when the process has imported the instructions")
+  @Test("ends when the process has imported the instructions")
   func imported() {
-    let stored = FirstReply(image: digest(2), turn: 0, task: .detail, text: "Stored?")
-    var run = Conductor(instructions: 0, input: input(images: [1, 2, 3], stored: [stored])) {
+    var run = Conductor(instructions: 0, input: input(images: [1, 2, 3])) {
       $0.purpose == job(1) ? "" : "New?"
     }
-    #expect(run.jobs.map(\.purpose) == [job(1), job(3)])
+    #expect(run.jobs.map(\.purpose) == [job(1), job(2), job(3)])
     #expect(run.jobs.allSatisfy { $0.request.model == testInput().teacher })
     #expect(run.phases == [.bootstrapping])
     guard case .importInstructions(let decisions)? = run.requests.first, run.requests.count == 1
@@ -28,7 +27,7 @@ struct BootstrappingPhaseTests {
       Issue.record("\(run.requests)")
       return
     }
-    #expect(decisions.map(\.instruction) == [nil, "Stored?", "New?"])
+    #expect(decisions.map(\.instruction) == [nil, "New?", "New?"])
 
     run.perform(run.driver.handle(.prepared(testInput(), pool: testPool(2, 2))))
     #expect(run.phases.prefix(2) == [.bootstrapping, .pretraining])

@@ -85,6 +85,9 @@ struct Conductor {
             GenerationResult(
               text: text, tokens: [1], stop: .stopToken, promptTokens: 1, logprobs: [logprob]))
         }
+        if job.purpose.isFineTuning, let student = Digest(hex: text) {
+          report.outcome = .fineTuned(student: student)
+        }
         perform(driver.say(.reports([report]), alice))
       } else {
         perform(driver.fail(assignment, on: alice))
@@ -97,13 +100,12 @@ struct Conductor {
     case .buildDataset(let id):
       perform(driver.handle(.datasetBuilt(id, dataset: digest(5), samples: 1)))
     case .scoreEvaluation(let subject, let set, let iteration):
-      perform(
-        driver.handle(
-          .evaluationScored(
-            EvaluationScore(
-              subject: subject.rawValue, set: set, iteration: iteration, items: 100,
-              correct: scores.indices.contains(iteration) ? scores[iteration] : 1,
-              categories: []))))
+      let percent = scores.indices.contains(iteration) ? scores[iteration] : 1
+      var score = EvaluationScore(
+        subject: subject.rawValue, set: set, iteration: iteration, items: 200,
+        correct: 2 * percent, categories: [])
+      score.credits = (0..<score.items).map { $0 < score.correct ? 100 : 0 }
+      perform(driver.handle(.evaluationScored(score)))
     case .lookUp, .recall, .writeManifest, .finish, .fail, .startAgain, .importInstructions,
       .deliver:
       break

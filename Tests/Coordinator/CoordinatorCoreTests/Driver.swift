@@ -135,7 +135,7 @@ func testInput(captions: Bool = false, items: Int = 0) -> RunInput {
       : [
         EvaluationQuestions(
           name: "set",
-          items: (0..<items).map { EvaluationQuestion(image: nil, text: "item \($0)") },
+          items: (0..<items).map { EvaluationQuestion(images: [], text: "item \($0)") },
           sampling: RoleSampling(temperature: 0, maxTokens: 8))
       ])
 }

@@ -300,7 +300,7 @@ struct PhaseTests {
     #expect(driver.machine.phase == .fineTuning(iteration: 1))
   }
 
-  @Test("stops early when an iteration does not improve on the validation set")
+  @Test("stops early when two iterations do not improve on the validation set")
   func noGain() {
     func end(validation: Int?, _ scores: [Int]) -> (last: RunPhase?, Request?) {
       var input = testInput(items: 1)
@@ -311,10 +311,10 @@ struct PhaseTests {
       return (run.phases.dropLast().last, run.requests.last)
     }
     #expect(
-      end(validation: 0, [90, 40, 60, 60, 99])
+      end(validation: 0, [90, 60, 40, 60, 99])
         == (.evaluating(iteration: 3), .finish(.noGain(inIteration: 3))))
     #expect(
-      end(validation: 0, [0, 40, 41, 42, 30]) == (.assessing(iteration: 4), .finish(.allIterations))
+      end(validation: 0, [0, 40, 45, 50, 30]) == (.assessing(iteration: 4), .finish(.allIterations))
     )
     #expect(
       end(validation: nil, [0, 40, 30]) == (.assessing(iteration: 4), .finish(.allIterations)))
@@ -353,7 +353,7 @@ struct PhaseTests {
   @Test("evaluates the teacher once, the student and the blind student every time")
   func evaluation() {
     var input = testInput(items: 1)
-    input.evaluationSets[0].items[0] = EvaluationQuestion(image: digest(3), text: "item")
+    input.evaluationSets[0].items[0] = EvaluationQuestion(images: [digest(3)], text: "item")
     let run = Conductor(instructions: 1, input: input, reply: replies)
     func jobs(of wanted: EvaluationSubject) -> [Job] {
       run.jobs.filter {

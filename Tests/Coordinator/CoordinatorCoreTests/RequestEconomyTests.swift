@@ -80,7 +80,6 @@ struct RoleEconomyTests {
     #expect(all.count(of: .judge) == 48 + 40 + 40)
     #expect(all.pool.count == 140 && all.warnings.isEmpty)
     #expect(run(change: { $0.minNewInstructions = 69 }).count(of: .judge) == 48 + 140 + 40)
-    #expect(run(change: { $0 = $0.legacy }).count(of: .judge) == 140 + 280)
   }
 
   @Test(

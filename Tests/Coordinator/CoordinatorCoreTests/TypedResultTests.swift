@@ -13,7 +13,7 @@ struct TypedResultTests {
   }
 
   @Test(
-    "is confirmed only by the same logprobs, unless it is from 1.0 and has none",
+    "is confirmed only by the same logprobs, unless it has none",
     arguments: [([-1], 1), ([], 1), ([-1.0000001], 0)] as [([Float], Int)])
   func confirmation(logprobs: [Float], accepted: Int) throws {
     var driver = Driver(instructions: 1) { $0.verification = Verification(share: 1, seed: 1) }

@@ -46,13 +46,4 @@ struct RunEvaluationTests {
     #expect(teacher.text.hasPrefix("One?\nA. x") && teacher.answerPrefix == nil)
     #expect(teacher.choices == ["A", "B"])
   }
-
-  @Test("that 1.0 stored keeps its image and text, and gets no answer prefix")
-  func earlier() throws {
-    let question = EvaluationQuestion(image: Digest(words: (1, 2, 3, 4)), text: "Which?")
-    let stored = try JSONEncoder().encode(question)
-    let keys = try #require(try JSONSerialization.jsonObject(with: stored) as? [String: Any]).keys
-    #expect(keys.sorted() == ["image", "text"])
-    #expect(try JSONDecoder().decode(EvaluationQuestion.self, from: stored) == question)
-  }
 }

@@ -18,16 +18,17 @@ struct RunReportTests {
     func addIteration(_ iteration: Int, correct: Int) throws {
       let (training, blob) = (TrainingID(iteration: iteration), Digest(hashing: [1]))
       let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 1)
+      var score = EvaluationScore(
+        subject: "student", set: 0, iteration: iteration, items: 80, correct: 10 * correct,
+        categories: [])
+      score.credits = (0..<score.items).map { $0 < score.correct ? 100 : 0 }
       try store.commit([
         .trainingPlanned(
           TrainingPlan(
             training: training, model: blob, dataset: blob, recipe: recipe, stepsTotal: 1,
             checkpoint: nil)),
         .trainingFinished(TrainingExport(training: training, model: blob, weights: blob)),
-        .evaluated(
-          EvaluationScore(
-            subject: "student", set: 0, iteration: iteration, items: 8, correct: correct,
-            categories: [])),
+        .evaluated(score),
       ])
     }
     try addIteration(1, correct: 3)

@@ -217,8 +217,9 @@ struct FolderTests {
     try RunStore(folder: folder).close()
     let database = try Database(folder + "/run.sqlite")
     try database.execute("PRAGMA user_version = \(schemaVersion + 1)")
-    #expect(throws: StoreError.otherVersion(folder: folder)) { try RunStore(folder: folder) }
-    #expect(throws: StoreError.otherVersion(folder: folder)) { try RunStore(reading: folder) }
+    let error = StoreError.otherVersion(folder: folder, format: schemaVersion + 1)
+    #expect(throws: error) { try RunStore(folder: folder) }
+    #expect(throws: error) { try RunStore(reading: folder) }
     #expect(try database.count("PRAGMA user_version") == schemaVersion + 1)
   }
 }

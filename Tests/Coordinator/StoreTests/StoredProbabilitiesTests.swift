@@ -53,27 +53,6 @@ struct StoredProbabilitiesTests {
     #expect(try second.results(for: [address])[address] == result)
   }
 
-  @Test("are unknown in a database of 1.0, which a reader leaves unchanged and a writer migrates")
-  func earlier() throws {
-    let folder = try TemporaryFolder()
-    let (store, address) = try filled(folder.path("old"))
-    try store.write { db in
-      for (table, name) in addedColumns { try db.execute("ALTER TABLE \(table) DROP \(name)") }
-      try db.execute("PRAGMA user_version = \(oldestSchemaVersion)")
-    }
-    store.close()
-    let plain = GenerationResult(text: "a", tokens: [1, 2], stop: .stopToken, promptTokens: 3)
-    let reader = try RunStore(reading: folder.path("old"))
-    #expect(try reader.results(for: [address])[address] == plain)
-    #expect(try reader.read { try $0.count("PRAGMA user_version") } == oldestSchemaVersion)
-    let other = try RunStore(folder: folder.path("new"))
-    #expect(try other.importResults(from: folder.path("old")) == 3)
-    #expect(try other.results(for: [address])[address] == plain)
-    let migrated = try RunStore(folder: folder.path("old"))
-    #expect(try migrated.keep([digest(1): result]) == 1)
-    #expect(try reader.results(for: [address, digest(1)]) == [address: plain, digest(1): result])
-  }
-
   @Test(
     "are an error if they are damaged",
     // NaN, a positive value, one logprob for two tokens, a truncated list, a score of 0.

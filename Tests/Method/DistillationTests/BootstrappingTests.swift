@@ -36,8 +36,11 @@ struct BootstrappingTests {
     ])
   func echoes(text: String, isAdmitted: Bool) throws {
     let reply = FirstReply(image: imageDigest(1), turn: 0, task: .conversation, text: text)
-    let decisions = try admitFirstInstructions(
-      [reply], method: Method(), prompts: PromptSet(isLegacy: true))
+    let prompts = try PromptSet(replacing: [
+      .bootstrap: "Write a question. {task} It must be possible to answer it from the picture.",
+      .tasks: "conversation: what can be seen: things, their number, place, colour or actions",
+    ])
+    let decisions = admitFirstInstructions([reply], method: Method(), prompts: prompts)
     #expect(
       decisions.map(\.outcome) == [
         isAdmitted ? .success(text) : .failure(.form("repeats the prompt"))

@@ -85,11 +85,10 @@ struct EarlyStoppingTests {
 
 @Suite("The built-in system prompt")
 struct SystemPromptTests {
-  @Test("is not sent to a model that has its own template, unless 1.0 began the run")
+  @Test("is not sent to a model that has its own template")
   func own() throws {
     #expect(try PromptSet().system(in: .messages).isEmpty)
     #expect(try !PromptSet().system(in: .vicunaV1).isEmpty)
     #expect(try PromptSet(replacing: [.system: "Mine."]).system(in: .messages) == "Mine.")
-    #expect(try PromptSet(isLegacy: true).system(in: .messages).hasPrefix("A person shows"))
   }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import Executors
 import Foundation
 import Settings
+import Store
 
 struct Run: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -61,6 +62,9 @@ struct Run: AsyncParsableCommand {
   }
 
   func run() async throws {
+    for run in [folder, others.resultsFrom].compactMap(\.self) {
+      try RunStore.requireCurrentFormat(of: run)
+    }
     let config = try config ?? inPlaceOfSettings.write(into: folder)
     if preview, try ClusterSettings.load(file: config).task == nil {
       throw CommandError.usage("--preview needs a task: pass --prompt, or set `task:` in \(config)")

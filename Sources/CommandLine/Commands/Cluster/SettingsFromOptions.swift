@@ -143,8 +143,7 @@ struct SettingsFromOptions: ParsableArguments {
     if isServer {
       let saved = before?.endpoints[.teacher]
       let named = endpoint.teacherModel
-      let endpoint = try TeacherEndpoint(
-        url: teacher, key: endpoint.teacherApiKey, savedURL: saved?.url)
+      let endpoint = try TeacherEndpoint(url: teacher, key: endpoint.teacherApiKey)
       let served = try named ?? saved?.model ?? endpoint.servedModel()
       server = try [("endpoint", endpoint.url), ("model", served), ("api_key", endpoint.key)]
         .compactMap { key, value in try value.map { "\(key): \(try yamlString($0))" } }
@@ -173,7 +172,6 @@ struct SettingsFromOptions: ParsableArguments {
       text += isSmall ? smallBatches : fineTuning([])
     }
     if !isNew {
-      // Compared after parsing: comd 1.0 wrote the same settings under other names.
       guard try ClusterSettings.load(file: path) == ClusterSettings.parse(text, file: path) else {
         throw CommandError.usage(
           "\(path) has other settings than these options; pass `--config \(path)` to use them")

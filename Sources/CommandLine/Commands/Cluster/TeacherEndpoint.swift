@@ -13,14 +13,11 @@ struct TeacherEndpoint {
   /// `env:NAME` or `file:PATH`.
   let key: String?
 
-  /// - Parameter savedURL: the URL in the config file of a run that is resumed. comd 1.0 saved it
-  ///   with its secrets.
   /// - Throws: `KeyError` if the URL is invalid or a variable is not set.
-  init(url: String, key: String?, savedURL: String?) throws {
+  init(url: String, key: String?) throws {
     let isPlain = KeySource(written: url) == nil && RedactedURL(url).secrets.isEmpty
     self.url =
-      isPlain || url == savedURL
-      ? url : try Self.reference(to: url, of: "--teacher", as: "COMD_TEACHER_SECRET_URL")
+      isPlain ? url : try Self.reference(to: url, of: "--teacher", as: "COMD_TEACHER_SECRET_URL")
     self.key = try key.map {
       try Self.reference(to: $0, of: "--teacher-api-key", as: "COMD_TEACHER_API_KEY")
     }

@@ -29,7 +29,7 @@ struct ServerRequests: Encodable {
       settings.method.assessedCount(in: $0, cache: $1)
     }.reduce(0, +)
     let tested = min(inputs.questions, JudgeTrial.pairsRange.upperBound)
-    let isTested = settings.method.checksJudge == true && JudgeTrial.pairsRange.contains(tested)
+    let isTested = settings.method.checksJudge && JudgeTrial.pairsRange.contains(tested)
     // With no minimum, as in the paper, assume one variant of each initial instruction.
     let new =
       method.minNewInstructions == 0 && method.maxTeacherRequests == nil

@@ -77,7 +77,7 @@ struct TimeEstimate: Encodable, Equatable {
     }
   }
 
-  /// Renamed members are encoded under their names from 1.0.
+  /// The names in JSON, which other programs read.
   private enum CodingKeys: String, CodingKey {
     case bootstrapping, firstIteration, all
     case pretraining = "stage1"

@@ -17,9 +17,9 @@ extension RunMachine {
     switch purpose {
     case .firstInstruction(let image, let turn):
       // Sampled like the augmentor's instructions.
-      return settings.prompts.firstInstruction(
-        about: image, turn: turn, in: settings.teacherTemplate
-      ).map { request(purpose, model: input.teacher, prompt: $0, settings.augmentor) }
+      let prompt = settings.prompts.firstInstruction(
+        about: image, turn: turn, in: settings.teacherTemplate)
+      return request(purpose, model: input.teacher, prompt: prompt, settings.augmentor)
     case .teacherAnswer(let id):
       return state.pools[id].map { teacherAnswerRequest($0, of: input) }
     case .studentAnswer(let id, let iteration):

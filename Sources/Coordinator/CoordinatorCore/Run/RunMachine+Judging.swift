@@ -6,7 +6,7 @@ import Domain
 extension RunMachine {
   /// Empty if the judge is not tested.
   var judgePairs: [JudgeTrial.Pair] {
-    guard settings.method.checksJudge == true, settings.scores != .agreement else { return [] }
+    guard settings.method.checksJudge, settings.scores != .agreement else { return [] }
     return JudgeTrial.pairs(of: state.pools.cache, seed: settings.method.seed) { id in
       if case .text(let answer) = state.teacherAnswers[id] { answer } else { nil }
     }

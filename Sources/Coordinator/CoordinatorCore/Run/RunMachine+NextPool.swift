@@ -21,7 +21,7 @@ extension RunMachine {
     if case let unknown = margins.values.count(where: \.isInfinite), 2 * unknown > margins.count {
       effects.note(.marginsUnknown(unknown, of: margins.count))
     }
-    let selected = (settings.method.selection ?? .random).select(
+    let selected = settings.method.selection.select(
       input?.requestPlan?.perIteration ?? 0, margins: margins,
       seed: state.seeds.selection(iteration: iteration))
     state.pools.refresh(with: selected.map { state.candidates[$0] })
@@ -64,7 +64,7 @@ extension RunMachine {
   /// failed pilot it admits none: so few are not worth an iteration.
   mutating func admitProposals(_ iteration: Int, _ effects: inout Effects) {
     let proposals = state.proposals.values.sorted { $0.from < $1.from }
-    let isPilotFailed = !settings.method.isLegacy && proposals.count < state.sources.count
+    let isPilotFailed = proposals.count < state.sources.count
     let decisions: [Decision]
     if isPilotFailed {
       decisions = rejections(of: proposals, iteration)
@@ -78,7 +78,7 @@ extension RunMachine {
       effects.persist(.proposed(from: decision.from, iteration: iteration, decision.outcome))
     }
     let unusable = decisions.count - state.pools.tuning.count
-    if !settings.method.isLegacy, unusable >= 10, 2 * unusable > proposals.count {
+    if unusable >= 10, 2 * unusable > proposals.count {
       effects.note(.proposalsUnusable(unusable, of: proposals.count, isStopped: isPilotFailed))
     }
     persistPool(of: iteration + 1, &effects)

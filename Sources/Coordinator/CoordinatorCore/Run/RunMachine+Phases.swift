@@ -23,7 +23,6 @@ extension RunMachine {
     case .preparing: break
     case .bootstrapping:
       guard let plan = input.bootstrap else { break }
-      for reply in plan.stored { state.firstReplies[reply.job] = reply }
       enqueueBacklog(bootstrappingJobs(plan))
     case .pretraining:
       if input.hasPretraining {
@@ -220,7 +219,6 @@ extension RunMachine {
 
   /// Queues the jobs that depend on all earlier results of their phase.
   private mutating func enqueueNextStage() {
-    if settings.method.isLegacy { return }
     switch state.phase {
     case .bootstrapping: enqueueBacklog(input?.bootstrap.map(bootstrappingJobs) ?? [])
     case .checkingJudge: enqueueBacklog(state.judgeTrial.nextJobs(pairs: state.judgePairs.count))

@@ -137,7 +137,7 @@ public struct RunMachine: Sendable {
     guard self.input == nil, var restored else { return }
     self.input = input
     self.restored = nil
-    board.servers.expect((input.served ?? []) + [ExternalFineTuning.model])
+    board.servers.expect(input.served + [ExternalFineTuning.model])
     if !state.phase.hasPool, input.bootstrap == nil { importPool(pool, &effects) }
     if state.phase == .preparing { return }
     if state.phase == .bootstrapping {

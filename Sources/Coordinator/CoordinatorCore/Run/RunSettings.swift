@@ -2,8 +2,7 @@ public import ChatTemplates
 public import Distillation
 public import Domain
 
-/// All settings that a run's decisions depend on; the same after a restart. The journal has them as
-/// JSON, so older ones can be replayed only if a new field is optional.
+/// All settings that a run's decisions depend on; the same after a restart.
 public struct RunSettings: Hashable, Codable, Sendable {
   /// The run's name, which is sent to workers.
   public var run: String
@@ -49,8 +48,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
   /// The external command that fine-tunes the student on one worker; nil: built-in data-parallel
   /// training.
   public var fineTuningCommand: String?
-  /// Nil in runs of 1.0, which always ask the teacher.
-  public var answers: AnswerSource?
+  public var answers = AnswerSource.teacher
   /// Set if the run has one prompt for all images.
   public var task: TaskPrompts?
   /// The fewest steps of each training run; see `TrainingRecipe.extended`.
@@ -83,17 +81,6 @@ public struct RunSettings: Hashable, Codable, Sendable {
     self.timing = timing
     self.limits = limits
   }
-
-  /// Renamed members are encoded under their names from 1.0.
-  private enum CodingKeys: String, CodingKey {
-    case run, method, prompts, teacherTemplate, studentTemplate, judgeFormat, augmentorFormat
-    case teacherPrecision, studentPrecision, teacher, student, judge, augmentor, pretrain
-    case kernelSet, reuse, timing, limits, badRecordShare, scores, protocolVersion
-    case dependsOnKernels, verification, answers, task, minPretrainSteps, minFinetuneSteps
-    case finetune = "tune"
-    case hasExternalEngine = "hasOutsideAnswers"
-    case fineTuningCommand = "tuningCommand"
-  }
 }
 
 extension RunSettings {
@@ -108,7 +95,6 @@ extension RunSettings {
       && [method.judgeAttempts, method.turnsMax].allSatisfy(ClosedRange.attempts.contains)
       && ClosedRange.counts.contains(method.instructionCharactersMax)
       && Method.candidatesPerAnswerRange.contains(method.candidatesPerAnswer ?? 1)
-      && (method.isLegacy || self.prompts.bootstrap != nil)
   }
 }
 
@@ -262,8 +248,8 @@ public struct RunInput: Hashable, Codable, Sendable {
   public var augmentor: Digest?
   /// The model whose image tokens the student learns in pretraining, instead of captions.
   public var encoderTeacher: Digest?
-  /// Models that are served by endpoints; nil if there are none.
-  public var served: [Digest]?
+  /// Models that are served by endpoints.
+  public var served: [Digest] = []
   /// The first instructions that the teacher has to generate; nil once the run has instructions.
   public var bootstrap: BootstrapPlan?
   /// Nil if the run has no limit on requests.
@@ -293,15 +279,6 @@ public struct RunInput: Hashable, Codable, Sendable {
     self.hasPretraining = hasPretraining
     self.evaluationSets = evaluationSets
   }
-
-  /// Renamed members are encoded under their names from 1.0.
-  private enum CodingKeys: String, CodingKey {
-    case teacher, student, evaluationSets, judge, augmentor, encoderTeacher, served, bootstrap
-    case requestPlan
-    case hasPretraining = "hasCaptions"
-    case validation = "heldOut"
-    case freshImages = "freshPictures"
-  }
 }
 
 /// An evaluation set: questions with known answers, formatted as prompts.
@@ -319,36 +296,20 @@ public struct EvaluationQuestions: Hashable, Codable, Sendable {
 }
 
 public struct EvaluationQuestion: Hashable, Codable, Sendable {
-  private var image: Digest?
-  public var text: String
+  public var messages: [Message<Digest>]
   /// Prefilled at the start of the answer.
   public var answerPrefix: String?
   /// The answer is the most likely of these; nil: free-form generation.
   public var choices: [String]?
-  /// The prompt, unless it is a single user message with `image` before `text`.
-  public var explicitMessages: [Message<Digest>]?
-
-  public var messages: [Message<Digest>] {
-    explicitMessages ?? [.user(text, images: image.map { [$0] } ?? [])]
-  }
 
   public var images: [Digest] { messages.flatMap(\.images) }
+  /// As `Instruction.text`.
+  public var text: String { messages.question }
 
   /// The question with an instruction's prompt.
-  public init(_ instruction: Instruction) {
-    self.init(image: instruction.images.first, text: instruction.text)
-    if instruction.messages != messages { explicitMessages = instruction.messages }
-  }
+  public init(_ instruction: Instruction) { messages = instruction.messages }
 
-  public init(image: Digest?, text: String, choices: [String]? = nil) {
-    self.image = image
-    self.text = text
-    self.choices = choices
-  }
-
-  public init(images: [Digest], text: String, answerPrefix: String?) {
-    self.init(image: images.first, text: text)
-    if images.count > 1 { explicitMessages = [.user(text, images: images)] }
-    self.answerPrefix = answerPrefix
+  public init(images: [Digest], text: String, answerPrefix: String? = nil) {
+    (messages, self.answerPrefix) = ([.user(text, images: images)], answerPrefix)
   }
 }

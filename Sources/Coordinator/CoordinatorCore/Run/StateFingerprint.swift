@@ -22,7 +22,7 @@ public struct StateFingerprint: Hashable, Sendable {
   /// - Parameter run: the fingerprint that was recorded during the run.
   public func difference(fromRun run: StateFingerprint) -> String? {
     guard values.count == run.values.count, values.count == Self.names.count else {
-      return "the fingerprint is from a different release"
+      return "the fingerprint has another length"
     }
     for (name, (mine, its)) in zip(Self.names, zip(values, run.values)) where mine != its {
       return "\(name): \(its) in the run, \(mine) in the replay"
@@ -76,7 +76,7 @@ public struct EffectsHash: Hashable, Sendable {
     }
   }
 
-  /// - Parameter kind: any number that no other case below has. Journals depend on them.
+  /// - Parameter kind: any number that no other case below has.
   mutating func combine(_ kind: UInt64, _ word: UInt64 = 0, _ first: Int = 0, _ second: Int = 0) {
     func mix(_ word: UInt64) {
       // FNV-1a over words instead of bytes; the rotation carries high bits into the low ones.

@@ -1,0 +1,89 @@
+import CSQLite
+import Foundation
+import TestSupport
+import Testing
+
+@Suite("What comd 1.x wrote", .timeLimit(.minutes(5)))
+struct EarlierVersionTests {
+  /// Each file's content and time of modification, by name.
+  private func snapshot(of folder: String) throws -> [String: String] {
+    let files = FileManager.default
+    return try (files.subpathsOfDirectory(atPath: folder) + ["."]).reduce(into: [:]) {
+      let path = folder + "/" + $1
+      let date = try files.attributesOfItem(atPath: path)[.modificationDate] as? Date
+      let content = files.contents(atPath: path)?.base64EncodedString()
+      $0[$1] = "\(date?.timeIntervalSince1970 ?? 0) \(content ?? "")"
+    }
+  }
+
+  @Test("is refused by every command if it is a run, and left untouched")
+  func run() async throws {
+    let trial = try await TaskTrial(images: 60)
+    let (config, old, new) = (
+      try trial.config(), trial.folder.path("old"), trial.folder.path("new")
+    )
+    try FileManager.default.createDirectory(atPath: old, withIntermediateDirectories: true)
+    try trial.folder.write(
+      "old/report.json", #"{"run": "old", "finished": true, "iterations": []}"#)
+    var database: OpaquePointer?
+    try #require(sqlite3_open(old + "/run.sqlite", &database) == SQLITE_OK)
+    let schema = "PRAGMA journal_mode = WAL; CREATE TABLE facts (key); PRAGMA user_version = 18"
+    try #require(sqlite3_exec(database, schema, nil, nil, nil) == SQLITE_OK)
+    sqlite3_close(database)
+    let before = try snapshot(of: old)
+    let options = [
+      "--teacher", TaskTrial.models + "/teacher", "--student", TaskTrial.models + "/student",
+      "--images", trial.images, "--prompt", "what ?",
+    ]
+    let commands = [
+      ["run", "--config", config], ["run"] + options, ["coordinator", "--config", config],
+      ["data", "check", "--config", config], ["status"], ["report"], ["pause"], ["dashboard"],
+      ["show", "1"], ["backup", "--to", new],
+      ["export", "--model", TaskTrial.models + "/student", "--out", new],
+    ]
+    for arguments in commands.map({ $0 + ["--dir", old] }) + [
+      ["replay", old], ["report", "--compare", old, old],
+      ["run", "--config", config, "--dir", new, "--results-from", old],
+    ] {
+      let process = try ComdProcess(arguments, in: trial.folder.path, log: "info", reaction: nil)
+      let (end, said) = (await process.end(), await process.said().joined())
+      #expect(end.status != 0 && said.contains(" \(old) is a run of comd 1.x"), "\(arguments)")
+      #expect(try snapshot(of: old) == before, "\(arguments)")
+    }
+  }
+
+  @Test("still answers if it is a student, unlike one with a newer task card")
+  func student() async throws {
+    let trial = try await TaskTrial(images: 2)
+    let student = trial.folder.path("student")
+    try FileManager.default.copyItem(atPath: TaskTrial.models + "/student", toPath: student)
+    let card = """
+      {
+        "choices" : [
+          "sand",
+          "water"
+        ],
+        "max_new_tokens" : 256,
+        "precision" : "f32",
+        "prompt" : "what covers the ground ?",
+        "teacher_calibration" : true,
+        "validation" : {
+          "agreed" : [
+            0.875
+          ],
+          "disagreed" : [
+            0.5
+          ]
+        }
+      }
+      """
+    let predict = ["predict", student, trial.images, "--out"]
+    try trial.folder.write("student/comd_task.json", card)
+    try await trial.comd(more: predict + [trial.folder.path("answers.jsonl")])
+    let answers = try trial.lines("answers.jsonl").map { $0["answer"] as? String }
+    #expect(answers.count == 2 && answers.allSatisfy { $0 == "sand" || $0 == "water" })
+    try trial.folder.write("student/comd_task.json", #"{"format_version": 2,"# + card.dropFirst())
+    let newer = try await trial.comd(more: predict + [trial.folder.path("other.jsonl")], status: 1)
+    #expect(newer.log.contains("a newer version of comd"))
+  }
+}

@@ -1,0 +1,44 @@
+import ChatTemplates
+import Distillation
+import Domain
+import Settings
+import Testing
+
+@Suite("Pinned settings")
+struct PinnedSettingsTests {
+  private func values(_ targets: Set<AdaptedLayer>) -> [String: String] {
+    values { $0.finetune.adapters = LoRAConfig(targets: targets) }
+  }
+
+  private func values(after change: (inout ClusterSettings) -> Void) -> [String: String] {
+    var settings = ClusterSettings(
+      models: ModelsSettings(teacher: .teacher(path: "t"), student: .student(path: "s")),
+      data: DataSettings(instructions: "q", images: "i"))
+    change(&settings)
+    return settings.pinnedValues
+  }
+
+  @Test("do not depend on set order, which differs between processes")
+  func adapters() {
+    let all = (3...12).map { values(Set(minimumCapacity: 1 << $0).union(AdaptedLayer.allCases)) }
+    #expect(Set(all).count == 1 && values([.query]) != all[0])
+  }
+
+  @Test("have one key per value, so that adding a setting does not affect the others")
+  func keys() {
+    let before = values { _ in }
+    // Only keys present on both sides are compared.
+    func changed(by change: (inout ClusterSettings) -> Void) -> [String] {
+      values(after: change).filter { before[$0] != nil && before[$0] != $1 }.map(\.key)
+    }
+    #expect(changed { $0.finetune.batch += 1 } == ["finetune.batch_size"])
+    #expect(changed { $0.data.validationSize = 5 } == ["data.validation_size"])
+    #expect(
+      changed { $0.models.teacher.chatTemplate = .chatML } == ["models.teacher.chat_template"])
+    let set = EvaluationSettings(name: .exactMatch, path: "e")
+    #expect(changed { $0.evaluate = [set] } == ["evaluate"])
+    #expect(
+      values { $0.evaluate = [set] }["evaluate"]
+        != values { $0.evaluate = [set, set] }["evaluate"])
+  }
+}
