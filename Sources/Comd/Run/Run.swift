@@ -72,6 +72,7 @@ public struct Run: Sendable {
 
   package init(_ source: Source, folder: String, resultsFrom: String?, _ reporter: Reporter) throws {
     (self.folder, self.resultsFrom, self.reporter) = (folder, resultsFrom, reporter)
+    for run in [folder, resultsFrom].compactMap(\.self) { try RunStore.requireCurrentFormat(of: run) }
     let (settings, path): (ClusterSettings, String)
     switch source {
     case .options(let options):

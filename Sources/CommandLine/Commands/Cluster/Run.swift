@@ -3,6 +3,7 @@ import Comd
 import Executors
 import Foundation
 import Settings
+import Store
 
 struct RunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
