@@ -1,3 +1,4 @@
+import Distillation
 import Settings
 import TestSupport
 import Testing

@@ -61,7 +61,7 @@ struct CommandTests {
     #expect(blocks.count == 4)
     for block in blocks {
       let parts = block.components(separatedBy: " -->\n")
-      let command = try Comd.parseAsRoot(parts[0].split(separator: " ").map(String.init))
+      let command = try RootCommand.parseAsRoot(parts[0].split(separator: " ").map(String.init))
       let plan = try #require(command as? PlanTraining)
       #expect(try parts[1] == plan.tables() + "\n<!-- end", "`make docs` regenerates it")
     }

@@ -58,7 +58,7 @@ struct DefaultPrecisionTests {
       data: { instructions: a.json, images: . }
       """
     return try ClusterSettings.parse(text, file: folder.path("cluster.yaml"))
-      .withModels(of: folder.path("run"))
+      .withModels(of: folder.path("run"), terminal)
   }
 
   private func startRun() throws {

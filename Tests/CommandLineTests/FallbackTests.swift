@@ -161,8 +161,8 @@ struct FallbackTests {
     let port = try #require(
       await server.firstLine(containing: "serving")?.firstMatch(of: /:(\d+)\/v1/)?.1)
     let png = Data(calibrationImage(1).png())
-    func ask(after earlier: String = "") async throws -> String {
-      let url = "data:image/png;base64," + png.base64EncodedString()
+    func ask(after earlier: String = "", about image: Data? = nil) async throws -> String {
+      let url = "data:image/png;base64," + (image ?? png).base64EncodedString()
       let part = #"{"type": "image_url", "image_url": {"url": "\#(url)"}}"#
       let body = #"{"messages": [\#(earlier){"role": "user", "content": [\#(part)]}]}"#
       let reply = try await post(
@@ -178,7 +178,9 @@ struct FallbackTests {
     let system = #"{"role": "system", "content": "Be brief."},"#
     #expect(try await ask(after: system).contains("send no system prompt"))
     teacher.close()
-    #expect(try await ask().contains(#""fallback":"unavailable","source":"student""#))
+    #expect(try await ask().contains(#""task":{"source":"teacher"}"#), "it is in the ledger")
+    let other = try await ask(about: Data(calibrationImage(2).png()))
+    #expect(other.contains(#""fallback":"unavailable","source":"student""#))
   }
 
   @Test("warns once when it is much less confident than on its validation set")

@@ -44,8 +44,8 @@ struct SupportTests {
 
   @Test("numbers are abbreviated")
   func short() {
-    #expect(CommandLineTool.short(1_234.5) == "1234" || CommandLineTool.short(1_234.5) == "1235")
-    #expect(CommandLineTool.short(0.1234) == "0.123")
+    #expect(Comd.short(1_234.5) == "1234" || Comd.short(1_234.5) == "1235")
+    #expect(Comd.short(0.1234) == "0.123")
   }
 
   @Test("NO_COLOR and a dumb terminal are honored")

@@ -6,6 +6,7 @@ import Testing
 import Transformer
 
 @testable import ChatServer
+@testable import Inference
 
 @Suite("A member of a chat request")
 struct RequestMemberTests {

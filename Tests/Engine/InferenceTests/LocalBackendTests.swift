@@ -54,7 +54,8 @@ final class LocalBackendTests: Sendable {
 
   @Test("does not read an image again while its features are cached")
   func cachedFeatures() async throws {
-    let (backend, reads) = (try backend(), Mutex(0))
+    let backend = try backend()
+    let reads = Mutex(0)
     let counted = InputImage(name: "a", digest: image.digest) { [image] in
       reads.withLock { $0 += 1 }
       return try image.read()
