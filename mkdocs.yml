@@ -31,6 +31,7 @@ nav:
   - How-to guides:
       - tasks.md
       - Batch inference: predict.md
+      - Python and Swift: library.md
       - serving.md
       - endpoints.md
       - servers.md

@@ -20,4 +20,4 @@ END
 export TSAN_OPTIONS="suppressions=$PWD/.build-thread/suppressions"
 swift test "${common[@]}" -Xswiftc -DTHREAD_SANITIZER --sanitize=thread --scratch-path .build-thread \
   --filter '^(Kernels|Transformer|Transport|Store|CoordinatorRuntime|WorkerRuntime)Tests' \
-  --filter '^(BlobStore|Formats|PromptEncoding|HTTP|Endpoints|ChatServer|Dashboard)Tests'
+  --filter '^(BlobStore|Formats|PromptEncoding|HTTP|Endpoints|Inference|ChatServer|Dashboard)Tests'
