@@ -27,7 +27,7 @@ struct BenchEncoder: ParsableCommand {
 
   func run() throws {
     let (loaded, compute) = try options.computing.generating(model)
-    guard let encoder = ImageEncoder(loaded, on: compute), let processor = loaded.imageProcessor,
+    guard let encoder = ImageEmbedder(loaded, on: compute), let processor = loaded.imageProcessor,
       let vlm = loaded.vlm
     else { throw CommandError.usage("--model: \(model.model) has no vision encoder") }
     let pixels = try images.map {
@@ -48,7 +48,7 @@ struct BenchEncoder: ParsableCommand {
     let memory = peakMemoryBytes()
     var exact = tokens
     if options.computing.precision != .f32,
-      let reference = ImageEncoder(
+      let reference = ImageEmbedder(
         try Model.load(model.path, for: .generation(.f32, on: compute)), on: compute)
     {
       exact = try pixels.flatMap { try reference.tokens(of: $0).array }

@@ -62,7 +62,7 @@ public func addColumnSums(into sums: FloatBuffer, _ x: FloatBuffer, on compute: 
   runColumns(sums: sums, products: nil, x, nil, columns: sums.count, on: compute)
 }
 
-/// DINOv2's LayerScale: `y = x · s`, column by column; `y` may be `x` itself.
+/// LayerScale: `y = x · s`, column by column; `y` may be `x` itself.
 ///
 /// - Parameters:
 ///   - y: (T, C), overwritten.

@@ -6,7 +6,7 @@ internal import CKernels
 ///   - y: (T, C) row-major, overwritten; may be `x` itself.
 ///   - x: (T, C) row-major.
 ///   - weight: (C).
-///   - plus: added to each weight; 1 for Gemma, which stores weights minus 1.
+///   - plus: added to each weight; 1 for a model that stores weights minus 1.
 /// - Precondition: `x.count == y.count` and a multiple of `weight.count`.
 /// - Source: Zhang & Sennrich 2019, eq. 4.
 public func rmsNorm(

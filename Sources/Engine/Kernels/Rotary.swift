@@ -3,7 +3,7 @@ internal import Glibc
 
 /// Which two values of a head are rotated together.
 public enum RotaryPairing: Sendable {
-  /// Value i with value i + headSize/2: Hugging Face's Llama and Qwen2.
+  /// Value i with value i + headSize/2: Hugging Face's weights.
   case halfSplit
   /// Value 2i with value 2i + 1: the original paper, and GGUF's `llama`.
   case interleaved

@@ -16,7 +16,7 @@ extension OwnTemplate {
     isVisionLanguage = true
     placeholder = vlm.traits.placeholder ?? tokenizer.name(of: vlm.imageToken)
     textAroundImage = vlm.traits.textAroundImage
-    mayLackStopToken = vlm.architecture == .llava
+    mayLackStopToken = vlm.traits.mayLackStopToken
   }
 
   /// `probed()`, with an error that names the model at `path` and the remedy.

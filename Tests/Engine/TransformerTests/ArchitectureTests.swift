@@ -124,7 +124,7 @@ struct ArchitectureTests {
     let tower = try #require(
       VisionTower(golden.model, isPacked: true, compute: Compute(), arena: Arena()))
     let images = try golden.images.flatMap { Array(repeating: try $0.load(), count: 50) }
-    let grids = try images.map(tower.vlm.grid)
+    let grids = try images.map(tower.config.grid)
     let outputs = [true, false].map {
       tower.forward(images, grids: grids, keepsLayers: $0).output.array
     }

@@ -32,7 +32,7 @@ struct EncoderDistillerTests {
 
   /// The loss by its definition, from the models' inference path.
   private func naiveLoss(_ samples: [EncoderDistiller.Sample]) throws -> Double {
-    let encoders = try [student, teacher].map { try #require(ImageEncoder($0, on: compute)) }
+    let encoders = try [student, teacher].map { try #require(ImageEmbedder($0, on: compute)) }
     return try samples.reduce(0) { sum, sample in
       let tokens = try encoders[0].tokens(of: sample.student.load()).array.map(Double.init)
       let goal = try encoders[1].tokens(of: sample.teacher.load()).array.map(Double.init)

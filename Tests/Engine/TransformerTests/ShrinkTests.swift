@@ -22,7 +22,7 @@ struct ShrinkTests {
     let image = Image(width: 70, height: 30, pixels: (0..<6_300).map { UInt8($0 % 251) })
     let pixels = try #require(loaded.imageProcessor).pixelValues(of: image)
     #expect((pixels.tileCount, pixels.height, pixels.width) == (1, resolution, resolution))
-    let encoder = try #require(ImageEncoder(loaded, on: try Compute()))
+    let encoder = try #require(ImageEmbedder(loaded, on: try Compute()))
     #expect(try encoder.tokens(of: pixels).count == tokens * loaded.text.hiddenSize)
   }
 

@@ -1,6 +1,5 @@
 import ArgumentParser
 import Formats
-import Foundation
 import ModelTypes
 import Transformer
 
@@ -73,25 +72,11 @@ struct Assemble: ParsableCommand {
   /// The preprocessing from the tower's folder or, if it has none, that of its model family, at the
   /// requested size.
   private func imageProcessor() throws -> ImageProcessor {
-    let files = ["preprocessor_config.json", "processor_config.json"]
-    let isThere = files.contains { FileManager.default.fileExists(atPath: "\(vision)/\($0)") }
-    var processor =
-      isThere ? try ImageProcessor(folder: vision) : ImageProcessor(resize: .none, crop: nil)
-    if !isThere {
-      switch try towerConfig().family {
-      case .clip: break
-      case .dinov2, .internViT: (processor.kind, processor.normalization) = (.bit, .imageNet)
-      case .siglip, .qwen3VL: (processor.kind, processor.normalization) = (.siglip, .half)
-      }
+    if let own = try ImageProcessor.find(in: vision) { return imageSize.map(own.square) ?? own }
+    guard let usual = try towerConfig().family.imageProcessor else {
+      throw AssemblyError.noImageProcessor(folder: vision)
     }
-    if !isThere || imageSize != nil {
-      let side = imageSize ?? 224
-      let square = ImageProcessor.Size(height: side, width: side)
-      // SigLIP gets the whole image, resized to a square.
-      processor.resize = processor.kind == .siglip ? .exact(square) : .shortestEdge(side)
-      processor.crop = processor.kind == .siglip ? nil : square
-    }
-    return processor
+    return usual.square(side: imageSize ?? 224)
   }
 
   /// Embeddings per image after preprocessing; nil if images keep different sizes.

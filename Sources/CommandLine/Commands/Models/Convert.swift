@@ -65,7 +65,7 @@ struct Convert: ParsableCommand {
     if let imageSide {
       guard let limited = model.imageProcessor?.limited(toSide: imageSide) else {
         throw CommandError.usage(
-          "--image-side needs a model with dynamic resolution: SmolVLM, InternVL or Qwen3-VL")
+          "--image-side needs a model with dynamic resolution: see docs/models.md")
       }
       model.imageProcessor = limited
     }

@@ -7,8 +7,8 @@ struct Shrink: ParsableCommand {
     abstract: "Make a faster student: a lower image resolution, or fewer decoder layers.",
     discussion: """
       Writes a Hugging Face folder. With --resolution, the model sees each image as one tile of \
-      that size; half the resolution needs about a quarter of the work. SmolVLM, Gemma 3, \
-      InternVL and LLaVA are supported.
+      that size; half the resolution needs about a quarter of the work. The model's tiles must \
+      have a fixed size: docs/models.md lists the families.
 
       The result is inaccurate until its vision encoder is trained: by `pretrain.encoder_teacher`, \
       or with `finetune.trainable: all`. `comd run --resolution` shrinks and trains a student.

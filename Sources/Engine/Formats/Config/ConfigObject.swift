@@ -1,5 +1,8 @@
 import JSON
 
+/// Keys of a configuration file with their values, in the order in which they are written.
+typealias ConfigMembers = [(String, JSONValue)]
+
 /// An object of a configuration file, read key by key with defaults and limits.
 struct ConfigObject {
   let file: String
@@ -120,6 +123,19 @@ struct ConfigObject {
     return word
   }
 
+  /// The one of `known` that `model_type` names; `fallback` when absent.
+  func modelType<Member>(
+    among known: [Member], _ name: (Member) -> String, default fallback: Member
+  ) throws(FormatError) -> Member {
+    guard let type = try string("model_type") else { return fallback }
+    guard let member = known.first(where: { name($0) == type }) else {
+      throw failure(
+        "model_type", .unsupported(found: "\"\(type)\""),
+        expected: known.map(name).joined(separator: ", "))
+    }
+    return member
+  }
+
   /// A token id, nil when absent or null.
   func token(_ key: String) throws(FormatError) -> Int32? {
     guard value(key) != nil else { return nil }
@@ -143,6 +159,7 @@ struct ConfigObject {
 extension JSONValue {
   static func int(_ value: some BinaryInteger) -> JSONValue { .integer(Int64(value)) }
   static func integers(_ values: [Int]) -> JSONValue { .array(values.map(int)) }
+  static func token(_ id: Int32?) -> JSONValue { id.map(int) ?? .null }
 
   /// An integer, also when written like `4.0`.
   var integerValue: Int? {

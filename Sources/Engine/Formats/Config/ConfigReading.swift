@@ -16,14 +16,8 @@ extension ModelConfig {
 
   /// Adds end-of-sequence tokens.
   public mutating func endGeneration(at tokens: [Int32]) {
-    switch self {
-    case .decoder(var decoder):
-      decoder.endTokens = union(decoder.endTokens, tokens)
-      self = .decoder(decoder)
-    case .visionLanguage(var vlm):
-      vlm.decoder.endTokens = union(vlm.decoder.endTokens, tokens)
-      self = .visionLanguage(vlm)
-    case .vision: break
+    updateDecoder { decoder in
+      decoder.endTokens += tokens.filter { [known = decoder.endTokens] in !known.contains($0) }
     }
   }
 
@@ -31,10 +25,6 @@ extension ModelConfig {
   public init(json bytes: [UInt8], name: String) throws(FormatError) {
     self = try modelConfig(ConfigObject(file: name, json: parseJSON(bytes, file: name)))
   }
-}
-
-private func union(_ tokens: [Int32], _ more: [Int32]) -> [Int32] {
-  tokens + more.filter { !tokens.contains($0) }
 }
 
 /// Rejects checkpoints whose matrices are packed by bitsandbytes, GPTQ, AWQ, MLX and their like.
@@ -60,46 +50,32 @@ private func checkUnquantized(_ config: ConfigObject) throws(FormatError) {
 
 private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelConfig {
   try checkUnquantized(config)
-  let seeing = VisionLanguageArchitecture.allCases.map(\.rawValue).joined(separator: ", ")
-  let supported = "\(DecoderArchitecture.names), llava_next, \(seeing), \(towers), clip or siglip"
   let type = try config.string("model_type")
-  if let architecture = type.flatMap(DecoderArchitecture.init) {
+  if let architecture = DecoderArchitecture.all.first(where: { $0.name == type }) {
     return .decoder(try decoderConfig(config, architecture))
   }
-  if type == "gemma3", config.value("vision_config") == nil {
-    // Saved without its tower.
-    return .decoder(try decoderConfig(config.objectOrEmpty("text_config"), .gemma3))
-  }
-  if let architecture = type.flatMap(VisionLanguageArchitecture.init) {
+  if let architecture = VisionLanguageArchitecture.all.first(where: { $0.name == type }) {
+    if let decoder = architecture.decoderWithoutTower, config.value("vision_config") == nil {
+      return .decoder(try decoderConfig(config.objectOrEmpty("text_config"), decoder))
+    }
     return .visionLanguage(try visionLanguageConfig(config, architecture))
   }
-  switch type {
-  case "clip_vision_model", "dinov2", "siglip_vision_model":
-    return .vision(try visionConfig(config))
-  case "clip":
-    return .vision(try clipConfig(config.objectOrEmpty("vision_config")))
-  case "siglip":
-    return .vision(try clipConfig(config.objectOrEmpty("vision_config"), isSigLIP: true))
-  case "llava_next":
-    var vlm = try visionLanguageConfig(config, .llava)
-    let patches = vlm.tower.patchCount
-    guard vlm.tower.featureCount(patches: patches, vlm.featureSelection) == patches else {
-      throw config.failure(
-        "vision_feature_select_strategy",
-        .unsupported(found: "\"\(vlm.featureSelection.rawValue)\""),
-        expected: "patch features only: default, or full for a tower without a class token")
+  let supported =
+    (DecoderArchitecture.all.map(\.name) + VisionLanguageArchitecture.all.map(\.name)
+    + VisionFamily.all.map(\.modelType) + VisionFamily.all.compactMap(\.dualEncoderType))
+    .joined(separator: ", ")
+  guard let type else { throw config.failure("model_type", .missing, expected: supported) }
+  for family in VisionFamily.all {
+    if type == family.modelType { return .vision(try family.read(config)) }
+    if type == family.dualEncoderType {
+      return .vision(try family.read(config.objectOrEmpty("vision_config")))
     }
-    vlm.resolutions = try imageResolutions(config, tile: vlm.tower.imageSize)
-    return .visionLanguage(vlm)
-  case nil: throw config.failure("model_type", .missing, expected: supported)
-  case .some(let other):
-    var error = config.failure(
-      "model_type", .unsupported(found: "\"\(other)\""), expected: supported)
-    error.remedy =
-      "any model can be the teacher through an `endpoint:`, and an external `engine:` can "
-      + "run and fine-tune it; see docs/endpoints.md"
-    throw error
   }
+  var error = config.failure("model_type", .unsupported(found: "\"\(type)\""), expected: supported)
+  error.remedy =
+    "any model can be the teacher through an `endpoint:`, and an external `engine:` can "
+    + "run and fine-tune it; see docs/endpoints.md"
+  throw error
 }
 
 /// The sizes that a model may have, in config.json and in GGUF. Within them, no count of its
@@ -110,37 +86,16 @@ enum SizeLimits {
   static let rows = 1...1 << 24
   static let heads = 1...1_024
   static let headSize = 1...4_096
+  static let ropeBase = 1.0...1e12
+  static let mergeSide = 1...16
 }
 
-private let towers = "clip_vision_model, siglip_vision_model, dinov2"
-
-func visionConfig(_ config: ConfigObject) throws(FormatError) -> VisionConfig {
-  switch try config.string("model_type") {
-  case "dinov2": return try dinov2Config(config)
-  case "siglip_vision_model": return try clipConfig(config, isSigLIP: true)
-  case nil, "clip_vision_model": return try clipConfig(config)
-  case .some(let other):
-    throw config.failure(
-      "model_type", .unsupported(found: "\"\(other)\""), expected: towers)
-  }
+/// Reads the config of any standalone encoder, by its `model_type`.
+func visionConfig(
+  _ config: ConfigObject, default fallback: VisionFamily
+) throws(FormatError) -> VisionConfig {
+  try config.modelType(among: VisionFamily.all, \.modelType, default: fallback).read(config)
 }
-
-/// SigLIP's pooling head is ignored: language models do not read its output.
-/// - Source: transformers, `CLIPVisionConfig` and `SiglipVisionConfig`.
-private func clipConfig(_ config: ConfigObject, isSigLIP: Bool = false) throws(FormatError)
-  -> VisionConfig
-{
-  var defaults = siglipDefaults
-  if !isSigLIP {
-    (defaults.family, defaults.patchSize) = (.clip, 32)
-    (defaults.normEpsilon, defaults.activation) = (1e-5, .quickGELU)
-  }
-  return try visionConfig(config, defaults: defaults)
-}
-
-let siglipDefaults = VisionConfig(
-  family: .siglip, hiddenSize: 768, intermediateSize: 3072, layerCount: 12, headCount: 12,
-  imageSize: 224, patchSize: 16, normEpsilon: 1e-6, activation: .geluTanh)
 
 /// Reads the keys that most towers have.
 func visionConfig(_ config: ConfigObject, defaults: VisionConfig) throws(FormatError)
@@ -172,32 +127,9 @@ func visionConfig(_ config: ConfigObject, defaults: VisionConfig) throws(FormatE
       projectionSize: try config.integer("projection_dim", default: 512)))
 }
 
-/// - Source: transformers, `Dinov2Config`.
-private func dinov2Config(_ config: ConfigObject) throws(FormatError) -> VisionConfig {
-  if try config.bool("use_swiglu_ffn", default: false) {
-    throw config.failure(
-      "use_swiglu_ffn", .unsupported(found: "true"), expected: "a two-layer MLP")
-  }
-  let hidden = try config.integer("hidden_size", default: 768, in: SizeLimits.hidden)
-  return try checkedVision(
-    config,
-    VisionConfig(
-      family: .dinov2, hiddenSize: hidden,
-      intermediateSize: hidden * (try config.integer("mlp_ratio", default: 4, in: 1...64)),
-      layerCount: try config.integer("num_hidden_layers", default: 12, in: 1...10_000),
-      headCount: try config.integer("num_attention_heads", default: 12),
-      channelCount: try config.integer("num_channels", default: 3, in: 3...3),
-      imageSize: try config.integer("image_size", default: 224, in: 1...65_536),
-      patchSize: try config.integer("patch_size", default: 14, in: 1...65_536),
-      normEpsilon: try config.number("layer_norm_eps", default: 1e-6, in: 0...1),
-      activation: try config.word("hidden_act", default: .gelu, activations),
-      queryKeyValueBias: try config.bool("qkv_bias", default: true),
-      layerScaleInitial: try config.number("layerscale_value", default: 1, in: -1e6...1e6)))
-}
-
 let activations = "quick_gelu, gelu or gelu_pytorch_tanh"
 
-private func checkedVision(
+func checkedVision(
   _ config: ConfigObject, _ vision: VisionConfig
 ) throws(FormatError) -> VisionConfig {
   guard vision.hiddenSize % vision.headCount == 0 else {

@@ -1,13 +1,24 @@
+import JSON
 public import ModelTypes
 
-/// The families of decoders, by the `model_type` of their config.json.
-public enum DecoderArchitecture: String, Hashable, Sendable, CaseIterable {
-  case llama, mistral, qwen2, qwen3
-  case qwen3VL = "qwen3_vl_text"
-  case gemma3 = "gemma3_text"
+/// All that distinguishes one kind of decoder. The values are in `Families/`.
+public struct DecoderArchitecture: FamilyMember {
+  /// The `model_type` of its config.json.
+  public let name: String
+  /// Its class in `transformers`.
+  let className: String
+  public var traits = DecoderTraits()
+  let defaults: DecoderDefaults
+  /// The key of config.json that names `traits.gate`.
+  var activationKey = "hidden_act"
+  /// Reads its own keys of config.json, after those that all decoders have. It rejects features
+  /// that would change the results and are not implemented.
+  let read: @Sendable (ConfigObject, inout DecoderConfig) throws(FormatError) -> Void
+  /// Its own keys of config.json.
+  let members: @Sendable (DecoderConfig) -> ConfigMembers
+  public let gguf: GGUFArchitecture
 
-  /// All names, for error messages.
-  static let names = allCases.map(\.rawValue).joined(separator: ", ")
+  static let all = families.flatMap(\.decoders)
 }
 
 /// Properties that an architecture always has, whatever its configuration; Llama has none of them.
@@ -21,19 +32,6 @@ public struct DecoderTraits: Hashable, Sendable {
   /// Token embeddings are multiplied by √hiddenSize.
   public var scalesEmbedding = false
   public var gate = GateActivation.silu
-}
-
-extension DecoderArchitecture {
-  public var traits: DecoderTraits {
-    switch self {
-    case .llama, .mistral, .qwen2: DecoderTraits()
-    case .qwen3, .qwen3VL: DecoderTraits(normsQueriesAndKeys: true)
-    case .gemma3:
-      DecoderTraits(
-        normsAddOne: true, normsQueriesAndKeys: true, normsOutputs: true, scalesEmbedding: true,
-        gate: .geluTanh)
-    }
-  }
 }
 
 /// Which two elements of a head are rotated together by rotary embeddings.

@@ -1,8 +1,8 @@
 import JSON
 import ModelTypes
 
-/// The defaults of `transformers` that differ between architectures.
-private struct Defaults {
+/// The defaults of `transformers` for absent keys, where they differ between architectures.
+struct DecoderDefaults {
   var vocabulary = 32_000
   var hidden = 4096
   var intermediate = 11_008
@@ -18,31 +18,13 @@ private struct Defaults {
   var ends: [Int32] = []
   var pad: Int32?
   var ropeBase = 10_000.0
-
-  /// - Source: transformers, `LlamaConfig` and its like.
-  init(_ architecture: DecoderArchitecture) {
-    switch architecture {
-    case .llama: (begin, ends) = (1, [2])
-    case .mistral:
-      (intermediate, keyValueHeads, context) = (14_336, 8, 131_072)
-      (begin, ends) = (1, [2])
-    case .qwen2, .qwen3, .qwen3VL:
-      (vocabulary, intermediate, keyValueHeads, context) = (151_936, 22_016, 32, 32_768)
-      if architecture != .qwen2 { headSize = 128 }
-      if architecture == .qwen3VL { (context, ropeBase) = (128_000, 500_000) }
-    case .gemma3:
-      (vocabulary, hidden, intermediate, layers) = (262_208, 2304, 9216, 26)
-      (heads, keyValueHeads, headSize, context) = (8, 4, 256, 131_072)
-      (tied, begin, ends, pad, ropeBase) = (true, 2, [1], 0, 1_000_000)
-    }
-  }
 }
 
 func decoderConfig(
   _ config: ConfigObject, _ architecture: DecoderArchitecture
 ) throws(FormatError) -> DecoderConfig {
-  let defaults = Defaults(architecture)
-  try checkFeatures(config, architecture)
+  let defaults = architecture.defaults
+  try config.require(architecture.activationKey, .string(architecture.traits.gate.rawValue))
   let hidden = try config.integer("hidden_size", default: defaults.hidden, in: SizeLimits.hidden)
   let heads = try config.integer(
     "num_attention_heads", default: defaults.heads, in: SizeLimits.heads)
@@ -63,10 +45,6 @@ func decoderConfig(
   guard headSize % 2 == 0 else {
     throw config.failure("head_dim", .malformed(found: "\(headSize)"), expected: "an even number")
   }
-  // Mistral and Qwen2 do not have this key.
-  let attentionBias =
-    architecture != .mistral && architecture != .qwen2
-    ? try config.bool("attention_bias", default: false) : false
   let rope = try ropeConfig(config, base: defaults.ropeBase, headSize: headSize)
   let layers = try config.integer(
     "num_hidden_layers", default: defaults.layers, in: 1...10_000)
@@ -84,74 +62,31 @@ func decoderConfig(
     contextLength: try config.integer("max_position_embeddings", default: defaults.context),
     normEpsilon: try config.number("rms_norm_eps", default: 1e-6, in: 0...1),
     ropeBase: rope.base, ropeScaling: rope.scaling,
-    window: try slidingWindow(config, architecture, layers: layers),
-    queryScalar: architecture == .gemma3
-      ? try config.number("query_pre_attn_scalar", default: 256, in: 1e-6...1e9) : nil,
-    queryKeyValueBias: architecture == .qwen2 || attentionBias, attentionOutputBias: attentionBias,
-    feedForwardBias: architecture == .llama ? try config.bool("mlp_bias", default: false) : false,
+    queryKeyValueBias: false,
     tiedEmbedding: try config.bool("tie_word_embeddings", default: defaults.tied),
     beginToken: try token("bos_token_id", defaults.begin),
     endTokens: config.json.member("eos_token_id") == .null
       ? [] : try config.tokens("eos_token_id") ?? defaults.ends,
     padToken: try token("pad_token_id", defaults.pad))
-  if architecture == .qwen3VL { decoder.ropeSections = try ropeSections(config) }
+  try architecture.read(config, &decoder)
   return decoder
 }
 
-private func ropeSections(_ config: ConfigObject) throws(FormatError) -> [Int] {
-  let rope = try config.objectOrEmpty(ropeKey(config))
-  return try rope.integers("mrope_section", default: [24, 20, 20], in: 0...65_536, count: 3...3)
-}
-
-/// Rejects features that would change the results and are not implemented.
-private func checkFeatures(
-  _ config: ConfigObject, _ architecture: DecoderArchitecture
-) throws(FormatError) {
-  let key = architecture == .gemma3 ? "hidden_activation" : "hidden_act"
-  let expected = architecture.traits.gate.rawValue
-  if let activation = try config.string(key), activation != expected {
-    throw config.failure(
-      key, .unsupported(found: "\"\(activation)\""), expected: "\"\(expected)\"")
-  }
-  guard architecture == .gemma3 else { return }
-  for key in ["final_logit_softcapping", "attn_logit_softcapping"] {
-    guard let value = config.value(key) else { continue }
-    throw config.failure(key, .unsupported(found: value.kind), expected: "null")
-  }
-  if try config.bool("use_bidirectional_attention", default: false) {
-    throw config.failure(
-      "use_bidirectional_attention", .unsupported(found: "true"), expected: "false")
+extension DecoderConfig {
+  mutating func readAttentionBias(_ config: ConfigObject) throws(FormatError) {
+    queryKeyValueBias = try config.bool("attention_bias", default: false)
+    attentionOutputBias = queryKeyValueBias
   }
 }
 
-/// The layers with a sliding window: all of Mistral; those of Qwen from `max_window_layers` on, if
-/// it is enabled; all but every sixth of Gemma-3. For the last two, `layer_types` takes precedence.
-private func slidingWindow(
-  _ config: ConfigObject, _ architecture: DecoderArchitecture, layers: Int
-) throws(FormatError) -> SlidingWindow? {
-  let every = 0..<layers
-  let chosen: [Int]
-  switch architecture {
-  case .llama, .qwen3VL: return nil
-  case .mistral: chosen = Array(every)
-  case .qwen2, .qwen3:
-    guard try config.bool("use_sliding_window", default: false) else { return nil }
-    let first = try config.integer("max_window_layers", default: 28, in: 0...1 << 30)
-    chosen = try layerTypes(config, layers) ?? every.filter { $0 >= first }
-  case .gemma3:
-    let pattern = try config.integer("sliding_window_pattern", default: 6)
-    chosen = try layerTypes(config, layers) ?? every.filter { ($0 + 1) % pattern != 0 }
-  }
-  if chosen.isEmpty || config.json.member("sliding_window") == .null && architecture != .gemma3 {
-    return nil
-  }
-  return SlidingWindow(
-    size: try config.integer("sliding_window", default: 4096), layers: chosen,
-    ropeBase: architecture == .gemma3 ? try localRopeBase(config) : nil)
+/// The window of `sliding_window` in these layers; nil without layers, or if the key is null.
+func slidingWindow(_ config: ConfigObject, layers: [Int]) throws(FormatError) -> SlidingWindow? {
+  if layers.isEmpty || config.json.member("sliding_window") == .null { return nil }
+  return SlidingWindow(size: try config.integer("sliding_window", default: 4096), layers: layers)
 }
 
 /// The layers that `layer_types` marks as sliding; nil if the key is absent.
-private func layerTypes(_ config: ConfigObject, _ layers: Int) throws(FormatError) -> [Int]? {
+func slidingLayers(_ config: ConfigObject, of layers: Int) throws(FormatError) -> [Int]? {
   guard let value = config.value("layer_types") else { return nil }
   let kinds: [JSONValue: Bool] = [
     .string("sliding_attention"): true, .string("full_attention"): false,
@@ -166,34 +101,20 @@ private func layerTypes(_ config: ConfigObject, _ layers: Int) throws(FormatErro
   return (0..<layers).filter { kinds[names[$0]] ?? false }
 }
 
-/// Base of the rotary angles in Gemma-3's layers with a sliding window.
-private func localRopeBase(_ config: ConfigObject) throws(FormatError) -> Double {
-  let outer = try config.number("rope_local_base_freq", default: 10_000, in: ropeBases)
-  guard let rope = try config.object("rope_parameters")?.object("sliding_attention") else {
-    return outer
-  }
-  if let type = try rope.string("rope_type"), type != "default" {
-    throw rope.failure("rope_type", .unsupported(found: "\"\(type)\""), expected: "default")
-  }
-  return try rope.number("rope_theta", default: outer, in: ropeBases)
-}
-
-private func ropeKey(_ config: ConfigObject) -> String {
+func ropeKey(_ config: ConfigObject) -> String {
   config.value("rope_parameters") == nil ? "rope_scaling" : "rope_parameters"
 }
-
-private let ropeBases = 1.0...1e12
 
 /// Reads `rope_parameters` of transformers 5 (its `full_attention`, where layers differ), or
 /// `rope_theta` and `rope_scaling` of earlier versions.
 private func ropeConfig(
   _ config: ConfigObject, base fallback: Double, headSize: Int
 ) throws(FormatError) -> (base: Double, scaling: RopeScaling) {
-  let outer = try config.number("rope_theta", default: fallback, in: ropeBases)
+  let outer = try config.number("rope_theta", default: fallback, in: SizeLimits.ropeBase)
   guard var rope = try config.object(ropeKey(config)) else { return (outer, .none) }
   if let full = try rope.object("full_attention") { rope = full }
   return (
-    try rope.number("rope_theta", default: outer, in: ropeBases),
+    try rope.number("rope_theta", default: outer, in: SizeLimits.ropeBase),
     try ropeScaling(rope, headSize: headSize)
   )
 }

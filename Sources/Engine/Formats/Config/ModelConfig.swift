@@ -4,50 +4,43 @@ public import ModelTypes
 public enum ModelConfig: Hashable, Sendable {
   /// One of `DecoderArchitecture`: text only.
   case decoder(DecoderConfig)
-  /// `clip_vision_model`, `siglip_vision_model`, `dinov2`, the vision half of `clip` or `siglip`.
+  /// One of `VisionFamily`: a vision encoder on its own, or the vision half of a dual encoder.
   case vision(VisionConfig)
   /// One of `VisionLanguageArchitecture`: a vision tower, a projector and a decoder.
   case visionLanguage(VisionLanguageConfig)
-}
 
-/// The supported families of vision towers, named as in `transformers`.
-public enum VisionFamily: Hashable, Sendable, CaseIterable {
-  case clip, dinov2, siglip, internViT, qwen3VL
-
-  public var traits: VisionTraits {
+  /// Nil for a vision encoder.
+  public var decoder: DecoderConfig? {
     switch self {
-    case .clip: VisionTraits(hasInputNorm: true, hasPatchBias: false)
-    case .dinov2: VisionTraits(hasLayerScale: true, takesAnySize: true)
-    case .siglip: VisionTraits(classRows: 0)
-    case .internViT: VisionTraits(hasOutputNorm: false, hasLayerScale: true)
-    case .qwen3VL:
-      VisionTraits(
-        classRows: 0, hasOutputNorm: false, takesAnySize: true, interpolatesLinearly: true,
-        frames: 2, ropeBase: 10_000)
+    case .decoder(let decoder): decoder
+    case .visionLanguage(let vlm): vlm.decoder
+    case .vision: nil
     }
   }
-}
 
-/// How families of vision towers differ. The model code checks these traits, never the family.
-public struct VisionTraits: Hashable, Sendable {
-  /// Rows before the patches: 1 for the class token, or 0.
-  public var classRows = 1
-  /// A norm before the first layer.
-  public var hasInputNorm = false
-  /// A norm after the last layer.
-  public var hasOutputNorm = true
-  public var hasPatchBias = true
-  /// The output of each sublayer is scaled by a learned vector.
-  public var hasLayerScale = false
-  /// Images may have other sizes than `VisionConfig.imageSize`; the position table is
-  /// interpolated.
-  public var takesAnySize = false
-  /// That interpolation is bilinear with aligned corners, not bicubic.
-  public var interpolatesLinearly = false
-  /// The temporal patch size: an image is repeated for this many frames.
-  public var frames = 1
-  /// The base of 2D RoPE over a patch's row and column; nil: no RoPE.
-  public var ropeBase: Float?
+  /// Nil for a text-only model.
+  public var tower: VisionConfig? {
+    if case .vision(let tower) = self { tower } else { vlm?.tower }
+  }
+
+  public var vlm: VisionLanguageConfig? {
+    if case .visionLanguage(let vlm) = self { vlm } else { nil }
+  }
+
+  public var prefixes: TensorPrefixes { vlm?.architecture.prefixes ?? .standalone }
+
+  /// Changes the decoder's config, if the model has a decoder.
+  public mutating func updateDecoder(_ update: (inout DecoderConfig) -> Void) {
+    switch self {
+    case .decoder(var decoder):
+      update(&decoder)
+      self = .decoder(decoder)
+    case .visionLanguage(var vlm):
+      update(&vlm.decoder)
+      self = .visionLanguage(vlm)
+    case .vision: break
+    }
+  }
 }
 
 /// The shape of a vision transformer.
@@ -65,9 +58,9 @@ public struct VisionConfig: Hashable, Sendable {
   public var normEpsilon: Double
   public var activation: Activation
   public var queryKeyValueBias: Bool
-  /// DINOv2: the initial value of LayerScale.
+  /// The initial value of LayerScale.
   public var layerScaleInitial: Double
-  /// CLIP: width of the space shared with text; not used by LLaVA.
+  /// Width of the space shared with a text encoder; only kept to be saved again.
   public var projectionSize: Int
 
   public var traits: VisionTraits { family.traits }
@@ -103,11 +96,9 @@ public enum FeatureSelection: String, Hashable, Sendable {
 
 /// The layers between the vision tower and the decoder.
 public enum ProjectorKind: Hashable, Sendable {
-  /// One linear layer, as in the first LLaVA. Hugging Face's `llava` always has two layers: this is
-  /// written as `"mm_projector_type": "linear"` with `"projector_hidden_act": "linear"` and a
-  /// second layer that is the identity.
+  /// One linear layer.
   case linear
-  /// Linear, activation, linear: LLaVA-1.5.
+  /// Linear, activation, linear.
   case mlp(Activation)
 }
 
@@ -158,7 +149,7 @@ public struct VisionLanguageConfig: Hashable, Sendable {
     architecture: VisionLanguageArchitecture = .llava,
     tower: VisionConfig, projector: ProjectorConfig = ProjectorConfig(), decoder: DecoderConfig,
     imageToken: Int32, featureLayer: Int = -2, featureSelection: FeatureSelection = .patches,
-    imageTokenCount: Int, resolutions: [ImageProcessor.Size]? = nil
+    imageTokenCount: Int
   ) {
     self.architecture = architecture
     self.tower = tower
@@ -168,7 +159,6 @@ public struct VisionLanguageConfig: Hashable, Sendable {
     self.featureLayer = featureLayer
     self.featureSelection = featureSelection
     self.imageTokenCount = imageTokenCount
-    self.resolutions = resolutions
   }
 }
 
@@ -183,6 +173,14 @@ extension VisionConfig {
 }
 
 extension VisionLanguageConfig {
+  /// The architecture as `config.json` names it.
+  public var modelType: String { architecture.name }
+  public var prefixes: TensorPrefixes { architecture.prefixes }
+  /// For the feature layer, then for each of `deepstackLayers`.
+  public var projectorLayouts: [ProjectorLayout] {
+    (0..<featureLevels).map { architecture.projector(self, $0) }
+  }
+
   /// Layers of the tower whose outputs the decoder reads.
   public var featureLevels: Int { 1 + deepstackLayers.count }
   public var patchesPerFeature: Int { projector.mergeSide * projector.mergeSide }
@@ -203,7 +201,7 @@ extension VisionLanguageConfig {
   public func imageTokensMax(_ processor: ImageProcessor?) -> Int {
     if let markers = traits.markers {
       let (tiles, patches) = towerInputMax(processor)
-      return tiles * patches / patchesPerFeature + markers.countMax(tiles: tiles)
+      return tiles * patches / patchesPerFeature + markers.countMax(tiles)
     }
     guard let resolutions else { return imageTokenCount }
     let side = tower.imageSize / tower.patchSize

@@ -1,22 +1,36 @@
+/// How llama.cpp stores a decoder architecture.
+public struct GGUFArchitecture: Sendable {
+  /// `general.architecture`, which is also the prefix of the other keys.
+  public let name: String
+  /// The row order of the query and key weights in the file.
+  public var ropeStyle = RopeStyle.halfSplit
+  /// The default of `rope.freq_base`.
+  var ropeBase = 10_000.0
+  /// Reads its own keys, after those that all decoders have.
+  var read: @Sendable (GGUFFile, inout DecoderConfig) throws(FormatError) -> Void = { _, _ in }
+  /// Its own keys, without the prefix. It throws if llama.cpp would compute something else.
+  var metadata: @Sendable (DecoderConfig) throws(FormatError) -> [String: GGUFValue] = noOwnKeys
+}
+
+private func noOwnKeys(_ decoder: DecoderConfig) throws(FormatError) -> [String: GGUFValue] {
+  guard decoder.window == nil else {
+    throw notExported("a sliding window", expected: "none: llama.cpp would ignore it")
+  }
+  return [:]
+}
+
 extension GGUFFile {
   /// Reads the decoder's shape from the metadata.
   ///
-  /// `ropeStyle` describes the row order of `tensors`: interleaved for Llama. For
-  /// `huggingFaceTensors()` it is always half-split.
-  ///
-  /// Mistral's files give their architecture as llama and define no sliding window, as
-  /// llama.cpp does not compute one.
-  /// - Throws: `FormatError` for architectures other than llama, qwen2, qwen3, qwen3vl and
-  ///   gemma3.
+  /// `ropeStyle` describes the row order of `tensors`. For `huggingFaceTensors()` it is always
+  /// half-split. Of architectures that share their name in GGUF, the first in the registry is used.
+  /// - Throws: `FormatError` if the architecture is not supported.
   public func decoderConfig() throws(FormatError) -> DecoderConfig {
     let name = try string("general.architecture")
-    let architectures: [String: DecoderArchitecture] = [
-      "llama": .llama, "qwen2": .qwen2, "qwen3": .qwen3, "qwen3vl": .qwen3VL, "gemma3": .gemma3,
-    ]
-    guard let architecture = architectures[name] else {
+    guard let architecture = DecoderArchitecture.all.first(where: { $0.gguf.name == name }) else {
       var error = failure(
         "general.architecture", .unsupported(found: "\"\(name)\""),
-        expected: "llama, qwen2, qwen3, qwen3vl or gemma3")
+        expected: Set(DecoderArchitecture.all.map(\.gguf.name)).sorted().joined(separator: ", "))
       if name == "clip" { error.remedy = "this is an mmproj file: pass the language model's file" }
       throw error
     }
@@ -44,20 +58,15 @@ extension GGUFFile {
         "token_embd.weight", .malformed(found: "\(vocabulary) rows"), expected: "a row per token")
     }
     let layers = try integer("\(name).block_count", in: 1...10_000)
-    let isGemma = architecture == .gemma3
-    // The 27B model, recognised by its 62 layers, uses hidden size / heads, not the head size.
-    let scalar = isGemma && layers == 62 ? Double(hidden) / Double(heads) : Double(headSize)
     var config = DecoderConfig(
       architecture: architecture, vocabularySize: vocabulary, hiddenSize: hidden,
       intermediateSize: try integer("\(name).feed_forward_length", in: SizeLimits.rows),
       layerCount: layers, headCount: heads, keyValueHeadCount: keyValueHeads, headSize: headSize,
       contextLength: try integer("\(name).context_length", in: sizes),
       normEpsilon: try float("\(name).attention.layer_norm_rms_epsilon", default: nil),
-      ropeBase: try float("\(name).rope.freq_base", default: isGemma ? 1_000_000 : 10_000),
-      ropeStyle: architecture == .llama ? .interleaved : .halfSplit,
+      ropeBase: try float("\(name).rope.freq_base", default: architecture.gguf.ropeBase),
+      ropeStyle: architecture.gguf.ropeStyle,
       ropeScaling: try ropeScaling(name, headSize: headSize),
-      window: isGemma ? try gemmaWindow(name, layers: layers) : nil,
-      queryScalar: isGemma ? scalar : nil,
       queryKeyValueBias: tensors.contains("blk.0.attn_q.bias"),
       attentionOutputBias: tensors.contains("blk.0.attn_output.bias"),
       feedForwardBias: tensors.contains("blk.0.ffn_down.bias"),
@@ -65,37 +74,8 @@ extension GGUFFile {
       beginToken: try token("tokenizer.ggml.bos_token_id"),
       endTokens: try token("tokenizer.ggml.eos_token_id").map { [$0] } ?? [],
       padToken: try token("tokenizer.ggml.padding_token_id"))
-    if architecture == .qwen3VL { config.ropeSections = try ropeSections(name) }
+    try architecture.gguf.read(self, &config)
     return config
-  }
-
-  private func ropeSections(_ name: String) throws(FormatError) -> [Int] {
-    let key = "\(name).rope.dimension_sections"
-    guard case .integers(let sections) = metadata[key], sections.count >= 3,
-      sections.allSatisfy({ $0 >= 0 && $0 <= 65_536 })
-    else {
-      throw failure(
-        key, metadata[key].map { .malformed(found: $0.kind) } ?? .missing,
-        expected: "the numbers of frequencies for time, row and column")
-    }
-    return sections.prefix(3).map { Int($0) }
-  }
-
-  /// All layers but every sixth have a sliding window, unless the file says otherwise.
-  /// - Source: llama.cpp, `llama_model::load_hparams`.
-  private func gemmaWindow(_ name: String, layers: Int) throws(FormatError) -> SlidingWindow? {
-    let key = "\(name).attention.sliding_window_pattern"
-    let sliding: [Int]
-    if case .bools(let kinds) = metadata[key], kinds.count >= layers {
-      sliding = (0..<layers).filter { kinds[$0] }
-    } else {
-      let pattern = try integer(key, default: 6, in: 1...10_000)
-      sliding = (0..<layers).filter { ($0 + 1) % pattern != 0 }
-    }
-    if sliding.isEmpty { return nil }
-    return SlidingWindow(
-      size: try integer("\(name).attention.sliding_window", in: 1...1 << 30), layers: sliding,
-      ropeBase: try float("\(name).rope.freq_base_swa", default: 10_000))
   }
 
   /// The tensor with the divisors of the rotary frequencies in files of Llama 3.1.

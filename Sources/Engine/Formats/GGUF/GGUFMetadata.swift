@@ -3,7 +3,7 @@ import ModelTypes
 // The keys that llama.cpp reads, from a model's configuration.
 
 extension GGUFValue {
-  fileprivate static func int(_ value: some BinaryInteger) -> GGUFValue { .integer(Int64(value)) }
+  static func int(_ value: some BinaryInteger) -> GGUFValue { .integer(Int64(value)) }
 }
 
 extension [String: GGUFValue] {
@@ -12,23 +12,13 @@ extension [String: GGUFValue] {
   }
 }
 
-private func notExported(_ found: String, expected: String) -> FormatError {
+func notExported(_ found: String, expected: String) -> FormatError {
   FormatError(
     file: "GGUF", subject: "the model", problem: .unsupported(found: found), expected: expected,
     remedy: "use it as a Hugging Face folder, which transformers and `comd serve` can load")
 }
 
 extension DecoderConfig {
-  /// The architecture as llama.cpp names it.
-  public var ggufArchitecture: String {
-    switch architecture {
-    case .llama, .mistral: "llama"
-    case .qwen2, .qwen3: architecture.rawValue
-    case .qwen3VL: "qwen3vl"
-    case .gemma3: "gemma3"
-    }
-  }
-
   /// The divisors of the rotary frequencies, if they are a tensor of the file.
   public var ggufRopeDivisors: [Double]? {
     switch ropeScaling {
@@ -55,31 +45,17 @@ extension DecoderConfig {
       own["rope.dimension_sections"] = .integers(ropeSections.map { Int64($0) } + [0])
       own["n_deepstack_layers"] = .int(deepstackLayers)
     }
-    if let window {
-      let pattern = (2...layerCount + 1).first { step in
-        window.layers == (0..<layerCount).filter { ($0 + 1) % step != 0 }
-      }
-      guard let base = window.ropeBase, let pattern else {
-        throw notExported("a sliding window", expected: "none, or that of Gemma 3")
-      }
-      own["attention.sliding_window"] = .int(window.size)
-      own["attention.sliding_window_pattern"] = .int(pattern)
-      own["rope.freq_base_swa"] = .float(base)
-    }
-    if let queryScalar, queryScalar != Double(layerCount == 62 ? hiddenSize / headCount : headSize)
-    {
-      throw notExported("query_pre_attn_scalar \(queryScalar)", expected: "that of Gemma 3")
-    }
+    own.merge(try architecture.gguf.metadata(self)) { $1 }
     var all = try tokenizer.ggufMetadata(self).under("tokenizer.ggml")
     all["tokenizer.chat_template"] = tokenizer.chatTemplate.map(GGUFValue.string)
-    all["general.architecture"] = .string(ggufArchitecture)
-    return all.merging(own.under(ggufArchitecture)) { $1 }
+    all["general.architecture"] = .string(architecture.gguf.name)
+    return all.merging(own.under(architecture.gguf.name)) { $1 }
   }
 }
 
 extension Tokenizer {
   fileprivate func ggufMetadata(_ text: DecoderConfig) throws(FormatError) -> [String: GGUFValue] {
-    let expected = "BPE with the pre-tokenizer of GPT-2, SmolLM, Qwen, Llama or Gemma"
+    let expected = "SentencePiece BPE, or byte-level BPE with a pre-tokenizer that llama.cpp has"
     guard case .bytePair(let model) = model else {
       throw notExported("a word-level tokenizer", expected: expected)
     }
@@ -87,7 +63,7 @@ extension Tokenizer {
     let types = ggufTypes(ids)
     let tokens = zip(ids, types).map { id, type in
       let text = name(of: id) ?? "[PAD\(id)]"
-      // llama.cpp matches and prints these verbatim, such as Gemma's runs of spaces.
+      // llama.cpp matches and prints these verbatim, such as runs of spaces.
       return type == .userDefined && !isByteLevel ? text.replacing("▁", with: " ") : text
     }
     var own: [String: GGUFValue] = [
@@ -170,15 +146,12 @@ extension VisionLanguageConfig {
   }
 
   /// For the file with tower and projector, `mmproj`.
-  /// - Throws: `FormatError` for LLaVA.
+  /// - Throws: `FormatError` if the architecture is not exported to GGUF.
   public func ggufMetadata(_ processor: ImageProcessor) throws(FormatError) -> [String: GGUFValue] {
-    let type: String
-    switch architecture {
-    case .idefics3, .smolvlm: type = "idefics3"
-    case .gemma3, .internvl: type = architecture.rawValue
-    case .qwen3VL: type = "qwen3vl_merger"
-    case .llava:
-      throw notExported(modelType, expected: "SmolVLM, Gemma 3, InternVL, Qwen3-VL or a text model")
+    guard let type = architecture.ggufProjectorType else {
+      let exported = VisionLanguageArchitecture.all.filter { $0.ggufProjectorType != nil }
+      throw notExported(
+        modelType, expected: exported.map(\.name).joined(separator: ", ") + " or a text model")
     }
     var own: [String: GGUFValue] = [
       "image_size": .int(tower.imageSize), "patch_size": .int(tower.patchSize),

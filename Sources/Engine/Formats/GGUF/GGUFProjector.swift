@@ -45,7 +45,7 @@ public struct GGUFProjector: Sendable {
         case .visionLanguage(var vlm) = try ModelConfig(json: Array(json.utf8), name: path),
         vlm.decoder.hiddenSize == text.hiddenSize, vlm.decoder.layerCount == text.layerCount,
         vlm.decoder.vocabularySize == text.vocabularySize,
-        vlm.decoder.ggufArchitecture == text.ggufArchitecture
+        vlm.decoder.architecture.gguf.name == text.architecture.gguf.name
       else { continue }
       // The language model's file has room for only one of them.
       let ends = vlm.decoder.endTokens

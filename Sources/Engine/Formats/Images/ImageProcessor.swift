@@ -9,7 +9,7 @@ public struct PixelValues: Hashable, Sendable {
   public var values: [Float]
   /// The tiles, line by line, and the whole image as one more.
   public var tileCount: Int
-  /// LLaVA-NeXT, where the whole image comes first: its size before it was cut into tiles.
+  /// With `resolutions`, where the whole image comes first: its size before it was cut into tiles.
   public var imageSize: ImageProcessor.Size?
   /// With a `TileRule`, where the whole image comes last: the numbers of tiles down and across.
   /// Nil if there is only the whole image.
@@ -33,18 +33,28 @@ public struct PixelValues: Hashable, Sendable {
 /// Turns images into pixel values: resize, centre crop, rescale, normalise. The results are those
 /// of `transformers` with Pillow.
 public struct ImageProcessor: Hashable, Sendable {
-  /// The class of `transformers` that the saved file names; each has its own defaults.
-  public enum Kind: String, Hashable, Sendable, CaseIterable {
-    case clip = "CLIPImageProcessor"
-    case bit = "BitImageProcessor"
-    case siglip = "SiglipImageProcessor"
-    case llavaNext = "LlavaNextImageProcessor"
-    case idefics3 = "Idefics3ImageProcessor"
-    case smolvlm = "SmolVLMImageProcessor"
-    case gemma3 = "Gemma3ImageProcessor"
-    case internvl = "GotOcr2ImageProcessor"
-    case qwen = "Qwen2VLImageProcessor"
+  /// The class of `transformers` that the saved file names, with its defaults for absent keys. The
+  /// values are in `Families/`.
+  public struct Kind: FamilyMember {
+    /// `image_processor_type`, without the suffix of a backend.
+    public let name: String
+    /// The `feature_extractor_type` of older files.
+    var formerName: String?
+    var filter = ResampleFilter.bicubic
+    /// It crops the center of an image, instead of stretching the whole image.
+    var crops = false
+    let normalization: Normalization
+    /// `do_pad` pads only batches, to the image with the most tiles; one image needs none.
+    var padsBatches = false
+    /// It tiles images by `resolutions`.
+    var hasResolutions = false
+    /// Nil: `size` is a shortest edge, or a height and a width, and there is no `TileRule`.
+    var readSizes: (@Sendable (ConfigObject) throws(FormatError) -> SizeRules)?
+
+    static let all = families.flatMap(\.processors)
   }
+
+  typealias SizeRules = (resize: Resize, tiles: TileRule?)
 
   public struct Size: Hashable, Sendable {
     public var height: Int
@@ -76,13 +86,13 @@ public struct ImageProcessor: Hashable, Sendable {
   public var rescaleFactor: Double?
   /// Applied to rescaled values, per channel; nil: no normalisation.
   public var normalization: Normalization?
-  /// LLaVA-NeXT: an image is fitted into the best of these sizes and cut into tiles of the size
+  /// AnyRes: an image is fitted into the best of these sizes and cut into tiles of the size
   /// `crop`, of which they are multiples. Nil: one tile.
   public var resolutions: [Size]?
   /// How other models cut the resized image into tiles; nil: they do not.
   public var tileRule: TileRule?
 
-  /// LLaVA-NeXT's defaults, for tiles of 336 pixels.
+  /// The default `resolutions`, for tiles of 336 pixels.
   public static let usualResolutions = [
     (336, 672), (672, 336), (672, 672), (1008, 336), (336, 1008),
   ]
@@ -101,10 +111,10 @@ public struct ImageProcessor: Hashable, Sendable {
     /// For CLIP's training images.
     public static let clip = Normalization(
       mean: [0.48145466, 0.4578275, 0.40821073], deviation: [0.26862954, 0.26130258, 0.27577711])
-    /// For ImageNet; DINOv2 uses it.
+    /// For ImageNet.
     public static let imageNet = Normalization(
       mean: [0.485, 0.456, 0.406], deviation: [0.229, 0.224, 0.225])
-    /// Maps 0…1 to −1…1; SigLIP uses it.
+    /// Maps 0…1 to −1…1.
     public static let half = Normalization(mean: [0.5, 0.5, 0.5], deviation: [0.5, 0.5, 0.5])
   }
 

@@ -31,23 +31,20 @@ extension ImageProcessor {
     let typeKey =
       config.value("image_processor_type") == nil
       ? "feature_extractor_type" : "image_processor_type"
-    let type = try config.string(typeKey) ?? Kind.clip.rawValue
-    let known = Kind.allCases.first {
-      [$0.rawValue, $0.rawValue + "Fast", $0.rawValue + "Pil"].contains(type)
+    let type = try config.string(typeKey) ?? Kind.clip.name
+    let known = Kind.all.first {
+      [$0.name, $0.name + "Fast", $0.name + "Pil", $0.formerName].contains(type)
     }
-    guard let kind = type == "CLIPFeatureExtractor" ? .clip : known else {
+    guard let kind = known else {
       throw config.failure(
         typeKey, .unsupported(found: "\"\(type)\""),
-        expected: "one of " + Kind.allCases.map(\.rawValue).joined(separator: ", "))
+        expected: "one of " + Kind.all.map(\.name).joined(separator: ", "))
     }
     self.kind = kind
-    // These pad only batches, to the image with the most tiles; one image needs none.
-    if ![.llavaNext, .idefics3, .smolvlm].contains(kind) {
-      try config.require("do_pad", .bool(false))
-    }
+    if !kind.padsBatches { try config.require("do_pad", .bool(false)) }
     try config.require("do_pan_and_scan", .bool(false))
     (resize, tileRule) = try sizeRules(config, kind)
-    let number = try config.integer("resample", default: kind.defaults.filter.rawValue, in: 0...5)
+    let number = try config.integer("resample", default: kind.filter.rawValue, in: 0...5)
     guard let filter = ResampleFilter(rawValue: number) else {
       throw config.failure(
         "resample", .unsupported(found: "\(number)"),
@@ -55,13 +52,13 @@ extension ImageProcessor {
     }
     self.filter = filter
     crop =
-      try config.bool("do_center_crop", default: kind.defaults.crops) ? try cropSize(config) : nil
-    resolutions = kind == .llavaNext ? try tileResolutions(config, resize, crop) : nil
+      try config.bool("do_center_crop", default: kind.crops) ? try cropSize(config) : nil
+    resolutions = kind.hasResolutions ? try tileResolutions(config, resize, crop) : nil
     rescaleFactor =
       try config.bool("do_rescale", default: true)
       ? try config.number("rescale_factor", default: 1.0 / 255, in: 1e-9...1e9) : nil
     let normalizes = try config.bool("do_normalize", default: true)
-    let usual = kind.defaults.normalization
+    let usual = kind.normalization
     normalization =
       normalizes
       ? Normalization(
@@ -85,7 +82,7 @@ extension ImageProcessor {
       ])
     }
     var members: [(String, JSONValue)] = [
-      ("image_processor_type", .string(kind.rawValue)), ("do_convert_rgb", .bool(true)),
+      ("image_processor_type", .string(kind.name)), ("do_convert_rgb", .bool(true)),
       ("do_resize", .bool(resize != .none || tileRule != nil)),
       ("resample", .integer(Int64(filter.rawValue))),
     ]
@@ -129,64 +126,28 @@ extension ImageProcessor {
   }
 }
 
-extension ImageProcessor.Kind {
-  fileprivate var defaults:
-    (filter: ResampleFilter, crops: Bool, normalization: ImageProcessor.Normalization)
-  {
-    switch self {
-    case .clip, .bit, .llavaNext: (.bicubic, true, .clip)
-    case .siglip: (.bicubic, false, .half)
-    case .idefics3, .smolvlm: (.lanczos, false, .half)
-    case .gemma3: (.bilinear, false, .half)
-    case .internvl, .qwen: (.bicubic, false, .clip)
-    }
-  }
-}
-
 private func sizeRules(
   _ config: ConfigObject, _ kind: ImageProcessor.Kind
-) throws(FormatError) -> (ImageProcessor.Resize, TileRule?) {
-  func size(_ key: String, _ fallback: Int, in allowed: ClosedRange<Int>) throws(FormatError) -> Int
-  {
-    try config.require("do_resize", .bool(true))
-    return try config.objectOrEmpty("size").integer(key, default: fallback, in: allowed)
-  }
-  switch kind {
-  case .clip, .bit, .llavaNext, .siglip, .gemma3:
-    guard try config.bool("do_resize", default: true) else { return (.none, nil) }
-    let isSquare = !kind.defaults.crops && config.value("size") == nil
-    return (isSquare ? .exact(.init(height: 224, width: 224)) : try resizeRule(config), nil)
-  case .idefics3, .smolvlm:
-    let edge = try config.objectOrEmpty("max_image_size").integer(
-      "longest_edge", default: 364, in: 1...4096)
-    let splits = try config.bool("do_image_splitting", default: true)
-    return (
-      .longestEdge(try size("longest_edge", 1456, in: 1...min(4096, 16 * edge))),
-      splits ? .covering(edge: edge) : .whole(edge: edge)
-    )
-  case .internvl:
-    // InternVL's processor cuts tiles, whatever `crop_to_patches` says.
-    let edge = try size("height", 384, in: 1...1024)
-    _ = try size("width", 384, in: edge...edge)
-    let least = try config.integer("min_patches", default: 1, in: 1...64)
-    let most = try config.integer("max_patches", default: 12, in: least...64)
-    return (.none, .closestRatio(edge: edge, tiles: least...most))
-  case .qwen:
-    // In spite of their names, both "edges" are numbers of pixels.
-    let all = 1...Image.pixelsMax
-    let most = try config.integer(
-      "max_pixels", default: size("longest_edge", 1_003_520, in: all), in: all)
-    let least = try config.integer(
-      "min_pixels", default: size("shortest_edge", 3136, in: all), in: all)
-    let patch = try config.integer("patch_size", default: 14, in: 1...256)
-    let merge = try config.integer("merge_size", default: 2, in: 1...64)
-    return (.area(min(least, most)...most, patch: patch, merge: merge), nil)
+) throws(FormatError) -> ImageProcessor.SizeRules {
+  if let read = kind.readSizes { return try read(config) }
+  guard try config.bool("do_resize", default: true) else { return (.none, nil) }
+  let isSquare = !kind.crops && config.value("size") == nil
+  return (isSquare ? .exact(.init(height: 224, width: 224)) : try resizeRule(config), nil)
+}
+
+extension ConfigObject {
+  /// A member of `size`, for a processor that must resize.
+  func size(
+    _ key: String, default fallback: Int, in allowed: ClosedRange<Int>
+  ) throws(FormatError) -> Int {
+    try require("do_resize", .bool(true))
+    return try objectOrEmpty("size").integer(key, default: fallback, in: allowed)
   }
 }
 
 /// Allowed edge lengths of images in settings, in pixels.
 private let edges = 1...4_096
-/// The most tiles that LLaVA-NeXT may cut an image into.
+/// The most tiles that `resolutions` may cut an image into.
 private let tilesMax = 256
 
 /// `size`: a number or `shortest_edge` sets the shorter edge; the alternative is height and width.

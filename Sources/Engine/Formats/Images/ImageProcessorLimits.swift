@@ -2,12 +2,12 @@
 
 extension ImageProcessor {
   /// The most pixels that a config may turn even the smallest image into, over all its tiles: 240
-  /// MB as floats. SmolVLM makes 4.5 million.
+  /// MB as floats. 17 tiles of 512 × 512 are 4.5 million.
   private static let outputPixelsMax = 20_000_000
-  /// The most patches in one tile of such an image, as attention is quadratic in them. Gemma 3 has
-  /// 4,096.
+  /// The most patches in one tile of such an image, as attention is quadratic in them. A tile of
+  /// 896 × 896 pixels has 4,096.
   private static let tilePatchesMax = 16_384
-  /// The most patches in all its tiles. InternVL with 40 tiles has 41,984.
+  /// The most patches in all its tiles. 41 tiles of 448 × 448 pixels have 41,984.
   private static let patchesMax = 131_072
 
   /// What the config alone causes: the most tiles, and their size for an image of one pixel.

@@ -42,11 +42,11 @@ extension ImageProcessor.Size {
 
 /// How an image is stretched over a grid of square tiles with an `edge` in pixels.
 public enum TileRule: Hashable, Sendable {
-  /// Idefics3 without splitting: one tile.
+  /// One tile.
   case whole(edge: Int)
-  /// Idefics3: the smallest grid that covers the image.
+  /// The smallest grid that covers the image.
   case covering(edge: Int)
-  /// InternVL: of all grids with a tile count in this range, the one with the closest aspect ratio.
+  /// Of all grids with a tile count in this range, the one with the closest aspect ratio.
   case closestRatio(edge: Int, tiles: ClosedRange<Int>)
 
   var edge: Int {
@@ -131,6 +131,16 @@ extension ImageProcessor {
     case _: return nil
     }
     return limited
+  }
+
+  /// The same processor for square images of `side` pixels: it crops their center, or stretches
+  /// them, as its kind does.
+  public func square(side: Int) -> ImageProcessor {
+    var processor = self
+    let square = Size(height: side, width: side)
+    processor.resize = kind.crops ? .shortestEdge(side) : .exact(square)
+    processor.crop = kind.crops ? square : nil
+    return processor
   }
 
   /// The processor for a vision tower whose input has `edge` pixels per side, not `old`. It makes

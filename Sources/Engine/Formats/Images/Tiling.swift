@@ -1,4 +1,4 @@
-/// Which features of a tiled image the language model reads (LLaVA-NeXT).
+/// Which features of a tiled image the language model reads (AnyRes).
 ///
 /// The features of all tiles form one grid, arranged like the tiles. Rows and columns that contain
 /// only padding are dropped.

@@ -10,7 +10,7 @@ public struct TensorStore: Sendable {
     /// Position of the bytes in the file; their length follows from shape and encoding.
     var bytes: Range<Int>
     var rowOrder = RowOrder.asStored
-    /// The writer added this to every value, and reading subtracts it: 1 for Gemma's norms in GGUF.
+    /// The writer added this to every value, and reading subtracts it: see `normsAddOne`.
     var added: Float = 0
     /// A PEFT adapter's change, which reading merges in. Only weights stored as floats have one.
     var update: LoRAUpdate?

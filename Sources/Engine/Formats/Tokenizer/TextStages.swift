@@ -28,7 +28,7 @@ enum Splitter: Hashable, Sendable {
   case pattern(SplitPattern)
   /// Digits are separated from other characters, each alone or in runs.
   case digits(individual: Bool)
-  /// Words end after every occurrence of a text; Gemma's end after spaces.
+  /// Words end after every occurrence of a text, such as a space.
   case behind(String)
   /// White space separates and is dropped.
   case whitespaceSplit

@@ -4,7 +4,7 @@ import Kernels
 /// Position ids for M-RoPE. Text tokens have the same id on all three axes, as do image tokens in
 /// models with one axis. With three axes, an image's tokens share one temporal id and count rows
 /// and columns from it; the following text continues after the highest id.
-/// - Source: Wang et al. 2024 (Qwen2-VL), section 2.1.
+/// - Source: Wang et al. 2024, arXiv:2409.12191, section 2.1.
 struct RowPositions {
   struct Position {
     var time: Int32

@@ -50,8 +50,8 @@ extension Generator {
       let embeddings = FloatBuffer(zeros: layout.rows * width)
       arena.scope {
         let state = tower.frozenForward([pixels], grids: [grid], cost: &cost)
-        let selected = arena.floats(layout.features * tower.featureColumns)
-        tower.selectFeatures(into: selected, state.output, [grid])
+        let selected = arena.floats(layout.features * projector.featureColumns)
+        projector.selectFeatures(into: selected, state.output, [grid])
         let projected = arena.floats(layout.features * width)
         _ = projector.forward(selected, into: projected)
         var rows = PackedSamples()

@@ -67,7 +67,7 @@ extension Model {
     try saveProcessing(folder: folder)
     try AdapterConfig.save(
       folder: folder, base: name, revision: revision, rank: rank, targets: targets,
-      modulesToSave: hasNewProjector ? projectorModules : [])
+      modulesToSave: hasNewProjector ? vlm?.projectorLayouts.map(\.module) ?? [] : [])
     return rank
   }
 
@@ -124,14 +124,5 @@ extension Model {
   private func moduleName(_ name: String) -> String {
     name.hasPrefix("model.")
       ? name : "model." + name.replacing("language_model.model.", with: "language_model.")
-  }
-
-  private var projectorModules: [String] {
-    guard let vlm else { return [] }
-    return switch vlm.architecture {
-    case .llava, .gemma3, .internvl: ["multi_modal_projector"]
-    case .idefics3, .smolvlm: ["connector"]
-    case .qwen3VL: ["merger"] + vlm.deepstackLayers.indices.map { "deepstack_merger_list.\($0)" }
-    }
   }
 }

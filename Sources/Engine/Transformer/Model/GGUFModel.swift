@@ -16,7 +16,7 @@ struct GGUFModel {
     var tensors = try file.huggingFaceTensors()
     let projector = try GGUFProjector.find(beside: file, text)
     if let projector {
-      let (alone, within) = (TensorPrefixes(), projector.config.prefixes)
+      let (alone, within) = (TensorPrefixes.standalone, projector.config.prefixes)
       let language = try tensors.renamed { name in
         name == alone.head ? within.head : within.decoder + name.dropFirst(alone.decoder.count)
       }

@@ -88,7 +88,9 @@ struct TensorList {
 
   mutating func add(_ decoder: DecoderTensors<GGUFTensor>, _ config: DecoderConfig) {
     let plus: Float = config.traits.normsAddOne ? 1 : 0
-    let (size, isInterleaved) = (config.headSize, config.ggufArchitecture == "llama")
+    let (size, isInterleaved) = (
+      config.headSize, config.architecture.gguf.ropeStyle == .interleaved
+    )
     /// See `RopeStyle`.
     func rotated(_ row: Int) -> Int {
       let (pair, half) = (row % size).quotientAndRemainder(dividingBy: 2)
@@ -150,22 +152,13 @@ struct TensorList {
   }
 
   mutating func add(_ projector: ProjectorTensors<GGUFTensor>, _ config: VisionLanguageConfig) {
-    // The indices of the norm, the first layer and the second layer.
-    let main: [String] =
-      switch config.architecture {
-      case .idefics3, .smolvlm: ["", "mm.model.fc", ""]
-      case .gemma3: ["mm.soft_emb_norm", "mm.input_projection", ""]
-      case .internvl: ["mm.model.mlp.0", "mm.model.mlp.1", "mm.model.mlp.3"]
-      case .llava, .qwen3VL: ["v.post_ln", "mm.0", "mm.2"]
+    for (names, level) in zip(config.projectorLayouts, projector.levels) {
+      if let norm = names.norm {
+        add(norm.layer.gguf + ".weight", level.norm?.weight, plus: norm.isRMS ? 1 : 0)
+        add(norm.layer.gguf + ".bias", level.norm?.bias)
       }
-    let deeper = config.deepstackLayers.map { layer in
-      ["norm", "fc1", "fc2"].map { "v.deepstack.\(layer).\($0)" }
-    }
-    for (names, level) in zip([main] + deeper, projector.levels) {
-      add(names[0] + ".weight", level.norm?.weight, plus: level.norm?.bias == nil ? 1 : 0)
-      add(names[0] + ".bias", level.norm?.bias)
-      add(names[1], level.first)
-      add(names[2], level.second)
+      add(names.first.gguf, level.first)
+      if let second = names.second { add(second.gguf, level.second) }
     }
   }
 }

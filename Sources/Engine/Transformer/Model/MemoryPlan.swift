@@ -1,5 +1,4 @@
 public import Formats
-import Foundation
 public import Kernels
 public import ModelTypes
 
@@ -19,13 +18,7 @@ public struct ModelOutline: Sendable {
   /// - Parameter precision: the precision of generation.
   /// - Throws: `FormatError`, also for a standalone vision tower.
   public init(_ path: String, _ precision: Precision = .f32) throws(FormatError) {
-    var isDirectory: ObjCBool = false
-    guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
-      throw FormatError(
-        file: path, subject: "model", problem: .missing,
-        expected: "a Hugging Face folder or a GGUF file", remedy: "check the path")
-    }
-    if isDirectory.boolValue {
+    if try isModelFolder(path) {
       self.init(try ModelConfig(writingText: path), try ImageProcessor.find(in: path))
       try config.checkWork(of: imageProcessor, model: path)
       for parameter in layout.parameters { keep(parameter, stored: nil, precision) }
@@ -48,7 +41,7 @@ public struct ModelOutline: Sendable {
     if parameter.isW8A8(stored, precision, config) { w8a8.insert(parameter.name) }
   }
 
-  /// - Precondition: the config describes a model that generates text.
+  /// - Parameter config: any model, also a standalone vision encoder.
   public init(_ config: ModelConfig, _ imageProcessor: ImageProcessor? = nil) {
     (self.config, self.imageProcessor) = (config, imageProcessor)
     layout = ParameterLayout(config)
@@ -64,47 +57,55 @@ public struct ModelOutline: Sendable {
     return outline
   }
 
-  public var text: DecoderConfig {
-    switch config {
-    case .decoder(let text): text
-    case .visionLanguage(let vlm): vlm.decoder
-    case .vision: preconditionFailure("a vision tower cannot generate text")
-    }
-  }
+  /// As `Model.text`.
+  public var text: DecoderConfig { config.text }
 
   var isQuantized: Bool { !coded.isEmpty }
 
-  public var seesImages: Bool { vlm != nil }
+  public var seesImages: Bool { config.tower != nil }
   /// The most positions that an image takes in the context; 0 without a tower.
   public var imageTokens: Int { vlm?.imageTokensMax(imageProcessor) ?? 0 }
 
-  /// For native-resolution models, memory is planned for one megapixel. Qwen3-VL allows 16, which
-  /// would take an hour on a CPU.
+  /// For native-resolution models, memory is planned for one megapixel. A config may allow 16,
+  /// which would take an hour on a CPU.
   private var plannedProcessor: ImageProcessor? {
     if case .area = imageProcessor?.resize { return imageProcessor?.limited(toSide: 1_024) }
     return imageProcessor
   }
   private var plannedImageTokens: Int { vlm?.imageTokensMax(plannedProcessor) ?? 0 }
 
+  /// The most tiles that the tower computes for an image, and the most patches of one.
+  private var towerInputMax: (tiles: Int, patches: Int) {
+    if let vlm { return vlm.towerInputMax(plannedProcessor) }
+    guard let tower = config.tower else { return (0, 0) }
+    return towerInput(for: .init(height: tower.imageSize, width: tower.imageSize))
+      ?? (1, tower.patchCount)
+  }
+
+  /// The tiles of an image of this size, and the patches of one; nil without an image processor.
+  func towerInput(for image: ImageProcessor.Size) -> (tiles: Int, patches: Int)? {
+    guard let patch = config.tower?.patchSize,
+      let (tiles, size) = imageProcessor?.output(for: image)
+    else { return nil }
+    return (tiles, size.height / patch * (size.width / patch))
+  }
+
   /// FLOPs for an image with the most tiles: of the vision tower, and with the language model's
   /// pass over the image tokens. Nil without a tower.
   public var imageOperations: (tower: Double, total: Double)? {
-    guard let vlm else { return nil }
-    let (tiles, patches) = vlm.towerInputMax(plannedProcessor)
-    let tower =
-      Double(tiles) * vlm.tower.forwardOperations(patches: patches, layers: vlm.visionLayersUsed)
+    guard let vision = config.tower, let layers = config.towerOutputs?.layers else { return nil }
+    let (tiles, patches) = towerInputMax
+    let tower = Double(tiles) * vision.forwardOperations(patches: patches, layers: layers)
     return (tower, tower + text.forwardOperations(length: plannedImageTokens, logits: 0))
   }
 
   public var architecture: String {
-    vlm.map { vlm in
-      "\(vlm.modelType) (\(vlm.tower.family), \(text.architecture.rawValue))"
-    } ?? text.architecture.rawValue
+    let parts = [config.tower?.family.name, config.decoder?.architecture.name]
+      .compactMap(\.self).joined(separator: ", ")
+    return vlm.map { "\($0.modelType) (\(parts))" } ?? parts
   }
 
-  public var vlm: VisionLanguageConfig? {
-    if case .visionLanguage(let vlm) = config { vlm } else { nil }
-  }
+  public var vlm: VisionLanguageConfig? { config.vlm }
 
   public var parameterCount: Int { layout.count }
 
@@ -176,7 +177,8 @@ extension ModelOutline {
   }
 
   private func pageBytes(rows: Int) -> Int {
-    PagePool.pageBytes(
+    guard let text = config.decoder else { return 0 }
+    return PagePool.pageBytes(
       PageLayout(
         layers: text.layerCount, rows: rows, keyValueHeads: text.keyValueHeadCount,
         headSize: text.headSize, precision: keyValues))
@@ -222,30 +224,25 @@ extension ModelOutline {
   private func packedRows(_ rows: Int) -> Int {
     guard matmulFormat != .f32 else { return 0 }
     let widest = max(text.hiddenSize, text.intermediateSize, text.headCount * text.headSize)
-    return max(rows * widest, towerRows * (vlm?.tower.intermediateSize ?? 0))
+    return max(rows * widest, towerRows * (config.tower?.intermediateSize ?? 0))
   }
 
   /// The tower's tokens for an image at its native resolution, or with the most tiles.
-  private var towerRows: Int {
-    guard let vlm else { return 0 }
-    let (tiles, patches) = vlm.towerInputMax(plannedProcessor)
-    return tiles * (patches + 1)
-  }
+  private var towerRows: Int { towerInputMax.tiles * (towerInputMax.patches + 1) }
 
   /// Floats for the largest images in the tower.
   /// - Parameter keepsLayers: the states of all layers are kept.
   private func towerFloats(images: Int, keepsLayers: Bool) -> Int {
-    guard let vlm else { return 0 }
-    let (vision, all) = (vlm.tower, images * towerRows)
-    let atOnce = max(VisionTower.frozenRows, vlm.towerInputMax(plannedProcessor).patches + 1)
+    guard let vision = config.tower, let outputs = config.towerOutputs else { return 0 }
+    let all = images * towerRows
+    let atOnce = max(VisionTower.frozenRows, towerInputMax.patches + 1)
     let rows = keepsLayers ? all : min(all, atOnce)
     let layer = 8 * vision.hiddenSize + vision.headCount + vision.intermediateSize
     let pixels = vision.channelCount * vision.patchSize * vision.patchSize
     let scratch = vision.traits.frames * pixels + 4 * vision.hiddenSize + vision.intermediateSize
-    let level =
-      2 * all * vision.hiddenSize + 4 * images * plannedImageTokens * vlm.decoder.hiddenSize
-    return rows * ((keepsLayers ? vlm.visionLayersUsed : 1) * layer + scratch) + all * pixels
-      + vlm.featureLevels * level
+    let level = 2 * all * vision.hiddenSize + 4 * images * plannedImageTokens * text.hiddenSize
+    return rows * ((keepsLayers ? outputs.layers : 1) * layer + scratch) + all * pixels
+      + outputs.levels * level
   }
 }
 
@@ -323,7 +320,7 @@ public struct TrainingMemory: Hashable, Sendable {
 
 extension ModelOutline {
   /// - Parameters:
-  ///   - rows: tokens and image features of one pass.
+  ///   - rows: tokens and image features of one pass; without a decoder, the tower's tokens.
   ///   - gradientCheckpointing: as `Trainer.gradientCheckpointing`.
   ///   - adapters: the LoRA adapters to train.
   ///   - compute: where it is trained.
@@ -335,7 +332,8 @@ extension ModelOutline {
     let range = layout.range(of: trained)
     let parts = GradientParts(layout, trained: range, layers: text.layerCount)
     let keeps = trained != .projector || vlm != nil
-    let images = vlm == nil ? 0 : (rows + plannedImageTokens - 1) / max(1, plannedImageTokens)
+    let perImage = vlm == nil ? towerRows : plannedImageTokens
+    let images = (rows + perImage - 1) / max(1, perImage)
     let floats =
       decoderFloats(rows: rows, keeps: keeps, gradientCheckpointing: gradientCheckpointing)
       + towerFloats(images: images, keepsLayers: trained.contains(.vision))
@@ -366,6 +364,7 @@ extension ModelOutline {
   ///
   /// - Parameter keeps: whether there is a backward pass through the layers.
   private func decoderFloats(rows: Int, keeps: Bool, gradientCheckpointing: Bool) -> Int {
+    guard let text = config.decoder else { return 0 }
     let (columns, inner) = (text.hiddenSize, text.intermediateSize)
     let queries = text.headCount * text.headSize
     let keys = text.keyValueHeadCount * text.headSize

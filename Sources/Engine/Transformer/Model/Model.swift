@@ -4,6 +4,9 @@ public import ModelTypes
 
 /// A model in memory: its config, and one f32 vector with all its parameters.
 ///
+/// It has a decoder, a vision encoder, or both with a projector between them; `load` returns only
+/// models with a decoder, and `VisionEncoder` runs the others.
+///
 /// Copies share the vector, so a trainer's steps show in every copy; `copy()` returns a model with
 /// its own vector. Rotary embeddings always rotate halves, as in Hugging Face's files.
 public struct Model: Sendable {
@@ -29,13 +32,11 @@ public struct Model: Sendable {
   /// The cache of the vision tower's outputs, used while the tower is frozen.
   var cachedTower: CachedTower?
 
-  /// - Precondition: the config describes a generative model (`decoder` or `visionLanguage`), and
-  ///   `parameters` has the layout's count.
+  /// - Precondition: `parameters` has the layout's count.
   public init(
     config: ModelConfig, adapters: LoRAConfig? = nil, parameters: FloatBuffer,
     tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
   ) {
-    if case .vision = config { preconditionFailure("a vision tower cannot generate text") }
     self.config = config
     self.adapters = adapters
     layout = ParameterLayout(config, adapters: adapters)
@@ -65,21 +66,10 @@ public struct Model: Sendable {
   /// Whether all parameters are floats that can be read and changed.
   public var isTrainable: Bool { coded.isEmpty }
 
-  public var text: DecoderConfig {
-    switch config {
-    case .decoder(let text): text
-    case .visionLanguage(let vlm): vlm.decoder
-    case .vision: preconditionFailure("a vision tower cannot generate text")
-    }
-  }
-
-  /// The config of a vision-language model; nil for a text-only model.
-  public var vlm: VisionLanguageConfig? {
-    switch config {
-    case .visionLanguage(let vlm): vlm
-    case .decoder, .vision: nil
-    }
-  }
+  /// The decoder's config; all its sizes are 0 if the model is only a vision encoder.
+  public var text: DecoderConfig { config.text }
+  /// The config of a vision-language model; nil for other models.
+  public var vlm: VisionLanguageConfig? { config.vlm }
 
   public var imageToken: Int32? { vlm?.imageToken }
   /// The most positions that an image takes; 0 without a tower.
@@ -120,6 +110,17 @@ public struct Model: Sendable {
   public func tensor(_ name: String) -> FloatBuffer? { layout[name].map { parameters[$0.range] } }
 }
 
+extension ModelConfig {
+  /// As `Model.text`.
+  var text: DecoderConfig {
+    decoder
+      ?? DecoderConfig(
+        architecture: .llama, vocabularySize: 0, hiddenSize: 0, intermediateSize: 0, layerCount: 0,
+        headCount: 0, keyValueHeadCount: 0, headSize: 0, contextLength: 0, normEpsilon: 0,
+        ropeBase: 1, queryKeyValueBias: false, tiedEmbedding: false)
+  }
+}
+
 extension Model {
   func decoderTensors() -> DecoderTensors<FloatBuffer> {
     DecoderTensors(config.prefixes, text, layout.taker(of: parameters))
@@ -132,7 +133,7 @@ extension Model {
   }
 
   func visionTensors() -> VisionTensors<FloatBuffer>? {
-    vlm.map { VisionTensors($0.prefixes.tower, $0.tower, layout.taker(of: parameters)) }
+    config.tower.map { VisionTensors(config.prefixes.tower, $0, layout.taker(of: parameters)) }
   }
 
   func projectorTensors() -> ProjectorTensors<FloatBuffer>? {

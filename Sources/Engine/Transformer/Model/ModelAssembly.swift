@@ -31,7 +31,7 @@ extension Model {
   /// Larger values would swamp the text, and projector pretraining would first have to shrink them.
   /// - Parameters:
   ///   - language: any text model, or a vision-language model, of which only the decoder is used.
-  ///   - tower: Hugging Face folder of a CLIP, SigLIP or DINOv2 model.
+  ///   - tower: Hugging Face folder of a standalone vision encoder.
   ///   - imageToken: a special token of the vocabulary that stands for the image.
   ///   - imageProcessor: nil: the one in the tower's folder.
   ///   - imageTokenCount: the number of features per image with `imageProcessor`; nil: the number
@@ -66,7 +66,7 @@ extension Model {
       tokenizer: tokenizer, imageProcessor: processor)
     model.generationConfig = language.generationConfig
     model.copyLanguage(of: language)
-    model.copyTower(towerConfig, try readParameters(towerConfig, try TensorStore(folder: folder)))
+    model.copyTower(of: try load(towerConfig, StoredModel(folder).tensors, .anything))
     try model.drawProjector(seed: seed)
     return model
   }
@@ -76,9 +76,10 @@ extension Model {
       from: other.parameters[other.layout.range(of: .language)])
   }
 
-  private func copyTower(_ towerConfig: ModelConfig, _ values: FloatBuffer) {
-    for parameter in ParameterLayout(towerConfig).parameters {
-      tensor("vision_tower." + parameter.name)?.copy(from: values[parameter.range])
+  private func copyTower(of encoder: Model) {
+    for parameter in encoder.layout.parameters {
+      tensor(config.prefixes.tower + parameter.name)?.copy(
+        from: encoder.parameters[parameter.range])
     }
   }
 
@@ -103,7 +104,7 @@ extension Model {
 
   /// The projector's output for an image of noise: (P, hidden size).
   private func projectedNoise(seed: UInt64, on compute: Compute) throws -> FloatBuffer {
-    guard let encoder = ImageEncoder(self, on: compute), let tower = vlm?.tower else {
+    guard let encoder = ImageEmbedder(self, on: compute), let tower = vlm?.tower else {
       preconditionFailure("a model without a tower has no projector")
     }
     let (channels, side) = (tower.channelCount, tower.imageSize)

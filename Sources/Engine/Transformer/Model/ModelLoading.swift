@@ -44,9 +44,9 @@ extension Model {
   }
 
   /// - Parameter source: tensors named as in the layout.
-  private static func load(
+  static func load(
     _ config: ModelConfig, _ source: TensorStore, _ purpose: ModelPurpose,
-    tokenizer: Tokenizer?, imageProcessor: ImageProcessor?
+    tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
   ) throws(FormatError) -> Model {
     let all = ParameterLayout(config)
     let coded = try readPacked(all, config, source, purpose)
@@ -70,14 +70,8 @@ extension Model {
 }
 
 /// Reads all parameters of a model into one vector.
-/// - Throws: `FormatError` for the first tensor that is missing or has another shape.
-func readParameters(_ config: ModelConfig, _ store: TensorStore) throws(FormatError) -> FloatBuffer
-{
-  try readParameters(
-    ParameterLayout(config), try store.renamed { canonicalName($0, config) })
-}
-
 /// - Parameter source: tensors named as in the layout.
+/// - Throws: `FormatError` for the first tensor that is missing or has another shape.
 private func readParameters(
   _ layout: ParameterLayout, _ source: TensorStore
 ) throws(FormatError) -> FloatBuffer {

@@ -11,6 +11,7 @@ struct ModelParts {
   /// - Parameters:
   ///   - trained: the trainable parts; nil for inference.
   ///   - positions: the longest expected sequence.
+  /// - Precondition: the model has a decoder.
   init(
     _ model: Model, trained: TrainedParts?, positions: Int, on compute: Compute, _ arena: Arena
   ) {

@@ -23,7 +23,7 @@ extension Model {
     try tokenizer?.save(folder: folder)
     try imageProcessor?.save(folder: folder)
     if let tokenizer, imageProcessor != nil { try vlm?.saveProcessor(folder: folder, tokenizer) }
-    try generationConfig.save(folder: folder, text)
+    if let decoder = config.decoder { try generationConfig.save(folder: folder, decoder) }
   }
 
   private func saveWeights(to path: String, precision: TensorEncoding) throws {
@@ -45,14 +45,12 @@ extension Model {
     }
   }
 
-  /// LLaVA's files always have two layers with an activation between: a linear projector is
-  /// written with the activation `linear` and an identity second layer.
+  /// The tensors of `ProjectorLayout.identityLayer`, if the model has one.
   func secondLayerOfLinearProjector() -> [(TensorShape, FloatBuffer)] {
-    guard let vlm, vlm.hasIdentityLayer else { return [] }
+    guard let vlm, let name = vlm.projectorLayouts[0].identityLayer else { return [] }
     let columns = vlm.decoder.hiddenSize
     let identity = FloatBuffer(zeros: columns * columns)
     for column in 0..<columns { identity[column * columns + column] = 1 }
-    let name = "multi_modal_projector.linear_2"
     var layer = [(TensorShape(name: "\(name).weight", shape: [columns, columns]), identity)]
     if vlm.projector.hasBias {
       layer.append(
@@ -60,10 +58,6 @@ extension Model {
     }
     return layer
   }
-}
-
-extension VisionLanguageConfig {
-  var hasIdentityLayer: Bool { architecture == .llava && projector.kind == .linear }
 }
 
 func createFolder(_ path: String) throws(FormatError) {

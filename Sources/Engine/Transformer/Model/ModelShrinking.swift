@@ -12,8 +12,8 @@ public enum ShrinkError: Error, Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .noVision: "the model has no vision encoder and image processor"
     case .dynamicResolution(let type):
-      "the resolution of this \(type) model is not fixed by its weights; for Qwen3-VL, limit it "
-        + "with `comd model convert --image-side`"
+      "the resolution of this \(type) model is not fixed by its weights; if it depends on the "
+        + "image, limit it with `comd model convert --image-side`"
     case .resolution(let pixels, let allowed):
       "a resolution of \(pixels) pixels does not fit the model's patches; choose one of "
         + allowed.map(String.init).joined(separator: ", ")
@@ -24,7 +24,7 @@ public enum ShrinkError: Error, Hashable, Sendable, CustomStringConvertible {
 extension VisionLanguageConfig {
   /// The config for one tile of this many pixels per side, with at most as many image tokens.
   ///
-  /// SmolVLM and Gemma 3 merge fewer patches per token, to keep as many tokens as possible.
+  /// If the architecture allows it, a token merges fewer patches, to keep as many as possible.
   /// - Throws: `ShrinkError`.
   public func shrunk(toResolution pixels: Int) throws(ShrinkError) -> VisionLanguageConfig {
     guard !tower.traits.takesAnySize, resolutions == nil else {
@@ -45,7 +45,7 @@ extension VisionLanguageConfig {
     guard (1...tower.imageSize).contains(pixels), pixels % tower.patchSize == 0 else { return nil }
     let (patches, own) = (pixels / tower.patchSize, projector.mergeSide)
     let tokens = tower.imageSize / tower.patchSize / own
-    let isAdjustable = [.idefics3, .smolvlm, .gemma3].contains(architecture)
+    let isAdjustable = traits.takesAnyMergeSide
     return ((isAdjustable ? 1 : own)...own).first { patches % $0 == 0 && patches / $0 <= tokens }
   }
 }
@@ -104,8 +104,8 @@ extension Model {
   }
 }
 
-/// Resizes position embeddings bicubically, but keeps outliers whole: SigLIP has a dozen with up to
-/// 16 times the median norm, which serve as attention sinks.
+/// Resizes position embeddings bicubically, but keeps outliers whole: published towers have a dozen
+/// with up to 16 times the median norm, which serve as attention sinks.
 private func resizePositions(
   into resized: FloatBuffer, _ table: FloatBuffer, _ tower: VisionConfig, side: Int
 ) throws {

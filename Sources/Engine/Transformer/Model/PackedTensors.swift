@@ -110,12 +110,6 @@ extension ParameterLayout.Parameter {
   /// Whether this is an untied embedding. An inference-only model leaves it in its file and reads
   /// single rows.
   func isLookedUp(_ config: ModelConfig) -> Bool {
-    let isTied =
-      switch config {
-      case .decoder(let text): text.tiedEmbedding
-      case .visionLanguage(let vlm): vlm.decoder.tiedEmbedding
-      case .vision: false
-      }
-    return !isTied && name.hasSuffix("embed_tokens.weight")
+    name.hasSuffix("embed_tokens.weight") && config.decoder?.tiedEmbedding == false
   }
 }

@@ -175,7 +175,7 @@ extension VisionLanguageConfig {
   }
 
   func isUsed(_ visionName: String) -> Bool {
-    let names = tower.family.names
+    let names = tower.family.tensorNames
     let prefix = "\(prefixes.tower)\(names.layers)."
     if visionName.hasPrefix(prefix) {
       let digits = visionName.dropFirst(prefix.count).prefix { $0 != "." }

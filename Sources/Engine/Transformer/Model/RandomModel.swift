@@ -43,7 +43,7 @@ extension Model {
     let values = parameters[parameter.range]
     if name.hasSuffix(".bias") { return }
     if name.contains(".lambda") {
-      values.fill(Float(vlm?.tower.layerScaleInitial ?? 1))
+      values.fill(Float(config.tower?.layerScaleInitial ?? 1))
     } else if name.contains("norm") {
       let addsOne = [.language, .projector].contains(parameter.part) && text.traits.normsAddOne
       values.fill(addsOne ? 0 : 1)

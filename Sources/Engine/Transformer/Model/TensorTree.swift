@@ -17,11 +17,10 @@ struct LinearTensors<Tensor> {
   /// The weight packed for fast matmuls, if it is frozen.
   var packed: PackedMatrix?
 
-  /// Without a bias.
-  init(name: String, weight: Tensor) {
+  init(name: String, weight: Tensor, bias: Tensor? = nil) {
     self.name = name
     self.weight = weight
-    bias = nil
+    self.bias = bias
   }
 
   init(_ name: String, out: Int, in inputs: Int, bias: Bool, _ take: TakeTensor<Tensor>) {
@@ -112,60 +111,6 @@ struct DecoderTensors<Tensor> {
   }
 }
 
-/// The names of a vision family's tensors in Hugging Face's files.
-struct VisionTensorNames {
-  var classEmbedding, patches, positions, inputNorm, layers, outputNorm: String
-  /// Within a layer.
-  var attentionNorm: String
-  /// Three layers, or one that computes all three.
-  var queryKeyValue: [String]
-  var output, attentionScale: String
-  var feedForwardNorm, feedForwardScale: String
-  /// Followed by 1 and 2.
-  var feedForward = "mlp.fc"
-  /// Leading dimensions of 1 in the shapes of the class embedding and the position table.
-  var leading: (classEmbedding: [Int], positions: [Int])
-}
-
-extension VisionFamily {
-  var names: VisionTensorNames {
-    switch self {
-    case .clip, .siglip:
-      VisionTensorNames(
-        classEmbedding: "embeddings.class_embedding", patches: "embeddings.patch_embedding",
-        positions: "embeddings.position_embedding.weight", inputNorm: "pre_layrnorm",
-        layers: "encoder.layers", outputNorm: "post_layernorm", attentionNorm: "layer_norm1",
-        queryKeyValue: ["q", "k", "v"].map { "self_attn.\($0)_proj" },
-        output: "self_attn.out_proj", attentionScale: "", feedForwardNorm: "layer_norm2",
-        feedForwardScale: "", leading: ([], []))
-    case .dinov2:
-      VisionTensorNames(
-        classEmbedding: "embeddings.cls_token", patches: "embeddings.patch_embeddings.projection",
-        positions: "embeddings.position_embeddings", inputNorm: "", layers: "encoder.layer",
-        outputNorm: "layernorm", attentionNorm: "norm1",
-        queryKeyValue: ["query", "key", "value"].map { "attention.attention.\($0)" },
-        output: "attention.output.dense", attentionScale: "layer_scale1.lambda1",
-        feedForwardNorm: "norm2", feedForwardScale: "layer_scale2.lambda1",
-        leading: ([1, 1], [1]))
-    case .internViT:
-      VisionTensorNames(
-        classEmbedding: "embeddings.cls_token", patches: "embeddings.patch_embeddings.projection",
-        positions: "embeddings.position_embeddings", inputNorm: "", layers: "encoder.layer",
-        outputNorm: "", attentionNorm: "layernorm_before",
-        queryKeyValue: ["q", "k", "v"].map { "attention.\($0)_proj" },
-        output: "attention.projection_layer", attentionScale: "lambda_1",
-        feedForwardNorm: "layernorm_after", feedForwardScale: "lambda_2", leading: ([1, 1], [1]))
-    case .qwen3VL:
-      VisionTensorNames(
-        classEmbedding: "", patches: "patch_embed.proj", positions: "pos_embed.weight",
-        inputNorm: "", layers: "blocks", outputNorm: "", attentionNorm: "norm1",
-        queryKeyValue: ["attn.qkv"], output: "attn.proj", attentionScale: "",
-        feedForwardNorm: "norm2", feedForwardScale: "", feedForward: "mlp.linear_fc",
-        leading: ([], []))
-    }
-  }
-}
-
 /// One block of a vision tower.
 struct VisionLayerTensors<Tensor> {
   let attentionNorm: NormTensors<Tensor>
@@ -181,7 +126,7 @@ struct VisionLayerTensors<Tensor> {
 
   init(_ name: String, _ config: VisionConfig, _ take: TakeTensor<Tensor>) {
     let (columns, hidden) = (config.hiddenSize, config.intermediateSize)
-    let (names, bias) = (config.family.names, config.queryKeyValueBias)
+    let (names, bias) = (config.family.tensorNames, config.queryKeyValueBias)
     func scale(_ part: String) -> Tensor? {
       config.traits.hasLayerScale ? take("\(name).\(part)", [columns]) : nil
     }
@@ -218,18 +163,18 @@ struct VisionTensors<Tensor> {
 
   /// - Parameter prefix: what precedes the tower's own tensor names, like `vision_tower.`.
   init(_ prefix: String, _ config: VisionConfig, _ take: TakeTensor<Tensor>) {
-    let (columns, names, traits) = (config.hiddenSize, config.family.names, config.traits)
+    let (columns, names, traits) = (config.hiddenSize, config.family.tensorNames, config.traits)
     let side = config.imageSize / config.patchSize
     let frames = traits.frames > 1 ? [traits.frames] : []
+    let batch = names.hasBatchAxis ? [1] : []
     classEmbedding =
       traits.classRows > 0
-      ? take(prefix + names.classEmbedding, names.leading.classEmbedding + [columns]) : nil
+      ? take(prefix + names.classEmbedding, names.hasBatchAxis ? [1, 1, columns] : [columns]) : nil
     patches = LinearTensors(
       prefix + names.patches,
       shape: [columns, config.channelCount] + frames + [config.patchSize, config.patchSize],
       bias: traits.hasPatchBias, take)
-    positions = take(
-      prefix + names.positions, names.leading.positions + [traits.classRows + side * side, columns])
+    positions = take(prefix + names.positions, batch + [traits.classRows + side * side, columns])
     inputNorm =
       traits.hasInputNorm ? NormTensors(prefix + names.inputNorm, columns: columns, take) : nil
     layers = (0..<config.layerCount).map {
@@ -253,59 +198,45 @@ extension LinearTensors {
 struct ProjectorTensors<Tensor> {
   /// For the feature layer, then for each of `deepstackLayers`.
   var levels: [ProjectorLayers<Tensor>]
-  /// The embedding after each row of image features in LLaVA-NeXT, (hiddenSize); otherwise nil.
+  /// The embedding after each row of image features, (hiddenSize); nil without `resolutions`.
   let newline: Tensor?
 
   init(_ config: VisionLanguageConfig, _ take: TakeTensor<Tensor>) {
-    levels = (0..<config.featureLevels).map { ProjectorLayers(config, level: $0, take) }
+    levels = config.projectorLayouts.map { ProjectorLayers(config, $0, take) }
     newline = config.resolutions == nil ? nil : take("image_newline", [config.decoder.hiddenSize])
   }
 }
 
-/// A norm or none; then one linear layer, or two with an activation between.
+/// The tensors of a `ProjectorLayout`.
 struct ProjectorLayers<Tensor> {
   /// A LayerNorm or, without a bias, an RMS norm that adds 1 to its weight. The weight is as wide
   /// as a feature, or as each of its patches.
   var norm: (weight: Tensor, bias: Tensor?, epsilon: Float)?
   var first: LinearTensors<Tensor>
   /// The weight of `first` is (in, out).
-  var isTransposed = false
+  let isTransposed: Bool
   var second: LinearTensors<Tensor>?
   /// Outputs of `first`.
-  var hiddenSize: Int
+  let hiddenSize: Int
 
-  init(_ config: VisionLanguageConfig, level: Int, _ take: TakeTensor<Tensor>) {
+  init(_ config: VisionLanguageConfig, _ layout: ProjectorLayout, _ take: TakeTensor<Tensor>) {
     let (inputs, outputs) = (config.featureSize, config.decoder.hiddenSize)
-    func linear(_ name: String, _ inputs: Int, _ outputs: Int) -> LinearTensors<Tensor> {
-      LinearTensors(name, out: outputs, in: inputs, bias: config.projector.hasBias, take)
+    let hidden = layout.hiddenSize ?? outputs
+    func linear(_ layer: ProjectorLayout.Layer, _ inputs: Int, _ outputs: Int)
+      -> LinearTensors<Tensor>
+    {
+      LinearTensors(
+        name: layer.weight,
+        weight: take(layer.weight, layout.isTransposed ? [inputs, outputs] : [outputs, inputs]),
+        bias: config.projector.hasBias ? take(layer.bias, [outputs]) : nil)
     }
-    func layerNorm(_ name: String, _ columns: Int, epsilon: Float) -> (Tensor, Tensor?, Float) {
-      (take("\(name).weight", [columns]), take("\(name).bias", [columns]), epsilon)
+    norm = layout.norm.map { norm in
+      let shape = [norm.isPerPatch ? config.tower.hiddenSize : inputs]
+      let weight = take(norm.layer.weight, shape)
+      return (weight, norm.isRMS ? nil : take(norm.layer.bias, shape), norm.epsilon)
     }
-    let name = "multi_modal_projector"
-    hiddenSize = outputs
-    switch config.architecture {
-    case .llava, .internvl:
-      if config.architecture == .internvl {
-        norm = layerNorm("\(name).layer_norm", inputs, epsilon: 1e-5)
-      }
-      first = linear("\(name).linear_1", inputs, outputs)
-      if config.projector.kind != .linear { second = linear("\(name).linear_2", outputs, outputs) }
-    case .idefics3, .smolvlm:
-      first = linear("model.connector.modality_projection.proj", inputs, outputs)
-    case .gemma3:
-      norm = (
-        take("\(name).mm_soft_emb_norm.weight", [inputs]), nil, Float(config.tower.normEpsilon)
-      )
-      let matrix = "\(name).mm_input_projection_weight"
-      first = LinearTensors(name: matrix, weight: take(matrix, [inputs, outputs]))
-      isTransposed = true
-    case .qwen3VL:
-      let name = "model.visual." + (level == 0 ? "merger" : "deepstack_merger_list.\(level - 1)")
-      norm = layerNorm("\(name).norm", level == 0 ? config.tower.hiddenSize : inputs, epsilon: 1e-6)
-      first = linear("\(name).linear_fc1", inputs, inputs)
-      second = linear("\(name).linear_fc2", inputs, outputs)
-      hiddenSize = inputs
-    }
+    first = linear(layout.first, inputs, hidden)
+    second = layout.second.map { linear($0, hidden, outputs) }
+    (isTransposed, hiddenSize) = (layout.isTransposed, hidden)
   }
 }

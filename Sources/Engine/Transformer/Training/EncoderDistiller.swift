@@ -25,7 +25,7 @@ public final class EncoderDistiller {
   public var cost = WorkCost()
   private let student: Model
   private let teacher: Model
-  private let frozen: ImageEncoder
+  private let frozen: ImageEmbedder
   private let tower: VisionTower
   private let projector: Projector
   private let compute: Compute
@@ -38,7 +38,7 @@ public final class EncoderDistiller {
   public init(student: Model, teacher: Model, compute: Compute) throws(EncoderMismatch) {
     try student.config.checkEncoder(against: teacher.config)
     let own = compute.with(matmul: student.matmulFormat)
-    guard let frozen = ImageEncoder(teacher, on: compute),
+    guard let frozen = ImageEmbedder(teacher, on: compute),
       let tower = VisionTower(student, isPacked: false, compute: own, arena: arena),
       let projector = Projector(student, isPacked: false, compute: own, arena: arena)
     else { throw .noFixedResolution }
@@ -117,11 +117,11 @@ public final class EncoderDistiller {
       preconditionFailure("the vision tower and the projector are trained")
     }
     arena.reset()
-    let grids = try images.map { try tower.vlm.grid(of: singleTile($0)) }
-    let tokens = tower.vlm.featureCount(of: grids[0])
+    let grids = try images.map { try projector.vlm.grid(of: singleTile($0)) }
+    let tokens = projector.vlm.featureCount(of: grids[0])
     let state = tower.forward(images, grids: grids, keepsLayers: true)
-    let features = arena.floats(images.count * tokens * tower.featureColumns)
-    tower.selectFeatures(into: features, state.output, grids)
+    let features = arena.floats(images.count * tokens * projector.featureColumns)
+    projector.selectFeatures(into: features, state.output, grids)
     // The student's tokens; then their errors; then the gradient.
     let errors = arena.floats(images.count * tokens * projector.outputs)
     let projection = projector.forward(features, into: errors)
@@ -135,7 +135,7 @@ public final class EncoderDistiller {
     let (dFeatures, dOutput) = (arena.floats(features.count), arena.floats(state.output.count))
     dFeatures.fill(0)
     projector.backward(errors, projection, dFeatures: dFeatures, gradient: dProjector)
-    tower.selectFeaturesBackward(dOutput: dOutput, dFeatures, grids)
+    projector.selectFeaturesBackward(dOutput: dOutput, dFeatures, grids)
     tower.backward(dOutput, state, gradient: dTower)
     cost.operations += 3 * tower.operations(grids)
   }

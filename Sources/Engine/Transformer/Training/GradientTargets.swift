@@ -21,16 +21,16 @@ struct GradientTargets {
       if let parameter = layout[name], parameter.part == .unused { return unused[parameter.range] }
       return taker(name, shape)
     }
+    let prefix = model.config.prefixes
     projector = model.vlm.map { ProjectorTensors($0, take) }
     vision =
       trained.contains(.vision)
-      ? model.vlm.map { VisionTensors($0.prefixes.tower, $0.tower, take) } : nil
-    let prefix = model.config.prefixes
+      ? model.config.tower.map { VisionTensors(prefix.tower, $0, take) } : nil
     adapters =
       trained.contains(.adapters)
       ? model.adapters.map { DecoderAdapters(prefix, model.text, $0, take) } : nil
     decoder =
       trained.contains(.language)
-      ? DecoderTensors(prefix, model.text, take) : nil
+      ? model.config.decoder.map { DecoderTensors(prefix, $0, take) } : nil
   }
 }

@@ -250,13 +250,13 @@ extension Trainer {
       pass.featureRanges.append(placed.map(\.features))
     }
     guard let tower, let projector, feature > 0 else { return pass }
-    pass.features = arena.floats(feature * tower.featureColumns)
+    pass.features = arena.floats(feature * projector.featureColumns)
     pass.projected = arena.floats(projector.levels * feature * projector.outputs)
     let images = Array(seen.joined())
     if trained.contains(.vision) {
-      pass.vision = fillFeatures(pass.features, images, tower)
+      pass.vision = fillFeatures(pass.features, images, tower, projector)
     } else {
-      arena.scope { _ = fillFeatures(pass.features, images, tower) }
+      arena.scope { _ = fillFeatures(pass.features, images, tower, projector) }
     }
     pass.projection = projector.forward(pass.features, into: pass.projected)
     return pass
@@ -266,7 +266,7 @@ extension Trainer {
   /// of a frozen tower are cached.
   /// - Returns: the tower's saved activations for its backward pass.
   private func fillFeatures(
-    _ features: FloatBuffer, _ images: [SeenImage], _ tower: VisionTower
+    _ features: FloatBuffer, _ images: [SeenImage], _ tower: VisionTower, _ projector: Projector
   ) -> VisionState {
     var (pixels, grids): ([PixelValues], [ImageGrid]) = ([], [])
     for case .pixels(let values, let grid, _) in images.map(\.source) {
@@ -285,11 +285,11 @@ extension Trainer {
       cost.towerSeconds += stopwatch.lap()
     }
     let computed = arena.floats(
-      grids.reduce(0) { $0 + tower.vlm.featureCount(of: $1) } * tower.featureColumns)
-    tower.selectFeatures(into: computed, state.output, grids)
+      grids.reduce(0) { $0 + projector.vlm.featureCount(of: $1) } * projector.featureColumns)
+    projector.selectFeatures(into: computed, state.output, grids)
     var (next, row) = (0, 0)
     for image in images {
-      let count = image.layout.features * tower.featureColumns
+      let count = image.layout.features * projector.featureColumns
       let target = features[row..<row + count]
       row += count
       switch image.source {
@@ -389,7 +389,7 @@ extension Trainer {
     projector.backward(dProjected, pass.projection, dFeatures: dFeatures, gradient: target)
     if let vision = pass.vision, let dFeatures, let gradient = targets.vision {
       let dOutput = arena.floats(vision.output.count)
-      tower.selectFeaturesBackward(dOutput: dOutput, dFeatures, vision.grids)
+      projector.selectFeaturesBackward(dOutput: dOutput, dFeatures, vision.grids)
       tower.backward(dOutput, vision, gradient: gradient)
     }
   }

@@ -20,15 +20,10 @@ struct PatchGrid: Hashable {
 struct ImageGrid: Hashable {
   /// Of the image, or of each of its tiles.
   let patches: PatchGrid
-  /// LLaVA-NeXT's tiles; the whole image comes first, as an additional tile.
-  let tiled: TiledFeatures?
-  /// The tiles of other models, as `PixelValues.tileGrid`.
-  let tileGrid: ImageProcessor.Size?
-
   /// How many tiles the tower computes for the image.
-  var tileCount: Int {
-    1 + (tiled.map { $0.tileRows * $0.tileColumns } ?? tileGrid.map { $0.height * $0.width } ?? 0)
-  }
+  let tileCount: Int
+  /// With `VisionLanguageConfig.resolutions`; the whole image comes first, as an additional tile.
+  var tiled: TiledFeatures?
 }
 
 /// The token layout of an image in the language model's input.
@@ -75,7 +70,8 @@ extension Model {
     if text.ropeSections != nil {
       layout.lineLength = grid.patches.columns / vlm.projector.mergeSide
     }
-    let markers = (vlm.traits.markers ?? .around("", "")).texts(grid: grid.tileGrid)
+    let markers = (vlm.traits.markers ?? .around("", ""))
+      .texts(pixels.tileGrid?.height ?? 0, pixels.tileGrid?.width ?? 0)
     for (index, marker) in markers.enumerated() {
       if index > 0 { layout.append(features: vlm.featuresPerTile(grid)) }
       for token in tokenizer?.encodeMarkup(marker) ?? [] {
@@ -92,30 +88,45 @@ extension Model {
   }
 }
 
-extension VisionLanguageConfig {
-  /// An image's layout in the tower; throws if the image does not fit the tower.
+extension VisionConfig {
+  /// An image's layout in the tower; throws if the tower does not take its size.
   func grid(of pixels: PixelValues) throws(InputError) -> ImageGrid {
-    let patches = PatchGrid(
-      rows: pixels.height / tower.patchSize, columns: pixels.width / tower.patchSize)
-    let isExact = pixels.height == tower.imageSize && pixels.width == tower.imageSize
-    let takesAny = tower.traits.takesAnySize && resolutions == nil
-    guard pixels.channels == tower.channelCount, patches.count > 0, takesAny || isExact,
-      patches.rows % projector.mergeSide == 0, patches.columns % projector.mergeSide == 0
-    else {
-      throw .imageSize(
-        channels: pixels.channels, height: pixels.height, width: pixels.width,
-        expected: tower.imageSize)
-    }
-    var tiled: TiledFeatures?
-    if let resolutions, let size = pixels.imageSize {
-      tiled = TiledFeatures(
+    let patches = PatchGrid(rows: pixels.height / patchSize, columns: pixels.width / patchSize)
+    guard pixels.channels == channelCount, patches.count > 0,
+      traits.takesAnySize || isNative(pixels)
+    else { throw sizeError(pixels) }
+    return ImageGrid(patches: patches, tileCount: pixels.tileCount)
+  }
+
+  fileprivate func isNative(_ pixels: PixelValues) -> Bool {
+    pixels.height == imageSize && pixels.width == imageSize
+  }
+
+  fileprivate func sizeError(_ pixels: PixelValues) -> InputError {
+    .imageSize(
+      channels: pixels.channels, height: pixels.height, width: pixels.width, expected: imageSize)
+  }
+}
+
+extension VisionLanguageConfig {
+  /// An image's layout in the tower; throws if it does not fit the tower and the projector.
+  func grid(of pixels: PixelValues) throws(InputError) -> ImageGrid {
+    var grid = try tower.grid(of: pixels)
+    guard resolutions == nil || tower.isNative(pixels),
+      grid.patches.rows % projector.mergeSide == 0, grid.patches.columns % projector.mergeSide == 0
+    else { throw tower.sizeError(pixels) }
+    var tiles = pixels.tileGrid.map { $0.height * $0.width } ?? 0
+    if let resolutions {
+      guard let size = pixels.imageSize else {
+        throw .imageTiles(found: pixels.tileCount, expected: nil)
+      }
+      let tiled = TiledFeatures(
         image: size, resolution: size.best(of: resolutions), tile: tower.imageSize,
-        side: patches.rows)
+        side: grid.patches.rows)
+      (grid.tiled, tiles) = (tiled, tiled.tileRows * tiled.tileColumns)
     }
-    let grid = ImageGrid(patches: patches, tiled: tiled, tileGrid: pixels.tileGrid)
-    let isKnown = resolutions == nil || tiled != nil
-    guard isKnown && grid.tileCount == pixels.tileCount else {
-      throw .imageTiles(found: pixels.tileCount, expected: isKnown ? grid.tileCount : nil)
+    guard pixels.tileCount == 1 + tiles else {
+      throw .imageTiles(found: pixels.tileCount, expected: 1 + tiles)
     }
     return grid
   }

@@ -5,6 +5,7 @@ import ModelTypes
 /// Turns image features into embeddings: `W x + b`, or `W₂ f(W₁ x + b₁) + b₂`. Some
 /// architectures normalise x first.
 struct Projector {
+  let vlm: VisionLanguageConfig
   let weights: ProjectorTensors<FloatBuffer>
   let inputs: Int
   let outputs: Int
@@ -16,6 +17,7 @@ struct Projector {
   /// - Parameter isPacked: as for `Decoder`.
   init?(_ model: Model, isPacked: Bool, compute: Compute, arena: Arena) {
     guard let vlm = model.vlm, let tensors = model.projectorTensors() else { return nil }
+    self.vlm = vlm
     inputs = vlm.featureSize
     outputs = vlm.decoder.hiddenSize
     weights = isPacked ? tensors.packed(outputs: outputs, model.coded, on: compute) : tensors
@@ -28,6 +30,8 @@ struct Projector {
   }
 
   var levels: Int { weights.levels.count }
+  /// The size of one feature, over all levels.
+  var featureColumns: Int { levels * inputs }
 
   /// The activations of one level that are saved for the backward pass; all in the arena.
   struct State {
@@ -140,5 +144,68 @@ struct Projector {
     matmul(into: gradient.first.weight, state.normed, dFirst, toWeight, on: compute)
     let toInput = MatMulShape(m: rows, n: inputs, k: hidden, transposeB: true, accumulate: true)
     if let dx { matmul(into: dx, dFirst, layers.first.weight, toInput, on: compute) }
+  }
+}
+
+// MARK: - From the tower's output to features
+
+extension Projector {
+  private var patchColumns: Int { vlm.tower.hiddenSize }
+
+  /// Selects the features from the tower's output.
+  ///
+  /// - Parameters:
+  ///   - features: (Σ features of the images, levels, featureSize), overwritten.
+  ///   - output: as `VisionState.output`.
+  func selectFeatures(into features: FloatBuffer, _ output: FloatBuffer, _ grids: [ImageGrid]) {
+    let ids = featureRows(grids)
+    guard vlm.traits.poolsPatches else {
+      return gatherRows(into: features, output, ids: ids, columns: patchColumns)
+    }
+    features.fill(0)
+    forEachPooled(ids, features, output) { feature, patch, weight in
+      addScaled(into: feature, patch, by: weight, on: compute)
+    }
+  }
+
+  /// The backward pass of `selectFeatures`; `dOutput` is overwritten.
+  func selectFeaturesBackward(
+    dOutput: FloatBuffer, _ dFeatures: FloatBuffer, _ grids: [ImageGrid]
+  ) {
+    dOutput.fill(0)
+    let ids = featureRows(grids)
+    guard vlm.traits.poolsPatches else {
+      return scatterAddRows(into: dOutput, dFeatures, ids: ids, columns: patchColumns, on: compute)
+    }
+    forEachPooled(ids, dFeatures, dOutput) { feature, patch, weight in
+      addScaled(into: patch, feature, by: weight, on: compute)
+    }
+  }
+
+  private func forEachPooled(
+    _ ids: [Int32], _ features: FloatBuffer, _ output: FloatBuffer,
+    _ body: (_ feature: FloatBuffer, _ patch: FloatBuffer, _ weight: Float) -> Void
+  ) {
+    for (index, id) in ids.enumerated() {
+      let (feature, patch) = (index / vlm.patchesPerFeature, Int(id))
+      body(
+        features.rows(feature..<feature + 1, of: patchColumns),
+        output.rows(patch..<patch + 1, of: patchColumns),
+        1 / Float(vlm.patchesPerFeature))
+    }
+  }
+
+  /// The output positions for all images: (features, levels, patches of a feature).
+  private func featureRows(_ grids: [ImageGrid]) -> [Int32] {
+    var total = 0
+    let patches = grids.flatMap { grid in
+      defer { total += grid.tileCount * (vlm.tower.traits.classRows + grid.patches.count) }
+      return vlm.featureRows(of: grid).map { total + $0 }
+    }
+    let (levels, each) = (vlm.featureLevels, vlm.patchesPerFeature)
+    return (0..<levels * patches.count).map { index in
+      let (feature, level) = (index / each).quotientAndRemainder(dividingBy: levels)
+      return Int32(level * total + patches[feature * each + index % each])
+    }
   }
 }

@@ -53,7 +53,7 @@ extension VisionTower {
       return forward(images, grids: grids, keepsLayers: false)
     }
     let counts = grids.map { $0.tileCount * rows($0.patches) * columns }
-    let output = arena.floats(vlm.featureLevels * counts.reduce(0, +))
+    let output = arena.floats(outputs.levels * counts.reduce(0, +))
     let matrices = weights.layers.flatMap { $0.queryKeyValue + [$0.output, $0.first, $0.second] }
     let isQuantized = matrices.contains { $0.packed?.isQuantized == true }
     let scheme = matrices.contains { $0.packed?.isW8A8 == true } ? "w8a8" : "\(isQuantized)"
@@ -61,7 +61,7 @@ extension VisionTower {
     var start = 0
     for (index, count) in counts.enumerated() {
       arena.scope {
-        let own = arena.floats(vlm.featureLevels * count)
+        let own = arena.floats(outputs.levels * count)
         cost.imagesCached += 1
         cached.cache.fill(own, tower: tower, image: images[index]) {
           own.copy(
@@ -69,7 +69,7 @@ extension VisionTower {
           cost.imagesCached -= 1
           cost.operations += operations([grids[index]])
         }
-        let levels = vlm.featureLevels
+        let levels = outputs.levels
         for (level, values) in zip(output.split(into: levels), own.split(into: levels)) {
           level[start..<start + count].copy(from: values)
         }
@@ -83,7 +83,7 @@ extension VisionTower {
   func operations(_ grids: [ImageGrid]) -> Double {
     grids.reduce(0) {
       $0 + Double($1.tileCount)
-        * config.forwardOperations(patches: $1.patches.count, layers: layersUsed)
+        * config.forwardOperations(patches: $1.patches.count, layers: outputs.layers)
     }
   }
 }

@@ -11,7 +11,7 @@ extension VisionTower {
   {
     guard let kept = state.kept else { preconditionFailure("the layers were not kept") }
     let (layout, rotary) = (AttentionLayout.full(state.tiles.map(rows)), rotary(state.tiles))
-    let levels = dOutput.split(into: vlm.featureLevels)
+    let levels = dOutput.split(into: outputs.levels)
     var d = levels[0]
     if let outputNorm, let target = gradient.outputNorm {
       d = arena.floats(d.count)
@@ -19,7 +19,7 @@ extension VisionTower {
       normBackward(outputNorm, kept.last, dy: levels[0], addingTo: d, target)
     }
     for (index, layer) in kept.layers.enumerated().reversed() {
-      if let level = vlm.deepstackLayers.firstIndex(of: index) {
+      if let level = outputs.intermediate.firstIndex(of: index) {
         add(into: d, levels[1 + level], on: compute)
       }
       arena.scope {

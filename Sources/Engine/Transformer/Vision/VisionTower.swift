@@ -2,44 +2,63 @@ import Formats
 import Kernels
 import ModelTypes
 
-/// A vision tower up to the layer whose output the language model reads.
+/// Which outputs of a vision encoder the rest of a model reads.
+struct TowerOutputs {
+  /// How many layers run.
+  let layers: Int
+  /// Whether the last of them is followed by the encoder's final norm, if it has one.
+  let isNormed: Bool
+  /// Further layers whose outputs are read, ascending.
+  let intermediate: [Int]
+
+  var levels: Int { 1 + intermediate.count }
+}
+
+extension ModelConfig {
+  /// A standalone encoder runs whole; a VLM reads its feature layers. Nil for a text-only model.
+  var towerOutputs: TowerOutputs? {
+    guard let vlm else {
+      return tower.map { TowerOutputs(layers: $0.layerCount, isNormed: true, intermediate: []) }
+    }
+    return TowerOutputs(
+      layers: vlm.visionLayersUsed, isNormed: vlm.traits.normsTowerOutput,
+      intermediate: vlm.deepstackLayers)
+  }
+}
+
+/// The forward and backward pass of a vision encoder, up to the last layer whose output is read.
 ///
 /// Use an instance from one thread only: its arena is not synchronised.
 struct VisionTower {
-  let vlm: VisionLanguageConfig
+  let config: VisionConfig
+  let outputs: TowerOutputs
   let weights: VisionTensors<FloatBuffer>
-  /// How many layers run.
-  let layersUsed: Int
   let shape: AttentionShape
   let compute: Compute
   let arena: Arena
   let cached: CachedTower?
 
+  /// Nil for a text-only model.
   /// - Parameter isPacked: as for `Decoder`.
   init?(_ model: Model, isPacked: Bool, compute: Compute, arena: Arena) {
-    guard let vlm = model.vlm, let tensors = model.visionTensors() else { return nil }
-    self.vlm = vlm
-    cached = model.cachedTower
-    layersUsed = vlm.visionLayersUsed
+    guard let config = model.config.tower, let outputs = model.config.towerOutputs,
+      let tensors = model.visionTensors()
+    else { return nil }
+    (self.config, self.outputs, cached) = (config, outputs, model.cachedTower)
     weights =
       isPacked
-      ? tensors.packed(vlm.tower, layersUsed: layersUsed, model.coded, on: compute) : tensors
+      ? tensors.packed(config, layersUsed: outputs.layers, model.coded, on: compute) : tensors
     shape = AttentionShape(
-      heads: vlm.tower.headCount, keyValueHeads: vlm.tower.headCount,
-      headSize: vlm.tower.hiddenSize / vlm.tower.headCount)
+      heads: config.headCount, keyValueHeads: config.headCount,
+      headSize: config.hiddenSize / config.headCount)
     self.compute = compute
     self.arena = arena
   }
 
-  var config: VisionConfig { vlm.tower }
   var columns: Int { config.hiddenSize }
   var epsilon: Float { Float(config.normEpsilon) }
   var side: Int { config.imageSize / config.patchSize }
-  /// The size of one feature, over all levels.
-  var featureColumns: Int { vlm.featureLevels * vlm.featureSize }
-  var outputNorm: NormTensors<FloatBuffer>? {
-    vlm.traits.normsTowerOutput ? weights.outputNorm : nil
-  }
+  var outputNorm: NormTensors<FloatBuffer>? { outputs.isNormed ? weights.outputNorm : nil }
   var pixelColumns: Int {
     config.channelCount * config.traits.frames * config.patchSize * config.patchSize
   }
@@ -66,7 +85,7 @@ struct VisionLayerState {
 struct VisionState {
   let grids: [ImageGrid]
   /// (levels, T, hiddenSize): the output of the last layer that runs, then those of
-  /// `deepstackLayers`. Each tile begins with its class token.
+  /// `TowerOutputs.intermediate`. Each tile begins with its class token.
   let output: FloatBuffer
   /// Nil if layers were not kept.
   let kept: Kept?
@@ -74,7 +93,7 @@ struct VisionState {
   struct Kept {
     /// (patches of all images, pixelColumns).
     let unfolded: FloatBuffer
-    /// (T, hiddenSize), before CLIP's first norm.
+    /// (T, hiddenSize), before the input norm.
     let embedded: FloatBuffer
     let layers: [VisionLayerState]
     /// (T, hiddenSize), before the last norm.
@@ -92,7 +111,7 @@ extension VisionTower {
   ///
   /// - Parameter keepsLayers: keep what a backward pass needs in the arena. Otherwise a few tiles
   ///   run at a time, and layers reuse the memory of two.
-  /// - Precondition: `grids` are the results of `VisionLanguageConfig.grid(of:)` for the images.
+  /// - Precondition: `grids` are the results of `grid(of:)` for the images.
   func forward(
     _ images: [PixelValues], grids: [ImageGrid], keepsLayers: Bool
   ) -> VisionState {
@@ -100,8 +119,8 @@ extension VisionTower {
     var tiles = zip(images, grids).flatMap { image, grid in
       (0..<grid.tileCount).map { Tile(image: image, index: $0, grid: grid.patches) }
     }[...]
-    let output = arena.floats(vlm.featureLevels * tiles.reduce(0) { $0 + rows($1.grid) } * columns)
-    let levels = output.split(into: vlm.featureLevels)
+    let output = arena.floats(outputs.levels * tiles.reduce(0) { $0 + rows($1.grid) } * columns)
+    let levels = output.split(into: outputs.levels)
     if keepsLayers {
       return VisionState(
         grids: grids, output: output, kept: forward(tiles, into: levels, keepsLayers: true))
@@ -143,7 +162,7 @@ extension VisionTower {
     let rotary = rotary(tiles.map(\.grid))
     var states: [VisionLayerState] = []
     var spare = keepsLayers ? current : arena.floats(embedded.count)
-    for (index, layer) in weights.layers[..<layersUsed].enumerated() {
+    for (index, layer) in weights.layers[..<outputs.layers].enumerated() {
       if keepsLayers {
         let next = arena.floats(embedded.count)
         states.append(forward(layer, current, into: next, layout, rotary, isKept: true))
@@ -152,7 +171,7 @@ extension VisionTower {
         arena.scope { _ = forward(layer, current, into: spare, layout, rotary, isKept: false) }
         swap(&current, &spare)
       }
-      if let level = vlm.deepstackLayers.firstIndex(of: index) {
+      if let level = outputs.intermediate.firstIndex(of: index) {
         levels[1 + level].copy(from: current)
       }
     }
@@ -294,62 +313,5 @@ extension VisionTower {
     guard let scales else { return add(branch, x, into: y, on: compute) }
     layerScale(into: y, branch, scales: scales, on: compute)
     add(into: y, x, on: compute)
-  }
-
-  /// Selects the features from the tower's output.
-  ///
-  /// - Parameters:
-  ///   - features: (Σ features of the images, levels, featureSize), overwritten.
-  ///   - output: as `VisionState.output`.
-  func selectFeatures(into features: FloatBuffer, _ output: FloatBuffer, _ grids: [ImageGrid]) {
-    let ids = featureRows(grids)
-    guard vlm.traits.poolsPatches else {
-      return gatherRows(into: features, output, ids: ids, columns: columns)
-    }
-    features.fill(0)
-    forEachPooled(ids, features, output) { feature, patch, weight in
-      addScaled(into: feature, patch, by: weight, on: compute)
-    }
-  }
-
-  /// The backward pass of `selectFeatures`; `dOutput` is overwritten.
-  func selectFeaturesBackward(
-    dOutput: FloatBuffer, _ dFeatures: FloatBuffer, _ grids: [ImageGrid]
-  ) {
-    dOutput.fill(0)
-    let ids = featureRows(grids)
-    guard vlm.traits.poolsPatches else {
-      return scatterAddRows(into: dOutput, dFeatures, ids: ids, columns: columns, on: compute)
-    }
-    forEachPooled(ids, dFeatures, dOutput) { feature, patch, weight in
-      addScaled(into: patch, feature, by: weight, on: compute)
-    }
-  }
-
-  private func forEachPooled(
-    _ ids: [Int32], _ features: FloatBuffer, _ output: FloatBuffer,
-    _ body: (_ feature: FloatBuffer, _ patch: FloatBuffer, _ weight: Float) -> Void
-  ) {
-    for (index, id) in ids.enumerated() {
-      let (feature, patch) = (index / vlm.patchesPerFeature, Int(id))
-      body(
-        features.rows(feature..<feature + 1, of: columns),
-        output.rows(patch..<patch + 1, of: columns),
-        1 / Float(vlm.patchesPerFeature))
-    }
-  }
-
-  /// The output positions for all images: (features, levels, patches of a feature).
-  private func featureRows(_ grids: [ImageGrid]) -> [Int32] {
-    var total = 0
-    let patches = grids.flatMap { grid in
-      defer { total += grid.tileCount * rows(grid.patches) }
-      return vlm.featureRows(of: grid).map { total + $0 }
-    }
-    let (levels, each) = (vlm.featureLevels, vlm.patchesPerFeature)
-    return (0..<levels * patches.count).map { index in
-      let (feature, level) = (index / each).quotientAndRemainder(dividingBy: levels)
-      return Int32(level * total + patches[feature * each + index % each])
-    }
   }
 }

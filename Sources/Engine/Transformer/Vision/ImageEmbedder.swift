@@ -4,7 +4,7 @@ public import Kernels
 /// A model's vision tower and projector: pixels in, image tokens out.
 ///
 /// Use an instance from one thread only.
-public struct ImageEncoder {
+public struct ImageEmbedder {
   private let tower: VisionTower
   private let projector: Projector
 
@@ -20,13 +20,13 @@ public struct ImageEncoder {
   /// - Returns: (levels, image tokens, the language model's hidden size), without marker tokens.
   /// - Throws: `InputError` if the image has a size that the model does not take.
   public func tokens(of image: PixelValues) throws -> FloatBuffer {
-    let grid = try tower.vlm.grid(of: image)
-    let count = tower.vlm.featureCount(of: grid)
+    let grid = try projector.vlm.grid(of: image)
+    let count = projector.vlm.featureCount(of: grid)
     let projected = FloatBuffer(zeros: projector.levels * count * projector.outputs)
     tower.arena.scope {
       let state = tower.forward([image], grids: [grid], keepsLayers: false)
-      let features = tower.arena.floats(count * tower.featureColumns)
-      tower.selectFeatures(into: features, state.output, [grid])
+      let features = tower.arena.floats(count * projector.featureColumns)
+      projector.selectFeatures(into: features, state.output, [grid])
       _ = projector.forward(features, into: projected)
     }
     return projected
