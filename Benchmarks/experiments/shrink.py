@@ -41,7 +41,6 @@ VALIDATION_IMAGES = 300
 @dataclasses.dataclass
 class Student:
     resolution: int
-    decoder_layers: int = 30
     answers: int = 640  # of the teacher; each is trained on once
     freezes_encoder: bool = False  # during fine-tuning, at the default learning rate
     distilled: int = 0  # images for encoder distillation, instead of fine-tuning
@@ -53,7 +52,6 @@ STUDENTS = {
     "256px": Student(256),
     "224px": Student(224),
     "192px": Student(192),
-    "256px-20-layers": Student(256, decoder_layers=20),
     "256px-pytorch": Student(256, answers=0, distilled=320, in_pytorch=True),
     "256px-pytorch-sft-all": Student(256, answers=320, start="256px-pytorch"),
     "256px-distilled": Student(256, answers=0, distilled=320),
@@ -107,9 +105,9 @@ class Experiment:
         if student.start:
             return self.model(student.start)
         original = self.model("original")
-        folder = self.work / f"shrunk-{student.resolution}-{student.decoder_layers}"
+        folder = self.work / f"shrunk-{student.resolution}"
         if not folder.exists():
-            shape = ["--resolution", student.resolution, "--decoder-layers", student.decoder_layers]
+            shape = ["--resolution", student.resolution]
             self.call("model", "shrink", original, *shape, "--out", folder)
         if not student.in_pytorch:
             return folder

@@ -16,16 +16,15 @@ import Transformer
 struct ShrinkCommandTests {
   private let model = fixture("Transformer/smolvlm")
 
-  @Test("writes a model with the resolution and the layers, or nothing if they do not fit")
+  @Test("writes a model with the resolution, or nothing if it does not fit")
   func shrink() async throws {
     let folder = try TemporaryFolder()
     let command = ["model", "shrink", model, "--out", folder.path("small"), "--resolution"]
     #expect(await execute(command + ["12"]) == .usage)
-    #expect(await execute(command + ["8", "--decoder-layers", "99"]) == .usage)
     #expect(!FileManager.default.fileExists(atPath: folder.path("small")))
-    #expect(await execute(command + ["8", "--decoder-layers", "1"]) == .done)
+    #expect(await execute(command + ["8"]) == .done)
     let small = try Model.load(folder.path("small"))
-    #expect(small.vlm?.tower.imageSize == 8 && small.text.layerCount == 1)
+    #expect(small.vlm?.tower.imageSize == 8)
   }
 
   @Test("gives a run a shrunk student whose vision encoder is trained, and resumes with the same")

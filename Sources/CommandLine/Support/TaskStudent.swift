@@ -67,7 +67,7 @@ extension ClusterSettings {
         try FileManager.default.copyItem(atPath: distilled, toPath: shrunk)
       } else {
         log("comd: the student sees one tile of \(pixels) pixels; see --resolution")
-        try shrunkModel(original.path, resolution: pixels, decoderLayers: nil).save(folder: shrunk)
+        try shrunkModel(original.path, resolution: pixels).save(folder: shrunk)
       }
       try store.setFact(Self.identityFact, distills ? identity : "")
       try store.setFact(Self.inheritedFact, "\(distilled != nil)")

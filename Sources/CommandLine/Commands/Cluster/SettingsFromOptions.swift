@@ -182,7 +182,7 @@ struct SettingsFromOptions: ParsableArguments {
       try requireSupported([teacher, student])
       if let shrunk { try requireNew("--resolution", folder: shrunk, isModelFile) }
       let model = try pixels.map {
-        try shrunkModel(student, resolution: $0, decoderLayers: nil)
+        try shrunkModel(student, resolution: $0)
       }
       try makeRunFolder(folder)
       if let model, let shrunk { try model.save(folder: shrunk) }
