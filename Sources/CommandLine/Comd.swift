@@ -38,7 +38,7 @@ package struct Comd: AsyncParsableCommand {
         name: "Model and data",
         subcommands: [
           ModelCommand.self, PlanTraining.self, Generate.self, Predict.self, Serve.self,
-          Export.self, DataCommand.self, JudgeCommand.self, Batch.self, Evaluate.self,
+          Export.self, DataCommand.self, Batch.self, Evaluate.self,
           ShapesCommand.self,
         ]),
     ])

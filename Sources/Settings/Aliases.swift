@@ -41,7 +41,7 @@ public enum Aliases {
   /// Flags, by command. A flag whose present name is empty has become a positional argument.
   static let flags: [String: [String: String]] = [
     "run": ["--teacher-key": "--teacher-api-key", "--questions-each": "--instructions-per-image"],
-    "generate": generation, "eval": generation, "judge check": generation,
+    "generate": generation, "eval": generation,
     "serve": ["--conversation": "--chat-template", "--name": "--served-model-name"],
     "model info": [
       "--batch": "--batch-size", "--context": "--max-model-len", "--rows": "--train-tokens",

@@ -61,9 +61,8 @@ public enum RunFailure: Error, Hashable, Sendable, CustomStringConvertible {
       "\(phase.title) has no usable results: \(quarantined) of \(jobs) jobs were quarantined. "
         + (quarantined == jobs
           ? ""
-          : "No reply of the judge contains scores. Start a new run with a larger `models.judge` "
-            + "(test it with `comd judge check`), or with `method.scores: agreement`, which needs "
-            + "no judge. ")
+          : "No reply of the judge contains scores. Start a new run with a larger `models.judge`, "
+            + "or with `method.scores: agreement`, which needs no judge. ")
         + list(first, of: quarantined)
     case .noInstructions(let replies, let usable, let example):
       (usable == 0
