@@ -104,7 +104,6 @@ filters:
 max_new_tokens: { answer: 512, judge: 256, instruction: 128 }
 
 # Projector pretraining. The same keys apply to finetune (docs/training.md).
-# optimizer: adamw, or lion, which halves the optimizer state.
 # min_steps: raises num_train_epochs, up to 5, until training has this many steps.
 # max_grad_norm: 0 disables gradient clipping.
 # trainable: projector, projector-and-language, vision-and-projector, or all.
@@ -121,7 +120,6 @@ pretrain:
   learning_rate: 0.002
   warmup_ratio: 0.03
   num_train_epochs: 1
-  optimizer: adamw
   weight_decay: 0.0
   betas: [0.9, 0.999]
   adam_epsilon: 1e-08
@@ -140,7 +138,6 @@ finetune:
   learning_rate: 2e-05
   warmup_ratio: 0.03
   num_train_epochs: 1
-  optimizer: adamw
   weight_decay: 0.0
   betas: [0.9, 0.999]
   adam_epsilon: 1e-08

@@ -147,10 +147,6 @@ static void optimizers(void) {
         COUNT - 3, out[0], out[1], out[2], a + step, 0.7f, 0.1f, 0.001f, 0.999f, 0.01f, 0.3f,
         1e-8f, 0.99f});
   finish("adamw", 0);
-  for (int step = 0; step < 3; step++)
-    ck_lion_run(
-        pool, &(ck_lion){COUNT - 3, out[0], out[1], a + step, 0.7f, 0.1f, 0.01f, 0.01f, 0.99f});
-  finish("lion", 0);
   keep(ck_sum_of_squares(pool, a, COUNT - 3));
   finish("sum of squares", 0);
   ck_checksum sum;

@@ -210,8 +210,6 @@ private func readTraining(_ section: Section, defaults: TrainingRecipe) -> Train
   section.take("warmup_ratio", .number(0...1), into: &recipe.warmupRatio)
   section.take("num_train_epochs", .integer(1...10_000), into: &recipe.epochs)
   section.take("weight_decay", .number(0...1), into: &recipe.weightDecay)
-  section.take("optimizer", .oneOf, into: &recipe.optimizer)
-  (recipe.beta1, recipe.beta2) = recipe.optimizer.betas
   if let betas = section.values("betas", count: 2, .number(from: 0, below: 1)) {
     (recipe.beta1, recipe.beta2) = (betas[0], betas[1])
   }

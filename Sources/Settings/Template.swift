@@ -126,7 +126,6 @@ extension ClusterSettings {
     instruction: \(maxTokens.instruction) }
 
     # Projector pretraining. The same keys apply to finetune (docs/training.md).
-    # optimizer: adamw, or lion, which halves the optimizer state.
     # min_steps: raises num_train_epochs, up to \(TrainingRecipe.extendedEpochsMax), until \
     training has this many steps.
     # max_grad_norm: 0 disables gradient clipping.
@@ -204,7 +203,6 @@ extension ClusterSettings {
       learning_rate: \(recipe.learningRate)
       warmup_ratio: \(recipe.warmupRatio)
       num_train_epochs: \(recipe.epochs)
-      optimizer: \(recipe.optimizer.rawValue)
       weight_decay: \(recipe.weightDecay)
       betas: [\(recipe.beta1), \(recipe.beta2)]
       adam_epsilon: \(recipe.epsilon)

@@ -23,7 +23,7 @@ struct RedactedSettingsTests {
             encoding: latin-1, image_roots: [/a, "/b, c"] }
     method: { iterations: 2, threshold: 0.25, scores: preference, seed: 18446744073709551615 }
     max_new_tokens: { answer: 1, judge: 2, instruction: 3 }
-    pretrain: { optimizer: lion, trainable: all }
+    pretrain: { betas: [0.8, 0.9], trainable: all }
     finetune: { learning_rate: 1e-7, lora: { r: 4, lora_alpha: 8, target_modules: [q_proj] } }
     prompts: prompts
     budget: 2.5

@@ -18,7 +18,6 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// Gradients are scaled down to this global norm; 0 disables clipping.
   public var maxGradNorm: Double
   public var trained: TrainedPart
-  public var optimizer = OptimizerKind.adamw
   /// The number of micro-batches per batch; fixed for the run, regardless of the number of workers.
   public var virtualRanks: Int
   public var checkpointEvery: Int
@@ -81,7 +80,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// Renamed members are encoded under their names from 1.0.
   private enum CodingKeys: String, CodingKey {
     case batch, learningRate, warmupRatio, epochs, weightDecay, beta1, beta2, epsilon, trained
-    case optimizer, virtualRanks, checkpointEvery, optimizerReplicas, gradientCheckpointing
+    case virtualRanks, checkpointEvery, optimizerReplicas, gradientCheckpointing
     case gradientFormat, adapters, encoderTeacher, seed, precision
     case maxGradNorm = "clipNorm"
   }

@@ -212,7 +212,6 @@ typedef struct {
 
 RANGE_TASK(elements, ck_elements)
 RANGE_TASK(adamw, ck_adamw)
-RANGE_TASK(lion, ck_lion)
 RANGE_TASK(rows, ck_rows)
 RANGE_TASK(columns, ck_columns)
 RANGE_TASK(rotate, ck_rotation)
@@ -229,10 +228,6 @@ void ck_elements_run(ck_pool *pool, const ck_elements *work) {
 
 void ck_adamw_run(ck_pool *pool, const ck_adamw *step) {
   adamw_run(pool, step, cut(pool, step->count, LEAST, 16));
-}
-
-void ck_lion_run(ck_pool *pool, const ck_lion *step) {
-  lion_run(pool, step, cut(pool, step->count, LEAST, 16));
 }
 
 void ck_rows_run(ck_pool *pool, const ck_rows *work) {

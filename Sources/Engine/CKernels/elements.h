@@ -169,22 +169,6 @@ static void adamw(const ck_adamw *step, size_t begin, size_t end) {
   if (i < end) adamw_block(step, i, end - i);
 }
 
-INLINE void lion_block(const ck_lion *step, size_t i, size_t n) {
-  v16 g = load16(step->gradients + i, n) * step->gradient_scale;
-  v16 m = load16(step->moments + i, n);
-  v16 w = load16(step->parameters + i, n);
-  v16 direction = fma16(all16(step->one_minus_beta1), g - m, m);
-  v16 sign = direction > 0 ? all16(1) : direction < 0 ? all16(-1) : all16(0);
-  store16(step->parameters + i, n, w * step->weight_decay_factor - sign * step->rate);
-  store16(step->moments + i, n, fma16(all16(step->one_minus_beta2), g - m, m));
-}
-
-static void lion(const ck_lion *step, size_t begin, size_t end) {
-  size_t i = begin;
-  for (; i + LANES <= end; i += LANES) lion_block(step, i, LANES);
-  if (i < end) lion_block(step, i, end - i);
-}
-
 /// Σ x² as sixteen sums in f64, which are added as a tree.
 static double squares(const float *x, size_t count) {
   typedef double d16 __attribute__((ext_vector_type(16)));

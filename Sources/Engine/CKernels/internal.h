@@ -86,7 +86,6 @@ typedef struct {
   size_t panel, depth;  // columns of a packed panel, and the most terms it has
   void (*elements)(const ck_elements *work, size_t begin, size_t end);
   void (*adamw)(const ck_adamw *step, size_t begin, size_t end);
-  void (*lion)(const ck_lion *step, size_t begin, size_t end);
   double (*squares)(const float *x, size_t count);
   void (*rows)(const ck_rows *work, size_t begin, size_t end);
   void (*columns)(const ck_columns *work, size_t begin, size_t end);

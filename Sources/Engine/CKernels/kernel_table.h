@@ -55,7 +55,6 @@ const ck_kernels SET(ck_kernels) = {
     .depth = DEPTH,
     .elements = elements,
     .adamw = adamw,
-    .lion = lion,
     .squares = squares,
     .rows = rows,
     .columns = columns,

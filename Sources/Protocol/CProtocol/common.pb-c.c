@@ -1404,7 +1404,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[20] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[19] =
 {
   {
     "batch",
@@ -1623,18 +1623,6 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[2
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "optimizer",
-    19,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_ENUM,
-    0,   /* quantifier_offset */
-    offsetof(Comd__TrainingRecipe, optimizer),
-    &comd__optimizer_kind__descriptor,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
     "encoder_teacher",
     20,
     PROTOBUF_C_LABEL_NONE,
@@ -1654,13 +1642,12 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   6,   /* field[6] = beta2 */
   11,   /* field[11] = checkpoint_every */
   8,   /* field[8] = clip_norm */
-  19,   /* field[19] = encoder_teacher */
+  18,   /* field[18] = encoder_teacher */
   3,   /* field[3] = epochs */
   7,   /* field[7] = epsilon */
   13,   /* field[13] = gradient_checkpointing */
   17,   /* field[17] = gradient_format */
   1,   /* field[1] = learning_rate */
-  18,   /* field[18] = optimizer */
   16,   /* field[16] = optimizer_replicas */
   14,   /* field[14] = precision */
   12,   /* field[12] = seed */
@@ -1669,10 +1656,11 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   2,   /* field[2] = warmup_ratio */
   4,   /* field[4] = weight_decay */
 };
-static const ProtobufCIntRange comd__training_recipe__number_ranges[1 + 1] =
+static const ProtobufCIntRange comd__training_recipe__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 20 }
+  { 20, 18 },
+  { 0, 19 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1682,10 +1670,10 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  20,
+  19,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
-  1,  comd__training_recipe__number_ranges,
+  2,  comd__training_recipe__number_ranges,
   (ProtobufCMessageInit) comd__training_recipe__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -2460,33 +2448,5 @@ const ProtobufCEnumDescriptor comd__adapted_layer__descriptor =
   comd__adapted_layer__enum_values_by_name,
   1,
   comd__adapted_layer__value_ranges,
-  NULL,NULL,NULL,NULL   /* reserved[1234] */
-};
-static const ProtobufCEnumValue comd__optimizer_kind__enum_values_by_number[2] =
-{
-  { "OPTIMIZER_ADAMW", "COMD__OPTIMIZER_KIND__OPTIMIZER_ADAMW", 0 },
-  { "OPTIMIZER_LION", "COMD__OPTIMIZER_KIND__OPTIMIZER_LION", 1 },
-};
-static const ProtobufCIntRange comd__optimizer_kind__value_ranges[] = {
-{0, 0},{0, 2}
-};
-static const ProtobufCEnumValueIndex comd__optimizer_kind__enum_values_by_name[2] =
-{
-  { "OPTIMIZER_ADAMW", 0 },
-  { "OPTIMIZER_LION", 1 },
-};
-const ProtobufCEnumDescriptor comd__optimizer_kind__descriptor =
-{
-  PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
-  "comd.OptimizerKind",
-  "OptimizerKind",
-  "Comd__OptimizerKind",
-  "comd",
-  2,
-  comd__optimizer_kind__enum_values_by_number,
-  2,
-  comd__optimizer_kind__enum_values_by_name,
-  1,
-  comd__optimizer_kind__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };

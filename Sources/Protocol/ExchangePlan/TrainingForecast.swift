@@ -48,12 +48,12 @@ public struct TrainingForecast: Hashable, Sendable {
   ///   - replicaCount: 0 for all, as in the settings.
   public init(
     parameters: Int, members: Int, virtualRanks: Int, replicaCount: Int,
-    optimizer: OptimizerKind = .adamw, gradientFormat: FloatFormat = .f32
+    gradientFormat: FloatFormat = .f32
   ) {
     precondition(parameters > 0 && members > 0 && virtualRanks > 0, "numbers above 0 expected")
     let layout = Layout(
       parameters: parameters, members: members, virtualRanks: virtualRanks,
-      replicaCount: replicaCount, optimizer: optimizer, gradientFormat: gradientFormat)
+      replicaCount: replicaCount, gradientFormat: gradientFormat)
     self.parameters = parameters
     self.members = members
     ranksMax = layout.ranksMax
@@ -87,11 +87,11 @@ private struct Layout {
   let plan: ReductionPlan
 
   init(
-    parameters: Int, members: Int, virtualRanks: Int, replicaCount: Int, optimizer: OptimizerKind,
+    parameters: Int, members: Int, virtualRanks: Int, replicaCount: Int,
     gradientFormat: FloatFormat
   ) {
     self.replicaCount = replicaCount
-    keptVectors = optimizer.momentCount + (gradientFormat == .f32 ? 0 : 1)
+    keptVectors = optimizerMoments + (gradientFormat == .f32 ? 0 : 1)
     let count = shardCount(of: parameters)
     bytesOfShard = { 4 * shardRange($0, of: parameters, shards: count).count }
     let ranks = rankOwners(

@@ -34,7 +34,6 @@ extension Wire {
     recipe.optimizerReplicas = try field(
       "optimizer_replicas", \.optimizerReplicas, integer(0...WireLimits.membersMax))
     recipe.gradientFormat = try field("gradient_format", \.gradientFormat, enumeration(from: 0))
-    recipe.optimizer = try field("optimizer", \.optimizer, enumeration(from: 0))
     recipe.adapters = try field("adapters", \.adapters, optional(adapters))
     recipe.encoderTeacher = try field("encoder_teacher", \.encoderTeacher, optionalDigest)
     return recipe

@@ -49,7 +49,7 @@ struct SavedState: Sendable {
   ) async throws -> ReplicaState {
     let range = shardRange(shard, of: count, shards: shards)
     let state = ReplicaState(
-      zeros: range.count, moments: recipe.optimizer.momentCount, recipe.gradientFormat)
+      zeros: range.count, moments: optimizerMoments, recipe.gradientFormat)
     guard manifest.shards.count == shards else {
       throw TrainingStateError.foreign(bytes: manifest.shards.count, expected: shards)
     }

@@ -64,7 +64,7 @@ struct TrainingLoader: Sendable {
     switch base {
     case .beginning:
       return ReplicaState(
-        from: weights[range], moments: recipe.optimizer.momentCount, recipe.gradientFormat)
+        from: weights[range], moments: optimizerMoments, recipe.gradientFormat)
     case .checkpoint(let checkpoint):
       return try await SavedState(checkpoint, blobs)
         .replicaState(of: shard, shards: shards, count: weights.count, recipe, blobs)

@@ -61,7 +61,7 @@ struct TrainingState {
     schedule = LearningRateSchedule(
       base: recipe.learningRate, warmupRatio: recipe.warmupRatio, stepsTotal: plan.stepsTotal)
     optimizer = Optimizer(
-      recipe.optimizer, betas: (recipe.beta1, recipe.beta2), epsilon: recipe.epsilon,
+      betas: (recipe.beta1, recipe.beta2), epsilon: recipe.epsilon,
       weightDecay: recipe.weightDecay, maxGradNorm: recipe.maxGradNorm)
   }
 

@@ -197,7 +197,7 @@ actor TrainingWorker {
       await exchange.begin(
         plan.training, loaded.weights, rollbackGeneration: plan.rollbackGeneration,
         gradientFormat: plan.recipe.gradientFormat,
-        momentCount: plan.recipe.optimizer.momentCount, step: plan.baseStep)
+        momentCount: optimizerMoments, step: plan.baseStep)
     } catch {
       fail(plan.training, JobFailure(error, model: plan.model))
     }

@@ -60,7 +60,7 @@ extension TrainingMemory {
   public func perWorker(of workers: Int, _ recipe: TrainingRecipe) -> Int {
     let exchange = TrainingForecast(
       parameters: max(1, trainedWeights / 4), members: workers, virtualRanks: recipe.virtualRanks,
-      replicaCount: recipe.optimizerReplicas, optimizer: recipe.optimizer,
+      replicaCount: recipe.optimizerReplicas,
       gradientFormat: recipe.gradientFormat
     ).memory
     // The program, its tokenizers and leftover generation buffers; measured with SmolLM2.

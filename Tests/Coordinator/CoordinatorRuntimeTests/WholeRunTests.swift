@@ -216,11 +216,9 @@ struct WholeRunTests {
     #expect(changed.contains { $0.hasPrefix("multi_modal_projector.") })
   }
 
-  @Test(
-    "yields the same student with 1 and 3 workers, different from f32 AdamW's",
-    arguments: ["gradient_dtype: bf16", "optimizer: lion"])
-  func otherExchange(setting: String) async throws {
-    let cluster = try TinyCluster(finetune: setting + ",")
+  @Test("with bf16 gradients yields the same student with 1 and 3 workers, different from f32's")
+  func otherExchange() async throws {
+    let cluster = try TinyCluster(finetune: "gradient_dtype: bf16,")
     defer { cluster.remove() }
     let one = try await run(cluster, workers: 1, name: "with-1")
     let three = try await run(cluster, workers: 3, name: "with-3")

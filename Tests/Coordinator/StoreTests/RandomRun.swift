@@ -191,7 +191,6 @@ struct RandomRun: RandomValues {
       recipe.gradientCheckpointing = pick([false, true])
       recipe.optimizerReplicas = pick([0, 1, 2])
       recipe.gradientFormat = pick(FloatFormat.allCases)
-      recipe.optimizer = pick(OptimizerKind.allCases)
       recipe.adapters = pick([
         nil, LoRAConfig(),
         LoRAConfig(rank: 3, alpha: 0.5, targets: [pick(AdaptedLayer.allCases), .up]),

@@ -116,39 +116,6 @@ struct ElementTests {
     }
   }
 
-  @Test("Lion is bit-identical to the reference at every step", arguments: oddSizes)
-  func lionTwin(count: Int) throws {
-    var values = Values(UInt64(count) + 11)
-    let start = values.floats(count)
-    let gradients = (0..<3).map { _ in values.floats(count) }
-    if count > 0 { gradients[0][0] = 0 }  // The update has no sign.
-    let step = LionStep(learningRate: 1e-3, weightDecay: 0.05, gradientScale: 0.37)
-    let expected = [start.copy, FloatBuffer(zeros: count)]
-    for gradient in gradients {
-      lionReference(expected[0], moments: expected[1], gradients: gradient, step)
-    }
-    for compute in try everyCompute() {
-      let state = [start.copy, FloatBuffer(zeros: count)]
-      for gradient in gradients {
-        lion(state[0], moments: state[1], gradients: gradient, step, on: compute)
-      }
-      #expect(state.map(\.bits) == expected.map(\.bits))
-    }
-  }
-
-  @Test("Lion matches two steps of its paper's algorithm, computed by hand")
-  func lionByHand() throws {
-    // w 1, g 0.5, then −0.1. First: c = 0.05, m = 0.005, w = 1·(1 − 0.1·0.01) − 0.1 = 0.899.
-    // Then c = 0.9·0.005 − 0.1·0.1 = −0.0055: w = 0.899·0.999 + 0.1, m = 0.99·0.005 − 0.001.
-    let (w, m) = (FloatBuffer([1]), FloatBuffer(zeros: 1))
-    for gradient: Float in [0.5, -0.1] {
-      lion(
-        w, moments: m, gradients: FloatBuffer([gradient]),
-        LionStep(learningRate: 0.1, weightDecay: 0.01), on: try Compute())
-    }
-    #expect(abs(w[0] - 0.998101) < 1e-6 && abs(m[0] - 0.00395) < 1e-7)
-  }
-
   @Test("AdamW matches one step of PyTorch's algorithm, computed by hand")
   func adamWByHand() throws {
     // w 1, g 0.5: m 0.05, v 0.00025, both corrected to 0.5 and 0.25;

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 5_470_781_120_429_950_347)
+    #expect(hash == 12_039_017_513_383_566_303)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

@@ -156,7 +156,6 @@ package struct RandomMessages: RandomValues {
       precision: pick([.f32, .bf16]))
     recipe.gradientCheckpointing = pick([false, true])
     recipe.gradientFormat = pick(FloatFormat.allCases)
-    recipe.optimizer = pick(OptimizerKind.allCases)
     recipe.adapters = pick([
       nil, LoRAConfig(rank: pick([1, 65_536]), alpha: pick([0.5, 32])),
       LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),

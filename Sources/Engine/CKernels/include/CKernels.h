@@ -169,16 +169,6 @@ typedef struct {
 
 void ck_adamw_run(ck_pool *pool, const ck_adamw *step);
 
-/// One Lion step; the factors are those of `lionReference`.
-typedef struct {
-  size_t count;
-  float *parameters, *moments;
-  const float *gradients;
-  float gradient_scale, one_minus_beta1, one_minus_beta2, rate, weight_decay_factor;
-} ck_lion;
-
-void ck_lion_run(ck_pool *pool, const ck_lion *step);
-
 /// Σ x² in f64, in blocks of 4096 elements whose sums are added in order.
 double ck_sum_of_squares(ck_pool *pool, const float *x, size_t count);
 

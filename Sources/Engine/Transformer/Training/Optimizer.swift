@@ -1,29 +1,24 @@
 public import Kernels
-public import ModelTypes
+import ModelTypes
 
-/// An optimizer with its settings. It applies a gradient to any range of the weights. Every element
-/// is computed on its own, so the result does not depend on how the vector is divided.
+/// AdamW with its settings. It applies a gradient to any range of the weights. Every element is
+/// computed on its own, so the result does not depend on how the vector is divided.
 ///
-/// Used by both distributed and single-process training. A new optimizer needs a case in
-/// `OptimizerKind`, its number in `proto/common.proto`, a kernel with a reference implementation,
-/// and a branch in `apply`.
+/// - Source: Loshchilov & Hutter 2019, "Decoupled Weight Decay Regularization".
 public struct Optimizer: Hashable, Sendable {
-  public var kind: OptimizerKind
   public var beta1: Double
   public var beta2: Double
-  /// AdamW only: added to the denominator.
+  /// Added to the denominator.
   public var epsilon: Double
   public var weightDecay: Double
   /// The mean gradient is scaled down to this norm; 0: no clipping.
   public var maxGradNorm: Double
 
-  /// - Parameter betas: nil: those of `kind`.
   public init(
-    _ kind: OptimizerKind = .adamw, betas: (first: Double, second: Double)? = nil,
+    betas: (first: Double, second: Double) = (0.9, 0.999),
     epsilon: Double = 1e-8, weightDecay: Double = 0, maxGradNorm: Double = 1
   ) {
-    self.kind = kind
-    (beta1, beta2) = betas ?? kind.betas
+    (beta1, beta2) = betas
     self.epsilon = epsilon
     self.weightDecay = weightDecay
     self.maxGradNorm = maxGradNorm
@@ -46,31 +41,21 @@ public struct Optimizer: Hashable, Sendable {
   /// - Parameters:
   ///   - gradient: (N), of the summed loss.
   ///   - weights: (N), updated.
-  ///   - moments: `kind.momentCount` vectors (N), updated; zeros before the first step.
+  ///   - moments: the first and the second moments, (N), updated; zeros before the first step.
   ///   - step: 0 for the first.
   ///   - scale: as returned by `gradientScale`.
   public func apply(
     _ gradient: FloatBuffer, to weights: FloatBuffer, moments: [FloatBuffer], step: Int,
     learningRate: Double, scale: Double, on compute: Compute
   ) {
-    precondition(moments.count == kind.momentCount, "\(kind) has \(kind.momentCount) moments")
-    switch kind {
-    case .adamw:
-      adamW(
-        weights, firstMoments: moments[0], secondMoments: moments[1], gradients: gradient,
-        AdamWStep(
-          index: step + 1, learningRate: Float(learningRate), beta1: Float(beta1),
-          beta2: Float(beta2), eps: Float(epsilon), weightDecay: Float(weightDecay),
-          gradientScale: Float(scale)),
-        on: compute)
-    case .lion:
-      lion(
-        weights, moments: moments[0], gradients: gradient,
-        LionStep(
-          learningRate: Float(learningRate), beta1: Float(beta1), beta2: Float(beta2),
-          weightDecay: Float(weightDecay), gradientScale: Float(scale)),
-        on: compute)
-    }
+    precondition(moments.count == optimizerMoments, "two moments expected")
+    adamW(
+      weights, firstMoments: moments[0], secondMoments: moments[1], gradients: gradient,
+      AdamWStep(
+        index: step + 1, learningRate: Float(learningRate), beta1: Float(beta1),
+        beta2: Float(beta2), eps: Float(epsilon), weightDecay: Float(weightDecay),
+        gradientScale: Float(scale)),
+      on: compute)
   }
 }
 
@@ -95,7 +80,7 @@ public struct OptimizerState: Sendable {
   public init(_ optimizer: Optimizer, count: Int) {
     self.init(
       optimizer,
-      moments: (0..<optimizer.kind.momentCount).map { _ in FloatBuffer(zeros: count) },
+      moments: (0..<optimizerMoments).map { _ in FloatBuffer(zeros: count) },
       stepsDone: 0)
   }
 

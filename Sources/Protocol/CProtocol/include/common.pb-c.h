@@ -75,11 +75,6 @@ typedef enum _Comd__AdaptedLayer {
   COMD__ADAPTED_LAYER__ADAPTED_DOWN = 7
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__ADAPTED_LAYER)
 } Comd__AdaptedLayer;
-typedef enum _Comd__OptimizerKind {
-  COMD__OPTIMIZER_KIND__OPTIMIZER_ADAMW = 0,
-  COMD__OPTIMIZER_KIND__OPTIMIZER_LION = 1
-    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__OPTIMIZER_KIND)
-} Comd__OptimizerKind;
 
 /* --- messages --- */
 
@@ -294,7 +289,6 @@ struct  Comd__TrainingRecipe
    * of sums and updates when sent: f32 (default) or bf16
    */
   Comd__Precision gradient_format;
-  Comd__OptimizerKind optimizer;
   /*
    * a model, for encoder distillation; empty: next-token prediction
    */
@@ -302,7 +296,7 @@ struct  Comd__TrainingRecipe
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, COMD__OPTIMIZER_KIND__OPTIMIZER_ADAMW, {0,NULL} }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, {0,NULL} }
 
 
 struct  Comd__TrainingPlan
@@ -818,7 +812,6 @@ extern const ProtobufCEnumDescriptor    comd__precision__descriptor;
 extern const ProtobufCEnumDescriptor    comd__stop_reason__descriptor;
 extern const ProtobufCEnumDescriptor    comd__trained_part__descriptor;
 extern const ProtobufCEnumDescriptor    comd__adapted_layer__descriptor;
-extern const ProtobufCEnumDescriptor    comd__optimizer_kind__descriptor;
 extern const ProtobufCMessageDescriptor comd__worker_id__descriptor;
 extern const ProtobufCMessageDescriptor comd__prompt_part__descriptor;
 extern const ProtobufCMessageDescriptor comd__sampling__descriptor;

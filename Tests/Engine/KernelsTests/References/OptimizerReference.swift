@@ -33,21 +33,3 @@ func sumOfSquaresReference(_ x: FloatBuffer) -> Double {
   for i in 0..<x.count { sum += Double(x[i]) * Double(x[i]) }
   return sum
 }
-
-/// The reference implementation of `lion`; bit-identical.
-func lionReference(
-  _ parameters: FloatBuffer, moments: FloatBuffer, gradients: FloatBuffer, _ step: LionStep
-) {
-  precondition(
-    parameters.count == moments.count && parameters.count == gradients.count,
-    "equal counts expected")
-  let decayFactor = 1 - step.learningRate * step.weightDecay
-  for i in 0..<parameters.count {
-    let g = gradients[i] * step.gradientScale
-    let m = moments[i]
-    let direction = m.addingProduct(1 - step.beta1, g - m)
-    let sign: Float = direction > 0 ? 1 : direction < 0 ? -1 : 0
-    parameters[i] = parameters[i] * decayFactor - sign * step.learningRate
-    moments[i] = m.addingProduct(1 - step.beta2, g - m)
-  }
-}

@@ -1,0 +1,2 @@
+/// The values of optimizer state for each trained parameter: AdamW's first and second moment.
+public let optimizerMoments = 2
