@@ -17,25 +17,30 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
   let each = settings.reading.instructionsPerImage ?? 3
   let generates = settings.instructionsToGenerate != nil
   let images = generates ? try ImageListing(folder: settings.data.images).images.count : 1_000
-  let student = ModelCost(try ModelOutline(settings.models.student.path))
+  let outline = try ModelOutline(settings.models.student.path)
+  let student = outline.cost(of: photo)
   let teacher =
     settings.endpoints[.teacher] == nil
-    ? ModelCost(try ModelOutline(settings.models.teacher.path)) : nil
+    ? try ModelOutline(settings.models.teacher.path).cost(of: photo) : nil
+  // One image with its instructions stands in for the trials of `comd data check`.
   let (turn, judgement) = (20 + min(40, settings.maxTokens.answer), 300)
+  let passes: Double = settings.finetune.adapters == nil ? 3 : 2
+  let answers = teacher?.forward(tokens: each * turn) ?? 0
+  let operations = [
+    "answering": answers, "augmenting": answers,
+    "tuning": Double(settings.finetune.epochs)
+      * (student.tower + passes * student.decoder(tokens: each * turn)),
+    "assessing": student.forward(tokens: each * turn)
+      + (teacher?.forward(tokens: 2 * each * judgement) ?? 0),
+  ]
+  let rate = operationsPerSecond(.f32)
+  let trial = TimeEstimate.Trial(
+    conversations: 0, questions: each, seconds: operations.mapValues { $0 / rate })
+  let estimate = TimeEstimate(
+    trials: [trial], conversations: 0, questions: images * each,
+    firstInstructions: generates ? images * each : nil, method: settings.method,
+    trainOn: settings.trainOn)
   let counts = settings.method.instructionsByIteration(first: images * each)
-  var operations = 0.0
-  if generates { operations += teacher?.operations(images, tokens: images * each * 2 * turn) ?? 0 }
-  for questions in counts {
-    // With the backward pass, a decoder takes three times as long; with LoRA, twice.
-    let epoch = student.operations(
-      images, tokens: questions * turn, passes: settings.finetune.adapters == nil ? 3 : 2)
-    operations +=
-      Double(settings.finetune.epochs) * epoch
-      + student.operations(images, tokens: questions * turn)
-    operations += teacher?.operations(3 * images, tokens: 2 * questions * (turn + judgement)) ?? 0
-  }
-  // End to end, runs reach about half of the CPU's peak FLOP/s.
-  let hours = operations / (0.5e9 * peakGigaflops() * Double(availableProcessors())) / 3_600
   let rows = student.imageTokens + turn * (counts.last ?? 0) / images
   let memory = try WorkerMemory(settings, rows: rows, workers: [1, 2])
   let bytes =
@@ -44,13 +49,14 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
     "each worker will need up to \(short(Double(bytes) / 0x1p30)) GiB of memory",
     (generates ? "" : "for example, ")
       + "\(counts.count) iterations on \(images) images with \(each) instructions each take "
-      + "roughly \(short(hours)) hours on this machine; `comd data check` measures it",
+      + "roughly \(short(estimate.all.to / 3_600)) hours on this machine; "
+      + "`comd data check` measures it",
   ]
   if student.tiles > 1 {
     lines.append(
       "the student splits a photo into \(student.tiles) tiles; "
         + "`comd model convert --image-side` makes a faster one that uses fewer")
-  } else if case .area = try ModelOutline(settings.models.student.path).imageProcessor?.resize {
+  } else if case .area = outline.imageProcessor?.resize {
     lines.append(
       "this assumes images of 640 × 480 pixels; larger ones take much longer; "
         + "`comd model convert --image-side` makes a student that scales them down")
@@ -60,7 +66,7 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
 
 /// Roughly how long this machine takes to train and validate a task's student, in seconds.
 func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> Double {
-  let student = ModelCost(try ModelOutline(settings.models.student.path))
+  let student = try ModelOutline(settings.models.student.path).cost(of: photo)
   let (validation, candidates) = (split.evaluation.count, split.candidates?.count ?? 0)
   var (trained, answered) = (0, validation + candidates)
   for iteration in 0..<(candidates > 0 ? settings.method.iterations : 1) {
@@ -70,47 +76,25 @@ func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> D
     answered += validation
   }
   let (tokens, training) = (40, split.training.count + candidates)
-  var operations =
-    student.operations(trained, tokens: trained * tokens, passes: 3)
-    + student.operations(answered, tokens: answered * tokens)
   // The outputs of a frozen vision encoder are cached.
-  if settings.finetune.trained != .all {
-    operations -= Double(trained + answered - training - validation) * student.tower
-  }
+  let encoded = settings.finetune.trained == .all ? trained + answered : training + validation
+  var operations =
+    Double(encoded) * student.tower + Double(3 * trained + answered)
+    * student.decoder(tokens: tokens)
   if let distillation = settings.encoderDistillation {
     let images = min(training, distillation.maxImages)
-    let teacher = ModelCost(try ModelOutline(distillation.teacher.path))
+    let teacher = try ModelOutline(distillation.teacher.path).cost(of: photo)
     let epochs = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images).epochs
     let targets = teacher.tower / Double(max(1, teacher.tiles))
     operations += Double(images) * (Double(3 * epochs) * student.tower + targets)
   }
-  // Of the CPU's peak FLOP/s in f32.
-  let share = settings.models.student.precision == .bf16 ? 1 : 0.5
-  return operations / (share * 1e9 * peakGigaflops() * Double(availableProcessors()))
+  return operations / operationsPerSecond(settings.models.student.precision)
 }
 
-/// Floating-point operations of a model, for photographs of 640 × 480 pixels.
-private struct ModelCost {
-  private let perToken: Double
-  private(set) var tower = 0.0
-  private(set) var tiles = 0
-  private(set) var imageTokens = 0
+/// The size of a typical image.
+private let photo = ImageProcessor.Size(height: 480, width: 640)
 
-  init(_ outline: ModelOutline) {
-    func parameters(_ part: ParameterLayout.Part) -> Double {
-      Double(outline.partSizes.first { $0.part == part }?.parameters ?? 0)
-    }
-    perToken = 2 * parameters(.language)
-    guard let vlm = outline.vlm,
-      let (tiles, size) = outline.imageProcessor?.output(for: .init(height: 480, width: 640))
-    else { return }
-    let patches = size.height / vlm.tower.patchSize * (size.width / vlm.tower.patchSize)
-    let attention = 2 * Double(vlm.visionLayersUsed * vlm.tower.hiddenSize) * Double(patches)
-    tower = 2 * Double(tiles * patches) * (parameters(.vision) + attention)
-    (self.tiles, imageTokens) = (tiles, tiles * patches / vlm.patchesPerFeature)
-  }
-
-  func operations(_ images: Int, tokens: Int, passes: Double = 1) -> Double {
-    Double(images) * tower + passes * perToken * Double(images * imageTokens + tokens)
-  }
+/// End to end, runs reach about half of the CPU's peak FLOP/s in f32, and all of it with bf16.
+private func operationsPerSecond(_ precision: Precision) -> Double {
+  (precision == .bf16 ? 1 : 0.5) * 1e9 * peakGigaflops() * Double(availableProcessors())
 }

@@ -54,7 +54,7 @@ package actor ClusterLoop {
   /// Recent events, for the operator.
   private var recent: [StatusReport.Happening] = []
   private static let recentMax = 12
-  private var forecast: RunForecast
+  private var forecast: PhaseHistory
   /// The number of stored results at the last throughput sample, and its time.
   private var noted: (results: Int, at: Date)?
   private static let throughputEvery = 10.0
@@ -75,7 +75,7 @@ package actor ClusterLoop {
     (self.silenceAtWork, self.log) = (silenceAtWork, log)
     (self.nameFiles, self.restore) = (nameFiles, restore)
     troubles = (try? store.faultyWorkers()) ?? [:]
-    forecast = RunForecast(phases: (try? store.phases()) ?? [])
+    forecast = PhaseHistory(phases: (try? store.phases()) ?? [])
   }
 
   private var now: Moment { Moment(measured: ContinuousClock.now - start) }

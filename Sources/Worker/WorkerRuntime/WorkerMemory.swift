@@ -58,7 +58,7 @@ extension TrainingMemory {
   /// The peak memory per worker, in bytes, with `workers` workers. Each holds the full weights and
   /// gradients; only the optimizer state is sharded.
   public func perWorker(of workers: Int, _ recipe: TrainingRecipe) -> Int {
-    let exchange = TrainingForecast(
+    let exchange = ExchangeCost(
       parameters: max(1, trainedWeights / 4), members: workers, virtualRanks: recipe.virtualRanks,
       replicaCount: recipe.optimizerReplicas,
       gradientFormat: recipe.gradientFormat

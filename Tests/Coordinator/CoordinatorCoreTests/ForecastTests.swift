@@ -7,8 +7,8 @@ import Testing
 @Suite("The ETA of a run")
 struct ForecastTests {
   /// Each phase of the first iteration takes a hundred seconds.
-  private func forecast(until last: RunPhase) -> (RunForecast, now: Double) {
-    var forecast = RunForecast()
+  private func forecast(until last: RunPhase) -> (PhaseHistory, now: Double) {
+    var forecast = PhaseHistory()
     var phase = RunPhase.preparing
     var now = 1000.0
     while phase != last {
@@ -40,7 +40,7 @@ struct ForecastTests {
 
   @Test("ignores the time during which the run was stopped")
   func stopped() {
-    var forecast = RunForecast()
+    var forecast = PhaseHistory()
     for (name, at) in [("assessing", 0.0), ("augmenting", 100), ("assessing", 200)] {
       forecast.begin(
         name == "assessing" ? .assessing(iteration: 1) : .augmenting(iteration: 1), at: at)

@@ -1,5 +1,6 @@
 import CoordinatorCore
 import CoordinatorRuntime
+import Distillation
 import Foundation
 import WorkerRuntime
 

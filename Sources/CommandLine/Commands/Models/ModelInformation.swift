@@ -201,8 +201,8 @@ struct ModelFacts: Encodable {
     vocabulary = text.vocabularySize
     context = text.contextLength
     imageTokens = outline.imageTokens
-    imageGflop = outline.imageOperations.map { $0.total / 1e9 }
-    encoderGflop = outline.imageOperations.map { $0.tower / 1e9 }
+    imageGflop = outline.seesImages ? outline.costMax.forward() / 1e9 : nil
+    encoderGflop = outline.seesImages ? outline.costMax.tower / 1e9 : nil
     keyValueBytesPerToken =
       outline.keyValueBytes(
         sequences: 1, positions: 64, limits: GenerationLimits(pageRows: 64)) / 64

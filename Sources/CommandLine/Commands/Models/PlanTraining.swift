@@ -50,19 +50,19 @@ struct PlanTraining: ParsableCommand {
 
   func run() throws {
     if facts.json {
-      try printJSON(try forecasts().map { Plan($0, gigabits: gigabits) })
+      try printJSON(try costs().map { Plan($0, gigabits: gigabits) })
     } else {
       printFact(try tables())
     }
   }
 
-  func tables() throws -> String { forecastTables(try forecasts(), gigabits: gigabits) }
+  func tables() throws -> String { costTables(try costs(), gigabits: gigabits) }
 
-  private func forecasts() throws -> [TrainingForecast] {
+  private func costs() throws -> [ExchangeCost] {
     let trained =
       try parameters ?? ModelOutline(modelPath(model ?? "", weights: false)).parameterCount
     return workers.numbers.map {
-      TrainingForecast(
+      ExchangeCost(
         parameters: trained, members: Int($0), virtualRanks: virtualRanks,
         replicaCount: optimizerReplicas, gradientFormat: gradientDtype)
     }
@@ -86,20 +86,20 @@ struct PlanTraining: ParsableCommand {
     var joinSteps: Int
     var fatalPairs: Double
 
-    init(_ forecast: TrainingForecast, gigabits: Double) {
-      (parameters, workers) = (forecast.parameters, forecast.members)
-      ranks = forecast.ranksMax
-      weightBytes = forecast.memory.weights
-      gradientBytes = forecast.memory.gradients
-      momentBytes = forecast.memory.moments
-      sumBytes = forecast.memory.sums
-      bytes = forecast.memory.all
-      sentBytes = forecast.sentBytes
-      trafficExcess = forecast.excess
-      sendingSeconds = seconds(forecast.sentBytes, gigabits: gigabits)
-      (lossMovedBytes, lossSteps) = (forecast.loss?.bytes, forecast.loss?.steps)
-      (joinMovedBytes, joinSteps) = (forecast.join.bytes, forecast.join.steps)
-      fatalPairs = forecast.fatalPairs
+    init(_ cost: ExchangeCost, gigabits: Double) {
+      (parameters, workers) = (cost.parameters, cost.members)
+      ranks = cost.ranksMax
+      weightBytes = cost.memory.weights
+      gradientBytes = cost.memory.gradients
+      momentBytes = cost.memory.moments
+      sumBytes = cost.memory.sums
+      bytes = cost.memory.all
+      sentBytes = cost.sentBytes
+      trafficExcess = cost.excess
+      sendingSeconds = seconds(cost.sentBytes, gigabits: gigabits)
+      (lossMovedBytes, lossSteps) = (cost.loss?.bytes, cost.loss?.steps)
+      (joinMovedBytes, joinSteps) = (cost.join.bytes, cost.join.steps)
+      fatalPairs = cost.fatalPairs
     }
   }
 }
@@ -109,11 +109,11 @@ private func seconds(_ bytes: Int, gigabits: Double) -> Double {
 }
 
 /// Three tables: memory, traffic, and the cost of losing or adding a worker.
-private func forecastTables(_ forecasts: [TrainingForecast], gigabits: Double) -> String {
+private func costTables(_ costs: [ExchangeCost], gigabits: Double) -> String {
   func size(_ bytes: Int) -> String { short(Double(bytes) / 0x1p20) }
   let memory = markdownTable(
     ["workers", "ranks", "weights", "gradients", "moments", "sums", "total, MiB per worker"],
-    forecasts.map {
+    costs.map {
       [
         "\($0.members)", "\($0.ranksMax)", size($0.memory.weights), size($0.memory.gradients),
         size($0.memory.moments), size($0.memory.sums), size($0.memory.all),
@@ -124,7 +124,7 @@ private func forecastTables(_ forecasts: [TrainingForecast], gigabits: Double) -
       "workers", "sent, MiB per worker and step", "above the minimum",
       "s at \(short(gigabits)) Gbit/s",
     ],
-    forecasts.map {
+    costs.map {
       [
         "\($0.members)", size($0.sentBytes), "\(Int(($0.excess * 100).rounded())) %",
         short(seconds($0.sentBytes, gigabits: gigabits)),
@@ -135,7 +135,7 @@ private func forecastTables(_ forecasts: [TrainingForecast], gigabits: Double) -
       "workers", "failure: moments moved, MiB", "in steps", "join: weights, MiB",
       "moments moved, MiB", "in steps", "double failures that roll back",
     ],
-    forecasts.map {
+    costs.map {
       [
         "\($0.members)", $0.loss.map { size($0.bytes) } ?? "rollback to checkpoint",
         $0.loss.map { "\($0.steps)" } ?? "", size($0.memory.weights), size($0.join.bytes),

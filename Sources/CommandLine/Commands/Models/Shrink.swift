@@ -47,10 +47,8 @@ func shrunkModel(_ name: String, resolution: Int) throws -> Model {
     throw CommandError.usage("--resolution: \(error)")
   }
   let model = try Model.load(modelPath(name)).shrunk(toResolution: resolution)
-  if let old = before.imageOperations,
-    let new = ModelOutline(model.config, model.imageProcessor).imageOperations
-  {
-    log("comd: \(short(new.total / 1e9)) GFLOP per image, instead of \(short(old.total / 1e9))")
-  }
+  let (old, new) = (before.costMax, ModelOutline(model.config, model.imageProcessor).costMax)
+  log(
+    "comd: \(short(new.forward() / 1e9)) GFLOP per image, instead of \(short(old.forward() / 1e9))")
   return model
 }

@@ -83,20 +83,23 @@ public struct ModelOutline: Sendable {
   }
 
   /// The tiles of an image of this size, and the patches of one; nil without an image processor.
-  func towerInput(for image: ImageProcessor.Size) -> (tiles: Int, patches: Int)? {
+  private func towerInput(for image: ImageProcessor.Size) -> (tiles: Int, patches: Int)? {
     guard let patch = config.tower?.patchSize,
       let (tiles, size) = imageProcessor?.output(for: image)
     else { return nil }
     return (tiles, size.height / patch * (size.width / patch))
   }
 
-  /// FLOPs for an image with the most tiles: of the vision tower, and with the language model's
-  /// pass over the image tokens. Nil without a tower.
-  public var imageOperations: (tower: Double, total: Double)? {
-    guard let vision = config.tower, let layers = config.towerOutputs?.layers else { return nil }
-    let (tiles, patches) = towerInputMax
-    let tower = Double(tiles) * vision.forwardOperations(patches: patches, layers: layers)
-    return (tower, tower + text.forwardOperations(length: plannedImageTokens, logits: 0))
+  /// The cost of an image with the most tiles.
+  public var costMax: ModelCost {
+    ModelCost(config, towerInputMax, imageTokens: plannedImageTokens)
+  }
+
+  /// The cost of an image of this size; without an image processor, `costMax`.
+  public func cost(of image: ImageProcessor.Size) -> ModelCost {
+    guard let input = towerInput(for: image) else { return costMax }
+    let tokens = vlm.map { input.tiles * input.patches / $0.patchesPerFeature }
+    return ModelCost(config, input, imageTokens: tokens ?? 0)
   }
 
   public var architecture: String {

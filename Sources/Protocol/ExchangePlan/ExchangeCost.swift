@@ -3,7 +3,7 @@ public import Domain
 /// Estimates the per-member cost of a training run: memory, traffic per step, and the shards that
 /// move when a member is lost or joins. It runs the real planning code for equally fast members and
 /// reports the maximum over all members.
-public struct TrainingForecast: Hashable, Sendable {
+public struct ExchangeCost: Hashable, Sendable {
   /// Memory in bytes, without the model's activations.
   public struct Memory: Hashable, Sendable {
     public var weights: Int
@@ -112,7 +112,7 @@ private struct Layout {
     members.map { member in plan.rankOwners.count { $0 == member } }.max() ?? 0
   }
 
-  var memory: TrainingForecast.Memory {
+  var memory: ExchangeCost.Memory {
     let vector = shardBytes.reduce(0, +)
     let shares = members.map { member -> (kept: Int, owned: Int) in
       shards.indices.reduce(into: (0, 0)) { share, shard in
@@ -121,7 +121,7 @@ private struct Layout {
         if shards[shard].owner == member { share.owned += bytes }
       }
     }
-    return TrainingForecast.Memory(
+    return ExchangeCost.Memory(
       weights: vector, gradients: vector * plan.vectorsMax,
       moments: keptVectors * (shares.map(\.kept).max() ?? 0),
       // A single member receives nothing: the sum is one of its gradient vectors.
@@ -129,11 +129,11 @@ private struct Layout {
   }
 
   /// Moves shards step by step until they are balanced.
-  func settled(_ replicas: [[Int]], members: Int) -> TrainingForecast.Move {
+  func settled(_ replicas: [[Int]], members: Int) -> ExchangeCost.Move {
     let able = Array(
       repeating: ShardPlacement.Member(isWhole: true, isLeaving: false), count: members)
     var kept = replicas
-    var move = TrainingForecast.Move(bytes: 0, steps: 0)
+    var move = ExchangeCost.Move(bytes: 0, steps: 0)
     while true {
       var placement = ShardPlacement(members: able, replicaCount: replicaCount, replicas: kept)
       let placed = placement.place()

@@ -1,8 +1,9 @@
 import Distillation
 public import Domain
 
-/// Estimates when a run ends, from how long its phases have taken in earlier iterations.
-public struct RunForecast: Sendable {
+/// When the phases of a live run began. From how long they took in earlier iterations, it tells how
+/// much time remains.
+public struct PhaseHistory: Sendable {
   /// In the order in which they began. The name begins with the kind of the phase.
   private var phases: [(name: String, at: Double)]
 

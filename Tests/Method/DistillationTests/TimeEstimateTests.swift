@@ -1,7 +1,6 @@
-import Distillation
 import Testing
 
-@testable import CommandLineTool
+@testable import Distillation
 
 @Suite("The estimate of a run's time")
 struct TimeEstimateTests {

@@ -1,6 +1,32 @@
 public import Formats
 
-// FLOP counts cover matmuls only, at two per multiply-add.
+/// A model's FLOPs for a sample with one image. Forecasts and the report of a run count them in the
+/// same way: matmuls only, at two per multiply-add.
+public struct ModelCost: Sendable {
+  /// The tiles of the image, including the whole image.
+  public let tiles: Int
+  /// The image's positions in the decoder.
+  public let imageTokens: Int
+  /// FLOPs of the vision tower's forward pass over all tiles.
+  public let tower: Double
+  private let text: DecoderConfig
+
+  init(_ config: ModelConfig, _ input: (tiles: Int, patches: Int), imageTokens: Int) {
+    (tiles, self.imageTokens, text) = (input.tiles, imageTokens, config.text)
+    let layers = config.towerOutputs?.layers ?? 0
+    let tile = config.tower?.forwardOperations(patches: input.patches, layers: layers)
+    tower = Double(input.tiles) * (tile ?? 0)
+  }
+
+  /// FLOPs of the decoder's forward pass over the image and this many tokens of text. A training
+  /// step takes three times as many, and with LoRA twice as many.
+  public func decoder(tokens: Int) -> Double {
+    text.forwardOperations(length: imageTokens + tokens, logits: tokens)
+  }
+
+  /// FLOPs of the whole forward pass.
+  public func forward(tokens: Int = 0) -> Double { tower + decoder(tokens: tokens) }
+}
 
 extension DecoderConfig {
   /// FLOPs of a forward pass over a sequence.

@@ -1,22 +1,25 @@
-import Distillation
-
-/// A run's duration, estimated from trials on small subsets of its inputs with one worker.
+/// A run's duration with one worker: the jobs of each phase and iteration, times their cost.
 ///
-/// Each phase has a fixed cost and a cost per instruction; two trials of different sizes separate
-/// them. The estimate is a range: the lower bound extrapolates the growth between the trials, and
-/// the upper bound applies the larger trial's mean time to every instruction.
-struct TimeEstimate: Encodable, Equatable {
-  struct Trial: Equatable {
+/// The costs come from trials on small subsets of the inputs, which are measured or computed from
+/// FLOPs. Each phase has a fixed cost and a cost per instruction; two trials of different sizes
+/// separate them. The estimate is a range: the lower bound extrapolates the growth between the
+/// trials, and the upper bound applies the larger trial's mean time to every instruction.
+public struct TimeEstimate: Encodable, Equatable, Sendable {
+  public struct Trial: Equatable, Sendable {
     /// The number of conversations in projector pretraining.
-    var conversations: Int
-    var questions: Int
+    public var conversations: Int
+    public var questions: Int
     /// Keyed by phase name, without the iteration number.
-    var seconds: [String: Double]
+    public var seconds: [String: Double]
+
+    public init(conversations: Int, questions: Int, seconds: [String: Double]) {
+      (self.conversations, self.questions, self.seconds) = (conversations, questions, seconds)
+    }
   }
 
-  struct Range: Encodable, Equatable {
-    var from: Double
-    var to: Double
+  public struct Range: Encodable, Equatable, Sendable {
+    public var from: Double
+    public var to: Double
 
     static func + (left: Range, right: Range) -> Range {
       Range(from: left.from + right.from, to: left.to + right.to)
@@ -24,16 +27,17 @@ struct TimeEstimate: Encodable, Equatable {
   }
 
   /// Seconds with one worker. A first instruction is assumed to take as long as an answer.
-  var bootstrapping: Range?
-  var pretraining: Range
-  var firstIteration: Range
+  public var bootstrapping: Range?
+  public var pretraining: Range
+  public var firstIteration: Range
   /// All iterations. The lower bound assumes that each later iteration adds the minimum number of
   /// new instructions; the upper bound, as many as the first iteration has, if that is more.
-  var all: Range
+  public var all: Range
 
   /// - Parameters:
-  ///   - trials: the smaller one first; a single one if it covered all inputs.
-  init(
+  ///   - trials: the smaller one first; a single one if it covered all inputs, or has no
+  ///     fixed costs.
+  public init(
     trials: [Trial], conversations: Int, questions: Int, firstInstructions: Int? = nil,
     method: Method, trainOn: TrainingScope
   ) {
