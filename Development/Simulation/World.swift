@@ -66,7 +66,7 @@ struct World: Sendable {
     func role(_ role: SimulatedRole) -> RoleSampling {
       RoleSampling(temperature: 0.5, maxTokens: role.rawValue)
     }
-    func recipe(_ part: TrainedPart) -> TrainingRecipe {
+    func recipe(_ part: Trainable) -> TrainingRecipe {
       TrainingRecipe(
         batch: 3, learningRate: 1, epochs: 2, trained: part, virtualRanks: 3 + random.below(6),
         checkpointEvery: 2 + random.below(3), seed: 0)

@@ -331,15 +331,15 @@ extension ValueParser<ChatTemplate> {
   }
 }
 
-extension ValueParser<TrainedPart> {
+extension ValueParser<Trainable> {
   static let trained = ValueParser(
-    allowed: "one of: " + TrainedPart.allCases.map(\.written).joined(separator: ", ")
+    allowed: "one of: " + Trainable.allCases.map(\.written).joined(separator: ", ")
   ) { text in
-    TrainedPart.allCases.first { $0.written == text }
+    Trainable.allCases.first { $0.written == text }
   }
 }
 
-extension TrainedPart {
+extension Trainable {
   /// The name in `cluster.yaml` and on the command line.
   var written: String {
     switch self {

@@ -97,7 +97,7 @@ extension Message where Image == Digest {
   /// the roles. Endpoints and external trainers apply their own chat template to them.
   ///
   /// - Returns: each message, and whether it counts towards the loss.
-  public static func list(from parts: [TrainingPart]) -> [(message: Self, trained: Bool)] {
+  public static func list(from parts: [SamplePart]) -> [(message: Self, trained: Bool)] {
     var list: [(message: Self, trained: Bool)] = []
     func append(_ part: Part, trained: Bool) {
       if list.last?.trained != trained {

@@ -1,5 +1,5 @@
-/// Which weights are trainable; all others are frozen and need no backward pass.
-public enum TrainedPart: Int, Hashable, Codable, Sendable, CaseIterable {
+/// The setting `trainable`: which weights are trained. All others are frozen.
+public enum Trainable: Int, Hashable, Codable, Sendable, CaseIterable {
   case projector, projectorAndLanguage, all, visionAndProjector
 }
 
@@ -17,7 +17,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public var epsilon: Double
   /// Gradients are scaled down to this global norm; 0 disables clipping.
   public var maxGradNorm: Double
-  public var trained: TrainedPart
+  public var trained: Trainable
   /// The number of micro-batches per batch; fixed for the run, regardless of the number of workers.
   public var virtualRanks: Int
   public var checkpointEvery: Int
@@ -42,7 +42,7 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   public init(
     batch: Int = 16, learningRate: Double, warmupRatio: Double = 0.03, epochs: Int = 1,
     weightDecay: Double = 0, beta1: Double = 0.9, beta2: Double = 0.999, epsilon: Double = 1e-8,
-    maxGradNorm: Double = 1, trained: TrainedPart, virtualRanks: Int = 16,
+    maxGradNorm: Double = 1, trained: Trainable, virtualRanks: Int = 16,
     checkpointEvery: Int = 50,
     seed: UInt64, precision: Precision = .f32
   ) {

@@ -1,5 +1,5 @@
 /// A segment of a training sample, with its loss mask.
-public struct TrainingPart: Hashable, Sendable {
+public struct SamplePart: Hashable, Sendable {
   public var part: PromptPart
   /// True if it counts towards the loss: answers and the `<STOP>` after them.
   public var trained: Bool
@@ -13,20 +13,20 @@ public struct TrainingPart: Hashable, Sendable {
 /// conversations with a shared prefix.
 public struct TrainingSample: Hashable, Sendable {
   /// The shared prefix; the whole conversation if there is only one.
-  public var parts: [TrainingPart]
+  public var parts: [SamplePart]
   /// The continuations, which do not attend to each other: independent single-turn instructions
   /// about one image, which is encoded once.
-  public var branches: [[TrainingPart]]
-  public init(_ parts: [TrainingPart], branches: [[TrainingPart]] = []) {
+  public var branches: [[SamplePart]]
+  public init(_ parts: [SamplePart], branches: [[SamplePart]] = []) {
     self.parts = parts
     self.branches = branches
   }
 
   /// The model's input, with the shared prefix included once.
-  public var allParts: [TrainingPart] { parts + branches.joined() }
+  public var allParts: [SamplePart] { parts + branches.joined() }
 
   /// Each conversation in full, including the prefix.
-  public var sequences: [[TrainingPart]] {
+  public var sequences: [[SamplePart]] {
     branches.isEmpty ? [parts] : branches.map { parts + $0 }
   }
 }

@@ -66,7 +66,7 @@ struct SampleBuilder: Sendable {
     var random = SeededRandom(seed: settings.method.seed, "encoder distillation")
     let images = random.shuffled(Set(instructions.flatMap(\.images)).sorted()).lazy
       .filter(reader.fileDigests.isAvailable).prefix(settings.encoderDistillation?.maxImages ?? 0)
-    let samples = Array(images.map { TrainingSample([TrainingPart(.image($0), trained: true)]) })
+    let samples = Array(images.map { TrainingSample([SamplePart(.image($0), trained: true)]) })
     if samples.isEmpty {
       throw PreparationError.model(
         path: "pretrain.encoder_teacher", what: "no instruction has an image to distill on")

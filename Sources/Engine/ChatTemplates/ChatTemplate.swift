@@ -139,7 +139,7 @@ extension ChatTemplate {
 
   private func render(
     _ all: [(message: Message<Digest>, loss: Loss)], system defaultSystem: String
-  ) -> [TrainingPart] {
+  ) -> [SamplePart] {
     let own = all.prefix { $0.message.role == .system }.map(\.message)
     var messages = Array(all.dropFirst(own.count))
     let systemPrompt = own.flatMap(\.texts).joined(separator: betweenTexts ?? "\n")
@@ -208,7 +208,7 @@ extension ChatTemplate {
 
 /// Collects parts and joins adjacent texts of one kind, so that they are tokenised together.
 private struct PartBuilder {
-  var parts: [TrainingPart] = []
+  var parts: [SamplePart] = []
 
   mutating func append(_ added: [PromptPart]) {
     for part in added { append(part) }
@@ -216,14 +216,14 @@ private struct PartBuilder {
 
   mutating func append(_ part: PromptPart, trained: Bool = false) {
     guard case .text(let text) = part else {
-      parts.append(TrainingPart(part, trained: trained))
+      parts.append(SamplePart(part, trained: trained))
       return
     }
     guard !text.isEmpty else { return }
     if let last = parts.last, last.trained == trained, case .text(let before) = last.part {
       parts[parts.count - 1].part = .text(before + text)
     } else {
-      parts.append(TrainingPart(part, trained: trained))
+      parts.append(SamplePart(part, trained: trained))
     }
   }
 }

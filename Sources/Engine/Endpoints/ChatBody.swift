@@ -63,7 +63,7 @@ func chatBody(
   {
     parts[last] = .text(text + "\n" + instruction)
   }
-  let messages = Message.list(from: parts.map { TrainingPart($0, trained: false) })
+  let messages = Message.list(from: parts.map { SamplePart($0, trained: false) })
   var body: [String: Any] = [
     "model": endpoint.model,
     "messages": try messages.map { try $0.message.mapImages(image).json },

@@ -127,7 +127,7 @@ public struct PromptEncoder: Sendable {
     prefix: [TrainingSegment], branches: [[TrainingSegment]], images: [Digest]
   ) {
     var images: [Digest] = []
-    func read(_ parts: [TrainingPart], after count: Int) throws(Mismatch) -> [TrainingSegment] {
+    func read(_ parts: [SamplePart], after count: Int) throws(Mismatch) -> [TrainingSegment] {
       var segments: [TrainingSegment] = []
       for (place, part) in parts.enumerated() {
         segments += try self.segments(of: part.part, first: count + place == 0, images: &images)

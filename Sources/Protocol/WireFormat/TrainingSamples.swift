@@ -5,7 +5,7 @@ private let header = Array("comd-samples-2\n".utf8)
 /// Encodes training data as a blob. Equal samples give equal bytes and so equal digests.
 public func encode(_ samples: [TrainingSample]) -> [UInt8] {
   var writer = ByteWriter()
-  func write(_ parts: [TrainingPart]) {
+  func write(_ parts: [SamplePart]) {
     writer.count(parts.count)
     for part in parts {
       writer.part(part.part)
@@ -24,8 +24,8 @@ public func encode(_ samples: [TrainingSample]) -> [UInt8] {
 
 /// The samples of a blob that `encode` made.
 public func decodeTrainingSamples(_ bytes: [UInt8]) throws(ProtocolError) -> [TrainingSample] {
-  func parts(_ reader: inout ByteReader) throws -> [TrainingPart] {
-    try reader.list { try TrainingPart($0.part(), trained: $0.flag()) }
+  func parts(_ reader: inout ByteReader) throws -> [SamplePart] {
+    try reader.list { try SamplePart($0.part(), trained: $0.flag()) }
   }
   do {
     var reader = ByteReader(bytes)

@@ -154,7 +154,7 @@ struct SampleLine: Encodable {
   ///   - conversation: in the `messages` chat template, whose special tokens mark the roles. The
   ///     model is trained on the answers.
   ///   - image: the path of an image's file.
-  init(_ conversation: [TrainingPart], image: (Digest) -> String) {
+  init(_ conversation: [SamplePart], image: (Digest) -> String) {
     for (message, trained) in Domain.Message.list(from: conversation) {
       let content = message.parts.map { part in
         switch part {

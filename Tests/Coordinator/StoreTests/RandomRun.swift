@@ -186,7 +186,7 @@ struct RandomRun: RandomValues {
     let training = training()
     guard let known = model.trainings[training] else {
       var recipe = TrainingRecipe(
-        learningRate: 2e-3, trained: pick(TrainedPart.allCases), seed: random.next(),
+        learningRate: 2e-3, trained: pick(Trainable.allCases), seed: random.next(),
         precision: pick([.f32, .bf16]))
       recipe.gradientCheckpointing = pick([false, true])
       recipe.optimizerReplicas = pick([0, 1, 2])

@@ -19,12 +19,12 @@ struct ChatTemplateTests {
   private func sample(
     _ template: ChatTemplate, _ placement: ImagePlacement = .beforeQuestion,
     system: String = "P"
-  ) -> [TrainingPart] {
+  ) -> [SamplePart] {
     template.trainingSample(turns([image], placement), system: system).parts
   }
 
   /// The sample as text: `{…}` for trained tokens, `<…>` for special tokens, `V` for the image.
-  private func written(_ parts: [TrainingPart]) -> String {
+  private func written(_ parts: [SamplePart]) -> String {
     parts.map { part in
       let text =
         switch part.part {
@@ -40,15 +40,15 @@ struct ChatTemplateTests {
   func plain() {
     #expect(
       sample(.plain) == [
-        TrainingPart(.image(image), trained: false),
-        TrainingPart(.text("Q1"), trained: false),
-        TrainingPart(.special("</s>"), trained: false),
-        TrainingPart(.text("A1"), trained: true),
-        TrainingPart(.special("</s>"), trained: true),
-        TrainingPart(.text("Q2"), trained: false),
-        TrainingPart(.special("</s>"), trained: false),
-        TrainingPart(.text("A2"), trained: true),
-        TrainingPart(.special("</s>"), trained: true),
+        SamplePart(.image(image), trained: false),
+        SamplePart(.text("Q1"), trained: false),
+        SamplePart(.special("</s>"), trained: false),
+        SamplePart(.text("A1"), trained: true),
+        SamplePart(.special("</s>"), trained: true),
+        SamplePart(.text("Q2"), trained: false),
+        SamplePart(.special("</s>"), trained: false),
+        SamplePart(.text("A2"), trained: true),
+        SamplePart(.special("</s>"), trained: true),
       ])
     #expect(written(sample(.plain, .afterQuestion)).hasPrefix("Q1V</s>{A1}"))
   }

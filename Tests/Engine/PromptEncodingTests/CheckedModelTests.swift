@@ -29,7 +29,7 @@ struct CheckedModelTests {
     #expect(checked.fits(words) == (checked.length(of: words) < 256))
     #expect(!checked.fits(Prompt([.text(String(repeating: "red ", count: 256))])))
     // Turns that do not attend to each other still count together, because they share memory.
-    let question = [TrainingPart(.text(String(repeating: "red ", count: 150)), trained: true)]
+    let question = [SamplePart(.text(String(repeating: "red ", count: 150)), trained: true)]
     #expect(checked.fits(TrainingSample([], branches: [question])))
     #expect(!checked.fits(TrainingSample([], branches: [question, question])))
   }

@@ -53,7 +53,7 @@ struct InterleavedConversationTests {
   private func sample(_ messages: [Message<Digest>], in template: ChatTemplate) -> TrainingSample {
     if messages.last?.role == .user {
       return TrainingSample(
-        template.prompt(messages).parts.map { TrainingPart($0, trained: false) })
+        template.prompt(messages).parts.map { SamplePart($0, trained: false) })
     }
     let answers = messages.indices.filter { messages[$0].role == .assistant }
     return template.trainingSample(

@@ -38,9 +38,9 @@ struct PromptEncoderTests {
     defer { cluster.remove() }
     let encoder = try PromptEncoder(try Model.load(cluster.folder + "/student"))
     let sample = TrainingSample([
-      TrainingPart(.text("how many red"), trained: false),
-      TrainingPart(.text("two"), trained: true),
-      TrainingPart(.special("</s>"), trained: true),
+      SamplePart(.text("how many red"), trained: false),
+      SamplePart(.text("two"), trained: true),
+      SamplePart(.special("</s>"), trained: true),
     ])
     #expect(try encoder.read(sample).prefix.map(\.trained) == [false, false, false, true, true])
   }

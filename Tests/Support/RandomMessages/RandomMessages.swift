@@ -151,7 +151,7 @@ package struct RandomMessages: RandomValues {
     var recipe = TrainingRecipe(
       batch: number(.batches), learningRate: pick([0, 2e-5]),
       warmupRatio: pick([0, 0.03, 1]), epochs: 1, weightDecay: 0.1, beta1: 0.9, beta2: 0.999,
-      epsilon: 1e-8, maxGradNorm: pick([0, 1]), trained: pick(TrainedPart.allCases),
+      epsilon: 1e-8, maxGradNorm: pick([0, 1]), trained: pick(Trainable.allCases),
       virtualRanks: pick([1, 16, 65_536]), checkpointEvery: count(), seed: word(),
       precision: pick([.f32, .bf16]))
     recipe.gradientCheckpointing = pick([false, true])
@@ -348,8 +348,8 @@ package struct RandomMessages: RandomValues {
 
   package mutating func samples() -> [TrainingSample] {
     several(4) { messages in
-      func parts(_ messages: inout Self) -> [TrainingPart] {
-        messages.several(5) { TrainingPart($0.part(), trained: $0.upTo(1) == 0) }
+      func parts(_ messages: inout Self) -> [SamplePart] {
+        messages.several(5) { SamplePart($0.part(), trained: $0.upTo(1) == 0) }
       }
       return TrainingSample(parts(&messages), branches: messages.several(2) { parts(&$0) })
     }

@@ -96,12 +96,12 @@ struct TrainingStateTests {
   @Test("saves the student's stop tokens, so that other programs stop at them")
   func ends() throws {
     let sample = TrainingSample([
-      TrainingPart(.special("<|im_start|>"), trained: false),
-      TrainingPart(.text("Yes."), trained: true),
-      TrainingPart(.special("<|im_end|>"), trained: true),
+      SamplePart(.special("<|im_start|>"), trained: false),
+      SamplePart(.text("Yes."), trained: true),
+      SamplePart(.special("<|im_end|>"), trained: true),
     ])
     // The config's EOS token is 1, which is <|im_end|>; <think> is token 2.
-    let thinking = TrainingSample([TrainingPart(.special("<think>"), trained: true)])
+    let thinking = TrainingSample([SamplePart(.special("<think>"), trained: true)])
     let qwen = try Model.load(fixture("Transformer/qwen3"))
     #expect(qwen.endingGeneration(asIn: [sample]).endTokens == [1])
     #expect(qwen.endingGeneration(asIn: [sample, thinking]).endTokens == [1, 2])
