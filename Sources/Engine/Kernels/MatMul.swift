@@ -24,9 +24,6 @@ public struct MatMulShape: Equatable, Sendable {
     (self.transposeA, self.transposeB) = (transposeA, transposeB)
     self.accumulate = accumulate
   }
-
-  /// Floating-point operations: two for each of the m·n·k terms.
-  public var operations: Double { 2 * Double(m) * Double(n) * Double(k) }
 }
 
 /// The implementations of matrix multiplication.
