@@ -72,7 +72,6 @@ extension ClusterSettings {
           "min_steps": minSteps, "weight_decay": training.weightDecay, "beta1": training.beta1,
           "beta2": training.beta2, "adam_epsilon": training.epsilon,
           "max_grad_norm": training.maxGradNorm, "trainable": training.trained.rawValue,
-          "optimizer": training.optimizer.rawValue,
           "virtual_ranks": training.virtualRanks, "save_steps": training.checkpointEvery,
           "optimizer_replicas": training.optimizerReplicas,
           "gradient_checkpointing": training.gradientCheckpointing,

@@ -155,10 +155,8 @@ package func shrunkModel(_ name: String, resolution: Int, _ reporter: Reporter) 
     throw ComdError.invalidInput("--resolution: \(error)")
   }
   let model = try Model.load(ModelSource.path(of: name, reporter)).shrunk(toResolution: resolution)
-  if let old = before.imageOperations,
-    let new = ModelOutline(model.config, model.imageProcessor).imageOperations
-  {
-    reporter.info("\(short(new.total / 1e9)) GFLOP per image, instead of \(short(old.total / 1e9))")
-  }
+  let (old, new) = (before.costMax, ModelOutline(model.config, model.imageProcessor).costMax)
+  reporter.info(
+    "\(short(new.forward() / 1e9)) GFLOP per image, instead of \(short(old.forward() / 1e9))")
   return model
 }

@@ -1,6 +1,7 @@
 import Comd
 import CoordinatorCore
 import CoordinatorRuntime
+import Distillation
 import Foundation
 import WorkerRuntime
 
