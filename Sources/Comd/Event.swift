@@ -47,7 +47,8 @@ package struct Reporter: Sendable {
 
   /// Begins a phase.
   package func progress(_ phase: String, unit: String, total: Int?) -> ProgressMeter {
-    ProgressMeter(first: ProgressUpdate(phase: phase, unit: unit, completed: 0, total: total), send: send)
+    ProgressMeter(
+      first: ProgressUpdate(phase: phase, unit: unit, completed: 0, total: total), send: send)
   }
 }
 

@@ -33,7 +33,8 @@ package func requireNew(_ option: String, file path: String) throws {
 
 /// Checks that a folder contains none of the files to be written, and no others that could be
 /// mistaken for part of the output.
-package func requireNew(_ option: String, folder path: String, _ isWritten: (String) -> Bool) throws {
+package func requireNew(_ option: String, folder path: String, _ isWritten: (String) -> Bool) throws
+{
   let files = FileManager.default
   if !files.fileExists(atPath: path) { return }
   guard let names = try? files.contentsOfDirectory(atPath: path) else { throw taken(option, path) }

@@ -31,7 +31,8 @@ public struct Student: Sendable {
     onEvent: @escaping EventHandler = { _ in }
   ) throws(ComdError) -> Student {
     do {
-      let plan = try PredictionPlan(student: model, options: options, fallback: fallback, Reporter(onEvent))
+      let plan = try PredictionPlan(
+        student: model, options: options, fallback: fallback, Reporter(onEvent))
       return Student(predictor: try plan.predictor(on: plan.load()))
     } catch {
       throw ComdError(error)

@@ -55,7 +55,8 @@ package func runProgram(_ root: any ParsableCommand.Type) async {
 }
 
 /// Parses and runs one command line.
-func execute(_ arguments: [String], root: any ParsableCommand.Type = RootCommand.self) async -> ExitStatus
+func execute(_ arguments: [String], root: any ParsableCommand.Type = RootCommand.self) async
+  -> ExitStatus
 {
   do {
     if let problem = unknownCommand(in: arguments, root: root) { throw problem }

@@ -43,7 +43,7 @@ struct FileTests {
       "p.jsonl", "{\"id\": 7, \"answer\": \"A\"}\n\n{\"question_id\": \"x\", \"text\": \"B\"}\n")
     #expect(try readPredictions(file) == ["7": "A", "x": "B"])
     let wrong = try scratch.file("w.jsonl", "{\"id\": 7, \"answer\": \"A\"}\n{\"id\": 8}\n")
-    let error = #expect(throws: CommandError.self) { try readPredictions(wrong) }
+    let error = #expect(throws: ComdError.self) { try readPredictions(wrong) }
     #expect(error?.description.contains("line 2") == true)
   }
 
@@ -52,7 +52,7 @@ struct FileTests {
     let lines = ["A", "A", "B"].map { "{\"id\": 7, \"answer\": \"\($0)\"}\n" }
     #expect(try readPredictions(scratch.file("same.jsonl", lines[0] + lines[1])) == ["7": "A"])
     let other = try scratch.file("other.jsonl", lines.joined())
-    let error = #expect(throws: CommandError.self) { try readPredictions(other) }
+    let error = #expect(throws: ComdError.self) { try readPredictions(other) }
     #expect(error?.description.contains("line 3: a second, different answer") == true)
   }
 
@@ -99,7 +99,7 @@ struct FileTests {
       ])
     let wrong = try scratch.file(
       "w.json", "[{\"conversations\": [{\"from\": \"gpt\", \"value\": \"Hi\"}]}]")
-    let error = #expect(throws: CommandError.self) { try readConversations(wrong, image: nil) }
+    let error = #expect(throws: ComdError.self) { try readConversations(wrong, image: nil) }
     #expect(error?.description.contains("record 1") == true)
   }
 

@@ -79,7 +79,7 @@ struct ReportTests {
     cost.tokensRead = .max
     damaged.costs = [RunReport.PhaseCost(phase: "answering 1", models: ["teacher": cost])]
     let json = try RunReport.encoder().encode(damaged)
-    #expect(throws: CommandError.self) { try RunReport(json: json, path: "report.json") }
+    #expect(throws: ComdError.self) { try RunReport(json: json, path: "report.json") }
   }
 
   @Test("describes the saved student, and warns if it is worse", arguments: [0.375, 0.75])
@@ -126,12 +126,12 @@ struct ReportTests {
 
   @Test("that is invalid is rejected with the path")
   func refused() {
-    let error = #expect(throws: CommandError.self) {
+    let error = #expect(throws: ComdError.self) {
       try RunReport(json: Data("{}".utf8), path: "there/report.json")
     }
     #expect(error?.status == .failed)
     #expect(error?.description.contains("there/report.json") == true)
-    #expect(throws: CommandError.self) { try RunReport(runFolder: "/not/there") }
+    #expect(throws: ComdError.self) { try RunReport(runFolder: "/not/there") }
   }
 
   @Test("becomes tables whose rows are the iterations")

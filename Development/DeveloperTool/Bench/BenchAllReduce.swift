@@ -169,7 +169,7 @@ private struct SumCoordinator {
       if case .checked(let isExact) = word { isExact } else { nil }
     }
     if exact.contains(false) {
-      throw CommandError.failed("round \(round): a member computed a wrong sum")
+      throw ComdError.failed("round \(round): a member computed a wrong sum")
     }
     return seconds.max() ?? 0
   }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import BlobStore
 import ChatTemplates
+import Comd
 import CommandLineTool
 import Domain
 import Formats
@@ -38,7 +39,7 @@ struct BenchAnswer: ParsableCommand {
   func run() throws {
     let (loaded, compute) = try options.computing.generating(model)
     guard let processor = loaded.imageProcessor else {
-      throw CommandError.usage("--model: \(model.model) has no vision encoder")
+      throw ComdError.invalidInput("--model: \(model.model) has no vision encoder")
     }
     let encoder = try PromptEncoder(loaded)
     let question = try chatTemplate(named: nil, for: loaded, at: model.model)

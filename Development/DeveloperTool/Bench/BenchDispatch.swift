@@ -68,7 +68,7 @@ struct BenchDispatch: AsyncParsableCommand {
     var late: [Double] = []
     for run in 0..<options.runs {
       let waited = try await latencies(at: rate).sorted()
-      guard !waited.isEmpty else { throw CommandError.failed("too few jobs to measure") }
+      guard !waited.isEmpty else { throw ComdError.failed("too few jobs to measure") }
       late.append(waited[waited.count * 99 / 100] * 1_000)
       progress.update(run + 1)
     }

@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
 import Foundation
 import Kernels
@@ -29,7 +30,7 @@ struct BenchEncoder: ParsableCommand {
     let (loaded, compute) = try options.computing.generating(model)
     guard let encoder = ImageEmbedder(loaded, on: compute), let processor = loaded.imageProcessor,
       let vlm = loaded.vlm
-    else { throw CommandError.usage("--model: \(model.model) has no vision encoder") }
+    else { throw ComdError.invalidInput("--model: \(model.model) has no vision encoder") }
     let pixels = try images.map {
       try processor.pixelValues([UInt8](Data(contentsOf: URL(filePath: $0))), name: $0)
     }

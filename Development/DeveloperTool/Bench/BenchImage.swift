@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
 import Foundation
 
@@ -32,7 +33,7 @@ struct BenchImage: ParsableCommand {
     let names = try FileManager.default.contentsOfDirectory(atPath: images)
       .filter { [".jpg", ".jpeg", ".png"].contains(where: $0.lowercased().hasSuffix) }
       .sorted().prefix(count)
-    guard !names.isEmpty else { throw CommandError.usage("--images: \(images) contains no images") }
+    guard !names.isEmpty else { throw ComdError.invalidInput("--images: \(images) contains no images") }
     let files = try names.map { ($0, try bytes(of: images + "/" + $0)) }
     let processor = ImageProcessor(
       resize: .shortestEdge(side), crop: ImageProcessor.Size(height: side, width: side))

@@ -1,8 +1,9 @@
+import Comd
 import CommandLineTool
 import Executors
 import Foundation
-import Settings
 import Locks
+import Settings
 
 /// The worker processes of a measurement: this program, started once for each member.
 final class BenchMembers: Sendable {
@@ -31,7 +32,7 @@ final class BenchMembers: Sendable {
     try await race(
       { try await work() },
       {
-        for await end in self.failures.stream { throw CommandError.failed(end) }
+        for await end in self.failures.stream { throw ComdError.failed(end) }
         throw CancellationError()
       })
   }

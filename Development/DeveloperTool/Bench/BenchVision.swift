@@ -1,5 +1,6 @@
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Formats
 import Kernels
 import Transformer
@@ -45,7 +46,7 @@ struct BenchVision: ParsableCommand {
       try tower.map { try lone(tower: $0, side: side).with(matmul: matmulFormat) }
       ?? Model.load(model ?? "", for: .generation(options.computing.precision, on: compute))
     guard let vlm = loaded.vlm else {
-      throw CommandError.usage("--model: \(model ?? "") has no vision tower")
+      throw ComdError.invalidInput("--model: \(model ?? "") has no vision tower")
     }
     let edge = Int(Double(vlm.imageTokenCount).squareRoot()) * vlm.tower.patchSize
     let requests = (0..<batch).map { index in
@@ -70,11 +71,11 @@ struct BenchVision: ParsableCommand {
 /// A tower with this folder's sizes and random weights, with a language model of one narrow layer.
 private func lone(tower folder: String, side: Int?) throws -> Model {
   guard case .vision(let vision) = try ModelConfig(folder: folder) else {
-    throw CommandError.usage("--tower: \(folder) is not a vision tower")
+    throw ComdError.invalidInput("--tower: \(folder) is not a vision tower")
   }
   let patches = (side ?? vision.imageSize) / vision.patchSize
   guard patches > 0 else {
-    throw CommandError.usage("--side: a patch has \(vision.patchSize) pixels")
+    throw ComdError.invalidInput("--side: a patch has \(vision.patchSize) pixels")
   }
   let reader = DecoderConfig(
     architecture: .llama, vocabularySize: 2, hiddenSize: 32, intermediateSize: 32, layerCount: 1,

@@ -1,8 +1,9 @@
+import Comd
 import CommandLineTool
 import Domain
 import Foundation
-import WireFormat
 import Transport
+import WireFormat
 
 /// A no-op worker that answers every job until the coordinator exits.
 actor BenchWorker {
@@ -75,8 +76,8 @@ actor BenchWorker {
       case .connected: try sayHello()
       case .disconnected: return await client.close()
       case .unreachable(let reason):
-        throw CommandError.failed("the coordinator cannot be reached: \(reason)")
-      case .refused: throw CommandError.failed("\(me.name) is not on the allow-list")
+        throw ComdError.failed("the coordinator cannot be reached: \(reason)")
+      case .refused: throw ComdError.failed("\(me.name) is not on the allow-list")
       case .message(let frames):
         guard let frame = frames.first else { continue }
         switch try decodeCoordinatorMessage(frame.bytes) {

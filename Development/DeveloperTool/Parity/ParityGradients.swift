@@ -79,7 +79,7 @@ struct ParityGradients: ParsableCommand {
     let found = try loaded.gradients(
       of: samples, trained: train.parts, on: try computing.compute())
     guard found.tokens > 0 else {
-      throw CommandError.usage("no token counts toward the loss: the mask is all 0")
+      throw ComdError.invalidInput("no token counts toward the loss: the mask is all 0")
     }
     try writeTensors(
       [("loss", [], [Float(found.loss)])]
@@ -136,7 +136,7 @@ struct ParityGradients: ParsableCommand {
 /// Reads conversations with their answers from LLaVA's JSON format. Those with an image use
 /// `image`.
 ///
-/// - Throws: `CommandError` that names the first invalid record.
+/// - Throws: `ComdError` that names the first invalid record.
 func readConversations(_ file: String, image: Digest?) throws -> [[Turn<Digest>]] {
   try ConversationFile(file).map { record in
     switch record {
@@ -149,7 +149,7 @@ func readConversations(_ file: String, image: Digest?) throws -> [[Turn<Digest>]
             return shown.mapImages { _ in image ?? Digest(words: (0, 0, 0, 0)) }
           }, answer: turn.answer)
       }
-    case .failure(let problem): throw CommandError.failed("\(problem)")
+    case .failure(let problem): throw ComdError.failed("\(problem)")
     }
   }
 }

@@ -1,10 +1,11 @@
-import Measurements
-import CommandLineTool
 import ArgumentParser
+import Comd
+import CommandLineTool
 import Executors
 import Formats
 import Foundation
 import Kernels
+import Measurements
 import ModelTypes
 import Transformer
 
@@ -43,11 +44,11 @@ struct ParityPrecision: ParsableCommand {
     let exact = try Model.load(model.path, for: .generation(.f32, on: compute))
     let other = try Model.load(model.path, for: .generation(precision, on: compute))
     guard let tokenizer = exact.tokenizer else {
-      throw CommandError.usage("--model: \(model.model) has no tokenizer")
+      throw ComdError.invalidInput("--model: \(model.model) has no tokenizer")
     }
     let tokens = tokenizer.encodeWithSpecialTokens(text)
     guard tokens.count > 1 else {
-      throw CommandError.usage("--text: \(tokens.count) tokens; at least two are needed")
+      throw ComdError.invalidInput("--text: \(tokens.count) tokens; at least two are needed")
     }
     let loss = try PrecisionLoss(
       of: tokens, image: try image.map { try modelImage($0, for: exact).image }, exact: exact,

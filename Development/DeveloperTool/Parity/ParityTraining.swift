@@ -1,11 +1,12 @@
-import Measurements
-import CommandLineTool
 import ArgumentParser
-import Domain
 import BlobStore
-import WireFormat
+import Comd
+import CommandLineTool
+import Domain
+import Measurements
 import Store
 import Transformer
+import WireFormat
 import WorkerRuntime
 
 struct ParityTraining: ParsableCommand {
@@ -55,7 +56,7 @@ struct ParityTraining: ParsableCommand {
     let view = try RunStore(reading: dir)
     let training = TrainingID(iteration: iteration)
     guard let plan = try view.trainings().first(where: { $0.plan.training == training })?.plan
-    else { throw CommandError.failed("\(dir) has not begun \(training)") }
+    else { throw ComdError.failed("\(dir) has not begun \(training)") }
     let losses = try view.losses(of: training)
     let samples = try decodeTrainingSamples(
       view.blobs.read(plan.dataset))

@@ -146,7 +146,7 @@ struct Simulate: AsyncParsableCommand {
         "reached: " + total.counts.named.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
     }
     if total.violations > 0 {
-      throw CommandError.failed(
+      throw ComdError.failed(
         "\(total.failures.count) of \(total.seeds) histories violated an invariant")
     }
   }

@@ -150,7 +150,9 @@ extension ModelSource {
     if hubName(model) == nil, !files.fileExists(atPath: model) {
       throw ComdError.invalidInput("there is no file or folder '\(model)'")
     }
-    if files.fileExists(atPath: model + "/run.sqlite"), !files.fileExists(atPath: model + "/config.json") {
+    if files.fileExists(atPath: model + "/run.sqlite"),
+      !files.fileExists(atPath: model + "/config.json")
+    {
       throw ComdError.invalidInput("'\(model)' is a run's folder; its model is \(model)/student")
     }
     try self.init(model, hubName(model), followsAdapter: true) {

@@ -37,7 +37,9 @@ public struct Teacher: Hashable, Sendable {
     }
     var settings = EndpointSettings(url: model, model: servedModel ?? "", key: apiKey)
     settings.price = price
-    if case .file(let path) = KeySource(written: model) { settings.url = "file:" + absolutePath(path) }
+    if case .file(let path) = KeySource(written: model) {
+      settings.url = "file:" + absolutePath(path)
+    }
     if case .file(let path) = apiKey { settings.key = .file(absolutePath(path)) }
     _ = try EndpointSettings.readURL(settings.url)
     // In `env:$NAME`, the shell has put the secret itself in place of the name, which gets saved.

@@ -30,7 +30,9 @@ package struct EvaluatedModel: Sendable {
   private let reporter: Reporter
 
   /// - Parameter template: the name of a built-in chat template; nil for the model's own.
-  package init(_ model: String, template: String?, _ options: InferenceOptions, _ reporter: Reporter)
+  package init(
+    _ model: String, template: String?, _ options: InferenceOptions, _ reporter: Reporter
+  )
     throws
   {
     let path = try ModelSource.path(of: model, reporter)
@@ -101,7 +103,8 @@ package struct EvaluatedModel: Sendable {
     }
     var letter: ReplyForm?
     if case .choice(_, let choices) = item.expected, !choices.isEmpty {
-      letter = template.choice(of: Array(letters.prefix(choices.count)), after: wording.answerPrefix)
+      letter = template.choice(
+        of: Array(letters.prefix(choices.count)), after: wording.answerPrefix)
     }
     // Concurrently, so that both requests share the image's features and the prompt's KV cache.
     async let choice = ask(letter, maxTokens: 1)

@@ -108,7 +108,8 @@ actor FallbackTeacher {
       let teacher = try connected()
       let (answer, reply) =
         if let client = teacher.client {
-          try await race({ try await teacher.model.answer(image) }, { throw try await client.outage() })
+          try await race(
+            { try await teacher.model.answer(image) }, { throw try await client.outage() })
         } else {
           try await teacher.model.answer(image)
         }

@@ -19,7 +19,10 @@ struct FolderPrediction: Sendable {
   /// - Parameters:
   ///   - settings: see `PredictionFile`.
   ///   - scratch: a folder for temporary files.
-  init(of folder: String, to out: String, settings: [String: String], scratch: String, _ reporter: Reporter) throws {
+  init(
+    of folder: String, to out: String, settings: [String: String], scratch: String,
+    _ reporter: Reporter
+  ) throws {
     let names = try NameQueue(path: scratch + "/names.sqlite")
     let progress = reporter.progress("listing", unit: "images", total: nil)
     var (listed, failure) = (0, StoreError?.none)
@@ -40,7 +43,8 @@ struct FolderPrediction: Sendable {
     }
     if answered > 0 { reporter.info("\(out) already has \(answered) of the images") }
     if newer > 0 {
-      reporter.warning("\(newer) of these images, such as \(example), were modified after \(out). To have "
+      reporter.warning(
+        "\(newer) of these images, such as \(example), were modified after \(out). To have "
           + "them answered again, delete their lines")
     }
     (self.folder, self.out, self.names, self.reporter) = (folder, out, names, reporter)

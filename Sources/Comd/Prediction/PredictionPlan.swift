@@ -81,7 +81,10 @@ package struct PredictionPlan: Sendable {
     calibrates = request.calibrates
   }
 
-  package init(student: String, template: String? = nil, options: InferenceOptions, fallback: Fallback?, _ reporter: Reporter) throws {
+  package init(
+    student: String, template: String? = nil, options: InferenceOptions, fallback: Fallback?,
+    _ reporter: Reporter
+  ) throws {
     var request = Request()
     request.chatTemplate = template
     try self.init(Teacher(student), asked: request, options: options, fallback: fallback, reporter)
@@ -116,7 +119,8 @@ package struct PredictionPlan: Sendable {
       let client = try endpoint.client()
       let ledger = try Ledger(beside: teacherAnswersFile(beside: out))
       let backend = LedgerBackend(client, as: .teacher, ledger: ledger)
-      try await race({ try await folder.run(predictor(on: backend)) }, { try await client.watch(reporter) })
+      try await race(
+        { try await folder.run(predictor(on: backend)) }, { try await client.watch(reporter) })
       await backend.reportCost(at: endpoint.price, reporter)
     case (.local, .thisProcess): try await folder.run(predictor(on: load()))
     case (.local(let path), .cluster(let config)):

@@ -70,9 +70,12 @@ public struct Run: Sendable {
     case config(String)
   }
 
-  package init(_ source: Source, folder: String, resultsFrom: String?, _ reporter: Reporter) throws {
+  package init(_ source: Source, folder: String, resultsFrom: String?, _ reporter: Reporter) throws
+  {
     (self.folder, self.resultsFrom, self.reporter) = (folder, resultsFrom, reporter)
-    for run in [folder, resultsFrom].compactMap(\.self) { try RunStore.requireCurrentFormat(of: run) }
+    for run in [folder, resultsFrom].compactMap(\.self) {
+      try RunStore.requireCurrentFormat(of: run)
+    }
     let (settings, path): (ClusterSettings, String)
     switch source {
     case .options(let options):
@@ -184,12 +187,14 @@ extension RunOptions {
     // A config file has no key for the resolution of a student without a task: it names the result.
     let isShrunkHere = pixels != nil && settings.task == nil && !exists
     // Options have the bounds of their keys, and their files have to exist.
-    let written = try ClusterSettings.parse(config, file: path, inputs: isShrunkHere ? .unchecked : .mustExist)
+    let written = try ClusterSettings.parse(
+      config, file: path, inputs: isShrunkHere ? .unchecked : .mustExist)
     if written == saved { return settings }
     if let saved { try requireReplaceable(saved, by: settings, at: path, in: folder) }
     try settings.requireEnoughImages()
     // Otherwise a misspelled or unsupported model name would be saved.
-    for model in [teacher.model, student ?? settings.models.student.path] where hubName(model) != nil {
+    for model in [teacher.model, student ?? settings.models.student.path]
+    where hubName(model) != nil {
       _ = try ModelConfig(folder: ModelSource.path(of: model, weights: false, reporter))
     }
     var shrunk: Model?
@@ -214,7 +219,8 @@ extension RunOptions {
     let isUnedited = try store?.fact(Self.savedFact) == text(ofFile: path)
     if try settings.task != nil && isUnedited && store?.phase() == .preparing { return }
     let (old, new) = try (settingsByKey(saved.redacted), settingsByKey(settings.redacted))
-    let changes = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted().prefix(3).map {
+    let changes = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted().prefix(3).map
+    {
       "\($0) was \(old[$0] ?? "not set"), and is now \(new[$0] ?? "not set")"
     }
     let next =

@@ -17,8 +17,7 @@ extension ClusterSettings {
   ///   - earlier: the run of `--results-from`.
   package func withModels(
     of runFolder: String? = nil, after earlier: String? = nil, _ reporter: Reporter
-  ) throws -> ClusterSettings
-  {
+  ) throws -> ClusterSettings {
     let store = try runFolder.map { try RunStore(folder: $0) }
     defer { store?.close() }
     var settings = self
@@ -59,7 +58,8 @@ extension ClusterSettings {
       }
       model.usesDefaultPrecision = false
       if model.precision != .f32 {
-        reporter.info("the \(role.rawValue) computes in \(model.precision.rawValue) (precision: auto)")
+        reporter.info(
+          "the \(role.rawValue) computes in \(model.precision.rawValue) (precision: auto)")
       }
     }
     let bytes = snapshots.reduce(0) { $0 + $1.snapshot.missingBytes }

@@ -92,7 +92,9 @@ extension RunOptions {
       throw ComdError.invalidInput("pass --prompt or --student")
     }
     var teacher = teacher
-    if teacher.isEndpoint { teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model }
+    if teacher.isEndpoint {
+      teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model
+    }
     let endpoint = try teacher.endpoint()
     let models = ModelsSettings(
       teacher: endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint,
@@ -156,7 +158,8 @@ extension RunOptions {
     var settings = ClusterSettings(models: models, data: data)
     settings.data.instructions = absolutePath(instructions ?? folder + "/questions.json")
     if instructions == nil {
-      settings.reading.instructionsPerImage = instructionsPerImage ?? Self.defaultInstructionsPerImage
+      settings.reading.instructionsPerImage =
+        instructionsPerImage ?? Self.defaultInstructionsPerImage
     }
     settings.method.maxTeacherRequests = maxTeacherRequests
     if maxTeacherRequests != nil { settings.scores = .agreement }
@@ -165,7 +168,8 @@ extension RunOptions {
       settings.models.student = .student(path: absolutePath(name))
       guard
         try saved.map({ $0.encoderDistillation != nil })
-          ?? distillsEncoder(of: ModelSource.path(of: models.student.path, weights: false, reporter))
+          ?? distillsEncoder(
+            of: ModelSource.path(of: models.student.path, weights: false, reporter))
       else {
         settings.fineTuneAllWeights()
         return settings

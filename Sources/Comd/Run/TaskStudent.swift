@@ -34,7 +34,9 @@ extension ClusterSettings {
   ///
   /// - Parameter earlier: a run whose distilled encoder is used, if it was made in the same way.
   /// - Precondition: the student's path is local.
-  mutating func prepareStudent(in store: RunStore, after earlier: String?, _ reporter: Reporter) throws {
+  mutating func prepareStudent(in store: RunStore, after earlier: String?, _ reporter: Reporter)
+    throws
+  {
     guard task != nil, !isExternal(.student) else { return }
     let (original, isNew) = (models.student, try store.phase() == .preparing)
     guard let own = try ModelOutline(original.path).vlm?.tower.imageSize else { return }
@@ -49,7 +51,8 @@ extension ClusterSettings {
         "task.resolution: at \(pixels) pixels the vision encoder cannot be distilled, so it has "
           + "to be fine-tuned: set `finetune.trainable: all`")
     }
-    let shrunk = shrunkFolder(of: original.hubName?.repository ?? original.path, at: pixels, in: store.folder)
+    let shrunk = shrunkFolder(
+      of: original.hubName?.repository ?? original.path, at: pixels, in: store.folder)
     if isNew {
       let identity = distills ? try encoderIdentity(at: pixels) : ""
       let distilled =
@@ -104,10 +107,11 @@ extension ClusterSettings {
     let training = pinnedValues.filter {
       $0.key.hasPrefix("pretrain.") || ["method.seed", "models.student.precision"].contains($0.key)
     }
-    return ([
-      "the student: \(Digest(hashing: files.joined().utf8).hex)", "the resolution: \(pixels)",
-      "data.images: \(data.images)",
-    ] + training.map { "\($0): \($1)" }.sorted()).joined(separator: "\n")
+    return
+      ([
+        "the student: \(Digest(hashing: files.joined().utf8).hex)", "the resolution: \(pixels)",
+        "data.images: \(data.images)",
+      ] + training.map { "\($0): \($1)" }.sorted()).joined(separator: "\n")
   }
 
   private func distilledStudent(of run: String, _ identity: String, _ reporter: Reporter) throws

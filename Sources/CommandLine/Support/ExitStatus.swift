@@ -22,22 +22,10 @@ enum ExitStatus: Int32 {
   case stopped = 130
 }
 
-/// An error that a command reports itself, with its exit code.
-package struct CommandError: Error, CustomStringConvertible {
+/// Ends a command with an exit code that no `ComdError` has.
+struct CommandExit: Error {
   var status: ExitStatus
-  package var description: String
-
-  package static func usage(_ message: String) -> CommandError {
-    CommandError(status: .usage, description: message)
-  }
-
-  package static func failed(_ message: String) -> CommandError {
-    CommandError(status: .failed, description: message)
-  }
-
-  static func stopped(_ message: String) -> CommandError {
-    CommandError(status: .stopped, description: message)
-  }
+  var message: String
 }
 
 /// Reports a command's outcome on the appropriate stream, and returns its exit code.
@@ -48,8 +36,8 @@ func report(
     CommandLineTool.log(secrets.cleaned(line), level)
   }
   switch error {
-  case let error as CommandError:
-    log("comd: \(error.description)", error.status == .stopped ? .info : .error)
+  case let error as CommandExit:
+    log("comd: \(error.message)", .error)
     return error.status
   case let error as SettingsError:
     log(error.description, .error)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Settings
 
 /// The error for a command line that names an unknown command, with the most similar name; nil if
@@ -7,7 +8,7 @@ import Settings
 /// The parser would only report an unexpected argument, and not list the commands.
 func unknownCommand(
   in arguments: [String], root: any ParsableCommand.Type
-) -> CommandError? {
+) -> ComdError? {
   var command = root
   for word in arguments {
     let configuration = command.configuration

@@ -164,7 +164,8 @@ public struct CoordinatorService: Sendable {
           for service in services.services {
             group.addTask {
               try await EndpointWorker(
-                service, image: services.image, loop: loop, budget: budget, heartbeatEvery: runSettings.timing.heartbeatEvery,
+                service, image: services.image, loop: loop, budget: budget,
+                heartbeatEvery: runSettings.timing.heartbeatEvery,
                 log: log
               ).run()
               return nil

@@ -68,7 +68,9 @@ package actor PredictionCluster {
     log.info("waiting for workers: control \(control.endpoint), bulk \(bulk.endpoint)")
     let (requests, inbox) = AsyncStream<Request>.makeStream()
     let machine = RunMachine(
-      predictingWith: try RunSettings(predicting: TaskPrompt(text: "", form: .text, maxTokens: 1, template: .plain, precision: .f32)),
+      predictingWith: try RunSettings(
+        predicting: TaskPrompt(
+          text: "", form: .text, maxTokens: 1, template: .plain, precision: .f32)),
       firstJob: Int64(Date().timeIntervalSince1970) << 16, address: { Digest(of: $0) }, at: .zero)
     let loop = ClusterLoop(
       machine: machine, store: store, control: control, requests: inbox, log: log)
@@ -127,7 +129,9 @@ package actor PredictionCluster {
   ///
   /// - Parameter file: where the image is.
   /// - Throws: what ended `run`.
-  package func answer(_ request: GenerationRequest, _ image: Digest, file: String?) async throws -> JobOutcome {
+  package func answer(_ request: GenerationRequest, _ image: Digest, file: String?) async throws
+    -> JobOutcome
+  {
     if isOver { throw CancellationError() }
     let number = numbers[image] ?? submitted
     if numbers[image] == nil {

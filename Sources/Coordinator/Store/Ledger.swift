@@ -77,7 +77,9 @@ public struct Ledger: Sendable {
       try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
       // Without blocking: the name may be that of a pipe.
       let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
-      guard descriptor >= 0 else { throw StoreError.io(path: path, reason: String(cString: strerror(errno))) }
+      guard descriptor >= 0 else {
+        throw StoreError.io(path: path, reason: String(cString: strerror(errno)))
+      }
       var status = stat()
       fstat(descriptor, &status)
       // Before SQLite opens it: closing any descriptor of a file releases the process's locks.

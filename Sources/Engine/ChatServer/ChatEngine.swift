@@ -124,7 +124,8 @@ struct ChatEngine: Sendable {
     let (prompt, files) = try question.prompt(in: template)
     let length = Sampling(
       temperature: 0, maxTokens: question.answerTokens(atMost: contextMax), seed: 0)
-    let endTokens = backend.model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
+    let endTokens =
+      backend.model.endTokens + template.stops.compactMap(encoder.tokenizer.specialToken)
     var input: GenerationInput
     do {
       input = try encoder.input(prompt, length, endTokens: endTokens) { digest in

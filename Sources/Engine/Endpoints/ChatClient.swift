@@ -252,7 +252,8 @@ public actor ChatClient {
   private static let sentAgainMax = 4
 
   private func send(
-    _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest, within limit: Duration
+    _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest,
+    within limit: Duration
   ) async -> ChatReply {
     let body: (json: Data, maxTokens: Int?)
     do {

@@ -217,7 +217,8 @@ public actor LocalBackend: Backend {
         ? .init(key: digest.hex, load: pixels) : .init(try pixels(), key: digest.hex)
     }
     if implied == .bosAndEOS {
-      input.input.segments.insert(contentsOf: encoder.tokenizer.prefixTokens.map(Segment.token), at: 0)
+      input.input.segments.insert(
+        contentsOf: encoder.tokenizer.prefixTokens.map(Segment.token), at: 0)
     }
     return input
   }

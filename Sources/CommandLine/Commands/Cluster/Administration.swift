@@ -127,7 +127,7 @@ struct Revoke: AsyncParsableCommand {
         try await AdminClient(runFolder: place.folder).perform(.revoke(worker: worker))
       } catch let error as AdminError {
         guard case .notRunning = error else { throw error }
-        throw CommandError.failed(
+        throw ComdError.failed(
           "\(error). To revoke a key now, pass the keys folder: "
             + "comd revoke \(worker) --keys FOLDER")
       }

@@ -59,7 +59,7 @@ struct Replay: AsyncParsableCommand {
       return Told(replayed, happenings, explain)
     }
     if asJSON { try printJSON(told) } else { tell(told) }
-    if let differs = told.differs { throw CommandError.failed(differs) }
+    if let differs = told.differs { throw ComdError.failed(differs) }
   }
 
   private func window(of run: RunReplay) throws -> ClosedRange<Date> {

@@ -98,7 +98,9 @@ struct SettingsFromOptions: ParsableArguments {
     var options = RunOptions(
       teacher: endpoint.teacher(teacher ?? "", "--teacher"), images: images ?? "",
       prompt: asked.prompt, choices: asked.choiceNames)
-    (options.student, options.resolution, options.learningRate) = (student, resolution, learningRate)
+    (options.student, options.resolution, options.learningRate) = (
+      student, resolution, learningRate
+    )
     (options.schema, options.maxNewTokens) = (asked.schema, asked.maxTokens)
     (options.labels, options.groupsByFolder) = (labels, groupBy != nil)
     (options.calibrates, options.maxTeacherRequests) = (asked.calibration, maxTeacherRequests)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Dashboard
 import Foundation
 import Settings
@@ -59,7 +60,7 @@ struct ShowDashboard: AsyncParsableCommand {
       if let parent { try await whileLives(parent, serve) } else { try await serve() }
     } catch is CancellationError {
     } catch  where parent != nil {
-      throw CommandError.failed("cannot serve the dashboard at \(listen.authority): \(error)")
+      throw ComdError.failed("cannot serve the dashboard at \(listen.authority): \(error)")
     }
   }
 }

@@ -25,7 +25,7 @@ struct ShowInstruction: AsyncParsableCommand {
     try requireFile("--dir", place.folder + "/run.sqlite")
     let run = RunExamples(runFolder: place.folder)
     guard let story = try run.store.story(of: question) else {
-      throw CommandError.failed("the run in \(place.folder) has no instruction \(question)")
+      throw ComdError.failed("the run in \(place.folder) has no instruction \(question)")
     }
     if facts.json {
       try printJSON(story)

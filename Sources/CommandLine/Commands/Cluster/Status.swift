@@ -31,7 +31,7 @@ struct Status: AsyncParsableCommand {
         case .failed, .crashed: .runCrashed
         case .missing: .failed
         }
-      throw CommandError(status: status, description: error.description)
+      throw CommandExit(status: status, message: error.description)
     }
   }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Comd
 import Executors
 import Foundation
 import Kernels
@@ -103,7 +104,7 @@ struct Work: AsyncParsableCommand {
     switch end {
     case .runOver: log("comd: the run is over")
     case .drained: log("comd: this worker was drained")
-    case .stopped: throw CommandError.stopped("stopped; rerun the same command to resume")
+    case .stopped: throw ComdError.stopped("stopped; rerun the same command to resume")
     }
   }
 

@@ -42,7 +42,8 @@ struct BatchExport: AsyncParsableCommand {
   func validate() throws { try requireNew("--out", file: out) }
 
   func run() async throws {
-    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder, terminal)
+    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(
+      of: folder, terminal)
     let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
     let count = try batch.export(to: out)
     try batch.close()
@@ -67,7 +68,8 @@ struct BatchImport: AsyncParsableCommand {
 
   func run() async throws {
     try requireFile("replies", replies)
-    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder, terminal)
+    let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(
+      of: folder, terminal)
     let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
     let found = try batch.read(replies)
     try batch.close()
@@ -77,7 +79,7 @@ struct BatchImport: AsyncParsableCommand {
       "\(found.answers) new answers; \(found.problems.count) instructions have none "
         + "and will be retried")
     if found.answers == 0, !found.problems.isEmpty {
-      throw CommandError.failed("\(replies) contains no usable answer")
+      throw ComdError.failed("\(replies) contains no usable answer")
     }
   }
 }

@@ -43,7 +43,7 @@ struct DataCheck: AsyncParsableCommand {
     let found = try await untilStopped { [settings] in try await check(settings, scratch: scratch) }
     if facts.json { try printJSON(found) }
     if !found.inputs.problems.isEmpty {
-      throw CommandError.failed(
+      throw ComdError.failed(
         "a run cannot start with these inputs:\n" + found.inputs.problems.joined(separator: "\n"))
     }
   }

@@ -83,7 +83,7 @@ struct Evaluate: AsyncParsableCommand {
       rows += try await ask(model, named: name, set, path)
     }
     if rows.allSatisfy({ $0.tally.all.items == 0 }) {
-      throw CommandError.failed("\(path): only a judge can score these questions")
+      throw ComdError.failed("\(path): only a judge can score these questions")
     }
     if facts.json {
       let name = data == nil ? form.rawValue : questions
@@ -175,7 +175,7 @@ func distinctNames(ofModels models: [String]) -> [String] {
 
 /// Reads answers, keyed by question name.
 ///
-/// - Throws: `CommandError` with the line of the first invalid record.
+/// - Throws: `ComdError` with the line of the first invalid record.
 func readPredictions(_ file: String) throws -> [String: String] {
   struct Record: Decodable {
     enum Name: Decodable {
@@ -212,12 +212,12 @@ func readPredictions(_ file: String) throws -> [String: String] {
     guard let record = try? JSONDecoder().decode(Record.self, from: Data(line.utf8)),
       let name = record.id ?? record.questionID, let answer = record.answer ?? record.text
     else {
-      throw CommandError.failed(
+      throw ComdError.failed(
         "\(file), line \(index + 1): id (or question_id) and answer (or text) expected"
       )
     }
     guard answers.updateValue(answer, forKey: name.text) ?? answer == answer else {
-      throw CommandError.failed(
+      throw ComdError.failed(
         "\(file), line \(index + 1): a second, different answer to question \(name.text)")
     }
   }

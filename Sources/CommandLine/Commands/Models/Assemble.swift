@@ -92,7 +92,7 @@ struct Assemble: ParsableCommand {
     switch try ModelConfig(folder: vision) {
     case .vision(let tower): return tower
     case .decoder, .visionLanguage:
-      throw CommandError.usage("--vision: \(vision) is not a standalone vision tower")
+      throw ComdError.invalidInput("--vision: \(vision) is not a standalone vision tower")
     }
   }
 }

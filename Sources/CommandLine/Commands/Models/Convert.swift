@@ -65,7 +65,7 @@ struct Convert: ParsableCommand {
     var model = try Model.load(ModelSource.path(of: source, terminal))
     if let imageSide {
       guard let limited = model.imageProcessor?.limited(toSide: imageSide) else {
-        throw CommandError.usage(
+        throw ComdError.invalidInput(
           "--image-side needs a model with dynamic resolution: see docs/models.md")
       }
       model.imageProcessor = limited

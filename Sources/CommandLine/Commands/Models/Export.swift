@@ -51,11 +51,11 @@ struct Export: ParsableCommand {
     let trainings = try view.trainings()
     let wanted = iteration.map { TrainingID(iteration: $0) } ?? trainings.last?.plan.training
     guard let training = trainings.first(where: { $0.plan.training == wanted }) else {
-      throw CommandError.failed("\(dir) has not started that training run; see `comd status`")
+      throw ComdError.failed("\(dir) has not started that training run; see `comd status`")
     }
     let plan = training.plan
     if training.export != nil, !peft {
-      throw CommandError.failed(
+      throw ComdError.failed(
         "\(plan.training) is over: its student is in \(dir)/students, or will be at the run's end")
     }
     let blobs = view.blobs
@@ -80,7 +80,7 @@ struct Export: ParsableCommand {
       }
       step = checkpoint.step
     } else {
-      throw CommandError.failed(
+      throw ComdError.failed(
         "\(plan.training) has no checkpoint yet; `save_steps` sets the checkpoint interval")
     }
     if peft {

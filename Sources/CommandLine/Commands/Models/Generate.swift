@@ -61,7 +61,9 @@ struct Generate: AsyncParsableCommand {
     let backend = try LocalBackend(
       loading: path, options.precision(of: path, terminal), on: options.compute(),
       limits: GenerationLimits(batchMax: 1), implying: raw ? .bosAndEOS : .eos)
-    let (tokenizer, images) = (backend.encoder.tokenizer, try [image].compactMap(\.self).map { try InputImage(file: $0) })
+    let (tokenizer, images) = (
+      backend.encoder.tokenizer, try [image].compactMap(\.self).map { try InputImage(file: $0) }
+    )
     var request = GenerationRequest(
       model: try Digest(ofModelAt: path),
       prompt: Prompt(images.map { .image($0.digest) } + [.text(prompt)]),
@@ -109,7 +111,8 @@ struct Generate: AsyncParsableCommand {
       throw ComdError.invalidInput("--schema: \(path) is not a readable file")
     }
     do {
-      return String(decoding: try JSONSchema.read(file: bytes).document.encoded(indented: false), as: UTF8.self)
+      return String(
+        decoding: try JSONSchema.read(file: bytes).document.encoded(indented: false), as: UTF8.self)
     } catch {
       throw ComdError.invalidInput("\(path): \(error)")
     }

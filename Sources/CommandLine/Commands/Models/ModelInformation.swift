@@ -111,7 +111,7 @@ struct ModelInformation: ParsableCommand {
       printFact(facts.text)
     }
     if let allowed = self.memory.map({ Int($0.count) }), memory.total > allowed {
-      throw CommandError.failed("\(MemoryShortage(needed: memory, allowed: allowed))")
+      throw ComdError.failed("\(MemoryShortage(needed: memory, allowed: allowed))")
     }
   }
 }

@@ -40,7 +40,7 @@ package struct ComputeOptions: ParsableArguments {
       case .f32: .f32
       case .bf16: .bf16
       case .int8, .w8a8:
-        throw CommandError.usage("--precision \(precision.rawValue) is for generation only")
+        throw ComdError.invalidInput("--precision \(precision.rawValue) is for generation only")
       }
     }
   }

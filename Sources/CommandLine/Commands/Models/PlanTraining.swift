@@ -61,7 +61,8 @@ struct PlanTraining: ParsableCommand {
 
   private func costs() throws -> [ExchangeCost] {
     let trained =
-      try parameters ?? ModelOutline(ModelSource.path(of: model ?? "", weights: false, terminal)).parameterCount
+      try parameters
+      ?? ModelOutline(ModelSource.path(of: model ?? "", weights: false, terminal)).parameterCount
     return workers.numbers.map {
       ExchangeCost(
         parameters: trained, members: Int($0), virtualRanks: virtualRanks,

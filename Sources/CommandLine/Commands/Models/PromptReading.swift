@@ -27,7 +27,7 @@ package func modelImage(_ file: String, for model: Model) throws -> (
 /// The tokenizer of a model; throws if it has none.
 package func requireTokenizer(of model: Model, at path: String) throws -> Tokenizer {
   guard let tokenizer = model.tokenizer else {
-    throw CommandError.failed("\(path): there is no tokenizer.json; put it next to the weights")
+    throw ComdError.failed("\(path): there is no tokenizer.json; put it next to the weights")
   }
   return tokenizer
 }
@@ -46,8 +46,8 @@ package func segments(of part: PromptPart, isFirst: Bool, _ tokenizer: Tokenizer
   }
 }
 
-func missingSpecialToken(_ name: String) -> CommandError {
-  .usage("--chat-template: the model's vocabulary has no \(name); choose another template")
+func missingSpecialToken(_ name: String) -> ComdError {
+  .invalidInput("--chat-template: the model's vocabulary has no \(name); choose another template")
 }
 
 let missingVision = ComdError.invalidInput(

@@ -75,7 +75,8 @@ struct Serve: AsyncParsableCommand {
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent
     let server = try ChatServer(
       backend, template: chatTemplate(named: conversation, for: backend.model, at: model),
-      name: name, host: host == "all" ? nil : host, port: port, task: predictor.map(ServedTask.init))
+      name: name, host: host == "all" ? nil : host, port: port, task: predictor.map(ServedTask.init)
+    )
     let host = host == "all" ? "HOST" : host
     try await untilStopped {
       try await server.run { log("comd: serving \(name) at http://\(host):\($0)/v1") }
