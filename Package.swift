@@ -84,7 +84,7 @@ let package = Package(
     .library(name: "Formats", targets: ["Formats"]),
     .library(name: "HTTP", targets: ["HTTP"]),
     .library(name: "HTTPClient", targets: ["HTTPClient"]),
-    .library(name: "Journal", targets: ["Journal"]),
+    .library(name: "Journal", targets: ["Journal", "Distillation", "Tasks"]),
     .library(name: "WireFormat", targets: ["WireFormat"]),
   ],
   dependencies: [
@@ -171,7 +171,8 @@ let package = Package(
       ["Domain", "ChatTemplates", "Distillation", "ExchangePlan", heap],
       settings: strict + inlined),
     module(
-      "Coordinator", "Journal", ["Domain", "CoordinatorCore", "WireFormat", "CZlib"],
+      "Coordinator", "Journal",
+      ["Domain", "Distillation", "CoordinatorCore", "WireFormat", "CZlib"],
       settings: unsafeModule),
     module(
       "Coordinator", "Store", ["Domain", "BlobStore", "WireFormat", "Locks", "Tasks", "CSQLite"]),
@@ -181,8 +182,16 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "WireFormat", "Journal",
         "Transport", "Store",
         "Settings", "BlobStore", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "Formats", "Endpoints", "Locations", "Locks", "Tasks", logging,
+        "PromptEncoding", "Formats", "Endpoints", "Locations", "Locks", logging,
       ]),
+
+    // What each recipe reads and writes, and the choice between them.
+    module(
+      "RecipeFiles",
+      [
+        "BlobStore", "CoordinatorRuntime", "Datasets", "Distillation", "Domain", "Endpoints",
+        "Executors", "Formats", "PromptEncoding", "Settings", "Store", "Tasks", logging,
+      ], settings: strict),
 
     // The dashboard's files are built into the program.
     cModule("Coordinator", "CPages", exclude: ["files"]),
@@ -226,7 +235,7 @@ let package = Package(
         "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "CoordinatorCore", "WireFormat",
         "Transport", "Store", "Settings", "BlobStore", "ModelTypes", "Kernels", "Formats",
         "Transformer", "CoordinatorRuntime", "WorkerRuntime", "Datasets", "Evaluation", "Executors",
-        "PromptEncoding", "JSON", "Schemas", "Tasks",
+        "PromptEncoding", "JSON", "Schemas", "Tasks", "RecipeFiles",
         "ChatServer", "Dashboard", "Endpoints", "HTTPClient", "Hub", "Shapes", "Locations", "Locks",
         "COpenFiles", arguments,
         logging,
@@ -335,10 +344,13 @@ let package = Package(
       ]),
     tests(
       "Coordinator", "CoordinatorCore",
-      ["TestSupport", "Domain", "ChatTemplates", "Distillation", "ExchangePlan"]),
+      ["TestSupport", "Domain", "ChatTemplates", "Distillation", "ExchangePlan", "Tasks"]),
     tests(
       "Coordinator", "Journal",
-      ["TestSupport", "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "Simulation"]),
+      [
+        "TestSupport", "Domain", "ChatTemplates", "Distillation", "CoordinatorCore", "Simulation",
+        "Tasks",
+      ]),
     tests(
       "Coordinator", "Store",
       ["TestSupport", "Domain", "BlobStore", "CoordinatorCore", "Simulation"]),
@@ -349,7 +361,7 @@ let package = Package(
         "Formats",
         "PromptEncoding", "CoordinatorCore", "Settings", "Store", "WireFormat", "Journal",
         "Transport",
-        "BlobStore", "WorkerRuntime", "Locks", logging,
+        "BlobStore", "WorkerRuntime", "Locks", "RecipeFiles", "Tasks", logging,
       ]),
     tests(
       "Coordinator", "Dashboard",
@@ -367,7 +379,9 @@ let package = Package(
       ["TestSupport", "Domain", "Distillation", "Shapes", "Formats", "Kernels", "Transformer"]),
     .testTarget(
       name: "SimulationTests",
-      dependencies: ["Simulation", "CoordinatorCore", "Domain", "ExchangePlan"],
+      dependencies: [
+        "Simulation", "CoordinatorCore", "Distillation", "Domain", "ExchangePlan", "Tasks",
+      ],
       swiftSettings: strict + unoptimized),
     .testTarget(
       name: "CommandLineTests",
@@ -389,7 +403,7 @@ let package = Package(
 if Context.environment["COMPILE_FUZZ_TARGETS"] != nil {
   let modules: KeyValuePairs<String, [Target.Dependency]> = [
     "GGUF": ["Formats"], "Safetensors": ["Formats"], "Tokenizer": ["Formats"],
-    "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal"],
+    "Images": ["Formats"], "Wire": ["WireFormat"], "Journal": ["Journal", "Distillation", "Tasks"],
     "HTTP": ["HTTP", nioCore, nioEmbedded],
     "Chat": ["ChatServer", "Endpoints", "HTTPClient"],
   ]

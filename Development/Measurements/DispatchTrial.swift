@@ -101,7 +101,8 @@ public struct DispatchTrial: Sendable {
 }
 
 let trialInput = RunInput(
-  teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
+  recipe: CompetitiveRecipe(), teacher: Digest(hashing: "teacher".utf8),
+  student: Digest(hashing: "student".utf8),
   hasPretraining: false, evaluationSets: [])
 
 extension ClusterLoop {
@@ -113,8 +114,8 @@ extension ClusterLoop {
     let role = RoleSampling(temperature: 0, maxTokens: 1)
     let recipe = TrainingRecipe(learningRate: 0, trained: .projector, seed: 1)
     let settings = RunSettings(
-      run: "trial", prompts: try PromptSet(replacing: [:]), teacherTemplate: .plain,
-      studentTemplate: .plain, teacher: role, student: role, judge: role, augmentor: role,
+      run: "trial", prompts: try PromptSet(replacing: [:]),
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) },
       pretrain: recipe, finetune: recipe)
     return try ClusterLoop(
       machine: RunMachine(

@@ -163,7 +163,8 @@ extension Simulator {
         if (try? parseJudgement(result.text, order: order)) == nil { continue }
         orders[Judged(id: id, iteration: iteration), default: []].insert(order)
       case .judgeCheck: trial.receive(result.text, scores: result.scores, to: stored.job.purpose)
-      case .firstInstruction, .newInstruction, .candidate, .evaluation, .fineTuning: continue
+      case .firstInstruction, .newInstruction, .candidate, .evaluation, .prediction, .fineTuning:
+        continue
       }
     }
     if trial.outcome?.used == .agreement { return }

@@ -214,7 +214,6 @@ extension Simulator {
     case .fail(let failure):
       self.failure = failure
       return
-    case .deliver: preconditionFailure("a run submits no requests")
     case .startAgain:
       coordinator = nil
       startCoordinator()

@@ -50,10 +50,10 @@ public struct DecisionTrial {
     let prompts: PromptSet
     do { prompts = try PromptSet(replacing: [:]) } catch { preconditionFailure("\(error)") }
     var settings = RunSettings(
-      run: "decisions", prompts: prompts, teacherTemplate: .plain, studentTemplate: .plain,
-      teacher: role, student: role,
-      judge: RoleSampling(temperature: 0, maxTokens: Self.judgementTokens), augmentor: role,
+      run: "decisions", prompts: prompts,
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) },
       pretrain: recipe, finetune: recipe)
+    settings.roles.judge.sampling = RoleSampling(temperature: 0, maxTokens: Self.judgementTokens)
     settings.verification = verification
     // Every instruction is judged.
     (settings.method.minNewInstructions, settings.method.checksJudge) = (0, false)
@@ -76,7 +76,8 @@ public struct DecisionTrial {
     take(
       .prepared(
         RunInput(
-          teacher: simulatedDigest("teacher"), student: simulatedDigest("student"),
+          recipe: CompetitiveRecipe(), teacher: simulatedDigest("teacher"),
+          student: simulatedDigest("student"),
           hasPretraining: false, evaluationSets: []), pool: pool))
   }
 

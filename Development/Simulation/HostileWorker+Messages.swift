@@ -1,4 +1,5 @@
 import CoordinatorCore
+import Distillation
 import Domain
 import ExchangePlan
 import WorkerCore

@@ -93,12 +93,15 @@ struct KilledSteps {
 
 /// Runs one history with the faults that `reduced` leaves, and compares it with the run without
 /// faults.
+///
+/// - Parameter world: in place of the seed's own.
 func simulate(
   seed: UInt64, faults: FaultSet, bug: PlantedBug?, fingerprinted: Bool = false,
+  world: World? = nil,
   reduced: (FaultPlan) -> FaultPlan
 ) -> SimulationOutcome {
   var random = SeededRandom(seed: seed, "cluster")
-  let world = World(seed: seed, faults)
+  let world = world ?? World(seed: seed, faults)
   let undisturbed = Simulator(
     seed: seed, world: world, plan: FaultPlan([], workers: 3, seed: seed))
   undisturbed.run()

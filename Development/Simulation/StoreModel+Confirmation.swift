@@ -68,7 +68,7 @@ extension JobKind {
 
   fileprivate var iteration: Int? {
     switch self {
-    case .firstInstruction, .teacherAnswer: nil
+    case .firstInstruction, .teacherAnswer, .prediction: nil
     case .judgeCheck: 1
     case .studentAnswer(_, let iteration), .judgement(_, let iteration, _, _),
       .newInstruction(_, let iteration), .evaluation(_, _, _, let iteration),

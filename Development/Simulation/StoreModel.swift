@@ -186,7 +186,7 @@ struct StoreModel {
       (.evaluation(_, _, _, let own), .evaluating(let present)):
       own == present
     case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _),
-      (.candidate, _), (.fineTuning, _):
+      (.candidate, _), (.prediction, _), (.fineTuning, _):
       false
     }
   }

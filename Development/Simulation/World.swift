@@ -36,7 +36,8 @@ struct World: Sendable {
     }
     captions = random.below(4) == 0 ? 0 : 4 + random.below(6)
     input = RunInput(
-      teacher: simulatedDigest("teacher"), student: simulatedDigest("student"),
+      recipe: CompetitiveRecipe(), teacher: simulatedDigest("teacher"),
+      student: simulatedDigest("student"),
       hasPretraining: captions > 0,
       evaluationSets: [
         EvaluationQuestions(
@@ -64,8 +65,16 @@ struct World: Sendable {
   }
 
   private static func settings(seed: UInt64, random: inout SeededRandom) -> RunSettings {
-    func role(_ role: SimulatedRole) -> RoleSampling {
-      RoleSampling(temperature: 0.5, maxTokens: role.rawValue)
+    let roles = Roles { role in
+      let simulated: SimulatedRole =
+        switch role {
+        case .teacher: .teacher
+        case .judge: .judge
+        case .augmentor: .augmentor
+        case .student: .student
+        }
+      return RoleSettings(
+        .plain, sampling: RoleSampling(temperature: 0.5, maxTokens: simulated.rawValue))
     }
     func recipe(_ part: TrainedPart) -> TrainingRecipe {
       TrainingRecipe(
@@ -75,8 +84,7 @@ struct World: Sendable {
     var settings = RunSettings(
       run: "simulated",
       method: Method(iterations: 2, judgeAttempts: 2, seed: seed), prompts: shortPrompts(),
-      teacherTemplate: .plain, studentTemplate: .plain, teacher: role(.teacher),
-      student: role(.student), judge: role(.judge), augmentor: role(.augmentor),
+      roles: roles,
       pretrain: recipe(.projector), finetune: recipe(.projectorAndLanguage))
     var draw = SeededRandom(seed: seed, "wire")
     for part in [\RunSettings.pretrain, \.finetune] where draw.below(3) == 0 {

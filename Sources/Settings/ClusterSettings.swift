@@ -84,6 +84,32 @@ public struct ClusterSettings: Hashable, Sendable {
     return model(of: role)?.path ?? name(of: .teacher)
   }
 
+  /// How the model of each role is prompted. An external engine applies the chat templates itself.
+  public var roles: Roles {
+    Roles { role in
+      let model = model(of: role) ?? models.teacher
+      let limit =
+        switch role {
+        case .teacher, .student: maxTokens.answer
+        case .judge: maxTokens.judge
+        case .augmentor: maxTokens.instruction
+        }
+      return RoleSettings(
+        engine?.serve == nil ? model.chatTemplate : .messages, model.precision,
+        sampling: RoleSampling(temperature: method.temperature, maxTokens: limit))
+    }
+  }
+
+  /// The settings of a short trial on these instructions: one iteration without evaluation.
+  public func trial(on data: DataSettings) -> ClusterSettings {
+    var trial = self
+    trial.data = data
+    (trial.evaluate, trial.data.validationSize) = ([], 0)
+    (trial.method.iterations, trial.task, trial.minSteps) = (1, nil, MinSteps())
+    (trial.method.maxTeacherRequests, trial.method.checksJudge) = (nil, false)
+    return trial
+  }
+
   /// Whether the student is trained before the first iteration.
   public var hasPretraining: Bool { data.hasTextForPretraining || encoderDistillation != nil }
 

@@ -160,7 +160,7 @@ struct FallbackTests {
       in: trial.folder.path)
     let port = try #require(
       await server.firstLine(containing: "serving")?.firstMatch(of: /:(\d+)\/v1/)?.1)
-    let png = Data(calibrationImage(1).png())
+    let png = Data(priorImage(1).png())
     func ask(after earlier: String = "") async throws -> String {
       let url = "data:image/png;base64," + png.base64EncodedString()
       let part = #"{"type": "image_url", "image_url": {"url": "\#(url)"}}"#

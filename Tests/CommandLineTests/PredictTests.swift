@@ -16,7 +16,7 @@ struct PredictTests {
     try FileManager.default.createDirectory(
       atPath: folder.path("photos/inner"), withIntermediateDirectories: true)
     for (number, name) in ["a.png", "b.png", "inner/c.png"].enumerated() {
-      try add(name, calibrationImage(100 + number).png())
+      try add(name, priorImage(100 + number).png())
     }
   }
 
@@ -38,7 +38,7 @@ struct PredictTests {
 
   @Test("writes the most probable choice for each readable image, in the order of their names")
   func choices() async throws {
-    try add("aa.png", calibrationImage(1).png().prefix(100))
+    try add("aa.png", priorImage(1).png().prefix(100))
     try add("notes.txt", "text".utf8)
     var found: [[String: Double]] = []
     for flag in ["--calibration", "--no-calibration"] {
@@ -77,7 +77,7 @@ struct PredictTests {
       #expect(await predict("--choices", "red,blue") == .done)
       #expect(try Data(contentsOf: URL(filePath: out)) == whole, "\(length) bytes")
     }
-    try add("0.png", calibrationImage(7).png())
+    try add("0.png", priorImage(7).png())
     #expect(await predict("--choices", "red,blue") == .done)
     #expect(try lines().dropFirst(3).map { $0["image"] as? String } == ["0.png"])
   }

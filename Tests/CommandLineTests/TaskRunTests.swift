@@ -249,7 +249,7 @@ struct TaskRunTests {
   func namesakes() async throws {
     let trial = try await TaskTrial(images: 20)
     let name = try #require(FileManager.default.contentsOfDirectory(atPath: trial.images).first)
-    try trial.folder.write("new/" + name, calibrationImage(0).png())
+    try trial.folder.write("new/" + name, priorImage(0).png())
     try await trial.comd(
       "predict", fixture("Transformer/smolvlm"), trial.folder.path("new"), "--prompt", "What?",
       "--choices", "sand,water", "--out", trial.folder.path("new.jsonl"))

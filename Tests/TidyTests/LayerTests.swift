@@ -17,7 +17,10 @@ struct LayerTests {
     heights = Dictionary(
       uniqueKeysWithValues: rows.filter { !$0.isEmpty }.reversed().enumerated()
         .flatMap { height, names in names.map { (String($0), height) } })
-    var folders = ["Settings": "Settings", "Shapes": "Shapes", "CommandLineTool": "CommandLine"]
+    var folders = [
+      "Settings": "Settings", "Shapes": "Shapes", "RecipeFiles": "RecipeFiles",
+      "CommandLineTool": "CommandLine",
+    ]
     for folder in try Self.contents("Sources") {
       for module in try Self.contents("Sources/\(folder)") { folders[module] = folder }
     }
@@ -57,10 +60,10 @@ struct LayerTests {
     #expect(checked == Set(heights.keys).subtracting(["System"]))
   }
 
-  @Test("begin with the distillation loop, which fits in 150 lines")
+  @Test("begin with the interface of recipes, which fits in 150 lines")
   func loop() throws {
     let first = try #require(try Self.text("ARCHITECTURE.md").firstMatch(of: /[\w\/]+\.swift/))
-    #expect(first.0 == "Sources/Method/Distillation/DistillationLoop.swift")
+    #expect(first.0 == "Sources/Method/Distillation/Recipe.swift")
     #expect(try Self.text(String(first.0)).count { $0 == "\n" } < 150)
   }
 }

@@ -102,12 +102,12 @@ private func measurePrior(of choices: Choices, _ generate: @escaping TaskModel.G
   async throws
   -> [Double]?
 {
-  let progress = Progress("calibrating", unit: "images", total: calibrationImageCount)
-  var logprobs = [[Float]](repeating: [], count: calibrationImageCount)
+  let progress = Progress("calibrating", unit: "images", total: priorImageCount)
+  var logprobs = [[Float]](repeating: [], count: priorImageCount)
   try await withThrowingTaskGroup(of: (Int, [Float]).self) { group in
     for number in logprobs.indices {
       group.addTask {
-        let png = calibrationImage(number).png()
+        let png = priorImage(number).png()
         let image = InputImage(name: "a calibration image", content: .bytes(png))
         do {
           return (number, try await generate(image).choiceLogprobs)
@@ -123,7 +123,7 @@ private func measurePrior(of choices: Choices, _ generate: @escaping TaskModel.G
       progress.update(done)
     }
   }
-  progress.finish(calibrationImageCount)
+  progress.finish(priorImageCount)
   let prior = choices.prior(from: logprobs)
   if prior == nil {
     log(
@@ -171,16 +171,20 @@ extension Digest {
 // MARK: - On a cluster
 
 extension PredictionCluster {
-  nonisolated var generate: TaskModel.Generate {
+  nonisolated func generate(_ prompt: TaskPrompt) -> TaskModel.Generate {
     { image in
+      let digest: Digest
+      var files: [Digest: String] = [:]
       switch image.content {
-      case .bytes(let bytes): return try await self.answer(image: bytes).result(about: image)
+      case .bytes(let bytes): digest = try self.put(image: bytes)
       case .file(let path):
-        guard let digest = try? Digest(ofFile: path) else {
+        guard let hashed = try? Digest(ofFile: path) else {
           throw Unanswered.image("\(path): it cannot be read any more")
         }
-        return try await self.answer(digest, file: path).result(about: image)
+        (digest, files) = (hashed, [hashed: path])
       }
+      let request = prompt.request(about: digest, to: self.model)
+      return try await self.answer(request, files: files).result(about: image)
     }
   }
 }

@@ -3,6 +3,7 @@ import CoordinatorCore
 import CoordinatorRuntime
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 
 /// A whole run on this machine: a coordinator in this process, and worker processes.
@@ -38,7 +39,8 @@ struct LocalRun: Sendable {
       control: settings.coordinator.control.zeroMQ, bulk: settings.coordinator.bulk.zeroMQ)
     let service = CoordinatorService(
       CoordinatorOptions(
-        settings: settings, configText: configText, runFolder: folder, keysFolder: keysFolder,
+        settings: settings, io: settings.recipeIO, configText: configText, runFolder: folder,
+        keysFolder: keysFolder,
         resultsFrom: resultsFrom, allowsOtherPorts: true),
       log: log)
     let engine = try settings.engine.map { ["--engine", try write($0)] } ?? []

@@ -10,6 +10,7 @@ import Executors
 import Foundation
 import Kernels
 import Locks
+import RecipeFiles
 import Settings
 import Tasks
 

@@ -4,7 +4,8 @@ public enum RunPhase: Hashable, Sendable {
   case preparing
   /// The teacher generates the first instructions, in a run that has only images.
   case bootstrapping
-  /// The projector is pretrained on filtered captions.
+  /// The student is trained before the first iteration: its projector on filtered captions, or its
+  /// vision encoder by distillation.
   case pretraining
   /// The teacher answers the tuning pool.
   case answering(iteration: Int)

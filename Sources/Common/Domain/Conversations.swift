@@ -52,6 +52,9 @@ public struct Instruction: Hashable, Codable, Sendable {
     if messages != self.messages { explicitMessages = messages }
   }
 
+  /// The name of the record or image that it was read from; nil if the augmentor wrote it.
+  public var record: String? { if case .imported(let name, _) = lineage { name } else { nil } }
+
   /// The prompt that teacher and student answer.
   public var messages: [Message<Digest>] { explicitMessages ?? [.user(text, images: images)] }
 

@@ -20,6 +20,8 @@ public enum JobKind: Hashable, Sendable {
   case newInstruction(from: InstructionID, iteration: Int)
   /// Item `item` (from 0) of the evaluation set at index `set` in the settings.
   case evaluation(EvaluationSubject, set: Int, item: Int, iteration: Int)
+  /// A request outside any run, by the number that its caller has given it. It is never stored.
+  case prediction(Int)
   /// Fine-tunes the student with an external trainer; see `ExternalFineTuning`.
   case fineTuning(iteration: Int)
 
@@ -32,7 +34,7 @@ public enum JobKind: Hashable, Sendable {
     case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
       .newInstruction(let id, _):
       id
-    case .firstInstruction, .judgeCheck, .candidate, .evaluation, .fineTuning: nil
+    case .firstInstruction, .judgeCheck, .candidate, .evaluation, .prediction, .fineTuning: nil
     }
   }
 
@@ -42,8 +44,7 @@ public enum JobKind: Hashable, Sendable {
     case .judgement, .judgeCheck: .judge
     case .newInstruction: .augmentor
     case .studentAnswer, .candidate, .evaluation(.student, _, _, _),
-      .evaluation(.studentBlind, _, _, _),
-      .fineTuning:
+      .evaluation(.studentBlind, _, _, _), .prediction, .fineTuning:
       .student
     }
   }

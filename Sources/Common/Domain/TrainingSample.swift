@@ -17,6 +17,10 @@ public struct TrainingSample: Hashable, Sendable {
   /// The continuations, which do not attend to each other: independent single-turn instructions
   /// about one image, which is encoded once.
   public var branches: [[TrainingPart]]
+  /// The teacher's probability of each class, if the sample is one answer to a task with choices
+  /// and they are known; otherwise empty. The next-token loss does not use them.
+  public var classProbabilities: [Float] = []
+
   public init(_ parts: [TrainingPart], branches: [[TrainingPart]] = []) {
     self.parts = parts
     self.branches = branches

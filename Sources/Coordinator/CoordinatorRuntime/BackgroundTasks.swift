@@ -1,6 +1,5 @@
 import ChatTemplates
 import CoordinatorCore
-import Datasets
 import Distillation
 import Domain
 import Executors
@@ -10,7 +9,6 @@ import Logging
 import PromptEncoding
 import Settings
 package import Store
-import Tasks
 
 /// Prepares the run, then performs the state machine's requests one by one until the run is over.
 /// Has its own thread, because hashing datasets and writing reports blocks on the disk.
@@ -20,61 +18,40 @@ actor BackgroundTasks {
     executor.asUnownedSerialExecutor()
   }
 
-  private let options: CoordinatorOptions
-  private let folder: RunFolder
-  private let settings: RunSettings
-  private let store: RunStore
-  private let fileDigests: FileDigestCache
+  private let preparation: Preparation
+  private let configText: String
   private let services: ModelServices
   private let loop: ClusterLoop
-  private let progress: PreparationProgress
-  private let log: Logger
   private var report: ReportWriter?
 
-  init(
-    options: CoordinatorOptions, folder: RunFolder, settings: RunSettings, store: RunStore,
-    fileDigests: FileDigestCache, services: ModelServices, loop: ClusterLoop,
-    progress: PreparationProgress, log: Logger
-  ) {
-    self.options = options
-    self.folder = folder
-    self.settings = settings
-    self.store = store
-    self.fileDigests = fileDigests
-    self.services = services
-    self.loop = loop
-    self.progress = progress
-    self.log = log
+  private var store: RunStore { preparation.store }
+  private var folder: RunFolder { preparation.folder }
+  private var fileDigests: FileDigestCache { preparation.fileDigests }
+  private var log: Logger { preparation.log }
+
+  init(preparation: Preparation, configText: String, services: ModelServices, loop: ClusterLoop) {
+    (self.preparation, self.configText) = (preparation, configText)
+    (self.services, self.loop) = (services, loop)
   }
 
   /// Reads the inputs and passes them to the state machine.
   private func prepare() async throws -> (PreparedRun, RequestHandler, ReportWriter) {
-    let cluster = options.settings
-    let images = ImageFolder(cluster.data.images, roots: cluster.reading.imageRoots)
-    let reader = RecordReader(fileDigests: fileDigests, folder: images, progress: progress)
-    let prepared = try Preparation(
-      settings: cluster, run: settings, store: store, reader: reader, folder: folder,
-      progress: progress, log: log
-    ).read()
+    let (cluster, prepared) = (preparation.settings, try preparation.read())
     let image = prepared.first?.plan.images.first ?? prepared.pool.lazy.flatMap(\.images).first
     if let image, self.report == nil {
       try await services.check(showing: image)
     }
-    let task = try TaskResults(cluster, store: store, set: prepared.input.validation)
     let report = ReportWriter(
-      folder: folder, settings: cluster, configText: options.configText, input: prepared.input,
-      store: store, task: task)
+      folder: folder, settings: cluster, io: preparation.io, configText: configText,
+      input: prepared.input, store: store)
     self.report = report
-    let samples = SampleBuilder(
-      settings: cluster, run: settings, store: store, student: prepared.student, reader: reader,
-      folder: folder, log: log, task: task)
     let inputs = RequestHandler(
-      samples: samples, store: store, evaluationSets: prepared.evaluationSets,
-      input: prepared.input, log: log)
+      samples: SampleBuilder(preparation, student: prepared.student), store: store,
+      evaluationSets: prepared.evaluationSets, input: prepared.input, log: log)
     if let student = prepared.student, cluster.engine?.train == nil {
       let trained = cluster.models.student.chatTemplate
       let template = student.ownTemplate.afterFineTuning(
-        in: trained, system: settings.prompts.system(in: trained))
+        in: trained, system: preparation.run.prompts.system(in: trained))
       try store.setFact(Fact.chatTemplate, template)
     }
     try await loop.handle(.prepared(prepared.input, pool: prepared.pool))
@@ -83,17 +60,16 @@ actor BackgroundTasks {
   }
 
   func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
-    let cluster = options.settings
+    let cluster = preparation.settings
     let wasFinished = try store.phase() == .finished
     try await services.check(cluster, log)
     var (prepared, inputs, report) = try await prepare()
     for await request in requests {
       switch request {
       case .lookUp, .recall, .startAgain: preconditionFailure("ClusterLoop handles these requests")
-      case .deliver: preconditionFailure("a run submits no requests")
       case .importInstructions(let decisions):
         try prepared.first?.save(decisions, in: store, folder, log)
-        try store.pin(cluster, in: folder, fileDigests)
+        try store.pin(cluster, preparation.io, fileDigests)
         (prepared, inputs, report) = try await prepare()
       case .buildDataset(let training):
         try report.write()
@@ -106,12 +82,8 @@ actor BackgroundTasks {
       case .finish(let completion):
         log.info("the run is over: \(completion)")
         tellOfChangedFiles(.warning)
-        var files: [String: [UInt8]] = [:]
-        if let task = report.task, let verdict = try report.write().verdict {
-          files = try task.studentFiles(verdict)
-          try task.writeReviewTable(to: folder.review)
-          if wasFinished { tellOfAddedImages(since: task.plan.split.images) }
-        }
+        let files = try preparation.io.finish(
+          report.write(), of: prepared.input, in: store, isRerun: wasFinished, log: log)
         try saveStudents(
           best: store.savedStudent(validation: prepared.input.validation), with: files,
           keepsEdits: wasFinished)
@@ -142,17 +114,6 @@ actor BackgroundTasks {
       """
       these files have changed since the run started: \
       \(changed.prefix(10).joined(separator: ", "))
-      """)
-  }
-
-  /// Someone who reruns a finished task after adding images expects a new student.
-  private func tellOfAddedImages(since before: Int) {
-    let now = try? ImageListing(folder: options.settings.data.images) { _ in true }.imageCount
-    guard let now, now > before else { return }
-    log.warning(
-      """
-      \(now - before) images were added after this run started, and it does not use them. To train \
-      the next student, rerun with another --dir and `--results-from \(folder.path)`
       """)
   }
 

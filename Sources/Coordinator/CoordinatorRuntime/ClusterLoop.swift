@@ -1,11 +1,11 @@
 package import CoordinatorCore
 import Dispatch
+import Distillation
 import Domain
 import Executors
 import Foundation
 import BlobStore
 package import Logging
-import WireFormat
 package import Store
 package import Transport
 
@@ -13,7 +13,7 @@ package import Transport
 ///
 /// Runs on its own thread, because every commit may block on the disk. The socket loop awaits each
 /// batch of messages here, so a slow disk causes back-pressure at the socket.
-package actor ClusterLoop {
+package actor ClusterLoop: WorkerHost {
   private let executor = ThreadExecutor(label: "coordinator")
   package nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
@@ -21,7 +21,6 @@ package actor ClusterLoop {
 
   private var machine: RunMachine
   private let store: RunStore
-  private let control: MessageServer
   private let log: Logger
   /// Replaces digests in a message with file names.
   private let nameFiles: @Sendable (String) -> String
@@ -38,19 +37,11 @@ package actor ClusterLoop {
   /// Progress of input preparation, before there are jobs.
   private let progress: PreparationProgress
 
-  private var connections: [WorkerID: ConnectionID] = [:]
-  private var workers: [ConnectionID: WorkerID] = [:]
+  private var connections: WorkerConnections
   /// Workers in this process.
   private var inProcess: [WorkerID: @Sendable (CoordinatorMessage) -> Void] = [:]
   /// Current problems by worker name: unresponsive endpoints and faulty workers.
   private var troubles: [String: String]
-  /// Each worker's address and the time of its last message, by name.
-  private var lastHeard: [String: (worker: WorkerID, address: String, at: Moment)] = [:]
-  /// A worker that sent a message this recently on an open connection counts as active. Otherwise
-  /// two processes with the same access file would displace each other forever.
-  private let silenceAtWork: Duration
-  /// Number of invalid messages that were dropped, by worker name.
-  private var dropped: [String: Int] = [:]
   /// Recent events, for the operator.
   private var recent: [StatusReport.Happening] = []
   private static let recentMax = 12
@@ -63,16 +54,17 @@ package actor ClusterLoop {
     machine: consuming RunMachine, store: RunStore, control: MessageServer,
     requests: AsyncStream<Request>.Continuation, recorder: sending EventRecorder = EventRecorder(),
     progress: PreparationProgress = PreparationProgress(),
-    silenceAtWork: Duration = .milliseconds(1500), log: Logger,
+    silenceAtWork: Duration? = nil, log: Logger,
     restore: (@Sendable () throws -> (RunMachine, EventRecorder))? = nil,
     nameFiles: @escaping @Sendable (String) -> String = { $0 }
   ) {
     self.machine = machine
-    (self.store, self.control) = (store, control)
+    self.store = store
+    connections = WorkerConnections(control, silenceAtWork: silenceAtWork, log: log)
     (self.requests, self.progress) = (requests, progress)
     self.recorder = recorder
     tensorBoard = TensorBoardLog(store: store, log: log)
-    (self.silenceAtWork, self.log) = (silenceAtWork, log)
+    self.log = log
     (self.nameFiles, self.restore) = (nameFiles, restore)
     troubles = (try? store.faultyWorkers()) ?? [:]
     forecast = RunForecast(phases: (try? store.phases()) ?? [])
@@ -92,14 +84,18 @@ package actor ClusterLoop {
   package func receive(_ events: [ServerEvent]) throws {
     var effects: [Effect] = []
     for event in events {
-      switch event {
-      case .message(let incoming): effects += handle(incoming)
-      case .undeliverable(let connection, _): forget(connection)
-      case .closed(let connection):
-        guard let worker = workers[connection] else { continue }
-        let isLatest = connections[worker] == connection
-        forget(connection)
-        if isLatest { effects += decide(.disconnected(worker)) }
+      switch connections.receive(event) {
+      case .message(let message, let worker):
+        do {
+          try takeUploads(with: message, from: worker)
+          effects += decide(.received(message, from: worker))
+        } catch {
+          drop("from \(worker): \(error)", of: worker.name)
+        }
+      case .disconnected(let worker): effects += decide(.disconnected(worker))
+      case .invalid(let what, let name): drop(what, of: name)
+      case .refused(let note): warn(note.description)
+      case nil: break
       }
     }
     try perform(effects)
@@ -154,7 +150,7 @@ package actor ClusterLoop {
     var status = machine.status(at: now)
     (status.recent, status.journalEnd) = (recent, recorder.end)
     for (place, worker) in status.workers.enumerated() {
-      status.workers[place].dropped = dropped[worker.name] ?? 0
+      status.workers[place].dropped = connections.dropped[worker.name] ?? 0
     }
     status.preparing = progress.current
     status.troubles? += troubles.sorted { $0.key < $1.key }.map(\.value)
@@ -193,58 +189,9 @@ package actor ClusterLoop {
     if let trouble { warn(trouble) } else { log.info("\(name) is responding again") }
   }
 
-  func admit(_ worker: String) throws {
-    troubles[worker] = nil
-    try handle(.command(.unrevoke(worker: worker)))
-  }
-
-  private func handle(_ incoming: Incoming) -> [Effect] {
-    var message: WorkerMessage
-    do {
-      guard incoming.frames.count == 1 else {
-        throw ProtocolError.malformed(
-          message: "expected 1 frame, got \(incoming.frames.count)")
-      }
-      message = try decodeWorkerMessage(incoming.frames[0].bytes)
-    } catch {
-      drop("from \(incoming.peer): \(error)", of: incoming.peer)
-      return []
-    }
-    if case .hello(var hello) = message {
-      // The key identifies the worker; the name in its message must match.
-      guard hello.worker.name == incoming.peer else {
-        drop(
-          "from \(incoming.peer): a hello under the name \(hello.worker.name)", of: incoming.peer)
-        return []
-      }
-      if let other = lastHeard[incoming.peer], other.worker != hello.worker,
-        connections[other.worker] != nil, now - other.at < silenceAtWork
-      {
-        let refusal = Refusal.nameInUse(at: other.address)
-        warn(Note.refused(hello.worker, refusal).description)
-        send(.refused(refusal), on: incoming.connection)
-        return []
-      }
-      // Only this process calls endpoints; a remote worker could otherwise take all their jobs.
-      hello.served = []
-      hello.peerEndpoint = passedOn(hello.peerEndpoint, from: incoming.address)
-      message = .hello(hello)
-      connections[hello.worker] = incoming.connection
-      workers[incoming.connection] = hello.worker
-    }
-    guard let worker = workers[incoming.connection] else {
-      // The worker joined before a restart, or has a new connection: ask for a hello.
-      send(.helloWanted, on: incoming.connection)
-      return []
-    }
-    lastHeard[incoming.peer] = (worker, incoming.address, now)
-    do {
-      try takeUploads(with: message, from: worker)
-    } catch {
-      drop("from \(worker): \(error)", of: worker.name)
-      return []
-    }
-    return decide(.received(message, from: worker))
+  func perform(_ command: Command) throws {
+    if case .unrevoke(let worker) = command { troubles[worker] = nil }
+    try handle(.command(command))
   }
 
   /// Moves the blobs that an expected message references into the run's store, so that no reference
@@ -261,11 +208,6 @@ package actor ClusterLoop {
     }
   }
 
-  private func forget(_ connection: ConnectionID) {
-    guard let worker = workers.removeValue(forKey: connection) else { return }
-    if connections[worker] == connection { connections[worker] = nil }
-  }
-
   /// Commits the state changes, then performs the remaining effects in order.
   private func perform(_ effects: [Effect]) throws {
     var effects = effects
@@ -280,7 +222,7 @@ package actor ClusterLoop {
 
   private func commit(_ effects: [Effect]) throws {
     let changes = effects.compactMap { if case .persist(let change) = $0 { change } else { nil } }
-    guard !machine.isOpenEnded, !changes.isEmpty || recorder.isFull else { return }
+    guard !changes.isEmpty || recorder.isFull else { return }
     for case .phase(let phase) in changes {
       forecast.begin(phase, at: Date().timeIntervalSince1970)
     }
@@ -296,7 +238,7 @@ package actor ClusterLoop {
     guard let restore, let input = machine.input else { return }
     try storeFingerprint()
     (machine, recorder) = try restore()
-    (start, lastHeard, noted) = (.now, [:], nil)
+    (start, noted) = (.now, nil)
     try store.setFact(Fact.judgeCheck(iteration: machine.phase.numbers.iteration), "")
     if try store.fact(Fact.paused) == "true" { try handle(.command(.pause)) }
     try handle(.prepared(input, pool: []))
@@ -326,9 +268,8 @@ package actor ClusterLoop {
         deliver(message)
         return []
       }
-      guard let connection = connections[worker] else { return [] }
       if case .openStep(let plan) = message { log.trace("\(plan.words) opened for \(worker)") }
-      send(message, on: connection)
+      connections.send(message, to: worker)
       return []
     case .note(.invalidMessage(let worker, let invalidMessage)):
       drop("from \(worker): \(invalidMessage)", of: worker.name)
@@ -337,9 +278,6 @@ package actor ClusterLoop {
       troubles[faulty.name] = faulty.description
       log.error("\(Note.corruptsResults(faulty))")
       tell(faulty.description)
-      return []
-    // `comd predict` reports the images that it skips itself.
-    case .note(.quarantined) where machine.isOpenEnded, .note(.failed) where machine.isOpenEnded:
       return []
     case .note(let note):
       let words = nameFiles("\(note)")
@@ -367,14 +305,9 @@ package actor ClusterLoop {
     }
   }
 
-  /// Counts a worker's invalid message. To keep one worker from flooding the log and the recent
-  /// events, only powers of two are reported after the tenth message.
+  /// Counts and reports a worker's invalid message.
   func drop(_ what: String, of name: String) {
-    let count = dropped[name, default: 0] + 1
-    dropped[name] = count
-    guard count <= 10 || count.nonzeroBitCount == 1 else { return }
-    log.warning("dropped invalid message \(count): \(what)")
-    tell("dropped an invalid message \(what)" + (count > 1 ? " (\(count) so far)" : ""))
+    if let words = connections.drop(what, of: name) { tell(words) }
   }
 
   /// Reports a warning in the log and in `comd status`.
@@ -386,14 +319,5 @@ package actor ClusterLoop {
   private func tell(_ what: String) {
     if recent.count == Self.recentMax { recent.removeFirst() }
     recent.append(StatusReport.Happening(at: Date().timeIntervalSince1970, what: what))
-  }
-
-  /// A message that cannot be sent is lost; the protocol tolerates the loss of any message.
-  private func send(_ message: CoordinatorMessage, on connection: ConnectionID) {
-    do {
-      for part in message.parts { try control.send([Frame(encode(part))], to: connection) }
-    } catch {
-      log.debug("failed to send a message: \(error)")
-    }
   }
 }

@@ -6,12 +6,13 @@ import Foundation
 import BlobStore
 public import Logging
 public import Settings
-import Store
+package import Store
 import Transport
 
 /// The coordinator's startup options.
 public struct CoordinatorOptions: Sendable {
   public var settings: ClusterSettings
+  var io: any RecipeIO
   /// The text of `cluster.yaml`, for the run's manifest.
   public var configText: String
   public var runFolder: String
@@ -22,11 +23,13 @@ public struct CoordinatorOptions: Sendable {
   /// Whether a port that is in use is replaced by a free one, instead of being an error.
   public var allowsOtherPorts: Bool
 
-  public init(
-    settings: ClusterSettings, configText: String, runFolder: String, keysFolder: String,
+  package init(
+    settings: ClusterSettings, io: any RecipeIO, configText: String, runFolder: String,
+    keysFolder: String,
     resultsFrom: String? = nil, allowsOtherPorts: Bool = false
   ) {
     self.settings = settings
+    self.io = io
     self.configText = configText
     self.runFolder = runFolder
     self.keysFolder = keysFolder
@@ -67,9 +70,9 @@ public struct CoordinatorService: Sendable {
     let settings = options.settings
     let store = try RunStore(folder: folder.path)
     let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    try store.pin(settings, in: folder, fileDigests)
+    try store.pin(settings, options.io, fileDigests)
     try store.setFact(Fact.config, Digest(hashing: options.configText.utf8).hex)
-    if let other = options.resultsFrom { try store.inherit(from: other, log) }
+    if let other = options.resultsFrom { try store.inherit(from: other, options.io, log) }
     let keys = try KeyRing(reading: options.keysFolder)
     let revoked = RevokedWorkers(store: store)
     let allowList = AllowList(keys.allowList(without: try revoked.names()))
@@ -123,7 +126,7 @@ public struct CoordinatorService: Sendable {
       fileDigests: fileDigests, chunkLists: ChunkLists(folder: folder.chunks), log: log,
       onComplaint: { await loop.drop($0, of: $1) })
     let updates = KeyUpdates(
-      keys, allowList: allowList, revoked: revoked, control: control, loop: loop,
+      keys, allowList: allowList, revoked: revoked, control: control, host: loop,
       blobs: blobServer, log: log)
     let ledger = try TokenLedger(settings, store: store)
     let admin = AdminHandler(
@@ -134,9 +137,9 @@ public struct CoordinatorService: Sendable {
       try fileDigests.content(of: $0)
     }
     let background = BackgroundTasks(
-      options: options, folder: folder, settings: runSettings, store: store,
-      fileDigests: fileDigests, services: services,
-      loop: loop, progress: progress, log: log)
+      preparation: try Preparation(
+        settings, io: options.io, store: store, fileDigests: fileDigests, progress: progress,
+        log: log), configText: options.configText, services: services, loop: loop)
 
     let result: Result<RunEnd, any Error>
     do {
@@ -271,6 +274,9 @@ extension RunStore {
     return seed
   }
 
+  /// The number of answers that previews got from an endpoint.
+  package func previewAnswers() throws -> Int { try value(Fact.previewAnswers) ?? 0 }
+
   /// The limit on a worker's uploads that are not yet referenced: 16 times the student's size. A
   /// full training state is 8 times the size of a bf16 student, an export twice. 0 until the
   /// student is known, when no worker has anything to upload.
@@ -283,7 +289,7 @@ extension RunStore {
 }
 
 /// Names of the facts in a run's store.
-enum Fact {
+package enum Fact {
   /// The digest of each setting and input file that the run was started with.
   static let pinned = "pinned"
   /// Digest of the blob with the `RequestPlan`.
@@ -294,17 +300,12 @@ enum Fact {
   static func credits(set: String, iteration: Int) -> String { "credits_\(set)_\(iteration)" }
   /// Digest of the blob with the validation set.
   static let validation = "validation"
-  /// Digest of the blob with the reference answer of each validation question.
-  static let validationReferences = "validation_references"
   /// Digest of the blob with the digests of the images for new instructions.
   static let freshImages = "fresh_images"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
   static let chatTemplate = "chat_template"
-  /// Digests of the blobs with the `TaskPlan` of this run, and of the run that it follows.
-  static let task = "task"
-  static let previousTask = "previous_task"
-  static let previewAnswers = "preview_answers"
+  package static let previewAnswers = "preview_answers"
   /// Why journal recording ended early.
   static let journalEnd = "journal_end"
   /// "true" while the operator has paused the run.
@@ -314,7 +315,7 @@ enum Fact {
   /// Token usage reported by endpoints, by role.
   static let tokens = "tokens"
   /// The report's counts of the instructions that the teacher generated.
-  static let firstInstructions = "first_instructions"
+  package static let firstInstructions = "first_instructions"
   /// Number of pretraining samples.
   static let pairs = "pretraining_pairs"
   /// Number of truncated teacher answers in the student's training data.

@@ -1,4 +1,5 @@
 import Datasets
+import Distillation
 package import Domain
 import Evaluation
 import Foundation
@@ -14,10 +15,19 @@ package struct EvaluationCredits: Codable, Equatable, Sendable {
   package var credits: [Double?]
 
   init(_ answers: [String?], to items: [EvaluationItem]) {
-    questions = Digest(
-      hashing: items.map { $0.images.joined(separator: "\n") + "\n" + $0.question }
-        .joined(separator: "\0").utf8)
+    questions = Self.digest(of: items.map { ($0.images, $0.question) })
     credits = Tally(answers, to: items).credits
+  }
+
+  /// - Parameter credits: by item.
+  init(_ credits: [Int: Double], for items: [EvaluationQuestion]) {
+    questions = Self.digest(of: items.map { ($0.images.map(\.hex), $0.text) })
+    self.credits = items.indices.map { credits[$0] }
+  }
+
+  private static func digest(of questions: [(images: [String], text: String)]) -> Digest {
+    let texts = questions.map { $0.images.joined(separator: "\n") + "\n" + $0.text }
+    return Digest(hashing: texts.joined(separator: "\0").utf8)
   }
 
   /// Reads them from a run's folder.

@@ -1,5 +1,5 @@
-import Datasets
-import Domain
+package import Datasets
+package import Domain
 import Executors
 import Formats
 import Foundation
@@ -11,7 +11,7 @@ import Locks
 /// Each file is read once. `RUN/inventory.tsv` keeps its digest, size and modification time, and
 /// for an image its dimensions or why it cannot be decoded, so that a restart reads only changed
 /// files. The last line is `end` and the number of entries; without it a restart checks all files.
-final class FileDigestCache: Sendable {
+package final class FileDigestCache: Sendable {
   /// The result of decoding a file as an image.
   enum ImageState: Hashable, Sendable {
     case size(width: Int, height: Int)
@@ -80,14 +80,16 @@ final class FileDigestCache: Sendable {
   /// The digest of an image, after checking that it can be decoded.
   ///
   /// - Throws: if the name, the file or the image is invalid.
-  func digest(ofImage name: String, in folder: ImageFolder) throws(DataProblem.Kind) -> Digest {
+  package func digest(ofImage name: String, in folder: ImageFolder) throws(DataProblem.Kind)
+    -> Digest
+  {
     let entry = try image(name, in: folder)
     guard case .unreadable(let reason) = entry.image else { return entry.digest }
     throw .imageUnreadable(name, reason)
   }
 
   /// The digests of images, or why they cannot be used. Reads and decodes them on all cores.
-  func digests(
+  package func digests(
     ofImages names: [String], in folder: ImageFolder
   ) -> [FileName: Result<Digest, DataProblem.Kind>] {
     let names = Array(Set(names.map(FileName.init)))
@@ -211,7 +213,7 @@ final class FileDigestCache: Sendable {
   func isAvailable(_ digest: Digest) -> Bool { file(of: digest) != nil || blobs.has(digest) }
 
   /// The content of a user's file, or of a blob that the run has stored.
-  func content(of digest: Digest) throws -> [UInt8] {
+  package func content(of digest: Digest) throws -> [UInt8] {
     guard let file = file(of: digest) else { return try blobs.read(digest) }
     return [UInt8](try Data(contentsOf: URL(filePath: file.path)))
   }
@@ -302,7 +304,7 @@ final class FileDigestCache: Sendable {
   }
 
   /// Writes the entries if there are new ones, replacing the file atomically.
-  func save() throws {
+  package func save() throws {
     let text = state.withLock { state -> String? in
       guard state.unsaved else { return nil }
       state.unsaved = false
@@ -315,7 +317,7 @@ final class FileDigestCache: Sendable {
   }
 
   /// Saves at most once a minute, so that a restart repeats little work.
-  func saveNowAndThen() throws {
+  package func saveNowAndThen() throws {
     if ContinuousClock.now - state.withLock({ $0.savedAt }) > .seconds(60) { try save() }
   }
 }

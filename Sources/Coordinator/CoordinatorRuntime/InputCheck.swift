@@ -5,7 +5,7 @@ import Distillation
 import Domain
 import Foundation
 import BlobStore
-public import Logging
+package import Logging
 import PromptEncoding
 public import Settings
 import Store
@@ -18,32 +18,21 @@ public final class InputCheck: Sendable {
   /// The approximate number of prompts and samples that are tokenized for length statistics.
   private static let countedMax = 10_000
 
-  private let settings: ClusterSettings
-  private let run: RunSettings
-  private let folder: RunFolder
-  private let store: RunStore
-  private let reader: RecordReader
-  private let progress = PreparationProgress()
-  private let log: Logger
+  private let preparation: Preparation
+
+  private var settings: ClusterSettings { preparation.settings }
+  private var store: RunStore { preparation.store }
+  private var fileDigests: FileDigestCache { preparation.fileDigests }
 
   /// - Parameter runFolder: created if it does not exist.
   /// - Throws: also if the folder is locked by another process, or has a run with other settings.
-  public init(_ settings: ClusterSettings, runFolder: String, log: Logger) throws {
-    self.settings = settings
-    self.log = log
-    folder = RunFolder(path: runFolder)
-    store = try RunStore(folder: runFolder)
-    let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    try store.pin(settings, in: folder, fileDigests)
-    run = try RunSettings(settings, kernelSet: nil)
-    reader = RecordReader(
-      fileDigests: fileDigests,
-      folder: ImageFolder(settings.data.images, roots: settings.reading.imageRoots),
-      progress: progress)
+  package init(_ settings: ClusterSettings, io: any RecipeIO, runFolder: String, log: Logger) throws
+  {
+    preparation = try Preparation(settings, io: io, runFolder: runFolder, log: log)
   }
 
   /// The current preparation step.
-  public var step: PreparationStep? { progress.current }
+  public var step: PreparationStep? { preparation.progress.current }
 
   public func close() throws { store.close() }
 
@@ -53,9 +42,6 @@ public final class InputCheck: Sendable {
   ///   run from starting).
   public func read() throws -> (report: InputReport, trial: TrialInputs?) {
     var report = InputReport()
-    let preparation = Preparation(
-      settings: settings, run: run, store: store, reader: reader, folder: folder,
-      progress: progress, log: log)
     func attempt<Value>(_ body: () throws -> Value) -> Value? {
       do {
         return try body()
@@ -65,7 +51,7 @@ public final class InputCheck: Sendable {
       }
     }
 
-    var models: [(CheckedModel, ChatTemplate)] = []
+    var models: PromptedModels = []
     var student: CheckedModel?
     for role in ModelRole.allCases where settings.endpoints[role] == nil {
       guard let named = settings.model(of: role),
@@ -88,7 +74,7 @@ public final class InputCheck: Sendable {
     let evaluated = evaluationSets.teacherRequests
     let evaluationSources = report.sources
     report.sources = []
-    let pool = readPool(preparation, models, evaluated: evaluated, &report)
+    let pool = readPool(models, evaluated: evaluated, &report)
     report.sources += evaluationSources
     var first = pool
     if let limit = settings.method.maxTeacherRequests, !pool.isEmpty {
@@ -111,26 +97,27 @@ public final class InputCheck: Sendable {
       report.questionTokens = InputReport.Spread(
         evenSubset(pool).map { question in
           student.length(
-            of: run.prompts.answer(question.messages, in: settings.models.student.chatTemplate))
+            of: preparation.run.prompts.answer(
+              question.messages, in: settings.models.student.chatTemplate))
         })
       _ = attempt { try preparation.encoderTeacher(for: student) }
       if settings.hasPretraining { conversations = readPretrainingData(student, pool, &report) }
     }
     _ = attempt { try preparation.checkVision(models.map(\.0), asked: pool, evaluationSets) }
-    let edges = reader.fileDigests.imageEdges
+    let edges = fileDigests.imageEdges
     (report.images, report.imageEdges) = (edges.count, InputReport.Spread(edges))
-    try reader.fileDigests.save()
+    try fileDigests.save()
     let isReady = report.problems.isEmpty && !pool.isEmpty
     return (report, isReady ? TrialInputs(pool, conversations) : nil)
   }
 
   private func readPool(
-    _ preparation: Preparation, _ models: [(CheckedModel, ChatTemplate)], evaluated: Int,
+    _ models: PromptedModels, evaluated: Int,
     _ report: inout InputReport
   ) -> [Instruction] {
     let file = settings.data.instructions
     do {
-      let pool: Preparation.ImportedPool
+      let pool: ImportedPool
       if let first = try preparation.readImageFolder(for: models, evaluated: { evaluated }) {
         report.sources.append(
           InputReport.Source(
@@ -141,13 +128,12 @@ public final class InputCheck: Sendable {
         defer { try? FileManager.default.removeItem(atPath: path) }
         try first.writePlaceholders(to: path)
         placeholders.settings.data.instructions = path
-        pool = try placeholders.readPool(for: models)
+        pool = try preparation.io.readPool(placeholders, for: models)
       } else {
-        pool = try preparation.readPool(for: models)
-        let (name, file) =
-          settings.task == nil ? ("instructions", file) : (pool.skipped.phase, settings.data.images)
+        pool = try preparation.io.readPool(preparation, for: models)
         report.sources.append(
-          InputReport.Source(name, file, records: pool.total, pool.skipped))
+          InputReport.Source(
+            pool.skipped.phase, pool.source.path, records: pool.source.records, pool.skipped))
       }
       let later = pool.plan.map {
         $0.candidates.prefix($0.perIteration * (settings.method.iterations - 1))
@@ -178,9 +164,7 @@ public final class InputCheck: Sendable {
   private func readPretrainingData(
     _ student: CheckedModel, _ pool: [Instruction], _ report: inout InputReport
   ) -> [[Turn<Digest>]] {
-    let builder = SampleBuilder(
-      settings: settings, run: run, store: store, student: student, reader: reader,
-      folder: folder, log: log)
+    let builder = SampleBuilder(preparation, student: student)
     let file = settings.data.conversations ?? settings.data.captions ?? ""
     func addTraining(on samples: [TrainingSample]) {
       report.trainings.insert(
@@ -194,7 +178,7 @@ public final class InputCheck: Sendable {
         addTraining(on: try builder.imageSamples(of: pool))
         return []
       }
-      var material = try builder.material(for: .pretraining)
+      var material = try builder.pretrainingMaterial()
       let samples = try builder.samples(from: &material)
       report.sources.append(
         InputReport.Source("stage 1", file, records: material.total, material.skipped))
@@ -223,15 +207,14 @@ public final class InputCheck: Sendable {
   ) throws -> ClusterSettings {
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     func path(_ image: Digest) -> String {
-      reader.fileDigests.file(of: image)?.path ?? store.blobs.path(image)
+      fileDigests.file(of: image)?.path ?? store.blobs.path(image)
     }
     func write(_ records: [ChatRecord], _ name: String) throws -> String {
       let path = folder + "/" + name
       try JSONEncoder().encode(records).write(to: URL(filePath: path))
       return path
     }
-    var trial = settings
-    trial.data = DataSettings(
+    let data = DataSettings(
       instructions: try write(
         inputs.questions.prefix(questions).map {
           ChatRecord(
@@ -239,6 +222,7 @@ public final class InputCheck: Sendable {
             type: "\($0.task)")
         }, "instructions.json"),
       images: "/")
+    var trial = settings.trial(on: data)
     if conversations > 0, !inputs.conversations.isEmpty {
       trial.data.conversations = try write(
         inputs.conversations.prefix(conversations).map {
@@ -249,9 +233,6 @@ public final class InputCheck: Sendable {
     trial.reading.encoding = .utf8
     // The records already are what `method.turns` made of them.
     trial.turns = .context
-    (trial.evaluate, trial.data.validationSize) = ([], 0)
-    (trial.method.iterations, trial.task, trial.minSteps) = (1, nil, MinSteps())
-    (trial.method.maxTeacherRequests, trial.method.checksJudge) = (nil, false)
     return trial
   }
 }

@@ -1,8 +1,9 @@
 import Domain
 import Foundation
 import BlobStore
+package import Logging
 import Settings
-import Store
+package import Store
 
 // A run pins its inputs when it starts. If one has changed, the run reports it and refuses to
 // resume: otherwise answers to old and new instructions would be mixed.
@@ -12,10 +13,8 @@ extension RunStore {
   /// them may change until the run starts, and the data and training settings until it has a pool.
   ///
   /// - Throws: `PreparationError.otherInputs` if the run was started with different inputs.
-  func pin(
-    _ settings: ClusterSettings, in folder: RunFolder, _ fileDigests: FileDigestCache
-  ) throws {
-    let files = settings.inputFiles
+  func pin(_ settings: ClusterSettings, _ io: any RecipeIO, _ fileDigests: FileDigestCache) throws {
+    let (files, folder) = (settings.inputFiles + io.pinnedFiles, RunFolder(path: self.folder))
     var now = settings.pinnedValues.mapValues { Digest(hashing: $0.utf8).hex }
     for role in ModelRole.allCases {
       now["models.\(role.rawValue).endpoint"] = settings.endpoints[role]?.digest.hex ?? "none"
@@ -45,6 +44,13 @@ extension RunStore {
     try setValue(Fact.pinned, before.merging(now) { $1 })
   }
 
+  /// Imports the results of an earlier run, and what the recipe keeps of it.
+  package func inherit(from earlier: String, _ io: any RecipeIO, _ log: Logger) throws {
+    let count = try importResults(from: earlier)
+    log.info("imported \(count) results from \(earlier)")
+    if try phase() == .preparing { try io.inherit(from: earlier, into: self) }
+  }
+
   /// Pins the contents of a model once the run has started.
   ///
   /// - Throws: `PreparationError.otherModel` if the run was started with a different model.
@@ -57,7 +63,7 @@ extension RunStore {
 }
 
 /// Input files, other than models and images, whose contents affect a run's results.
-struct InputFiles {
+package struct InputFiles: Sendable {
   /// Its key, stored together with those of `ClusterSettings.pinnedValues`.
   var key: String
   /// The files' description and path, for messages.
@@ -67,7 +73,7 @@ struct InputFiles {
   /// - Parameters:
   ///   - path: a file, or a folder.
   ///   - endings: the file extensions to include from a folder.
-  fileprivate init(_ key: String, _ what: String, _ path: String, endings: [String] = []) {
+  package init(_ key: String, _ what: String, _ path: String, endings: [String] = []) {
     self.key = "content of \(key)"
     name = "\(what) in \(path)"
     let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
@@ -91,10 +97,7 @@ extension ClusterSettings {
       data.conversations.map { InputFiles("data.conversations", "conversations", $0) },
       prompts.map { InputFiles("prompts", "prompts", $0, endings: [".txt"]) },
     ]
-    let labels = (task?.labels ?? []).filter { labelFolder($0) != $0 }.enumerated().map {
-      InputFiles("task.labels.\($0)", "labels", $1)
-    }
-    return files.compactMap(\.self) + labels
+    return files.compactMap(\.self)
       + zip(evaluate, evaluationTitles).map { set, title in
         InputFiles(
           "evaluate.\(title)", "questions", set.path, endings: [".json", ".jsonl", ".tsv"])

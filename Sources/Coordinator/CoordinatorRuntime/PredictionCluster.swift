@@ -1,7 +1,5 @@
 import BlobStore
-import ChatTemplates
 import CoordinatorCore
-package import Distillation
 package import Domain
 import Executors
 import Foundation
@@ -11,36 +9,42 @@ package import Settings
 import Store
 import Transport
 
-/// A coordinator that has its workers answer one prompt about any number of images.
+/// A coordinator that has its workers answer any number of requests to one model.
 ///
-/// It stores nothing and forgets an image once it is answered: the caller writes the answers, and
+/// It stores nothing and forgets a request once it is answered: the caller writes the answers, and
 /// resumes from them.
-package actor PredictionCluster {
-  /// The run cannot continue, for example because no worker can load the model.
+package actor PredictionCluster: WorkerHost {
+  /// No worker can load the model.
   private struct Aborted: Error, CustomStringConvertible { var description: String }
 
   private struct Pending {
-    /// Nil for an image that is not a user's file.
-    var file: String?
-    var image: Digest
-    var waiting: [CheckedContinuation<JobOutcome, any Error>] = []
+    var address: Digest
+    /// The images that workers fetch from the user's files.
+    var images: [Digest]
+    var waiting: [CheckedContinuation<JobOutcome, any Error>]
   }
 
-  private let prompt: TaskPrompt
-  private let model: Digest
+  /// The digest by which a request names the model.
+  package nonisolated let model: Digest
   private let store: RunStore
   private let files: FileDigestCache
+  private let ring: KeyRing
+  private let allowList: AllowList
   private let control: MessageServer
   private let bulk: MessageServer
-  private let loop: ClusterLoop
-  private let blobServer: BlobServer
-  private let keys: KeyUpdates
-  private let requests: AsyncStream<Request>
-  /// By the number of their request. Copies of an image that is in flight wait for the same one.
+  private let log: Logger
+  private let start = ContinuousClock.now
+  private var scheduler = PredictionScheduler(
+    firstJob: Int64(Date().timeIntervalSince1970) << 16, at: .zero)
+  private var connections: WorkerConnections
+  /// The requests in flight by their number, and those numbers by their address.
   private var pending: [Int: Pending] = [:]
   private var numbers: [Digest: Int] = [:]
   private var submitted = 0
-  private var isOver = false
+  /// The file of each image in flight, and the number of requests that show it.
+  private var shown: [Digest: (path: String, requests: Int)] = [:]
+  /// Why no request is answered any more.
+  private var end: (any Error)?
 
   /// The control and bulk endpoints, for workers on this machine.
   package nonisolated var endpoints: (control: String, bulk: String) {
@@ -53,125 +57,153 @@ package actor PredictionCluster {
   ///   - folder: a new folder for temporary files.
   ///   - keysFolder: written by `KeyRing.make`.
   package init(
-    _ model: CheckedModel, prompt: TaskPrompt, at addresses: CoordinatorSettings,
-    keysFolder: String,
-    folder: String, log: Logger
+    _ model: CheckedModel, at addresses: CoordinatorSettings, keysFolder: String, folder: String,
+    log: Logger
   ) throws {
     let (store, folder) = (try RunStore(folder: folder), RunFolder(path: folder))
     let files = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    (self.prompt, self.store, self.files) = (prompt, store, files)
     self.model = try store.blobs.put(files.manifest(of: model.paths, in: folder).canonicalBytes)
     let ring = try KeyRing(reading: keysFolder)
+    for worker in ring.revoked.sorted() { try RevokedWorkers(store: store).add(worker) }
     let allowList = AllowList(ring.allowList(without: ring.revoked))
     let security = ServerSecurity.curve(ring.keys, allowList)
-    control = try MessageServer(endpoint: addresses.control.zeroMQ, security: security)
-    bulk = try MessageServer(endpoint: addresses.bulk.zeroMQ, security: security, limits: .bulk)
+    let control = try MessageServer(endpoint: addresses.control.zeroMQ, security: security)
+    let bulk = try MessageServer(endpoint: addresses.bulk.zeroMQ, security: security, limits: .bulk)
     log.info("waiting for workers: control \(control.endpoint), bulk \(bulk.endpoint)")
-    let (requests, inbox) = AsyncStream<Request>.makeStream()
-    let machine = RunMachine(
-      predictingWith: try RunSettings(predicting: prompt),
-      firstJob: Int64(Date().timeIntervalSince1970) << 16, address: { Digest(of: $0) }, at: .zero)
-    let loop = ClusterLoop(
-      machine: machine, store: store, control: control, requests: inbox, log: log)
-    (self.requests, self.loop) = (requests, loop)
-    blobServer = BlobServer(
-      server: bulk, blobs: store.blobs, uploads: store.uploads, uploadBytesMax: { 0 },
-      fileDigests: files, chunkLists: ChunkLists(folder: folder.chunks), log: log,
-      onComplaint: { await loop.drop($0, of: $1) })
-    let revoked = RevokedWorkers(store: store)
-    for worker in ring.revoked.sorted() { try revoked.add(worker) }
-    keys = KeyUpdates(
-      ring, allowList: allowList, revoked: revoked, control: control, loop: loop, blobs: blobServer,
-      log: log)
+    (self.store, self.files, self.ring, self.allowList) = (store, files, ring, allowList)
+    (self.control, self.bulk, self.log) = (control, bulk, log)
+    connections = WorkerConnections(control, log: log)
   }
 
   /// Serves the workers until it is cancelled.
   ///
   /// - Throws: if no worker can use the model.
   package func run() async throws {
-    let (control, loop) = (control, loop)
+    let control = control
+    let blobs = BlobServer(
+      server: bulk, blobs: store.blobs, uploads: store.uploads, uploadBytesMax: { 0 },
+      fileDigests: files, chunkLists: ChunkLists(folder: RunFolder(path: store.folder).chunks),
+      log: log, onComplaint: { await self.drop($0, of: $1) })
+    let keys = KeyUpdates(
+      ring, allowList: allowList, revoked: RevokedWorkers(store: store), control: control,
+      host: self, blobs: blobs, log: log)
     var failure: (any Error)?
     do {
       try await race(
-        blobServer.run, keys.watch, deliver,
+        blobs.run, keys.watch,
         {
           while case let events = await control.events.nextBatch(max: 256), !events.isEmpty {
-            try await loop.receive(events)
+            try await self.receive(events)
           }
         },
         {
           while true {
             try await Task.sleep(for: Timing().tickEvery)
-            try await loop.tick()
+            try await self.tick()
           }
         })
     } catch {
       failure = error
     }
-    isOver = true
-    for waiting in pending.values.flatMap(\.waiting) {
-      waiting.resume(throwing: failure ?? CancellationError())
-    }
-    pending = [:]
+    stop(failure ?? CancellationError())
     await control.close()
     await bulk.close()
     store.close()
     if let failure { throw failure }
   }
 
-  /// Like `answer(_:file:)`, for one of a few images that are not files.
-  package func answer(image: [UInt8]) async throws -> JobOutcome {
-    try await answer(store.blobs.put(image), file: nil)
-  }
+  /// The number of requests that should be in flight, to keep the connected workers busy.
+  package func demand() -> Int { scheduler.demand }
 
-  /// The number of jobs that the connected workers should have waiting, to stay busy.
-  package func demand() async -> Int {
-    4 * Limits().heldJobsMax * (await loop.status().workers.count)
-  }
+  /// Keeps an image that is not a file for the workers, until the cluster's folder is removed.
+  package nonisolated func put(image: [UInt8]) throws -> Digest { try store.blobs.put(image) }
 
-  /// Waits, without a limit, until a worker has answered or `run` has ended.
+  /// Waits, without a limit, until a worker has answered or `run` has ended. Equal requests in
+  /// flight share one job.
   ///
-  /// - Parameter file: where the image is.
+  /// - Parameter files: the path of each of the request's images that was not given to `put`.
   /// - Throws: what ended `run`.
-  package func answer(_ image: Digest, file: String?) async throws -> JobOutcome {
-    if isOver { throw CancellationError() }
-    let number = numbers[image] ?? submitted
-    if numbers[image] == nil {
-      if let file, (try? files.digest(ofFile: file) { _ in image }) == nil {
+  package func answer(_ request: GenerationRequest, files: [Digest: String]) async throws
+    -> JobOutcome
+  {
+    if let end { throw end }
+    let address = Digest(of: .generation(request))
+    if let number = numbers[address] {
+      return try await withCheckedThrowingContinuation { pending[number]?.waiting.append($0) }
+    }
+    var images: [Digest] = []
+    for (image, path) in files {
+      if shown[image] == nil, (try? self.files.digest(ofFile: path) { _ in image }) == nil {
+        release(images)
         return .failure(.imageUnreadable(image, "its file was removed"))
       }
-      submitted += 1
-      (numbers[image], pending[number]) = (number, Pending(file: file, image: image))
-      // A task of its own: this call has to be waiting before the answer can arrive.
-      let event = Event.submitted(prompt.request(about: image, to: model), number: number)
-      Task { [loop] in try await loop.handle(event) }
+      shown[image, default: (path, 0)].requests += 1
+      images.append(image)
     }
-    return try await withCheckedThrowingContinuation { pending[number]?.waiting.append($0) }
-  }
-
-  private func deliver() async throws {
-    for await request in requests {
-      if case .fail(let failure) = request { throw Aborted(description: "\(failure)") }
-      guard case .deliver(let number, let outcome) = request,
-        let ended = pending.removeValue(forKey: number)
-      else { continue }
-      numbers[ended.image] = nil
-      if let file = ended.file { files.forget(file) }
-      for waiting in ended.waiting { waiting.resume(returning: outcome) }
+    submitted += 1
+    numbers[address] = submitted
+    return try await withCheckedThrowingContinuation { waiting in
+      pending[submitted] = Pending(address: address, images: images, waiting: [waiting])
+      handle(.submitted(submitted, request, address: address))
     }
   }
-}
 
-extension RunSettings {
-  fileprivate init(predicting prompt: TaskPrompt) throws {
-    let sampling = RoleSampling(temperature: 0, maxTokens: prompt.maxTokens)
-    let recipe = TrainingRecipe(learningRate: 0, trained: .projector, seed: 0)
-    // An image that cannot be decoded should not be tried six times.
-    var limits = Limits()
-    limits.failuresMax = 2
-    self.init(
-      run: "predict", prompts: try PromptSet(), teacherTemplate: prompt.template,
-      studentTemplate: prompt.template, teacher: sampling, student: sampling, judge: sampling,
-      augmentor: sampling, pretrain: recipe, finetune: recipe, reuse: false, limits: limits)
+  func perform(_ command: Command) { handle(.command(command)) }
+
+  func warn(_ what: String) { log.warning("\(what)") }
+
+  private func drop(_ what: String, of name: String) { connections.drop(what, of: name) }
+
+  private func receive(_ events: [ServerEvent]) throws {
+    for event in events {
+      switch connections.receive(event) {
+      case .message(let message, let worker): handle(.received(message, from: worker))
+      case .disconnected(let worker): handle(.disconnected(worker))
+      case .invalid(let what, let name): drop(what, of: name)
+      case .refused(let note): warn(note.description)
+      case nil: break
+      }
+    }
+    if let end { throw end }
+  }
+
+  private func tick() throws {
+    handle(.tick)
+    if let end { throw end }
+  }
+
+  private func handle(_ event: PredictionScheduler.Event) {
+    for effect in scheduler.handle(event, at: Moment(measured: .now - start)) {
+      switch effect {
+      case .send(let worker, let message): connections.send(message, to: worker)
+      case .note(.invalidMessage(let worker, let invalid)):
+        drop("from \(worker): \(invalid)", of: worker.name)
+      case .note(let note): log.log(level: note.isWarning ? .warning : .info, "\(note)")
+      case .ended(let number, let outcome):
+        guard let ended = pending.removeValue(forKey: number) else { continue }
+        numbers[ended.address] = nil
+        release(ended.images)
+        for waiting in ended.waiting { waiting.resume(returning: outcome) }
+      case .fail(let trouble):
+        stop(Aborted(description: "\(trouble). Fix the error and rerun the command to resume"))
+      }
+    }
+  }
+
+  private func release(_ images: [Digest]) {
+    for image in images {
+      shown[image]?.requests -= 1
+      guard let file = shown[image], file.requests == 0 else { continue }
+      shown[image] = nil
+      files.forget(file.path)
+    }
+  }
+
+  /// Ends every request in flight, and all later ones, with the first error.
+  private func stop(_ error: any Error) {
+    let error = end ?? error
+    end = error
+    for waiting in pending.values.flatMap(\.waiting) { waiting.resume(throwing: error) }
+    pending = [:]
   }
 }

@@ -10,7 +10,7 @@ import Settings
 import Store
 
 extension Preparation {
-  static let imageFolderTitle = "image-folder"
+  package static let imageFolderTitle = "image-folder"
 
   /// Reads the image folder, and checks what can be checked before the teacher is paid.
   ///
@@ -18,7 +18,7 @@ extension Preparation {
   ///   - models: the local models, the teacher first if it is one of them.
   ///   - evaluated: the teacher's requests for the evaluation sets.
   /// - Returns: nil if the run has instructions.
-  func readImageFolder(for models: [(CheckedModel, ChatTemplate)], evaluated: () throws -> Int)
+  func readImageFolder(for models: PromptedModels, evaluated: () throws -> Int)
     throws -> FirstInstructions?
   {
     guard let perImage = settings.instructionsToGenerate, try !store.phase().hasPool else {

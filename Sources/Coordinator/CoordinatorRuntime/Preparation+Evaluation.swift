@@ -47,7 +47,7 @@ extension Preparation {
   /// them.
   func readEvaluationSet(
     _ evaluation: EvaluationSettings, titled title: String,
-    for models: [(CheckedModel, ChatTemplate)]
+    for models: PromptedModels
   ) throws -> LoadedEvaluationSet {
     var set = try readEvaluation(evaluation.name, at: evaluation.path)
     let (all, chosen) = (set.items, set.places(limit: evaluation.limit))
@@ -100,7 +100,7 @@ extension Preparation {
 
   /// Nil for an endpoint, and for a model that comd does not open.
   private func modelType(
-    of role: ModelRole, among models: [(CheckedModel, ChatTemplate)]
+    of role: ModelRole, among models: PromptedModels
   ) -> String? {
     models.first { $0.0.path == settings.model(of: role)?.path }?.0.modelType
   }
@@ -112,7 +112,7 @@ extension Preparation {
     guard set.items.contains(where: { $0.source != nil }) else { return }
     var notes = ["scored by \(metricName(of: set.items))"] + set.notes
     notes += Set(modelTypes.flatMap { set.promptNotes(modelType: $0) }).sorted()
-    if [run.teacherTemplate, run.studentTemplate].contains(where: {
+    if [run.roles.teacher.template, run.roles.student.template].contains(where: {
       !run.prompts.system(in: $0).isEmpty
     }) {
       notes.append("asked with the run's system prompt, unlike in VLMEvalKit")
@@ -130,34 +130,14 @@ extension Preparation {
   static let validationTitle = "held-out"
 
   /// The validation set, fixed when the run starts; nil if there is none.
-  func validationSet(
-    _ questions: [InstructionDraft]
-  ) throws -> (asked: EvaluationQuestions, scored: Datasets.EvaluationSet)? {
-    let asked: EvaluationQuestions
-    if try store.phase().hasPool {
-      guard let kept: EvaluationQuestions = try store.largeValue(Fact.validation) else {
-        return nil
-      }
-      asked = kept
-    } else {
-      if questions.isEmpty { return nil }
-      asked = EvaluationQuestions(
-        name: Self.validationTitle,
-        items: questions.map { EvaluationQuestion($0.instruction) },
-        sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
-      try store.setLargeValue(Fact.validation, asked)
-      try ValidationReferences(store: store).keep(questions.map(\.instruction))
-      if settings.task == nil {
-        log.info("validation set: \(questions.count) more instructions, evaluated every iteration")
-      }
-    }
-    // The reference answers are unknown until the teacher has answered.
-    let items = asked.items.map {
-      EvaluationItem(
-        name: "", image: $0.images.first?.hex, question: $0.text, expected: .reference(""),
-        categories: [])
-    }
-    return (asked, Datasets.EvaluationSet(imageFolder: "", items: items))
+  func validationSet(_ questions: [InstructionDraft]) throws -> EvaluationQuestions? {
+    if try store.phase().hasPool { return try store.largeValue(Fact.validation) }
+    if questions.isEmpty { return nil }
+    let asked = EvaluationQuestions(
+      name: Self.validationTitle, items: questions.map { EvaluationQuestion($0.instruction) },
+      sampling: RoleSampling(temperature: 0, maxTokens: settings.maxTokens.answer))
+    try store.setLargeValue(Fact.validation, asked)
+    return asked
   }
 
   /// Nil until the run has begun.

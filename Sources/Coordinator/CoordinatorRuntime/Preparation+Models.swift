@@ -1,12 +1,12 @@
 import ChatTemplates
 import Distillation
-import Domain
+package import Domain
 import Executors
 import Formats
 import Foundation
 import BlobStore
-import PromptEncoding
-import Settings
+package import PromptEncoding
+package import Settings
 import Store
 
 extension Preparation {
@@ -15,7 +15,7 @@ extension Preparation {
   ///
   /// - Returns: the model, and the digest of the manifest. A model that only external engines and
   ///   trainers load may have any architecture, and is not opened.
-  func model(
+  package func model(
     _ model: ModelSettings, _ role: ModelRole
   ) throws -> (CheckedModel?, Digest) {
     try self.model(

@@ -14,7 +14,7 @@ extension Preparation {
   /// - Parameter pool: all of the user's instructions; afterwards, those of the first iteration.
   /// - Returns: nil if there is no limit.
   /// - Throws: `PreparationError` if the limit leaves too little for training.
-  func requestPlan(for pool: inout [Instruction], _ input: RunInput, ofTask: RequestPlan?) throws
+  func requestPlan(for pool: inout [Instruction], _ input: RunInput, planned: RequestPlan?) throws
     -> RequestPlan?
   {
     if try store.phase().hasPool {
@@ -22,7 +22,7 @@ extension Preparation {
       if plan != nil, !pool.isEmpty { pool = try store.instructions(iteration: 1) }
       return plan
     }
-    var plan = ofTask
+    var plan = planned
     if let limit = settings.method.maxTeacherRequests {
       let requests = try requestsForTraining(
         of: limit, firstInstructions: input.bootstrap?.jobs.count,

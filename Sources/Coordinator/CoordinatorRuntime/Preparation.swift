@@ -1,22 +1,22 @@
-import ChatTemplates
+package import ChatTemplates
 import CoordinatorCore
-import Datasets
-import Distillation
-import Domain
+package import Datasets
+package import Distillation
+package import Domain
 import Executors
 import Formats
 import Foundation
 import BlobStore
-import Logging
-import PromptEncoding
-import Settings
-import Store
+package import Logging
+package import PromptEncoding
+package import Settings
+package import Store
 
 /// A run's inputs, read from the user's files.
-struct PreparedRun: Sendable {
-  var input: RunInput
+package struct PreparedRun: Sendable {
+  package var input: RunInput
   var pool: [Instruction]
-  /// With the expected answers, in the order of `input.evaluationSets`.
+  /// With the expected answers, in the order of `input.evaluationSets`, without the validation set.
   var evaluationSets: [Datasets.EvaluationSet]
   /// Nil if only external engines and trainers load the student.
   var student: CheckedModel?
@@ -24,24 +24,48 @@ struct PreparedRun: Sendable {
   var first: FirstInstructions?
 }
 
+/// The local models that will be prompted, each with its chat template.
+package typealias PromptedModels = [(CheckedModel, ChatTemplate)]
+
 /// Reads models, pool and evaluation sets completely, reports problems before anything is computed,
 /// and hashes the files that workers will fetch.
-struct Preparation {
-  var settings: ClusterSettings
+package struct Preparation: Sendable {
+  package var settings: ClusterSettings
+  let io: any RecipeIO
   let run: RunSettings
-  let store: RunStore
-  let reader: RecordReader
-  let folder: RunFolder
-  let progress: PreparationProgress
-  let log: Logger
+  package let store: RunStore
+  package let reader: RecordReader
+  package let folder: RunFolder
+  package let progress: PreparationProgress
+  package let log: Logger
 
-  var fileDigests: FileDigestCache { reader.fileDigests }
+  package var fileDigests: FileDigestCache { reader.fileDigests }
+
+  init(
+    _ settings: ClusterSettings, io: any RecipeIO, store: RunStore, fileDigests: FileDigestCache,
+    progress: PreparationProgress = PreparationProgress(), log: Logger
+  ) throws {
+    (self.settings, self.io, self.store) = (settings, io, store)
+    (self.progress, self.log) = (progress, log)
+    (run, folder) = (try RunSettings(settings, kernelSet: nil), RunFolder(path: store.folder))
+    let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
+    reader = RecordReader(fileDigests: fileDigests, folder: images, progress: progress)
+  }
+
+  /// Opens a run without a coordinator, and pins its inputs. The caller closes `store`.
+  package init(_ settings: ClusterSettings, io: any RecipeIO, runFolder: String, log: Logger) throws
+  {
+    let store = try RunStore(folder: runFolder)
+    let files = FileDigestCache(path: RunFolder(path: runFolder).fileDigests, blobs: store.blobs)
+    try store.pin(settings, io, files)
+    try self.init(settings, io: io, store: store, fileDigests: files, log: log)
+  }
 
   /// If the pool and its image digests are already stored, neither is read again.
-  func read() throws -> PreparedRun {
+  package func read() throws -> PreparedRun {
     let begun = try store.phase().hasPool && fileDigests.isWhole
     if try !store.phase().hasPool { fileDigests.forgetChangedFiles() }
-    var models: [(CheckedModel, ChatTemplate)] = []
+    var models: PromptedModels = []
     var student: CheckedModel?
     var digests: [ModelRole: Digest] = [:]
     for role in ModelRole.allCases {
@@ -64,75 +88,33 @@ struct Preparation {
       }
     }
     let first = try readImageFolder(for: models) { try loaded.get().teacherRequests }
-    let imported = begun || first != nil ? nil : try readPool(for: models)
+    let imported = begun || first != nil ? nil : try io.readPool(self, for: models)
     var pool = imported?.instructions ?? []
     let validation = try validationSet(imported?.validation ?? [])
-    if begun { try checkImages() } else if first == nil, settings.task == nil { tell(of: pool) }
+    if begun { try checkImages() }
     let evaluationSets = try loaded.get()
     try checkVision(models.map(\.0), asked: pool, evaluationSets)
     let weighed = evaluationSets.filter { $0.likelihood != nil }
     try fileDigests.save()
     var input = RunInput(
-      teacher: teacher, student: studentDigest, hasPretraining: settings.hasPretraining,
+      recipe: try io.recipe(in: store), teacher: teacher, student: studentDigest,
+      hasPretraining: settings.hasPretraining,
       evaluationSets: evaluationSets.map(\.asked) + weighed.compactMap(\.likelihood))
-    var scored = (evaluationSets + weighed).map(\.scored)
+    let scored = (evaluationSets + weighed).map(\.scored)
     if let validation {
       input.validation = scored.count
-      input.evaluationSets.append(validation.asked)
-      scored.append(validation.scored)
+      input.evaluationSets.append(validation)
     }
     input.freshImages = try freshImages(without: input.evaluationSets)
     (input.judge, input.augmentor) = (digests[.judge], digests[.augmentor])
     input.encoderTeacher = try encoderTeacher(for: student)
     input.served = Set(settings.endpoints.values.map(\.digest)).sorted()
     input.bootstrap = first?.plan
-    input.requestPlan = try requestPlan(for: &pool, input, ofTask: imported?.plan)
+    input.requestPlan = try requestPlan(for: &pool, input, planned: imported?.plan)
     try KnownAnswers(store: store).keep(referencesOf: pool)
     return PreparedRun(
       input: input, pool: pool, evaluationSets: scored,
       student: student, first: first)
-  }
-
-  private func tell(of pool: [Instruction]) {
-    let shown = pool.count { !$0.images.isEmpty }
-    if shown == 0 {
-      log.warning("none of the \(pool.count) instructions has an image")
-    } else {
-      log.info("\(pool.count) instructions, \(shown) of them with an image")
-    }
-    if settings.reading.instructionsPerImage != nil,
-      (try? store.fact(Fact.firstInstructions)) == nil
-    {
-      log.info(
-        """
-        using the existing \(settings.data.instructions), which is about \
-        \(Set(pool.flatMap(\.images)).count) training images; delete it to generate instructions \
-        for more
-        """)
-    }
-    let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
-    if followUps > 0 {
-      log.info(
-        """
-        \(followUps) instructions are asked with their earlier turns as context; \
-        `method.turns: split` asks them alone
-        """)
-    }
-    let references = pool.count { $0.reference != nil }
-    if settings.answers == .references {
-      log.log(
-        level: references == 0 ? .warning : .info,
-        """
-        \(references) instructions have a reference answer to train on; the teacher answers the \
-        other \(pool.count - references)
-        """)
-    } else if references > 0 {
-      log.info(
-        """
-        \(references) instructions have a reference answer; `method.answers: references` trains \
-        on it instead of the teacher's
-        """)
-    }
   }
 
   /// If any prompt has an image, all models need a vision tower.
@@ -161,88 +143,9 @@ struct Preparation {
     }
   }
 
-  /// The instructions of a file, and the records that cannot be used.
-  struct ImportedPool {
-    var instructions: [Instruction]
-    /// The validation set, which no student is trained on.
-    var validation: [InstructionDraft]
-    /// Records in the file.
-    var total: Int
-    var skipped: SkippedRecords
-    /// The later iterations of a task.
-    var plan: RequestPlan?
-  }
-
-  /// The imported pool (eq. 4), with IDs in the order of the file.
-  ///
-  /// - Parameter models: the models that will be prompted, each with its chat template.
-  func readPool(for models: [(CheckedModel, ChatTemplate)]) throws -> ImportedPool {
-    if let task = settings.task { return try readPool(of: task, for: models) }
-    let file = settings.data.instructions
-    var drafts: [InstructionDraft] = []
-    var skipped = SkippedRecords(phase: "instructions")
-    // Records that are used without some of their messages; they do not count as invalid.
-    var partial = SkippedRecords(phase: "instructions-in-part")
-    let total = try reader.forEach(
-      of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
-    ) { record in
-      RecordPlace(number: record.number, line: record.line, images: record.images)
-    } _: { record, images, skipped in
-      let digests = Dictionary(zip(record.images.map(FileName.init), images)) { $1 }
-      var problems: [DataProblem.Kind] = []
-      for (turn, question) in record.questions.enumerated() {
-        let messages = (settings.turns == .split ? question.alone : question.withContext).map {
-          $0.mapImages { digests[FileName($0)] ?? images[0] }
-        }
-        if let problem = tooLong(messages, for: models) {
-          problems.append(problem)
-          continue
-        }
-        drafts.append(
-          InstructionDraft(
-            messages: messages, reference: question.reference, task: record.task,
-            lineage: .imported(record: record.name, turn: turn)))
-      }
-      func problem(_ kind: DataProblem.Kind) -> DataProblem {
-        DataProblem(file: file, record: record.number, line: record.line, kind)
-      }
-      if problems.count == record.questions.count {
-        skipped.add(problem(problems[0]))
-      } else if !problems.isEmpty {
-        partial.add(problem(.turnsTooLong(problems.count, of: record.questions.count)))
-      } else if record.hasGreeting {
-        partial.add(problem(.greeting))
-      }
-    }
-    try fileDigests.save()
-    try partial.finish(of: total, atMost: 1, in: folder, log)
-    try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
-    if let limit = settings.data.instructionsLimit, limit < drafts.count {
-      var random = SeededRandom(seed: settings.method.seed, "instructions limit")
-      let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
-      drafts = kept.map { drafts[$0] }
-    }
-    var count = settings.data.validationSize(of: drafts.count)
-    if settings.data.validationSize == nil, let limit = settings.method.maxTeacherRequests {
-      count = min(count, limit / 5)
-    }
-    if count > drafts.count / 2, !drafts.isEmpty {
-      throw PreparationError.validationSetTooLarge(count, of: drafts.count)
-    }
-    let held = Distillation.validation(count, of: drafts, seed: settings.method.seed)
-    let trainedOn = drafts.indices.filter { !held.contains($0) }
-    let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
-    if pool.isEmpty {
-      throw PreparationError.noInstructions(file: file, first: skipped.records.first)
-    }
-    return ImportedPool(
-      instructions: pool, validation: held.sorted().map { drafts[$0] },
-      total: total, skipped: skipped)
-  }
-
   /// Returns a problem if a prompt leaves no room for an answer in a model's context.
-  func tooLong(
-    _ messages: [Message<Digest>], for models: [(CheckedModel, ChatTemplate)]
+  package func tooLong(
+    _ messages: [Message<Digest>], for models: PromptedModels
   ) -> DataProblem.Kind? {
     for (model, template) in models {
       let prompt = run.prompts.answer(messages, in: template)
@@ -270,7 +173,7 @@ extension ClusterSettings {
 
 extension CheckedModel {
   /// - Throws: `PreparationError.model` if the model has no vision tower.
-  func requireVision() throws {
+  package func requireVision() throws {
     if seesImages { return }
     throw PreparationError.model(
       path: path,
@@ -283,4 +186,4 @@ extension CheckedModel {
 }
 
 /// The name of a file without its folder.
-func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent }
+package func lastPart(of path: String) -> String { URL(filePath: path).lastPathComponent }

@@ -1,9 +1,9 @@
-import Store
-import Datasets
-import Domain
+package import Store
+package import Datasets
+package import Domain
 
 /// Why a run, or one of its phases, cannot begin.
-enum PreparationError: Error, CustomStringConvertible {
+package enum PreparationError: Error, CustomStringConvertible {
   case model(path: String, what: String)
   case data(DataProblem)
   case noInstructions(file: String, first: SkippedRecords.Record?)
@@ -20,7 +20,7 @@ enum PreparationError: Error, CustomStringConvertible {
   case otherInputs(folder: String, changed: [String])
   case otherModel(role: String, path: String, folder: String)
 
-  var description: String {
+  package var description: String {
     switch self {
     case .model(let path, let what): return "\(path): \(what)"
     case .data(let problem): return "\(problem)"

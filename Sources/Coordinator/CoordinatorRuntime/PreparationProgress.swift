@@ -9,7 +9,7 @@ package final class PreparationProgress: Sendable {
   }
   private let state = Mutex<State?>(nil)
 
-  func begin(_ what: String, unit: String, total: Int? = nil) {
+  package func begin(_ what: String, unit: String, total: Int? = nil) {
     let step = PreparationStep(what: what, unit: unit, total: total)
     state.withLock { $0 = State(step: step, begun: .now) }
   }
@@ -24,9 +24,9 @@ package final class PreparationProgress: Sendable {
   }
 
   /// Increments the completed count; thread-safe.
-  func add(_ count: Int) { state.withLock { $0?.step.done += count } }
+  package func add(_ count: Int) { state.withLock { $0?.step.done += count } }
 
-  func end() { state.withLock { $0 = nil } }
+  package func end() { state.withLock { $0 = nil } }
 
   var current: PreparationStep? {
     state.withLock { state in

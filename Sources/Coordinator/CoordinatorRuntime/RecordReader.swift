@@ -1,17 +1,21 @@
-import Store
-import Datasets
-import Domain
+package import Store
+package import Datasets
+package import Domain
 
 /// A record's position in its file, and the images it names.
-struct RecordPlace {
+package struct RecordPlace: Sendable {
   var number: Int
   var line: Int
   var images: [String]
+
+  package init(number: Int, line: Int, images: [String]) {
+    (self.number, self.line, self.images) = (number, line, images)
+  }
 }
 
 /// Reads a file's records in batches and decodes their images on all cores. Records that cannot
 /// be used are skipped and listed.
-struct RecordReader {
+package struct RecordReader: Sendable {
   private static let batch = 1024
 
   let fileDigests: FileDigestCache
@@ -24,7 +28,7 @@ struct RecordReader {
   ///     skip more records.
   /// - Returns: how many records the file has.
   /// - Throws: `PreparationError.data` when the file as a whole cannot be used.
-  func forEach<Record>(
+  package func forEach<Record>(
     of file: String, _ records: some Sequence<Result<Record, DataProblem>>,
     skipping skipped: inout SkippedRecords, place: (Record) -> RecordPlace,
     _ body: (Record, [Digest], inout SkippedRecords) throws -> Void

@@ -36,10 +36,10 @@ extension RunManifest {
 struct ReportWriter {
   let folder: RunFolder
   let settings: ClusterSettings
+  let io: any RecipeIO
   let configText: String
   let input: RunInput
   let store: RunStore
-  var task: TaskResults?
 
   /// Writes the report from the store's current state; during a run, it is partial.
   @discardableResult
@@ -82,7 +82,7 @@ struct ReportWriter {
       named.model = ModelRole(rawValue: counted.role).map(settings.name(of:))
       return named
     }.sorted { $0.role < $1.role }
-    report.verdict = try task?.verdict(in: report)
+    try io.complete(&report, of: input, from: store)
     try write(report, to: folder.report)
     return report
   }
@@ -103,7 +103,7 @@ struct ReportWriter {
     guard let evaluations, let set = input.validation else { return evaluations }
     return try evaluations
       + ValidationReferences(store: store).scores(
-        beside: evaluations, set: set, questions: input.evaluationSets[set].items.map(\.text),
+        beside: evaluations, set: set, questions: input.evaluationSets[set].items,
         iteration: iteration)
   }
 

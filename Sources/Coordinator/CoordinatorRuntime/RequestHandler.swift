@@ -28,7 +28,7 @@ struct RequestHandler: Sendable {
 
   /// Builds the samples of a training run and stores them as a blob.
   func dataset(_ training: TrainingID) throws -> Event {
-    let samples = try self.samples.samples(of: training)
+    let samples = try self.samples.samples(of: training, input)
     log.info("\(training): \(samples.count) samples")
     if training == .pretraining { try store.setFact(Fact.pairs, "\(samples.count)") }
     if training.iteration == 1 { warnIfFewSteps(samples: samples.count) }
@@ -38,21 +38,13 @@ struct RequestHandler: Sendable {
 
   /// Scores one subject's answers to one evaluation set.
   func score(_ subject: EvaluationSubject, set: Int, iteration: Int) throws -> Event {
-    if let task = samples.task, set == task.set {
-      return .evaluationScored(try task.score(subject, iteration: iteration, log))
-    }
-    var items = evaluationSets[set].items
     if set == input.validation {
-      let teacher = try store.answers(of: .teacher, set: set, iteration: 0)
-      // Questions that the teacher could not answer do not count.
-      for item in items.indices {
-        items[item].expected = teacher[item].map { .like($0) } ?? .reference("")
-      }
+      return .evaluationScored(try validate(subject, set: set, iteration: iteration))
     }
+    let items = evaluationSets[set].items
     let known = try store.answers(of: subject, set: set, iteration: iteration)
     let answers = items.indices.map { known[$0] }
-    // The validation set compares long answers by ROUGE-L, which tolerates truncation.
-    if set != input.validation, subject != .studentBlind {
+    if subject != .studentBlind {
       let truncated = try store.truncatedAnswers(of: subject, set: set, iteration: iteration)
       if truncated > 0 {
         log.warning(
@@ -63,23 +55,41 @@ struct RequestHandler: Sendable {
           """)
       }
     }
-    var score = Evaluation.score(
-      answers, to: items, subject: subject, set: set, iteration: iteration)
     if subject == .student {
-      let graded = EvaluationCredits(answers, to: items)
-      try graded.keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
-      if set == input.validation {
-        score.credits = graded.credits.compactMap { $0.map { UInt8((100 * $0).rounded()) } }
-      }
+      try EvaluationCredits(answers, to: items)
+        .keep(set: input.evaluationSets[set].name, iteration: iteration, in: store)
     }
-    return .evaluationScored(score)
+    return .evaluationScored(
+      Evaluation.score(answers, to: items, subject: subject, set: set, iteration: iteration))
+  }
+
+  /// A subject's agreement with the teacher, as the recipe scores it.
+  private func validate(_ subject: EvaluationSubject, set: Int, iteration: Int) throws
+    -> EvaluationScore
+  {
+    let scored = try input.recipe.score(
+      store.results(of: subject, set: set, iteration: iteration), of: subject, iteration: iteration,
+      teacher: store.results(of: .teacher, set: set, iteration: 0))
+    if let note = scored.note { log.info("\(note)") }
+    if let warning = scored.warning { log.warning("\(warning)") }
+    let questions = input.evaluationSets[set]
+    let graded = EvaluationCredits(scored.credits, for: questions.items)
+    let credits = graded.credits.compactMap(\.self)
+    var score = EvaluationScore(
+      subject: subject.rawValue, set: set, iteration: iteration, items: credits.count,
+      correct: Int(credits.reduce(0, +).rounded()), categories: [])
+    if subject == .student {
+      try graded.keep(set: questions.name, iteration: iteration, in: store)
+      score.credits = credits.map { UInt8((100 * $0).rounded()) }
+    }
+    return score
   }
 
   private func warnIfFewSteps(samples count: Int) {
     let run = samples.run
     let steps = run.finetune.extended(to: run.minFinetuneSteps, samples: count).steps(
       samples: count)
-    guard run.task == nil, steps < 5 else { return }
+    guard steps < 5 else { return }
     log.warning(
       """
       fine-tuning has only \(steps) \(steps == 1 ? "step" : "steps"), too few to learn from: \

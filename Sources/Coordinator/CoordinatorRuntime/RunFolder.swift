@@ -1,10 +1,12 @@
 import Foundation
 
 /// The paths in a run's folder; docs/data.md explains them to users.
-struct RunFolder: Sendable {
+package struct RunFolder: Sendable {
   let path: String
 
-  var report: String { path + "/report.json" }
+  package init(path: String) { self.path = path }
+
+  package var report: String { path + "/report.json" }
   var manifest: String { path + "/manifest.json" }
   var fileDigests: String { path + "/inventory.tsv" }
   var chunks: String { path + "/pieces" }
@@ -13,8 +15,6 @@ struct RunFolder: Sendable {
   func skipped(_ phase: String) -> String { skipped + "/\(phase).json" }
   /// The running coordinator's process and endpoint, for `comd status` and similar commands.
   var presence: String { path + "/coordinator.json" }
-  /// Both models' answers to a task, for the user to label.
-  var review: String { path + "/review.csv" }
   var tensorBoard: String { path + "/tensorboard" }
   var student: String { path + "/student" }
   func student(iteration: Int) -> String { path + "/students/\(iteration)" }

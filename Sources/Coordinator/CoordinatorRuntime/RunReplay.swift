@@ -1,4 +1,5 @@
 public import CoordinatorCore
+public import Distillation
 import Domain
 public import Foundation
 import BlobStore
@@ -15,18 +16,21 @@ public struct RunReplay: Sendable {
   /// When the last events were stored.
   public var ends: Date { max(begins, last.at) }
   private let store: RunStore
+  private let recipes: [any Recipe.Type]
   private let last: (batch: Int, start: Int, at: Date)
   /// Why the journal ended before the run, if it did.
   private let earlyEnd: String?
   /// Read before the journal, which may grow meanwhile.
   private let isFinished: Bool
 
+  /// - Parameter recipes: those that the run may have.
   /// - Throws: `JournalError` or `StoreError` when there is nothing to replay.
-  public init(runFolder: String) throws {
+  public init(runFolder: String, recipes: [any Recipe.Type]) throws {
+    self.recipes = recipes
     store = try RunStore(reading: runFolder)
     isFinished = try store.phase() == .finished
     earlyEnd = try store.fact(Fact.journalEnd)
-    var decoder = RecordDecoder()
+    var decoder = RecordDecoder(recipes: recipes)
     guard let last = try store.journalEnd(), let first = try store.journalBatch(1),
       case .start(let start) = try decoder.records(
         Compression(.expand).next(first.records), atMost: 1
@@ -53,12 +57,15 @@ public struct RunReplay: Sendable {
       pool: { [store] count in try store.instructions(first: count) })
     var replay = ReplayedRun()
     defer { replay.forgetStore() }
-    var (compression, decoder) = (Compression(.expand), RecordDecoder(stored))
+    func begin() -> (Compression, RecordDecoder) {
+      (Compression(.expand), RecordDecoder(stored, recipes: recipes))
+    }
+    var (compression, decoder) = begin()
     for number in 1...last.batch {
       guard let batch = try store.journalBatch(number) else {
         throw JournalError.malformed("batch \(number) is missing")
       }
-      if batch.isStart { (compression, decoder) = (Compression(.expand), RecordDecoder(stored)) }
+      if batch.isStart { (compression, decoder) = begin() }
       for record in try decoder.records(compression.next(batch.records)) {
         if let until, let time = replay.time(of: record), time > until { return replay }
         try replay.take(record, keepsChanges: number < last.start, onHappening)

@@ -21,7 +21,12 @@ struct SampleBuilder: Sendable {
   let reader: RecordReader
   let folder: RunFolder
   let log: Logger
-  var task: TaskResults?
+
+  init(_ preparation: Preparation, student: CheckedModel?) {
+    (settings, run, store) = (preparation.settings, preparation.run, preparation.store)
+    (reader, folder, log) = (preparation.reader, preparation.folder, preparation.log)
+    self.student = student
+  }
 
   /// Candidate training samples, before checking which fit the student's context.
   struct Material {
@@ -45,17 +50,19 @@ struct SampleBuilder: Sendable {
     var placement: ImagePlacement?
     var file: String
     var place: RecordPlace?
+    var classProbabilities: [Float] = []
 
     var images: [Digest] { turns.flatMap(\.images) }
   }
 
   /// - Throws: as `samples(from:)`.
-  func samples(of training: TrainingID) throws -> [TrainingSample] {
+  func samples(of training: TrainingID, _ input: RunInput) throws -> [TrainingSample] {
     if training == .pretraining, settings.encoderDistillation != nil {
-      let candidates = try store.requestPlan()?.candidates.map(\.instruction) ?? []
+      let candidates = input.requestPlan?.candidates.map(\.instruction) ?? []
       return try imageSamples(of: store.instructions(iteration: 1) + candidates)
     }
-    var material = try material(for: training)
+    var material =
+      try training == .pretraining ? pretrainingMaterial() : answers(for: training, input)
     return try samples(from: &material)
   }
 
@@ -117,12 +124,8 @@ struct SampleBuilder: Sendable {
     material.candidates = kept
   }
 
-  func material(for training: TrainingID) throws -> Material {
-    var material = Material(training)
-    guard training == .pretraining else {
-      try addAnswers(to: &material)
-      return material
-    }
+  func pretrainingMaterial() throws -> Material {
+    var material = Material(.pretraining)
     if let file = settings.data.conversations {
       try addConversations(of: file, to: &material)
     } else {
@@ -163,20 +166,25 @@ struct SampleBuilder: Sendable {
     }
   }
 
-  /// Adds the instructions of this iteration, or of all so far, with the teacher's answers, grouped
-  /// by image (eq. 1).
-  private func addAnswers(to material: inout Material) throws {
-    let iteration = material.training.iteration
+  /// The instructions of this iteration, or of all so far, with the teacher's answers, grouped by
+  /// image (eq. 1).
+  private func answers(for training: TrainingID, _ input: RunInput) throws -> Material {
+    var material = Material(training)
+    let iteration = training.iteration
     let iterations = settings.trainOn.iterations(upTo: iteration)
-    let answered =
-      try task?.teacherAnswers(upTo: iteration, skipping: &material.skipped)
-      ?? iterations.flatMap { try store.tuningPool(iteration: $0) }.map {
-        // A worker may have left reasoning in the answer.
-        AnsweredInstruction(
-          $0.instruction, answer: withoutReasoning($0.answer) ?? "", isTruncated: $0.isTruncated,
-          logprobs: $0.logprobs)
-      }
-    material.total = answered.count + material.skipped.count
+    let replies = try iterations.flatMap { try store.tuningPool(iteration: $0) }
+    let validation = try input.validation.map {
+      try store.results(of: .teacher, set: $0, iteration: 0)
+    }
+    let examples = input.recipe.examples(from: replies, validation: validation ?? [:])
+    for (stored, example) in zip(replies, examples) where example == nil {
+      let text = String(stored.reply.text.prefix(100)).debugDescription
+      material.skipped.add(
+        file: AnswerFiltering.source, topic: "not a valid answer",
+        reason: "about \(stored.instruction.record ?? "a new instruction"): \(text)")
+    }
+    material.total = replies.count
+    let answered = examples.compactMap(\.self)
     var accepted = try AnswerFiltering(settings: settings, files: reader.fileDigests, log: log)
       .accepted(of: answered, skipping: &material.skipped)
     try tell(ofTruncated: accepted.count(where: \.isTruncated), of: accepted.count, in: iteration)
@@ -189,7 +197,12 @@ struct SampleBuilder: Sendable {
     material.candidates = groupByImage(
       accepted, turnsMax: settings.method.turnsMax, iteration: iteration,
       seeds: Seeds(run: settings.method.seed)
-    ).map { Candidate(turns: $0.turns, placement: $0.placement, file: AnswerFiltering.source) }
+    ).map { group in
+      Candidate(
+        turns: group.turns, placement: group.placement, file: AnswerFiltering.source,
+        classProbabilities: group.classProbabilities)
+    }
+    return material
   }
 
   private func tell(ofTruncated count: Int, of all: Int, in iteration: Int) throws {
@@ -254,7 +267,8 @@ struct SampleBuilder: Sendable {
 
   /// A conversation that is too long loses its last turns. Independent turns are split in two.
   private func parts(of candidate: Candidate, in template: ChatTemplate) -> Parts {
-    let sample = sample(of: candidate, in: template)
+    var sample = sample(of: candidate, in: template)
+    sample.classProbabilities = candidate.classProbabilities
     guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }
     let turns = candidate.turns
     guard turns.count > 1 else { return Parts(tooLong: student.length(of: sample)) }

@@ -1,7 +1,7 @@
-import Store
-import Datasets
+package import Store
+package import Datasets
 import Foundation
-import Logging
+package import Logging
 
 extension SkippedRecords {
   /// The kind of the store's events for quarantined jobs.
@@ -10,7 +10,7 @@ extension SkippedRecords {
   static let listedMax = 10_000
   private static let loggedMax = 20
 
-  mutating func add(_ problem: DataProblem) {
+  package mutating func add(_ problem: DataProblem) {
     count += 1
     reasons[problem.kind.topic, default: 0] += 1
     guard records.count < Self.listedMax else { return }
@@ -26,10 +26,16 @@ extension SkippedRecords {
   }
 
   /// - Parameter topic: the category under which it is counted.
-  mutating func add(file: String, topic: String, reason: String) {
+  package mutating func add(file: String, topic: String, reason: String) {
     count += 1
     reasons[topic, default: 0] += 1
     if records.count < Self.listedMax { records.append(Record(file: file, reason: reason)) }
+  }
+
+  package mutating func add(_ listing: ImageListing, in folder: String) {
+    for (reason, files) in listing.skipped.sorted(by: { $0.key < $1.key }) {
+      for file in files { add(file: folder + "/" + file.text, topic: reason, reason: reason) }
+    }
   }
 
   /// Writes the list into the run's folder, and logs the first records.
@@ -38,7 +44,9 @@ extension SkippedRecords {
   ///   - total: number of records read, including the skipped ones.
   ///   - share: the maximum fraction to skip; up to 10 records are always allowed.
   /// - Throws: `PreparationError.tooManySkipped`.
-  func finish(of total: Int, atMost share: Double, in folder: RunFolder, _ log: Logger) throws {
+  package func finish(of total: Int, atMost share: Double, in folder: RunFolder, _ log: Logger)
+    throws
+  {
     let path = folder.skipped(phase)
     guard count > 0 else {
       try? FileManager.default.removeItem(atPath: path)

@@ -5,8 +5,8 @@ import Domain
 import Endpoints
 import Foundation
 import BlobStore
-public import Logging
-public import Settings
+package import Logging
+package import Settings
 import Store
 
 /// Exports the requests to a teacher endpoint for a batch API, and imports the replies.
@@ -14,6 +14,7 @@ import Store
 /// No coordinator may run meanwhile. Afterwards the run finds the answers among its cached results.
 public final class TeacherBatch: Sendable {
   private let settings: ClusterSettings
+  private let io: any RecipeIO
   private let endpoint: EndpointSettings
   private let folder: RunFolder
   private let store: RunStore
@@ -21,16 +22,16 @@ public final class TeacherBatch: Sendable {
 
   /// - Parameter runFolder: created if it does not exist.
   /// - Throws: `PreparationError` if the teacher is not an endpoint.
-  public init(_ settings: ClusterSettings, runFolder: String, log: Logger) throws {
+  package init(_ settings: ClusterSettings, io: any RecipeIO, runFolder: String, log: Logger) throws
+  {
     guard let endpoint = settings.endpoints[.teacher] else {
       throw PreparationError.model(
         path: "models.teacher", what: "batch requests need a teacher with an `endpoint`")
     }
-    (self.settings, self.endpoint, self.log) = (settings, endpoint, log)
+    (self.settings, self.io, self.endpoint, self.log) = (settings, io, endpoint, log)
     folder = RunFolder(path: runFolder)
     store = try RunStore(folder: runFolder)
-    try store.pin(
-      settings, in: folder, FileDigestCache(path: folder.fileDigests, blobs: store.blobs))
+    try store.pin(settings, io, FileDigestCache(path: folder.fileDigests, blobs: store.blobs))
   }
 
   public func close() throws { store.close() }
@@ -41,13 +42,8 @@ public final class TeacherBatch: Sendable {
     _ digests: FileDigestCache
   ) throws -> [(address: Digest, request: GenerationRequest)] {
     let run = try RunSettings(settings, kernelSet: store.kernelSet())
-    let progress = PreparationProgress()
-    let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
-    let prepared = try Preparation(
-      settings: settings, run: run, store: store,
-      reader: RecordReader(fileDigests: digests, folder: images, progress: progress),
-      folder: folder, progress: progress, log: log
-    ).read()
+    let prepared = try Preparation(settings, io: io, store: store, fileDigests: digests, log: log)
+      .read()
     var machine = RunMachine(
       settings: run, restored: try store.restore(), address: { Digest(of: $0) }, at: .zero)
     // The state machine's changes are not stored: only its requests are needed.
@@ -101,7 +97,7 @@ public final class TeacherBatch: Sendable {
     var replies = Replies()
     var answers: [Digest: GenerationResult] = [:]
     let content = try Data(contentsOf: URL(filePath: path), options: .mappedIfSafe)
-    let form = try RunSettings(settings, kernelSet: nil).task?.teacher.form ?? .text
+    let form = io.teacherForm
     for (number, line) in content.split(separator: UInt8(ascii: "\n")).enumerated() {
       switch BatchLines.read(line, form: form) {
       case nil:

@@ -1,13 +1,13 @@
 import Locks
 import CoordinatorCore
-import Domain
-import Endpoints
+package import Domain
+package import Endpoints
 import Foundation
-import Settings
-import Store
+package import Settings
+package import Store
 
 /// Token usage and cost of all endpoints, by role; kept in the run's store.
-final class TokenLedger: Sendable {
+package final class TokenLedger: Sendable {
   /// Why the budget stops the run.
   enum BudgetEnd: Error, CustomStringConvertible {
     /// The budget is spent.
@@ -33,7 +33,7 @@ final class TokenLedger: Sendable {
   private let counts: Mutex<[ModelRole: TokenUsage]>
   var usage: [ModelRole: TokenUsage] { counts.withLock { $0 } }
 
-  init(_ settings: ClusterSettings, store: RunStore) throws {
+  package init(_ settings: ClusterSettings, store: RunStore) throws {
     self.store = store
     // The judge and the augmentor have the teacher's price, unless they are separate models.
     prices = ModelRole.allCases.reduce(into: [:]) { prices, role in
@@ -44,7 +44,7 @@ final class TokenLedger: Sendable {
   }
 
   /// Adds the usage that an endpoint has reported.
-  func add(_ counted: [(role: ModelRole, usage: TokenUsage)]) throws {
+  package func add(_ counted: [(role: ModelRole, usage: TokenUsage)]) throws {
     try counts.withLock { usage in
       for (role, its) in counted { usage[role, default: TokenUsage()] += its }
       try store.setValue(Fact.tokens, usage)
@@ -52,7 +52,7 @@ final class TokenLedger: Sendable {
   }
 
   /// How many requests may still repeat an invalid answer within a task's limit on requests.
-  func retriesLeft(_ settings: ClusterSettings) throws -> Int {
+  package func retriesLeft(_ settings: ClusterSettings) throws -> Int {
     guard settings.task != nil else { return .max }
     let answers = try store.endpointWork().results + store.previewAnswers()
     let unanswered = (usage[.teacher]?.requests ?? 0) - answers

@@ -12,12 +12,6 @@ struct ValidationReferences {
 
   let store: RunStore
 
-  /// - Parameter questions: the validation set, in order.
-  func keep(_ questions: [Instruction]) throws {
-    guard questions.contains(where: { $0.reference != nil }) else { return }
-    try store.setLargeValue(Fact.validationReferences, questions.map(\.reference))
-  }
-
   /// The score against the references for each of `evaluations` that is on the validation set.
   ///
   /// A short reference is graded as correct or incorrect, a long one by its ROUGE-L with the
@@ -25,16 +19,13 @@ struct ValidationReferences {
   ///
   /// - Parameter set: the index of the validation set, whose questions are `questions`.
   func scores(
-    beside evaluations: [RunReport.Evaluation], set: Int, questions: [String], iteration: Int
+    beside evaluations: [RunReport.Evaluation], set: Int, questions: [EvaluationQuestion],
+    iteration: Int
   ) throws -> [RunReport.Evaluation] {
     let scored = evaluations.filter { $0.set == Preparation.validationTitle }
-    guard !scored.isEmpty,
-      let references: [String?] = try store.largeValue(Fact.validationReferences)
-    else {
-      return []
-    }
-    let expected = zip(references, questions).map { reference, question in
-      reference.map { expectedAnswer($0, to: question) ?? .like($0) }
+    guard questions.contains(where: { $0.reference != nil }) else { return [] }
+    let expected = questions.map { question in
+      question.reference.map { expectedAnswer($0, to: question.text) ?? .like($0) }
     }
     return try scored.compactMap { agreement in
       guard let subject = EvaluationSubject(rawValue: agreement.subject ?? "student") else {

@@ -1,4 +1,5 @@
 import CoordinatorCore
+public import Distillation
 import Domain
 import Foundation
 import WireFormat
@@ -6,12 +7,17 @@ import WireFormat
 /// Decodes the records since a coordinator's start, in order.
 public struct RecordDecoder {
   private let stored: StoredParts
+  private let decoder = JSONDecoder()
   private var moment: Int64 = 0
   private var workers: [WorkerID] = []
   /// The valid range of nanoseconds since a coordinator's start: up to 146 years.
   static let moments = 0...1 << 62
 
-  public init(_ stored: StoredParts = .none) { self.stored = stored }
+  /// - Parameter recipes: those that a run may have.
+  public init(_ stored: StoredParts = .none, recipes: [any Recipe.Type]) {
+    self.stored = stored
+    if let key = AnyRecipe.typesKey { decoder.userInfo[key] = recipes }
+  }
 
   /// The records of the next batch.
   ///
@@ -108,7 +114,7 @@ public struct RecordDecoder {
   ) throws -> Value {
     let bytes = Data(try reader.block())
     do {
-      return try JSONDecoder().decode(type, from: bytes)
+      return try decoder.decode(type, from: bytes)
     } catch {
       throw JournalError.malformed("\(error)")
     }

@@ -1,4 +1,5 @@
 public import CoordinatorCore
+import Distillation
 public import Domain
 import Foundation
 import WireFormat
@@ -92,7 +93,6 @@ public struct RecordEncoder {
     case .evaluationScored(let score):
       begin(.evaluationScored, now)
       try json(score)
-    case .submitted: preconditionFailure("predictions have no journal")
     case .command(let command):
       begin(.command, now)
       try json(command)

@@ -58,6 +58,7 @@ extension PurposeColumns {
         judgeAttempt: attempt, item: pair)
     case .candidate(let index, let iteration):
       self.init(purpose: PurposeColumns.candidate, iteration: iteration, item: index)
+    case .prediction: preconditionFailure("a run has no predictions")
     case .fineTuning(let iteration): self.init(purpose: 5, iteration: iteration)
     case .firstInstruction(let image, let turn):
       self.init(

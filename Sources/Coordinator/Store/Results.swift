@@ -1,16 +1,5 @@
 public import Domain
 
-/// The teacher's answer to an instruction.
-public struct StoredAnswer: Hashable, Sendable {
-  public var instruction: Instruction
-  public var answer: String
-  /// Whether generation stopped at the token limit.
-  public var isTruncated: Bool
-  /// See `GenerationResult.logprobs`.
-  public var logprobs: [Float] = []
-  public var choiceLogprobs: [Float] = []
-}
-
 /// Both models' answers to one instruction, and the judge's scores.
 public struct JudgedAnswers: Hashable, Sendable {
   public var instruction: InstructionID
@@ -63,23 +52,20 @@ extension RunStore {
   }
 
   /// The tuning pool of `iteration` with the teacher's answers, without unanswered instructions.
-  public func tuningPool(iteration: Int) throws(StoreError) -> [StoredAnswer] {
+  public func tuningPool(iteration: Int) throws(StoreError) -> [(
+    instruction: Instruction, reply: GenerationResult
+  )] {
     try read { db in
       try db.rows(
         """
-        SELECT \(Database.instructionColumns), r.text, r.stop, r.probabilities
+        SELECT \(Database.instructionColumns), r.stop, r.prompt_tokens, r.text, r.tokens,
+          r.probabilities
         FROM \(Database.instructionTables) JOIN jobs j ON j.instruction = i.id
         JOIN job_states s ON s.job = j.id JOIN results r ON r.id = s.result
         WHERE j.iteration IS NULL AND j.purpose = ? AND i.tuning = ? AND s.state = 2
         ORDER BY i.id
         """, [PurposeColumns.teacherAnswer, iteration]
-      ) { fields in
-        let stored = try fields.probabilities(12)
-        return StoredAnswer(
-          instruction: try db.instruction(fields), answer: try fields.text(10),
-          isTruncated: try fields.stop(11).isTruncated,
-          logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs)
-      }
+      ) { (try db.instruction($0), try $0.result(from: 10)) }
     }
   }
 

@@ -28,11 +28,11 @@ extension Method {
   ///
   /// - Parameter isUsable: false for an instruction that the teacher could not answer.
   public func instructionsToAugment(
-    in iteration: Int, _ state: LoopState, assessments: [InstructionID: Assessment],
+    in iteration: Int, pools: Pools, plan: RequestPlan?, assessments: [InstructionID: Assessment],
     isUsable: (InstructionID) -> Bool
   ) -> [InstructionID] {
-    let (pools, seed) = (state.pools, Seeds(run: self.seed).easySample(iteration: iteration))
-    let limit = sourcesMax(requests: state.plan?.perIteration)
+    let seed = Seeds(run: self.seed).easySample(iteration: iteration)
+    let limit = sourcesMax(requests: plan?.perIteration)
     var random = SeededRandom(seed: seed, "limit")
     guard usesDifficulty(cache: pools.cache.count) else {
       let count = minNewInstructions == nil ? min(limit, pools.imported) : limit

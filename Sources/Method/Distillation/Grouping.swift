@@ -8,6 +8,8 @@ public struct AnsweredInstruction: Hashable, Sendable {
   public var isTruncated: Bool
   /// The teacher's log-probability of each token, in nats; empty if unknown.
   public var logprobs: [Float]
+  /// See `TrainingSample.classProbabilities`.
+  public var classProbabilities: [Float] = []
 
   public init(
     _ instruction: Instruction, answer: String, isTruncated: Bool = false, logprobs: [Float] = []
@@ -37,6 +39,8 @@ public struct TurnGroup: Hashable, Sendable {
   public var turns: [Turn<Digest>]
   /// The position of the images in `conversation`.
   public var placement: ImagePlacement
+  /// Those of the only turn; empty if there are several.
+  public var classProbabilities: [Float] = []
 
   public init(turns: [Turn<Digest>], placement: ImagePlacement) {
     self.turns = turns
@@ -80,10 +84,12 @@ public func groupByImage(
     let prefix = item.instruction.prefixThroughImages
     if let group = groupOf[prefix], groups[group].turns.count < turnsMax {
       groups[group].turns.append(item.turn)
+      groups[group].classProbabilities = []
     } else {
       if !prefix.isEmpty { groupOf[prefix] = groups.count }
       let seed = seeds.placement(item.instruction.id, iteration: iteration)
       groups.append(TurnGroup(turns: [item.turn], placement: drawnPlacement(seed: seed)))
+      groups[groups.count - 1].classProbabilities = item.classProbabilities
     }
   }
   return groups

@@ -5,7 +5,7 @@ public import Domain
 ///
 /// Runs, previews, `comd predict` and `comd serve` all make their requests here, so a model gives
 /// the same answer to each of them, and a stored answer is found again.
-public struct TaskPrompt: Hashable, Codable, Sendable {
+public struct TaskPrompt: Hashable, Sendable {
   public var text: String
   public var form: ReplyForm
   public var maxTokens: Int
@@ -28,17 +28,5 @@ public struct TaskPrompt: Hashable, Codable, Sendable {
       sampling: Sampling(
         temperature: isScored ? 1 : 0, maxTokens: maxTokens, seed: 0, stops: template.stops),
       precision: precision, form: form)
-  }
-}
-
-/// How a run asks its task.
-public struct TaskPrompts: Hashable, Codable, Sendable {
-  public var teacher: TaskPrompt
-  /// The student before fine-tuning, which is asked like a teacher.
-  public var untrained: TaskPrompt
-  public var student: TaskPrompt
-
-  public init(teacher: TaskPrompt, untrained: TaskPrompt, student: TaskPrompt) {
-    (self.teacher, self.untrained, self.student) = (teacher, untrained, student)
   }
 }

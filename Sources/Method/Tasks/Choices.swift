@@ -62,7 +62,7 @@ public struct Choices: Hashable, Sendable {
   /// none of them, to the power of `priorStrength`. The user's own images would not do, as their
   /// classes are rarely balanced.
   ///
-  /// - Parameter logprobs: (images, spellings), for `calibrationImage`s. A row is empty where an
+  /// - Parameter logprobs: (images, spellings), for `priorImage`s. A row is empty where an
   ///   endpoint gave no probabilities.
   /// - Returns: nil if more than half of the rows are empty.
   public func prior(from logprobs: [[Float]]) -> [Double]? {

@@ -51,7 +51,44 @@ public struct ImageTask: Hashable, Sendable {
   }
 }
 
+extension ImageTask: Codable {
+  private enum CodingKeys: String, CodingKey {
+    case prompt, choices, schema
+    case maxTokens = "max_new_tokens"
+  }
+
+  /// - Throws: also `Choices.Invalid` and `SchemaError`.
+  public init(from decoder: any Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    try self.init(
+      prompt: fields.decode(String.self, forKey: .prompt),
+      answer: AnswerType(
+        choices: fields.decodeIfPresent([String].self, forKey: .choices),
+        schema: fields.decodeIfPresent(String.self, forKey: .schema)),
+      maxTokens: fields.decode(Int.self, forKey: .maxTokens))
+    guard ClosedRange.tokens.contains(maxTokens) else {
+      throw DecodingError.dataCorruptedError(
+        forKey: .maxTokens, in: fields, debugDescription: "it is out of range")
+    }
+  }
+
+  public func encode(to encoder: any Encoder) throws {
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encode(prompt, forKey: .prompt)
+    try fields.encodeIfPresent(choices?.names, forKey: .choices)
+    try fields.encodeIfPresent(schema, forKey: .schema)
+    try fields.encode(maxTokens, forKey: .maxTokens)
+  }
+}
+
 extension ImageTask.AnswerType {
+  /// Free text, unless there are choices or a schema.
+  init(choices: [String]?, schema: String?) throws {
+    self =
+      try choices.map { .choice(try Choices($0)) }
+      ?? schema.map { try .init(schema: Array($0.utf8)) } ?? .text
+  }
+
   /// Reads a file with a JSON Schema for the answers.
   ///
   /// - Throws: `SchemaError` if it is unreadable, or as `init(schema:)`.

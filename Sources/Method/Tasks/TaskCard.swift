@@ -68,9 +68,7 @@ public struct TaskCard: Hashable, Codable, Sendable {
     guard (1...100_000).contains(maxNewTokens),
       (validation.agreed + validation.disagreed).allSatisfy((0...1).contains)
     else { throw Invalid(description: "a number is out of range") }
-    let answer: ImageTask.AnswerType =
-      try choices.map { .choice(try Choices($0)) }
-      ?? schema.map { try .init(schema: Array($0.utf8)) } ?? .text
+    let answer = try ImageTask.AnswerType(choices: choices, schema: schema)
     return ImageTask(prompt: prompt, answer: answer, maxTokens: maxNewTokens)
   }
 }

@@ -170,14 +170,14 @@ extension ImageTask {
     return rows.map { task.agree($0.student?.text, $0.teacher) }
   }
 
-  /// Whether to keep the calibration of the teacher's choices: unless there are at least 20 human
+  /// Whether to correct the teacher's choices by its prior: unless there are at least 20 human
   /// labels that are not mere corrections of it, and it does not get more of them right.
   ///
   /// - Parameters:
   ///   - labeled: the teacher's replies about validation images, with their labels.
   ///   - unlabeled: the number of the other validation images.
   /// - Returns: also the number of correct answers with and without it.
-  public func keepsCalibration(
+  public func keepsPrior(
     _ prior: [Double], labeled: [(GenerationResult, String)], unlabeled: Int
   )
     -> (keeps: Bool, with: Int, without: Int)

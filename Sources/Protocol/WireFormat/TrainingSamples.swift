@@ -1,6 +1,6 @@
 public import Domain
 
-private let header = Array("comd-samples-2\n".utf8)
+private let header = Array("comd-samples-3\n".utf8)
 
 /// Encodes training data as a blob. Equal samples give equal bytes and so equal digests.
 public func encode(_ samples: [TrainingSample]) -> [UInt8] {
@@ -18,6 +18,8 @@ public func encode(_ samples: [TrainingSample]) -> [UInt8] {
     write(sample.parts)
     writer.count(sample.branches.count)
     sample.branches.forEach(write)
+    writer.count(sample.classProbabilities.count)
+    for value in sample.classProbabilities { writer.bigEndian(UInt64(value.bitPattern), 4) }
   }
   return writer.bytes
 }
@@ -27,10 +29,19 @@ public func decodeTrainingSamples(_ bytes: [UInt8]) throws(ProtocolError) -> [Tr
   func parts(_ reader: inout ByteReader) throws -> [TrainingPart] {
     try reader.list { try TrainingPart($0.part(), trained: $0.flag()) }
   }
+  func probability(_ reader: inout ByteReader) throws -> Float {
+    let value = Float(bitPattern: UInt32(try reader.bigEndian(4)))
+    guard (0...1).contains(value) else { throw MalformedBytes("invalid probability") }
+    return value
+  }
   do {
     var reader = ByteReader(bytes)
     guard reader.skip(header) else { throw MalformedBytes("unknown format") }
-    let samples = try reader.list { try TrainingSample(parts(&$0), branches: $0.list(parts)) }
+    let samples = try reader.list { reader in
+      var sample = try TrainingSample(parts(&reader), branches: reader.list(parts))
+      sample.classProbabilities = try reader.list(probability)
+      return sample
+    }
     guard reader.isAtEnd else { throw MalformedBytes("unexpected trailing bytes") }
     return samples
   } catch {

@@ -37,7 +37,7 @@ struct ConfirmationTests {
     #expect((second.job, second.attempt, second.request) == (first.job, 2, first.request))
     effects = driver.report(second, "yes", from: bob)
     #expect(effects.persisted.contains(.accepted(success(second, "yes"), from: bob)))
-    let jobs = driver.machine.board.counts
+    let jobs = driver.machine.scheduler.board.counts
     #expect((jobs.duplicatesCompared, jobs.duplicatesDiffering) == (1, 0))
   }
 

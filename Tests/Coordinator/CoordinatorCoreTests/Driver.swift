@@ -129,7 +129,8 @@ func testHello(_ worker: WorkerID, kernelSet: String = "k", version: Int = proto
 
 func testInput(captions: Bool = false, items: Int = 0) -> RunInput {
   RunInput(
-    teacher: digest(100), student: digest(200), hasPretraining: captions,
+    recipe: CompetitiveRecipe(), teacher: digest(100), student: digest(200),
+    hasPretraining: captions,
     evaluationSets: items == 0
       ? []
       : [
@@ -155,8 +156,8 @@ func testSettings() -> RunSettings {
   do {
     return RunSettings(
       run: "test", method: Method(iterations: 1), prompts: try PromptSet(),
-      teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role,
-      judge: role, augmentor: role, pretrain: recipe, finetune: recipe)
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: recipe, finetune: recipe
+    )
   } catch {
     preconditionFailure("the default prompts are sound: \(error)")
   }

@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 import TestSupport
 import Testing

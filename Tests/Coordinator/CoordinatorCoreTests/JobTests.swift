@@ -116,7 +116,7 @@ struct JobTests {
       twin.messages(to: alice).contains(.acknowledge([JobAttempt(first.job, attempt: 1)])))
     #expect(
       twin.persisted.contains(.duplicate(success(first, "yes"), from: alice, equal: true)))
-    let counts = driver.machine.board.counts
+    let counts = driver.machine.scheduler.board.counts
     #expect(counts.accepted == 1)
     #expect(counts.duplicatesCompared == 1)
     #expect(counts.duplicatesDiffering == 0)
@@ -235,7 +235,7 @@ struct JobTests {
       #expect(own.notes.isEmpty)
     }
     // Another incarnation of the same worker reports the results in its spool.
-    let counts = driver.machine.board.counts
+    let counts = driver.machine.scheduler.board.counts
     #expect(counts.accepted == 1 && counts.duplicatesCompared == 0)
     let later = WorkerID(name: "alice", incarnation: 2)
     _ = driver.join(later)

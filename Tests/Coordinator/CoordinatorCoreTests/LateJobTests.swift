@@ -30,7 +30,7 @@ struct LateJobTests {
     #expect(effects.persisted.contains(.leased(late.job, attempt: 2, to: bob)))
     #expect(
       "\(driver.machine.explain(.job(late.job), at: driver.now))".contains("and also on bob"))
-    #expect(driver.machine.board.counts.speculated == 1)
+    #expect(driver.machine.scheduler.board.counts.speculated == 1)
 
     let accepted = driver.report(late, "yes", from: alice)
     #expect(accepted.persisted.contains(.accepted(success(late, "yes"), from: alice)))

@@ -128,7 +128,7 @@ struct MembershipTests {
       effects.notes.contains { if case .observerStalled = $0 { true } else { false } })
     #expect(
       !effects.notes.contains { if case .left = $0 { true } else { false } })
-    #expect(driver.machine.clock.patience > 1)
+    #expect(driver.machine.scheduler.clock.patience > 1)
   }
 
   @Test("that is drained gets no new jobs and leaves with its goodbye message")

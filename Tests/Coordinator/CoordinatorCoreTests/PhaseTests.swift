@@ -9,7 +9,8 @@ struct PhaseTests {
   /// Replies that make every instruction difficult and every proposal new.
   private func replies(_ job: Job) -> String? {
     switch job.purpose {
-    case .firstInstruction, .judgeCheck, .candidate, .teacherAnswer, .evaluation, .fineTuning:
+    case .firstInstruction, .judgeCheck, .candidate, .prediction, .teacherAnswer, .evaluation,
+      .fineTuning:
       "an answer"
     case .studentAnswer: "something else"
     case .judgement(_, _, .teacherFirst, _): "9 2"
@@ -127,7 +128,8 @@ struct PhaseTests {
       switch job.purpose {
       case .teacherAnswer: "what the teacher says"
       case .studentAnswer: "what the student says"
-      case .firstInstruction, .judgeCheck, .candidate, .judgement, .evaluation, .fineTuning,
+      case .firstInstruction, .judgeCheck, .candidate, .prediction, .judgement, .evaluation,
+        .fineTuning,
         .newInstruction:
         replies(job)
       }
@@ -155,12 +157,15 @@ struct PhaseTests {
     "uses the scores of both orders, and retries replies that cannot be parsed",
     arguments: [0, 0.7])
   func judging(temperature: Double) {
-    let run = Conductor(instructions: 1, change: { $0.judge.temperature = temperature }) { job in
+    let run = Conductor(
+      instructions: 1, change: { $0.roles.judge.sampling.temperature = temperature }
+    ) { job in
       switch job.purpose {
       case .judgement(_, _, .teacherFirst, let attempt): attempt < 3 ? "hm" : "8 4"
       case .judgement(_, _, .studentFirst, _): "3 9"
       case .teacherAnswer: "what the teacher says"
-      case .firstInstruction, .judgeCheck, .candidate, .studentAnswer, .evaluation, .fineTuning,
+      case .firstInstruction, .judgeCheck, .candidate, .prediction, .studentAnswer, .evaluation,
+        .fineTuning,
         .newInstruction:
         "text"
       }
@@ -216,7 +221,8 @@ struct PhaseTests {
       switch job.purpose {
       case .judgement(let id, _, .teacherFirst, _): id.number <= 2 ? "9 1" : "9 9"
       case .judgement(let id, _, .studentFirst, _): id.number <= 2 ? "1 9" : "9 9"
-      case .firstInstruction, .judgeCheck, .candidate, .teacherAnswer, .studentAnswer, .evaluation,
+      case .firstInstruction, .judgeCheck, .candidate, .prediction, .teacherAnswer, .studentAnswer,
+        .evaluation,
         .fineTuning,
         .newInstruction:
         replies(job)
@@ -379,22 +385,6 @@ struct PhaseTests {
       let parts = job.request.generation?.prompt.parts ?? []
       #expect("\(parts.suffix(1))".contains("Answer:") == (subject != .teacher))
       #expect(parts.contains(.image(digest(4))) == (subject == .student))
-    }
-  }
-
-  @Test("uses the teacher's precision in all its roles, and the student's for the student")
-  func precisions() {
-    let run = Conductor(
-      instructions: 2, input: testInput(items: 1),
-      change: { settings in
-        (settings.teacherPrecision, settings.studentPrecision) = (.int8, .bf16)
-      }, reply: replies)
-    #expect(run.isFinished)
-    let expected: [Precision] = run.jobs.map { $0.purpose.role == .student ? .bf16 : .int8 }
-    #expect(run.jobs.map(\.request.served.precision) == expected)
-    #expect(Set(expected).count == 2)
-    for role in [ModelRole.teacher, .judge, .student] {
-      #expect(run.count { $0.role == role } > 0, "\(role)")
     }
   }
 }

@@ -11,7 +11,8 @@ private func replies(_ job: Job) -> String? {
   case .candidate(let index, _): "\(-1 - index)"
   case .judgement(_, _, let order, _), .judgeCheck(_, let order, _):
     order == .teacherFirst ? "9 2" : "2 9"
-  case .firstInstruction, .teacherAnswer, .studentAnswer, .newInstruction, .evaluation, .fineTuning:
+  case .firstInstruction, .teacherAnswer, .studentAnswer, .newInstruction, .evaluation, .prediction,
+    .fineTuning:
     "word\(job.id.number)"
   }
 }
@@ -153,5 +154,27 @@ struct RoleEconomyTests {
     }
     let sources = run.jobs.filter { $0.purpose.role == .augmentor }.compactMap(\.purpose.question)
     #expect(sources.map(\.number).sorted() == Array(1...10))
+  }
+}
+
+@Suite("A request")
+struct RolePrecisionTests {
+  @Test("has the precision of its role")
+  func precisions() {
+    let run = Conductor(
+      instructions: 2, input: testInput(items: 1),
+      change: { settings in
+        let role = settings.roles.teacher
+        settings.roles = Roles {
+          RoleSettings(role.template, $0 == .student ? .bf16 : .int8, sampling: role.sampling)
+        }
+      }, reply: replies)
+    #expect(run.isFinished)
+    let expected: [Precision] = run.jobs.map { $0.purpose.role == .student ? .bf16 : .int8 }
+    #expect(run.jobs.map(\.request.served.precision) == expected)
+    #expect(Set(expected).count == 2)
+    for role in [ModelRole.teacher, .judge, .student] {
+      #expect(run.count { $0.role == role } > 0, "\(role)")
+    }
   }
 }

@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 import TestSupport
 import Testing
@@ -15,7 +16,7 @@ private func shardsMovedMax(_ plan: StepPlan) -> Int {
 struct TrainingTests {
   @Test("uses a recipe in the student's precision")
   func precision() {
-    var driver = Driver(input: testInput(captions: true)) { $0.studentPrecision = .bf16 }
+    var driver = Driver(input: testInput(captions: true)) { $0.roles.student.precision = .bf16 }
     _ = driver.join(alice)
     let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 4))
     let recipes = effects.persisted.compactMap { change in

@@ -31,8 +31,8 @@ private struct Control {
     let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 0)
     let settings = RunSettings(
       run: "loop", method: Method(iterations: 1), prompts: try PromptSet(),
-      teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
-      augmentor: role, pretrain: recipe, finetune: recipe)
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: recipe, finetune: recipe
+    )
     loop = ClusterLoop(
       machine: RunMachine(
         settings: settings, restored: RestoredRun(), address: { Digest(of: $0) }, at: .zero),
@@ -45,7 +45,8 @@ private struct Control {
   /// Prepares a run with one job to lease.
   func prepare(hasPretraining: Bool = false) async throws {
     let input = RunInput(
-      teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
+      recipe: CompetitiveRecipe(), teacher: Digest(hashing: "teacher".utf8),
+      student: Digest(hashing: "student".utf8),
       hasPretraining: hasPretraining, evaluationSets: [])
     let instruction = Instruction(
       id: InstructionID(1), images: [], text: "why?", task: .conversation,

@@ -3,6 +3,7 @@ import Distillation
 import Domain
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 import Store
 import TestSupport
@@ -19,7 +20,7 @@ struct InputCheckTests {
     change(&settings)
     let said = SaidLines()
     let check = try InputCheck(
-      settings, runFolder: cluster.folder + "/check",
+      settings, io: settings.recipeIO, runFolder: cluster.folder + "/check",
       log: Logger(label: "test") { _ in said.handler })
     defer { try? check.close() }
     return try check.read()
@@ -164,13 +165,14 @@ struct InputCheckTests {
     defer { cluster.remove() }
     let settings = try ClusterSettings.load(file: cluster.config)
     let check = try InputCheck(
-      settings, runFolder: cluster.folder + "/check", log: Logger(label: "test"))
+      settings, io: settings.recipeIO, runFolder: cluster.folder + "/check",
+      log: Logger(label: "test"))
     defer { try? check.close() }
     let inputs = try #require(try check.read().trial)
     let small = try check.writeTrial(
       inputs, questions: 3, conversations: 2, to: cluster.folder + "/trial")
     let other = try InputCheck(
-      small, runFolder: cluster.folder + "/second", log: Logger(label: "test"))
+      small, io: small.recipeIO, runFolder: cluster.folder + "/second", log: Logger(label: "test"))
     defer { try? other.close() }
     let report = try other.read().report
     #expect(report.problems == [] && report.questions == 3)

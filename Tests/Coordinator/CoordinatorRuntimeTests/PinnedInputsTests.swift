@@ -1,9 +1,11 @@
 import ClusterFixtures
 import CoordinatorCore
 import Datasets
+import Distillation
 import Domain
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 import Store
 import Testing
@@ -30,17 +32,12 @@ struct PinnedInputsTests {
   /// Runs the coordinator's startup until all inputs are read.
   private func start(begins: Bool = false) throws -> (run: PreparedRun, said: [String]) {
     let settings = try ClusterSettings.load(file: cluster.config)
-    let store = try RunStore(folder: folder.path)
-    defer { store.close() }
-    let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    try store.pin(settings, in: folder, fileDigests)
-    let progress = PreparationProgress()
     let said = SaidLines()
-    let preparation = Preparation(
-      settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
-      reader: RecordReader(
-        fileDigests: fileDigests, folder: ImageFolder(settings.data.images), progress: progress),
-      folder: folder, progress: progress, log: Logger(label: "test") { _ in said.handler })
+    let preparation = try Preparation(
+      settings, io: settings.recipeIO, runFolder: folder.path,
+      log: Logger(label: "test") { _ in said.handler })
+    let store = preparation.store
+    defer { store.close() }
     let run = try preparation.read()
     if begins { try store.commit([.phase(.pretraining)]) }
     return (run, said.lines)

@@ -4,6 +4,7 @@ import Datasets
 import Domain
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 import Store
 import Testing
@@ -30,14 +31,7 @@ struct PreparationTests {
 extension Preparation {
   /// Opens the run's store, which the caller closes. Logs nothing.
   init(_ settings: ClusterSettings, in path: String) throws {
-    let (folder, progress) = (RunFolder(path: path), PreparationProgress())
-    let store = try RunStore(folder: path)
-    let reader = RecordReader(
-      fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
-      folder: ImageFolder(settings.data.images), progress: progress)
-    self.init(
-      settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
-      reader: reader, folder: folder, progress: progress,
-      log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+    let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+    try self.init(settings, io: settings.recipeIO, runFolder: path, log: log)
   }
 }

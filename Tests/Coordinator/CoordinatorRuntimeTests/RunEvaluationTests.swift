@@ -1,6 +1,7 @@
 import ClusterFixtures
 import CoordinatorCore
 import Datasets
+import Distillation
 import Domain
 import Foundation
 import PromptEncoding

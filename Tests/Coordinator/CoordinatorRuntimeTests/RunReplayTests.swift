@@ -5,6 +5,7 @@ import Domain
 import Foundation
 import BlobStore
 import Logging
+import RecipeFiles
 import WireFormat
 import Store
 import Testing
@@ -48,7 +49,8 @@ private struct Life {
     try await loop.handle(
       .prepared(
         RunInput(
-          teacher: Digest(hashing: "teacher".utf8), student: Digest(hashing: "student".utf8),
+          recipe: CompetitiveRecipe(), teacher: Digest(hashing: "teacher".utf8),
+          student: Digest(hashing: "student".utf8),
           hasPretraining: false, evaluationSets: []), pool: isNew ? pool : []))
   }
 
@@ -57,8 +59,8 @@ private struct Life {
     let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 0)
     var settings = RunSettings(
       run: "lives", method: Method(iterations: 1), prompts: try PromptSet(),
-      teacherTemplate: .plain, studentTemplate: .plain, teacher: role, student: role, judge: role,
-      augmentor: role, pretrain: recipe, finetune: recipe, kernelSet: kernelSet)
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: recipe,
+      finetune: recipe, kernelSet: kernelSet)
     settings.limits.heldJobsMax = credit
     // These workers send no heartbeats, so they must never time out, however slowly the test runs.
     settings.timing.suspectAfter = .seconds(3600)
@@ -151,7 +153,7 @@ private func replayAfterSecondLife(_ folder: String) async throws -> ReplayedRun
   let second = try await Life(folder)
   try await second.live(incarnation: 2)
   try await second.end()
-  let replayed = try RunReplay(runFolder: folder).run()
+  let replayed = try RunReplay(runFolder: folder, recipes: recipeTypes).run()
   #expect(replayed.difference == nil)
   #expect(replayed.comparisons > 0)
   return replayed
@@ -182,7 +184,7 @@ struct RunReplayTests {
       let explained = await life.loop.explain(.worker("w1"))
       // While its coordinator is still running.
       var happened: [String] = []
-      let replay = try RunReplay(runFolder: folder)
+      let replay = try RunReplay(runFolder: folder, recipes: recipeTypes)
       let replayed = try replay.run(onHappening: { happened.append($0.what) })
       #expect(replayed.difference == nil)
       #expect(replayed.comparisons >= 4)
@@ -199,7 +201,7 @@ struct RunReplayTests {
       #expect(told.waitingFor == status.waitingFor)
       #expect([replayed.explain("worker w1")] == explained)
       try await life.end()
-      #expect(try RunReplay(runFolder: folder).run().difference == nil)
+      #expect(try RunReplay(runFolder: folder, recipes: recipeTypes).run().difference == nil)
     }
   }
 
@@ -217,7 +219,7 @@ struct RunReplayTests {
       try await Task.sleep(for: .milliseconds(200))
       try await life.loop.handle(.command(.resume))
       try await life.end()
-      let replay = try RunReplay(runFolder: folder)
+      let replay = try RunReplay(runFolder: folder, recipes: recipeTypes)
       let early = try replay.run(until: then)
       #expect(early.status?.paused == true)
       #expect(early.explain("job 1") == "job 1: it has ended; the store has its result")
@@ -265,7 +267,8 @@ struct RunReplayTests {
       let life = try await Life(folder, recorded: other)
       try await life.live(incarnation: 1)
       try await life.end()
-      let difference = try #require(try RunReplay(runFolder: folder).run().difference)
+      let difference = try #require(
+        try RunReplay(runFolder: folder, recipes: recipeTypes).run().difference)
       #expect(difference.hasPrefix("the replay diverges from the run at "))
       #expect(difference.contains(" in the run, "))
     }
@@ -277,7 +280,9 @@ struct RunReplayTests {
       let life = try await Life(folder)
       try life.store.commit([.phase(.finished)])
       try await life.end()
-      #expect(try RunReplay(runFolder: folder).run().difference?.hasSuffix("are missing") == true)
+      #expect(
+        try RunReplay(runFolder: folder, recipes: recipeTypes).run().difference?.hasSuffix(
+          "are missing") == true)
     }
   }
 
@@ -302,7 +307,7 @@ struct RunReplayTests {
       let second = try await Life(folder)
       #expect(await second.loop.status().journalEnd == "coordinator.journal was none")
       try await second.end()
-      #expect(throws: JournalError.self) { try RunReplay(runFolder: folder) }
+      #expect(throws: JournalError.self) { try RunReplay(runFolder: folder, recipes: recipeTypes) }
     }
   }
 
@@ -322,7 +327,7 @@ struct RunReplayTests {
       try await life.end()
       // Raising the limit does not restore the missing events.
       try await Life(folder).end()
-      let replayed = try RunReplay(runFolder: folder).run()
+      let replayed = try RunReplay(runFolder: folder, recipes: recipeTypes).run()
       #expect(replayed.difference?.contains("of the run: it has reached its limit") == true)
     }
   }

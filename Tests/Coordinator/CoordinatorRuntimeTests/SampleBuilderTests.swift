@@ -7,23 +7,30 @@ import Foundation
 import BlobStore
 import Logging
 import PromptEncoding
+import RecipeFiles
 import Settings
 import Store
 import Testing
+import WireFormat
 
 @testable import CoordinatorRuntime
+@testable import Tasks
 
 private func samplesBuilder(
   _ settings: ClusterSettings, in path: String, _ store: RunStore, _ said: SaidLines
 ) throws -> SampleBuilder {
-  let folder = RunFolder(path: path)
-  let reader = RecordReader(
-    fileDigests: FileDigestCache(path: folder.fileDigests, blobs: store.blobs),
-    folder: ImageFolder(settings.data.images), progress: PreparationProgress())
-  return SampleBuilder(
-    settings: settings, run: try RunSettings(settings, kernelSet: nil), store: store,
-    student: try CheckedModel(settings.models.student.path, settings.models.student.chatTemplate),
-    reader: reader, folder: folder, log: Logger(label: "test") { _ in said.handler })
+  let preparation = try Preparation(
+    settings, io: settings.recipeIO, store: store,
+    fileDigests: FileDigestCache(path: RunFolder(path: path).fileDigests, blobs: store.blobs),
+    log: Logger(label: "test") { _ in said.handler })
+  let student = settings.models.student
+  return SampleBuilder(preparation, student: try CheckedModel(student.path, student.chatTemplate))
+}
+
+private func runInput(_ recipe: any Recipe = CompetitiveRecipe()) -> RunInput {
+  let model = Digest(hashing: [1])
+  return RunInput(
+    recipe: recipe, teacher: model, student: model, hasPretraining: false, evaluationSets: [])
 }
 
 @Suite("The pretraining samples")
@@ -52,7 +59,7 @@ struct SampleBuilderTests {
     let store = try RunStore(folder: folder)
     defer { store.close() }
     let builder = try samplesBuilder(settings, in: folder, store, SaidLines())
-    var material = try builder.material(for: .pretraining)
+    var material = try builder.pretrainingMaterial()
     return (try builder.samples(from: &material), material.skipped)
   }
 
@@ -95,7 +102,7 @@ struct FineTuningSamplesTests {
     }
     let said = SaidLines()
     let samples = try samplesBuilder(settings, in: folder, store, said).samples(
-      of: TrainingID(iteration: 1))
+      of: TrainingID(iteration: 1), runInput())
     let answers = samples.map { sample in
       sample.parts.filter(\.trained).map { part in
         if case .text(let text) = part.part { text } else { "." }
@@ -120,12 +127,30 @@ struct FineTuningSamplesTests {
           try store.answer(place + 1, "two", .stopToken, about: [image], iteration: iteration)
         }
       }
-      return try builder.samples(of: TrainingID(iteration: 2))
+      return try builder.samples(of: TrainingID(iteration: 2), runInput())
     }
     #expect(try samples(.all, .singleTurn).map(\.branches.count) == [3])
     #expect(try samples(.new, .singleTurn).map(\.branches.count) == [0])
     let sample = try #require(try samples(.all, .multiTurn).first)
     #expect(sample.branches.isEmpty && sample.parts.count { $0.part == .text("two") } == 3)
+  }
+
+  @Test("of a task with choices carry the teacher's class probabilities to the workers")
+  func classProbabilities() throws {
+    let cluster = try TinyCluster(instructions: 2)
+    defer { cluster.remove() }
+    let store = try RunStore(folder: cluster.folder + "/run")
+    defer { store.close() }
+    let builder = try samplesBuilder(
+      ClusterSettings.load(file: cluster.config), in: cluster.folder + "/run", store, SaidLines())
+    let image = try builder.reader.fileDigests.digest(ofFile: cluster.image)
+    try store.answer(1, "", .stopToken, about: [image], choiceLogprobs: [-9999, -1, -1])
+    let task = ImageTask(prompt: "how many", answer: .choice(try Choices(["one", "two", "three"])))
+    let recipe = TaskRecipe(task, studentPrecision: .f32, split: TaskSplit(), priorImages: [])
+    let blob = encode(try builder.samples(of: TrainingID(iteration: 1), runInput(recipe)))
+    let samples = try decodeTrainingSamples(blob)
+    #expect(samples.map(\.classProbabilities) == [[0, 0.5, 0.5]])
+    #expect(samples.flatMap(\.parts).contains(TrainingPart(.text("two"), trained: true)))
   }
 
   private let replies: [(String, StopReason)] = [
@@ -186,7 +211,7 @@ extension RunStore {
   /// Stores an instruction with the teacher's reply, as a run does.
   fileprivate func answer(
     _ number: Int, _ text: String, _ stop: StopReason, about images: [Digest] = [],
-    iteration: Int = 1
+    iteration: Int = 1, choiceLogprobs: [Float] = []
   ) throws {
     let worker = WorkerID(name: "w", incarnation: 1)
     let id = InstructionID(Int64(number))
@@ -196,7 +221,8 @@ extension RunStore {
     let job = Job(
       id: JobID(Int64(number)), purpose: .teacherAnswer(id), address: Digest(of: request),
       request: .generation(request))
-    let result = GenerationResult(text: text, tokens: [], stop: stop, promptTokens: 3)
+    let result = GenerationResult(
+      text: text, tokens: [], stop: stop, promptTokens: 3, choiceLogprobs: choiceLogprobs)
     let instruction = Instruction(
       id: id, images: images, text: "how many", task: .conversation,
       lineage: .imported(record: "\(number)", turn: 0))

@@ -1,6 +1,7 @@
 import ClusterFixtures
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 import TestSupport
 import Testing
@@ -36,7 +37,8 @@ private func run(_ cluster: TinyCluster, budget: Double) async throws {
   var log = Logger(label: "coordinator")
   log.logLevel = .critical
   let options = CoordinatorOptions(
-    settings: settings, configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
+    settings: settings, io: settings.recipeIO,
+    configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
     runFolder: folder, keysFolder: ring.folder)
   _ = try await CoordinatorService(options, log: log).run(onListening: { _, _ in })
 }
@@ -82,7 +84,8 @@ struct ServedTeacherTests {
     )
     let log = Logger(label: "batch")
     func batch() throws -> TeacherBatch {
-      try TeacherBatch(settings, runFolder: cluster.folder + "/run", log: log)
+      try TeacherBatch(
+        settings, io: settings.recipeIO, runFolder: cluster.folder + "/run", log: log)
     }
     let first = try batch()
     #expect(try first.export(to: requests) == 12)

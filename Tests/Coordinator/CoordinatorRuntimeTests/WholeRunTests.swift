@@ -3,6 +3,7 @@ import ClusterFixtures
 import Domain
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 @testable import Store
 import TestSupport
@@ -41,7 +42,8 @@ private func run(
     control: "tcp://127.0.0.1:1", bulk: "tcp://127.0.0.1:1")
   let coordinator = CoordinatorService(
     CoordinatorOptions(
-      settings: settings, configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
+      settings: settings, io: settings.recipeIO,
+      configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
       runFolder: folder, keysFolder: ring.folder, resultsFrom: resultsFrom), log: log)
   var workerLog = Logger(label: "worker")
   workerLog.logLevel = .error
@@ -92,7 +94,7 @@ private func run(
     #expect(
       end == .finished(report: folder + "/report.json"),
       "\(said.lines.suffix(40).joined(separator: "\n"))")
-    let replayed = try RunReplay(runFolder: folder).run()
+    let replayed = try RunReplay(runFolder: folder, recipes: recipeTypes).run()
     #expect(replayed.difference == nil)
     #expect(replayed.comparisons > 0)
     #expect(replayed.status?.phase == "finished")

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Journal
+@testable import Tasks
 
 @Suite("A journal's records")
 struct RecordTests {
@@ -28,7 +29,7 @@ struct RecordTests {
       let bytes = (0..<random.below(60)).map { _ in
         UInt8(random.below(random.below(3) == 0 ? 256 : 16))
       }
-      var decoder = RecordDecoder()
+      var decoder = RecordDecoder(recipes: [CompetitiveRecipe.self])
       _ = try? decoder.records(bytes)
     }
   }
@@ -65,15 +66,35 @@ struct RecordTests {
     return CoordinatorStart(
       startedAt: 1_700_000_000_123,
       settings: RunSettings(
-        run: "recorded", prompts: try PromptSet(), teacherTemplate: .vicunaV1,
-        studentTemplate: .plain, teacher: role, student: role, judge: role, augmentor: role,
+        run: "recorded", prompts: try PromptSet(),
+        roles: Roles { _ in RoleSettings(.vicunaV1, sampling: role) },
         pretrain: recipe, finetune: recipe, kernelSet: "k"),
       revoked: ["w7"], version: "1")
   }
 
+  @Test("round-trip the recipe, which the reader has to know")
+  func recipes() throws {
+    let task = ImageTask(prompt: "Which?", answer: .choice(try Choices(["a", "b"])), maxTokens: 7)
+    var split = TaskSplit()
+    split.validation = [TaskSplit.Item(name: "a.png", digest: digest(1))]
+    let recipe = TaskRecipe(task, studentPrecision: .w8a8, split: split, priorImages: [digest(2)])
+    let input = RunInput(
+      recipe: recipe, teacher: digest(3), student: digest(4), hasPretraining: false,
+      evaluationSets: [])
+    var encoder = RecordEncoder()
+    try encoder.add(.prepared(input, pool: []), at: .zero, [])
+    let bytes = encoder.take()
+    var decoder = RecordDecoder(recipes: [CompetitiveRecipe.self, TaskRecipe.self])
+    #expect(try decoder.records(bytes) == [.event(.prepared(input, pool: []), at: .zero)])
+    decoder = RecordDecoder(recipes: [CompetitiveRecipe.self])
+    #expect(throws: JournalError.self) { try decoder.records(bytes) }
+  }
+
   @Test("round-trip a start record with bit-identical settings")
   func starts() throws {
-    var (encoder, decoder) = (try RecordEncoder(start()), RecordDecoder())
+    var (encoder, decoder) = (
+      try RecordEncoder(start()), RecordDecoder(recipes: [CompetitiveRecipe.self])
+    )
     #expect(try decoder.records(encoder.take()) == [.start(start())])
   }
 }

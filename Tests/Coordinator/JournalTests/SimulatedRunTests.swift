@@ -1,4 +1,5 @@
 import CoordinatorCore
+import Distillation
 import Domain
 import Simulation
 import Testing
@@ -96,7 +97,7 @@ struct SimulatedRunTests {
   ) throws -> [JournalRecord] {
     var encoder = RecordEncoder()
     for turn in life.turns { try encoder.add(turn.event, at: turn.moment, turn.effects) }
-    var decoder = RecordDecoder(stored)
+    var decoder = RecordDecoder(stored, recipes: [CompetitiveRecipe.self])
     return try decoder.records(encoder.take())
   }
 
@@ -115,7 +116,7 @@ struct SimulatedRunTests {
             address: Digest(words: (0, 0, 0, 0)), attempt: 0, givenTo: [], result: known.result)
         }
       case .received, .disconnected, .tick, .datasetBuilt, .manifestWritten, .evaluationScored,
-        .command, .submitted:
+        .command:
         break
       }
       for case .persist(.accepted(let report, _)) in turn.effects {

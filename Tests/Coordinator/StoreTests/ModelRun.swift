@@ -212,6 +212,7 @@ struct ModelRun {
     switch job.job.purpose {
     case .teacherAnswer, .judgeCheck: return true
     case .firstInstruction: return iteration == 0
+    case .prediction: return false
     case .studentAnswer(_, let own), .judgement(_, let own, _, _), .newInstruction(_, let own),
       .evaluation(_, _, _, let own), .fineTuning(let own), .candidate(_, let own):
       return own >= iteration

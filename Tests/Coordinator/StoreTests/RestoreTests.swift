@@ -99,8 +99,9 @@ struct RestoreTests {
     for job in jobs where job.id != JobID(2) && job.id != JobID(9) { try store.commit(done(job)) }
     let first = try store.tuningPool(iteration: 1)
     #expect(
-      first.map(\.instruction) == [instruction(1)] && first.map(\.answer) == [answer(jobs[0]).text])
-    #expect(try store.tuningPool(iteration: 2).map(\.answer) == [answer(jobs[2]).text])
+      first.map(\.instruction) == [instruction(1)]
+        && first.map(\.reply.text) == [answer(jobs[0]).text])
+    #expect(try store.tuningPool(iteration: 2).map(\.reply.text) == [answer(jobs[2]).text])
     let known = try store.answers(of: .student, set: 1, iteration: 1)
     #expect(known == [0: answer(jobs[4]).text, 4: answer(jobs[5]).text])
     #expect(try store.answers(of: .student, set: 0, iteration: 1).isEmpty)

@@ -41,7 +41,7 @@ struct StoredProbabilitiesTests {
     let folder = try TemporaryFolder()
     let (store, address) = try filled(folder.path("first"))
     #expect(try store.acceptedResult(of: JobID(1))?.result == result)
-    #expect(try store.tuningPool(iteration: 1).map(\.logprobs) == [result.logprobs])
+    #expect(try store.tuningPool(iteration: 1).map(\.reply) == [result])
     #expect(try store.restore().ended.map(\.scores) == [nil, nil, result.scores])
     let story = try #require(try store.story(of: 1))
     #expect(story.teacherLogprobs == result.logprobs)

@@ -40,7 +40,7 @@ struct ChoicesTests {
 
   @Test("are calibrated on images that differ from each other, and never change")
   func images() {
-    let images = (0..<calibrationImageCount).map(calibrationImage)
+    let images = (0..<priorImageCount).map(priorImage)
     #expect(Set(images).count == images.count)
     #expect(images.reduce(0) { $1.pixels.reduce($0) { $0 &* 31 &+ UInt32($1) } } == 680_125_879)
   }

@@ -159,7 +159,7 @@ struct VerdictTests {
       text: "a", tokens: [], stop: .stopToken, promptTokens: 0,
       choiceLogprobs: [0.6, 0.3, 0.1].map { log($0) })
     func keeps(_ count: Int, _ label: String, unlabeled: Int = 0) -> Bool {
-      task.keepsCalibration(
+      task.keepsPrior(
         [0.8, 0.1, 0.1], labeled: Array(repeating: (reply, label), count: count),
         unlabeled: unlabeled
       ).keeps

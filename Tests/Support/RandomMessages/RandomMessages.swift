@@ -352,7 +352,9 @@ package struct RandomMessages: RandomValues {
       func parts(_ messages: inout Self) -> [TrainingPart] {
         messages.several(5) { TrainingPart($0.part(), trained: $0.upTo(1) == 0) }
       }
-      return TrainingSample(parts(&messages), branches: messages.several(2) { parts(&$0) })
+      var sample = TrainingSample(parts(&messages), branches: messages.several(2) { parts(&$0) })
+      sample.classProbabilities = messages.several(2) { $0.pick([0, 0.3, 1]) }
+      return sample
     }
   }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import CoordinatorRuntime
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 import Store
 
@@ -33,7 +34,8 @@ struct Coordinate: AsyncParsableCommand {
       .appendingPathComponent("keys").path
     let service = CoordinatorService(
       CoordinatorOptions(
-        settings: settings, configText: try configText(config), runFolder: folder,
+        settings: settings, io: settings.recipeIO, configText: try configText(config),
+        runFolder: folder,
         keysFolder: keys ?? besideConfig, resultsFrom: others.resultsFrom),
       log: makeLogger("coordinator"))
     let json = facts.json

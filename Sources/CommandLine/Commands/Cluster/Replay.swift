@@ -2,6 +2,7 @@ import CoordinatorCore
 import ArgumentParser
 import CoordinatorRuntime
 import Foundation
+import RecipeFiles
 import Settings
 
 struct Replay: AsyncParsableCommand {
@@ -33,7 +34,7 @@ struct Replay: AsyncParsableCommand {
   /// Replays the run, prints the window, and fails if the replay differs from the run.
   func run() async throws {
     let asJSON = facts.json
-    let run = try RunReplay(runFolder: folder)
+    let run = try RunReplay(runFolder: folder, recipes: recipeTypes)
     let window = try window(of: run)
     let explain = explain
     let told = try await untilStopped {

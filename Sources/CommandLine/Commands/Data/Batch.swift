@@ -1,6 +1,7 @@
 import ArgumentParser
 import CoordinatorRuntime
 import Domain
+import RecipeFiles
 import Settings
 
 struct Batch: ParsableCommand {
@@ -42,7 +43,8 @@ struct BatchExport: AsyncParsableCommand {
 
   func run() async throws {
     let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder)
-    let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
+    let batch = try TeacherBatch(
+      settings, io: settings.recipeIO, runFolder: folder, log: makeLogger("batch"))
     let count = try batch.export(to: out)
     try batch.close()
     printFact("wrote \(count) requests for \(settings.name(of: .teacher)) to \(out)")
@@ -67,7 +69,8 @@ struct BatchImport: AsyncParsableCommand {
   func run() async throws {
     try requireFile("replies", replies)
     let settings = try ClusterSettings.load(file: config, inputs: .mustExist).withModels(of: folder)
-    let batch = try TeacherBatch(settings, runFolder: folder, log: makeLogger("batch"))
+    let batch = try TeacherBatch(
+      settings, io: settings.recipeIO, runFolder: folder, log: makeLogger("batch"))
     let found = try batch.read(replies)
     try batch.close()
     for problem in found.problems.prefix(10) { log("comd: \(replies), \(problem)") }

@@ -1,3 +1,4 @@
+import RecipeFiles
 import Store
 import ArgumentParser
 import CoordinatorRuntime
@@ -50,7 +51,8 @@ struct DataCheck: AsyncParsableCommand {
   /// Prints the findings first, because the trial is slow.
   private func check(_ settings: ClusterSettings, scratch: String) async throws -> Found {
     let check = try InputCheck(
-      settings, runFolder: folder ?? scratch + "/run", log: makeQuietLogger("data check"))
+      settings, io: settings.recipeIO, runFolder: folder ?? scratch + "/run",
+      log: makeQuietLogger("data check"))
     defer { try? check.close() }
     let (inputs, trialInputs) = try await withThrowingTaskGroup(of: Void.self) { group in
       group.addTask {

@@ -10,6 +10,7 @@ import Foundation
 import Logging
 import Kernels
 import PromptEncoding
+import RecipeFiles
 import Settings
 import Tasks
 import Transformer
@@ -114,7 +115,7 @@ struct Predict: AsyncParsableCommand {
           try await predict(with: server.generate(prompt, waits: true), while: server.watch)
         } else if let path, workers != nil || cluster != nil {
           let (coordinator, serve) = try await listen(path, prompt, scratch: scratch)
-          try await predict(with: coordinator.generate, while: serve) {
+          try await predict(with: coordinator.generate(prompt), while: serve) {
             max(256, await coordinator.demand())
           }
         } else if let path {
@@ -165,7 +166,7 @@ struct Predict: AsyncParsableCommand {
       try local.makeKeys(control: anyPort.zeroMQ, bulk: anyPort.zeroMQ)
     }
     let coordinator = try PredictionCluster(
-      CheckedModel(path, prompt.template), prompt: prompt, at: addresses, keysFolder: keys,
+      CheckedModel(path, prompt.template), at: addresses, keysFolder: keys,
       folder: local.folder, log: makeLogger("coordinator"))
     if cluster != nil { return (coordinator, { try await coordinator.run() }) }
     return (

@@ -42,6 +42,8 @@ struct Effects {
   var settled: [SettledJob] = []
   /// Workers whose results were contradicted by other workers.
   var wrong: [FaultyWorker] = []
+  /// Workers that have left or were replaced, in that order.
+  var departed: [WorkerID] = []
 
   mutating func persist(_ change: Change) { list.append(.persist(change)) }
   mutating func send(_ worker: WorkerID, _ message: CoordinatorMessage) {

@@ -31,8 +31,6 @@ public enum Event: Hashable, Sendable {
   case manifestWritten(TrainingID, TrainingCheckpoint)
   /// The answer to `Request.scoreEvaluation`.
   case evaluationScored(EvaluationScore)
-  /// A request of `comd predict`, which `Request.deliver` answers. It is never journaled.
-  case submitted(GenerationRequest, number: Int)
   case command(Command)
 }
 
@@ -90,8 +88,6 @@ public enum Request: Hashable, Sendable {
   case writeManifest(TrainingID, step: Int, [SavedShard])
   /// All answers of this subject to this set are in the store: score them.
   case scoreEvaluation(EvaluationSubject, set: Int, iteration: Int)
-  /// The outcome of `Event.submitted` with this number.
-  case deliver(number: Int, JobOutcome)
   /// The run is over and its phase is durable: write the report, tell the workers, stop.
   case finish(Completion)
   /// The run cannot continue: report the reason and stop, as if the operator had asked for it. No

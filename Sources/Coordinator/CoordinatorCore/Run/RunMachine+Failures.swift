@@ -14,37 +14,29 @@ extension RunMachine {
 
   /// Aborts the run if no worker can use a model, or if too many jobs were quarantined.
   mutating func abortIfJobsFail(at now: Moment, _ effects: inout Effects) {
-    if board.quarantined > RunSettings.badRecordsMin, dependsOnJobs {
-      let all = board.counts.settled + board.counts.unsettled + backlog.count
+    if scheduler.board.quarantined > RunSettings.badRecordsMin, dependsOnJobs {
+      let all = scheduler.board.counts.settled + scheduler.board.counts.unsettled + backlog.count
       let allowed = max(RunSettings.badRecordsMin, Int(Double(all) * settings.badRecordShare))
-      if board.quarantined > allowed {
+      if scheduler.board.quarantined > allowed {
         abortRun(
           .badRecords(
-            state.phase, count: board.quarantined, of: all, allowed: allowed,
+            state.phase, count: scheduler.board.quarantined, of: all, allowed: allowed,
             first: firstQuarantined),
           &effects)
       }
     }
-    let failing = board.trials.filter { !$0.value.failures.records.isEmpty }
-    if failing.isEmpty { return }
-    let staying = registry.ids.filter { registry[$0]?.draining == false }
-    for model in failing.keys.sorted() {
-      let isHopeless = board.trials[model]?.failures.isHopeless(
-        for: staying, isAnyoneAway: !absentWorkers.isEmpty, patience: settings.timing.statePatience,
-        at: now)
-      if isHopeless == true {
-        abortRun(.model(model, state.phase, failing[model]?.failures.all ?? []), &effects)
-      }
+    if let (model, failures) = scheduler.unusableModel(at: now) {
+      abortRun(.model(model, state.phase, failures), &effects)
     }
   }
 
-  /// False where a failed job is itself a result: of a prediction, or of the judge's trial.
-  private var dependsOnJobs: Bool { !isOpenEnded && state.phase != .checkingJudge }
+  /// False where a failed job is itself a result: of the judge's trial.
+  private var dependsOnJobs: Bool { state.phase != .checkingJudge }
 
   /// Whether the current phase had jobs, all have ended, and none gave a usable result.
   var hasNoUsableResults: Bool {
-    guard board.counts.settled > 0, dependsOnJobs else { return false }
-    if board.quarantined == board.counts.settled { return !hasEarlierAnswers }
+    guard scheduler.board.counts.settled > 0, dependsOnJobs else { return false }
+    if scheduler.board.quarantined == scheduler.board.counts.settled { return !hasEarlierAnswers }
     guard case .assessing = state.phase else { return false }
     return !state.assessments.values.contains { if case .judged = $0 { true } else { false } }
   }
@@ -60,7 +52,7 @@ extension RunMachine {
 
   /// The first jobs that were quarantined in this phase.
   var firstQuarantined: [QuarantinedJob] {
-    board.firstQuarantined(10).map { job, reason in
+    scheduler.board.firstQuarantined(10).map { job, reason in
       QuarantinedJob(job: job.id, record: record(of: job.purpose), reason: reason)
     }
   }
@@ -68,9 +60,7 @@ extension RunMachine {
   /// The model that runs such a job in the current phase.
   func model(of purpose: JobKind) -> Digest? {
     if case .fineTuning = purpose { return ExternalFineTuning.model }
-    return input.map { input in
-      input.fixedModel(purpose.role) ?? state.student(after: state.iteration, base: input.student)
-    }
+    return input.map { state.model(of: purpose.role, in: $0) }
   }
 
   /// The record that an instruction was read from.
@@ -84,12 +74,10 @@ extension RunMachine {
       return input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
     case .firstInstruction(let image, _): return "\(image)"
     case .candidate(let index, _):
-      let lineage = state.candidates.dropFirst(index).first?.instruction.lineage
-      return if case .imported(let record, _) = lineage { record } else { nil }
-    case .judgeCheck, .fineTuning: return nil
+      return state.candidates.dropFirst(index).first?.instruction.record
+    case .judgeCheck, .prediction, .fineTuning: return nil
     }
-    guard case .imported(let record, _) = state.pools[id]?.lineage else { return nil }
-    return record
+    return state.pools[id]?.record
   }
 
   /// Current failures, for status and explanations.
@@ -98,12 +86,14 @@ extension RunMachine {
     if let training, !training.failures.records.isEmpty {
       troubles.append(.training(training.plan.training, training.failures.all))
     }
-    for model in board.trials.keys.sorted() {
-      guard let failures = board.trials[model]?.failures.all, !failures.isEmpty else { continue }
+    for model in scheduler.board.trials.keys.sorted() {
+      guard let failures = scheduler.board.trials[model]?.failures.all, !failures.isEmpty else {
+        continue
+      }
       troubles.append(.model(model, failures))
     }
-    if let first = board.firstQuarantined(1).first {
-      troubles.append(.jobs(quarantined: board.quarantined, first.reason))
+    if let first = scheduler.board.firstQuarantined(1).first {
+      troubles.append(.jobs(quarantined: scheduler.board.quarantined, first.reason))
     }
     return troubles
   }

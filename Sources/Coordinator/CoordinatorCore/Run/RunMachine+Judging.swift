@@ -4,14 +4,6 @@ import Domain
 // The judge: its trial, and the assessment of instructions.
 
 extension RunMachine {
-  /// Empty if the judge is not tested.
-  var judgePairs: [JudgeTrial.Pair] {
-    guard settings.method.checksJudge, settings.scores != .agreement else { return [] }
-    return JudgeTrial.pairs(of: state.pools.cache, seed: settings.method.seed) { id in
-      if case .text(let answer) = state.teacherAnswers[id] { answer } else { nil }
-    }
-  }
-
   mutating func endJudgeTrial(_ effects: inout Effects) {
     guard let outcome = state.judgeTrial.outcome else { return }
     state.scores = outcome.used

@@ -40,7 +40,7 @@ extension RunMachine {
 extension RunMachine {
   mutating func openAugmentation(_ iteration: Int) {
     let sources = settings.method.instructionsToAugment(
-      in: iteration, loopState, assessments: state.assessments
+      in: iteration, pools: state.pools, plan: input?.requestPlan, assessments: state.assessments
     ) { state.teacherAnswers[$0] != .unavailable }
     state.sources = sources
     state.freshImages = freshImages(

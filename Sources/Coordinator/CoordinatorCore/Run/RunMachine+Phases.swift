@@ -1,19 +1,20 @@
 import Distillation
-import Domain
+public import Domain
 
 // The phases of the method: which jobs each one creates, what it collects, when it is over.
 
 extension RunMachine {
   /// Starts a phase: creates its jobs, or asks for its data.
   mutating func begin(_ phase: RunPhase, at now: Moment, _ effects: inout Effects) {
-    board.retire()
+    scheduler.board.retire()
     rates = RateMeter()
-    for worker in registry.ids { persistBusy(worker, &effects) }
+    for worker in scheduler.registry.ids { scheduler.persistBusy(worker, &effects) }
+    truncatedAnswers = TruncatedAnswers()
     state.enter(phase)
     effects.persist(.phase(phase))
     effects.note(.phase(phase))
     open(phase, at: now, &effects)
-    workersWantingJobs.formUnion(registry.names)
+    scheduler.offerJobsToAll()
   }
 
   /// Requests what the phase needs and has not requested yet.
@@ -38,7 +39,7 @@ extension RunMachine {
       enqueueBacklog(unanswered.map { .teacherAnswer($0.id) })
     case .evaluating(let iteration): openEvaluation(iteration, of: input)
     case .checkingJudge:
-      state.judgePairs = judgePairs
+      state.judgePairs = state.drawJudgePairs()
       enqueueBacklog(state.judgeTrial.nextJobs(pairs: state.judgePairs.count))
     case .selecting(let iteration): openSelection(iteration)
     case .assessing(let iteration):
@@ -51,9 +52,8 @@ extension RunMachine {
           + judgeable.map { .studentAnswer($0.id, iteration: iteration) })
     case .augmenting(let iteration): openAugmentation(iteration)
     case .finished:
-      for worker in registry.ids { effects.send(worker, .drain(isRunOver: true)) }
-      let completion = settings.method.completion(after: state.begunIterations, loopState)
-      effects.list.append(.request(.finish(completion)))
+      for worker in scheduler.registry.ids { effects.send(worker, .drain(isRunOver: true)) }
+      effects.list.append(.request(.finish(input.recipe.completion(of: input, in: state))))
     }
   }
 
@@ -67,8 +67,8 @@ extension RunMachine {
   mutating func createMoreJobs(_ effects: inout Effects) -> Bool {
     if backlog.isEmpty { return false }
     let limits = settings.limits
-    let most = max(limits.askedAheadMax, 2 * limits.heldJobsMax * registry.names.count)
-    let space = most - (board.counts.unsettled - board.counts.leased)
+    let most = max(limits.askedAheadMax, 2 * limits.heldJobsMax * scheduler.registry.names.count)
+    let space = most - (scheduler.board.counts.unsettled - scheduler.board.counts.leased)
     // Create a quarter at a time: single jobs would need a transaction each.
     guard space >= min(backlog.count, (most + 3) / 4) else { return false }
     createJobs(backlog.take(space), &effects)
@@ -82,9 +82,31 @@ extension RunMachine {
     for purpose in purposes where !state.asked.contains(purpose) {
       guard let request = request(for: purpose, of: input) else { continue }
       jobs.append(
-        Job(id: board.nextID(), purpose: purpose, address: address(request), request: request))
+        Job(
+          id: scheduler.board.nextID(), purpose: purpose, address: address(request),
+          request: request))
     }
-    board.add(jobs, lookUp: looksUpResults, &effects)
+    scheduler.board.add(jobs, lookUp: looksUpResults, &effects)
+  }
+
+  /// Nil if an instruction or answer that the request needs is missing.
+  private func request(for purpose: JobKind, of input: RunInput) -> JobRequest? {
+    guard case .fineTuning(let iteration) = purpose else {
+      return input.recipe.request(for: purpose, of: input, in: state).map { .generation($0) }
+    }
+    return state.begun[TrainingID(iteration: iteration)].map { externalRequest($0.plan) }
+  }
+
+  /// The requests that the teacher has not answered yet: for the first instructions, or else for
+  /// answers to the tuning pool.
+  public var teacherRequests: [(address: Digest, request: GenerationRequest)] {
+    guard let input else { return [] }
+    let unanswered: [JobKind] =
+      input.bootstrap?.jobs.filter { state.firstReplies[$0] == nil }
+      ?? state.pools.tuning.filter { state.teacherAnswers[$0.id] == nil }
+      .map { .teacherAnswer($0.id) }
+    return unanswered.compactMap { input.recipe.request(for: $0, of: input, in: state) }
+      .map { (address(.generation($0)), $0) }
   }
 
   /// Another run's student is known only by its digest: its files are not available here.
@@ -95,11 +117,11 @@ extension RunMachine {
   private mutating func openEvaluation(_ iteration: Int, of input: RunInput) {
     for set in input.evaluationSets.indices {
       let items = input.evaluationSets[set].items.count
-      for subject in EvaluationSubject.allCases {
+      let subjects =
+        set == input.validation ? input.recipe.validationSubjects : EvaluationSubject.allCases
+      for subject in subjects {
         // The teacher does not change, so it is evaluated once.
         if subject == .teacher, iteration > 0 { continue }
-        // Without its image, every question of a task is the same.
-        if subject == .studentBlind, settings.task != nil, set == input.validation { continue }
         let evaluation = EvaluationRun(subject: subject, set: set)
         guard items > 0, !state.hasScore(evaluation, iteration: iteration) else { continue }
         state.answersMissing[evaluation] = items
@@ -125,8 +147,8 @@ extension RunMachine {
           image: image, turn: turn, task: settings.prompts.task(ofTurn: turn), text: job.text,
           isTruncated: job.isTruncated)
       case .teacherAnswer(let id):
-        state.keep(answer(job.text), to: id)
-        if let note = state.truncatedAnswers.add(isTruncated: job.isTruncated) {
+        state.teacherAnswers[id] = answer(job.text)
+        if let note = truncatedAnswers.add(isTruncated: job.isTruncated) {
           effects.note(note)
         }
         if case .assessing(let iteration) = state.phase {
@@ -144,10 +166,10 @@ extension RunMachine {
         state.proposals[from] = Proposal(
           from: from, images: state.freshImages[from].map { [$0] }, reply: job.text,
           isTruncated: job.isTruncated)
-      case .evaluation(_, _, let number, _) where isOpenEnded: deliver(job, number, &effects)
       case .evaluation(let subject, let set, _, let iteration):
         answered(EvaluationRun(subject: subject, set: set), iteration: iteration, &effects)
       case .fineTuning(let iteration): fineTuned(iteration, student: job.student, &effects)
+      case .prediction: break
       }
     }
   }
@@ -184,13 +206,15 @@ extension RunMachine {
   /// When all jobs have ended, begins the next stage of the phase, or the next phase.
   /// - Returns: whether it did.
   mutating func endPhase(at now: Moment, _ effects: inout Effects) -> Bool {
-    guard backlog.isEmpty, board.isSettled, state.answersMissing.isEmpty, state.scoring.isEmpty,
-      !isOpenEnded
+    guard backlog.isEmpty, scheduler.board.isSettled, state.answersMissing.isEmpty,
+      state.scoring.isEmpty,
+      let input
     else { return false }
     if hasNoUsableResults {
       abortRun(
         .noUsableResults(
-          state.phase, jobs: board.counts.settled, quarantined: board.quarantined,
+          state.phase, jobs: scheduler.board.counts.settled,
+          quarantined: scheduler.board.quarantined,
           first: firstQuarantined),
         &effects)
       return false
@@ -200,7 +224,7 @@ extension RunMachine {
     switch state.phase {
     case .finished: return false
     case .bootstrapping:
-      guard let plan = input?.bootstrap else { break }
+      guard let plan = input.bootstrap else { break }
       endBootstrapping(plan, &effects)
       return false
     case .pretraining, .fineTuning:
@@ -211,9 +235,7 @@ extension RunMachine {
     case .augmenting(let iteration): admitProposals(iteration, &effects)
     case .preparing, .answering, .evaluating, .assessing: break
     }
-    var loop = loopState
-    loop.hasJudgePairs = state.phase == .evaluating(iteration: 1) && !judgePairs.isEmpty
-    begin(settings.method.phase(after: state.phase, loop), at: now, &effects)
+    begin(input.recipe.nextPhase(of: input, in: state), at: now, &effects)
     return true
   }
 
@@ -229,25 +251,17 @@ extension RunMachine {
     }
   }
 
-  var loopState: LoopState {
-    var loop = LoopState(
-      pools: state.pools, scores: state.evaluations, validationSet: input?.validation,
-      plan: input?.requestPlan)
-    loop.isTask = settings.task != nil
-    return loop
-  }
-
   /// Continues in the phase that the store has recorded.
   mutating func resume(_ restored: RestoredRun, at now: Moment, _ effects: inout Effects) {
     state.teacherAnswers.reserveCapacity(restored.instructions.count)
     for job in restored.ended {
-      if case .teacherAnswer(let id) = job.purpose { state.keep(.text(job.text), to: id) }
+      if case .teacherAnswer(let id) = job.purpose { state.teacherAnswers[id] = .text(job.text) }
     }
     for job in restored.jobs where job.state == .quarantined {
-      if case .teacherAnswer(let id) = job.job.purpose { state.keep(.unavailable, to: id) }
+      if case .teacherAnswer(let id) = job.job.purpose { state.teacherAnswers[id] = .unavailable }
     }
     for model in Set(restored.ended.compactMap { model(of: $0.purpose) }) {
-      board.trials[model, default: ModelTrials()].hasWorked = true
+      scheduler.board.trials[model, default: ModelTrials()].hasWorked = true
     }
     let iteration = state.iteration
     for assessed in restored.assessments where assessed.iteration == iteration {
@@ -271,7 +285,7 @@ extension RunMachine {
     }
     let count = restored.ended.count { belongs($0.purpose) }
     state.asked = Set(present.map(\.job.purpose) + ended.map(\.purpose))
-    let quarantined = board.restore(
+    let quarantined = scheduler.board.restore(
       present, ended: count, lookUp: looksUpResults, at: now, &effects)
     effects.note(.phase(state.phase))
     open(state.phase, at: now, &effects)
@@ -279,9 +293,23 @@ extension RunMachine {
   }
 }
 
-extension RunState {
-  var iteration: Int { phase.numbers.iteration }
+/// Warns early that the teacher's answers exceed `max_new_tokens`, before all of them are paid for.
+struct TruncatedAnswers: Sendable {
+  private var all = 0
+  private var truncated = 0
+  private var isTold = false
 
+  /// - Returns: a note once, as soon as one answer in ten is truncated.
+  mutating func add(isTruncated: Bool) -> Note? {
+    all += 1
+    truncated += isTruncated ? 1 : 0
+    guard !isTold, truncated >= 10, truncated * 10 >= all else { return nil }
+    isTold = true
+    return .answersTruncated(truncated, of: all)
+  }
+}
+
+extension RunState {
   func hasScore(_ evaluation: EvaluationRun, iteration: Int) -> Bool {
     evaluations.contains { score in
       score.subject == evaluation.subject.rawValue && score.set == evaluation.set
@@ -290,7 +318,7 @@ extension RunState {
   }
 }
 
-private func answer(_ text: String?) -> Answer { text.map { .text($0) } ?? .unavailable }
+private func answer(_ text: String?) -> SettledAnswer { text.map { .text($0) } ?? .unavailable }
 
 /// Whether a job belongs to this phase.
 private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
@@ -305,7 +333,7 @@ private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
     (.fineTuning(let own), .fineTuning(let present)):
     own == present
   case (.teacherAnswer, _), (.studentAnswer, _), (.judgement, _), (.newInstruction, _),
-    (.candidate, _), (.evaluation, _), (.fineTuning, _):
+    (.candidate, _), (.evaluation, _), (.prediction, _), (.fineTuning, _):
     false
   }
 }

@@ -30,7 +30,7 @@ extension RunMachine {
       ? settings.pretrain.extended(to: settings.minPretrainSteps, samples: samples)
       : settings.finetune.extended(to: settings.minFinetuneSteps, samples: samples)
     recipe.seed = state.seeds.training(id)
-    recipe.precision = settings.studentPrecision
+    recipe.precision = settings.roles.student.precision
     if id == .pretraining { recipe.encoderTeacher = input.encoderTeacher }
     let steps = recipe.steps(samples: samples)
     if samples == 0 { return abortRun(.noSamples(id), &effects) }
@@ -60,6 +60,16 @@ extension RunMachine {
     settings.fineTuningCommand != nil && id != .pretraining
   }
 
+  /// The command is part of the request, so a different command does not reuse these results.
+  func externalRequest(_ plan: TrainingPlan) -> JobRequest {
+    let recipe = plan.recipe
+    return .fineTuning(
+      ExternalFineTuning(
+        student: plan.model, samples: plan.dataset, command: settings.fineTuningCommand ?? "",
+        batch: recipe.batch, epochs: recipe.epochs, learningRate: recipe.learningRate,
+        seed: Int(recipe.seed & 0x7fff_ffff)))
+  }
+
   /// Handles the result of an external fine-tuning job, or its failure.
   mutating func fineTuned(_ iteration: Int, student: Digest?, _ effects: inout Effects) {
     guard let student else { return }
@@ -74,8 +84,10 @@ extension RunMachine {
     var machine = TrainingMachine(
       restored, records: memberRecords, verification: settings.verification, isNew: isNew,
       timing: settings.timing, at: now)
-    for name in registry.names {
-      guard let member = registry.workers[name], member.hello.served.isEmpty else { continue }
+    for name in scheduler.registry.names {
+      guard let member = scheduler.registry.workers[name], member.hello.served.isEmpty else {
+        continue
+      }
       machine.joined(member.id, member.hello, at: now, &effects)
       if member.draining { machine.drain(member.id) }
     }
@@ -86,16 +98,16 @@ extension RunMachine {
   mutating func advanceTraining(at now: Moment, _ effects: inout Effects) {
     guard var present = training, !state.trainingDone else { return }
     training = nil
-    present.absent = absentWorkers
-    let export = present.advance(at: now, isPaused: isPaused, &effects)
+    present.absent = scheduler.absentWorkers
+    let export = present.advance(at: now, isPaused: scheduler.isPaused, &effects)
     training = present
-    if present.committed > 0 { registry.fixKernelSet() }
+    if present.committed > 0 { scheduler.registry.fixKernelSet() }
     if !effects.wrong.isEmpty { return }
     if let failure = present.hopeless { return abortRun(failure, &effects) }
     guard let export else { return }
     memberRecords = present.records
     finish(export, &effects)
-    for worker in registry.ids { effects.send(worker, .endTraining(export.training)) }
+    for worker in scheduler.registry.ids { effects.send(worker, .endTraining(export.training)) }
   }
 
   private mutating func finish(_ export: TrainingExport, _ effects: inout Effects) {

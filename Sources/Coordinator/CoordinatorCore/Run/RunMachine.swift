@@ -1,4 +1,4 @@
-import Distillation
+public import Distillation
 public import Domain
 
 /// The state machine that makes all decisions of a run: which workers take part, which worker gets
@@ -8,46 +8,27 @@ public import Domain
 /// the same moments give the same effects. After a crash, it is restored from the store and resumes
 /// where the run stopped.
 ///
-/// It connects four values that make their own decisions: `WorkerRegistry` (workers), `JobBoard`
-/// (jobs and leases), `RunState` (the method's phases and pools) and `TrainingMachine` (one
-/// training run).
+/// It connects four values that make their own decisions: a `Recipe` (the next phase, and what the
+/// models are asked), `RunState` (pools and answers), `Scheduler` (workers, jobs and leases) and
+/// `TrainingMachine` (one training run).
 public struct RunMachine: Sendable {
   let settings: RunSettings
   let address: @Sendable (JobRequest) -> Digest
-  var clock: StallCompensatedClock
-  var registry: WorkerRegistry
-  var board: JobBoard
+  var scheduler: Scheduler
   var state: RunState
   var training: TrainingMachine?
   /// Each worker's record from earlier training runs, by name.
   var memberRecords: [String: MemberRecord] = [:]
   /// Nil until the first `.prepared` event.
   public internal(set) var input: RunInput?
-  var isPaused = false
-  /// Whether the process submits the jobs; see `init(predictingWith:)`.
-  public internal(set) var isOpenEnded = false
-  /// Draining members that have not been told to leave yet, because training may still need them.
-  var leaving: Set<WorkerID> = []
-  /// Names of workers that were lost, or have not reconnected since the coordinator restarted. They
-  /// may return with all the state that they had.
-  var absentWorkers: Set<String>
-  /// Why workers have left, by name.
-  var departures: [String: Departure] = [:]
-  /// The last refusal of each name, until a worker of that name joins.
-  var refusals: [String: Refusal] = [:]
   /// Jobs of the current phase that are not created yet.
   var backlog = Backlog()
-  /// Names of the workers to which the next dispatch offers jobs.
-  var workersWantingJobs: Set<String> = []
-  /// Names of the members that may take jobs, sorted; nil if they have to be determined again.
-  var eligibleWorkers: [String]?
   var rates = RateMeter()
+  var truncatedAnswers = TruncatedAnswers()
   /// Why the run cannot continue. Once this is set, events have no effects.
   var failure: RunFailure?
   /// The store was rolled back and a new state machine has taken over: events have no effects.
   var isReplaced = false
-  /// When a worker that may return was last lost, or when the coordinator started.
-  var lastLossAt: Moment
   /// The state from the store, until `prepared` uses it.
   private var restored: RestoredRun?
 
@@ -62,45 +43,48 @@ public struct RunMachine: Sendable {
     self.settings = settings
     self.address = address
     self.restored = restored
-    clock = StallCompensatedClock(tickEvery: settings.timing.tickEvery, at: now)
-    registry = WorkerRegistry(
+    let registry = WorkerRegistry(
       revoked: revoked, kernelSet: settings.kernelSet, protocolVersion: settings.protocolVersion,
-      hasExternalEngine: settings.hasExternalEngine,
-      dependsOnKernels: settings.dependsOnKernels)
-    board = JobBoard(
+      hasExternalEngine: settings.hasExternalEngine, dependsOnKernels: settings.dependsOnKernels)
+    var board = JobBoard(
       created: max(restored.jobsCreated, restored.jobs.last?.job.id.number ?? 0),
       limits: settings.limits, timing: settings.timing)
     board.hasExternalEngine = settings.hasExternalEngine
     board.verification = settings.verification
-    lastLossAt = now
-    state = RunState(settings: settings, restored: restored)
-    absentWorkers = Set(restored.present).subtracting(revoked)
+    scheduler = Scheduler(
+      name: settings.run, registry: registry, board: board,
+      absent: Set(restored.present).subtracting(revoked), at: now)
+    state = RunState(
+      method: settings.method, prompts: settings.prompts, roles: settings.roles,
+      scores: settings.scores, answers: settings.answers, restored: restored)
   }
 
   /// Handles an event. Returns its effects; see `Effect` for the order in which to perform them.
   public mutating func handle(_ event: Event, at moment: Moment) -> [Effect] {
     if failure != nil || isReplaced { return [] }
     var effects = Effects()
-    if let stall = clock.advance(to: moment) { effects.note(.observerStalled(stall)) }
-    let now = clock.now
+    let now = scheduler.advance(to: moment, &effects)
     switch event {
     case .prepared(let input, let pool): prepared(input, pool, at: now, &effects)
     case .received(let message, let worker): received(message, from: worker, at: now, &effects)
-    case .disconnected(let worker): disconnected(worker, at: now, &effects)
-    case .tick: tick(at: now, &effects)
-    case .lookedUp(let asked, let found): board.lookedUp(asked, found: found, &effects)
+    case .disconnected(let worker): scheduler.disconnected(worker, at: now, &effects)
+    case .tick:
+      scheduler.tick(hasBacklog: !backlog.isEmpty, at: now, &effects)
+      rates.sample(
+        settled: scheduler.board.counts.settled, computed: scheduler.board.counts.accepted, at: now)
+    case .lookedUp(let asked, let found): scheduler.board.lookedUp(asked, found: found, &effects)
     case .recalled(let report, let worker, let accepted):
       // Endpoints may return different answers to the same request.
       if settings.hasExternalEngine { break }
-      board.recalled(report, from: worker, accepted, &effects)
+      scheduler.board.recalled(report, from: worker, accepted, &effects)
     case .datasetBuilt(let training, let dataset, let samples):
       datasetBuilt(training, dataset, samples: samples, at: now, &effects)
     case .manifestWritten(let id, let checkpoint):
       if training?.plan.training == id { training?.saved(checkpoint, &effects) }
     case .evaluationScored(let score): evaluationScored(score, &effects)
-    case .submitted(let request, let number): submit(request, number: number, &effects)
-    case .command(let command): perform(command, at: now, &effects)
+    case .command(let command): perform(command, &effects)
     }
+    tellTrainingOfDepartures(&effects)
     if effects.wrong.isEmpty { advance(at: now, &effects) }
     if !effects.wrong.isEmpty {
       excludeFaultyWorkers(&effects)
@@ -123,8 +107,13 @@ public struct RunMachine: Sendable {
       if failure != nil { return }
       moved = createMoreJobs(&effects) || endPhase(at: now, &effects)
     }
-    if !leaving.isEmpty { releaseDrainedWorkers(&effects) }
-    dispatch(at: now, &effects)
+    if !scheduler.leaving.isEmpty {
+      let training = state.trainingDone ? nil : training
+      scheduler.releaseDrainedWorkers(isRunOver: state.phase == .finished, &effects) {
+        training?.needs($0) == true
+      }
+    }
+    scheduler.dispatch(at: now, &effects)
   }
 
   private mutating func prepared(
@@ -137,7 +126,8 @@ public struct RunMachine: Sendable {
     guard self.input == nil, var restored else { return }
     self.input = input
     self.restored = nil
-    board.servers.expect(input.served + [ExternalFineTuning.model])
+    scheduler.knowsAllJobs = true
+    scheduler.board.servers.expect(input.served + [ExternalFineTuning.model])
     if !state.phase.hasPool, input.bootstrap == nil { importPool(pool, &effects) }
     if state.phase == .preparing { return }
     if state.phase == .bootstrapping {
@@ -145,8 +135,8 @@ public struct RunMachine: Sendable {
     }
     resume(restored, at: now, &effects)
     // Workers that have joined in the meantime report their state of these jobs.
-    for worker in registry.ids {
-      let assignments = board.assignments(of: worker)
+    for worker in scheduler.registry.ids {
+      let assignments = scheduler.board.assignments(of: worker)
       if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
     }
   }
@@ -156,95 +146,94 @@ public struct RunMachine: Sendable {
     effects.persist(.instructionsAdded(pool, iteration: 1))
   }
 
-  private mutating func tick(at now: Moment, _ effects: inout Effects) {
-    eligibleWorkers = nil
-    let judged = registry.judgeSilence(
-      at: now, timing: settings.timing, patience: clock.patience)
-    for (worker, silence) in judged.suspected {
-      effects.note(.suspected(worker, silence: silence))
-      board.clearAffinity(worker.name)
-    }
-    for (worker, departure) in judged.lost { leave(worker, departure, &effects) }
-    for (worker, count) in board.expire(at: now, &effects).sorted(by: { $0.key < $1.key }) {
-      holdBack(worker, missed: count, at: now)
-    }
-    speculate(at: now, &effects)
-    decideUnconfirmed(at: now, &effects)
-    rates.sample(settled: board.counts.settled, computed: board.counts.accepted, at: now)
-    workersWantingJobs.formUnion(registry.names)
-  }
-
-  /// At the end of a phase, gives late jobs to idle workers as well.
-  private mutating func speculate(at now: Moment, _ effects: inout Effects) {
-    guard !isPaused, backlog.isEmpty else { return }
-    let idle = registry.ids.filter { worker in
-      mayTakeJobs(worker.name, at: now) && board.heldCount(worker) == 0
-        && (registry[worker]?.capacity ?? 0) > 0
-    }
-    guard !idle.isEmpty else { return }
-    var late = board.late(at: now)[...]
-    for worker in idle {
-      guard let joined = registry[worker] else { continue }
-      var assignments: [Assignment] = []
-      // Each idle worker gets an equal share, the most overdue jobs first.
-      let share = max(1, late.count / idle.count)
-      var passed: [JobID] = []
-      while assignments.count < min(share, joined.capacity), let id = late.popFirst() {
-        if let twin = board.speculate(id, on: worker, at: now, &effects) {
-          assignments.append(twin)
-        } else {
-          passed.append(id)
-        }
-      }
-      late = passed + late
-      if !assignments.isEmpty { effects.send(worker, .assign(assignments)) }
-    }
-  }
-
-  /// Hands out jobs to all workers that can take some, in equal shares if there are few.
-  private mutating func dispatch(at now: Moment, _ effects: inout Effects) {
-    guard !isPaused, !board.open.isEmpty, !workersWantingJobs.isEmpty else { return }
-    let eligibleWorkers = eligibleWorkers ?? registry.names.filter { mayTakeJobs($0, at: now) }
-    self.eligibleWorkers = eligibleWorkers
-    guard !eligibleWorkers.isEmpty else { return }
-    let share = max(1, (board.open.count + board.counts.leased) / eligibleWorkers.count)
-    for name in workersWantingJobs.sorted() where mayTakeJobs(name, at: now) && !board.open.isEmpty
-    {
-      guard let joined = registry.workers[name] else { continue }
-      let holds = board.heldCount(joined.id)
-      // An endpoint takes as many jobs as it can handle, and no other worker could take the rest.
-      let most =
-        joined.hello.served.isEmpty ? min(settings.limits.heldJobsMax, share) : joined.capacity
-      let wanted = min(joined.capacity, most) - holds
-      let assignments =
-        wanted > 0
-        ? board.lease(to: joined, count: wanted, workers: eligibleWorkers, at: now, &effects) : []
-      // It is full, or no job suits it: skip it until its next message or the next tick.
-      if assignments.count >= wanted || assignments.isEmpty { workersWantingJobs.remove(name) }
-      guard let last = assignments.last else { continue }
-      registry.update(joined.id) { $0.lastModel = last.request.model }
-      effects.send(joined.id, .assign(assignments))
-    }
-  }
-
   /// The role of the model that runs an open job.
-  public func role(of job: JobID) -> ModelRole? { board.entries[job]?.job.purpose.role }
+  public func role(of job: JobID) -> ModelRole? { scheduler.board.entries[job]?.job.purpose.role }
 
-  func mayTakeJobs(_ name: String, at now: Moment) -> Bool {
-    guard let joined = registry.workers[name] else { return false }
-    return joined.health == .alive && !joined.draining && joined.heldBackUntil <= now
+  // MARK: - Workers and operators
+
+  /// The scheduler sees every message first; training gets those of members.
+  private mutating func received(
+    _ message: WorkerMessage, from worker: WorkerID, at now: Moment, _ effects: inout Effects
+  ) {
+    guard scheduler.receive(message, from: worker, at: now, &effects) else { return }
+    tellTrainingOfDepartures(&effects)
+    switch message {
+    case .reports, .goodbye: break
+    case .hello(var hello):
+      hello.worker = worker
+      if hello.served.isEmpty { training?.joined(worker, hello, at: now, &effects) }
+    case .heartbeat(let heartbeat):
+      training?.heard(heartbeat, of: worker, at: now, &effects)
+      if let id = heartbeat.training, training?.plan.training != id, state.isOver(id) {
+        effects.send(worker, .endTraining(id))
+      }
+    case .leaving: training?.drain(worker)
+    case .trainingStatus(let id, let trainingStatus):
+      trainingHears(id, from: worker, &effects) {
+        $0.heard(trainingStatus, of: worker, at: now, &$1)
+      }
+    case .vote(let vote):
+      trainingHears(vote.training, from: worker, &effects) { $0.heard(vote, of: worker, &$1) }
+    case .shardSaved(let id, let step, let saved):
+      trainingHears(id, from: worker, &effects) {
+        $0.heard(saved, step: step, of: worker, at: now, &$1)
+      }
+    case .exported(let export):
+      trainingHears(export.training, from: worker, &effects) {
+        $0.heard(export, of: worker, at: now, &$1)
+      }
+    case .unreachable(let id, let peers):
+      trainingHears(id, from: worker, &effects) {
+        $0.heard(unreachable: peers, from: worker, at: now, &$1)
+      }
+    }
   }
 
-  /// A worker that never confirms its jobs may not be receiving our messages, so it is given jobs
-  /// at growing intervals only.
-  private mutating func holdBack(_ worker: WorkerID, missed: Int, at now: Moment) {
-    let timing = settings.timing
-    eligibleWorkers = nil
-    board.clearAffinity(worker.name)
-    registry.update(worker) { joined in
-      joined.missedLeases += missed
-      let doublings = min(joined.missedLeases, 5)
-      joined.heldBackUntil = now + timing.heartbeatEvery * (1 << doublings)
+  /// Forwards a message to the active training run. If the message is about a finished one, the
+  /// worker is told to end it.
+  private mutating func trainingHears(
+    _ id: TrainingID, from worker: WorkerID, _ effects: inout Effects,
+    _ hear: (inout TrainingMachine, inout Effects) -> Void
+  ) {
+    if var present = training, present.plan.training == id {
+      // Set to nil meanwhile, so that its dictionaries are changed in place and not copied.
+      training = nil
+      hear(&present, &effects)
+      training = present
+    } else if state.isOver(id) {
+      effects.send(worker, .endTraining(id))
     }
+  }
+
+  private mutating func tellTrainingOfDepartures(_ effects: inout Effects) {
+    for worker in effects.departed { training?.left(worker) }
+    effects.departed = []
+  }
+
+  private mutating func perform(_ command: Command, _ effects: inout Effects) {
+    scheduler.perform(command, &effects)
+    switch command {
+    case .pause, .resume, .revoke: break
+    case .drain(let name):
+      if let worker = scheduler.registry.workers[name]?.id { training?.drain(worker) }
+    case .unrevoke(let name):
+      memberRecords[name] = nil
+      training?.records[name] = nil
+    }
+  }
+
+  /// Excludes faulty workers. The store discards their results and rolls back, and a new state
+  /// machine resumes from there.
+  private mutating func excludeFaultyWorkers(_ effects: inout Effects) {
+    var named: Set<String> = []
+    for faulty in effects.wrong where named.insert(faulty.name).inserted {
+      effects.note(.corruptsResults(faulty))
+      effects.persist(.distrusted(worker: faulty.name))
+      guard let worker = scheduler.registry.workers[faulty.name]?.id else { continue }
+      effects.send(worker, .refused(.revoked))
+      scheduler.leave(worker, .corruptedResults, &effects)
+    }
+    effects.list.append(.request(.startAgain))
+    isReplaced = true
   }
 }

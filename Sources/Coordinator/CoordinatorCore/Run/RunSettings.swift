@@ -1,4 +1,3 @@
-public import ChatTemplates
 public import Distillation
 public import Domain
 
@@ -8,20 +7,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var run: String
   public var method: Method
   public var prompts: PromptSet
-  /// Prompt formats of the teacher, which is also judge and augmentor, and of the student.
-  public var teacherTemplate: ChatTemplate
-  public var studentTemplate: ChatTemplate
-  /// Prompt formats of the judge and the augmentor, if they are separate models; nil: the
-  /// teacher's.
-  public var judgeFormat: ModelFormat?
-  public var augmentorFormat: ModelFormat?
-  public var teacherPrecision = Precision.f32
-  public var studentPrecision = Precision.f32
-  /// Sampling by role; the seed follows from `method.seed` and the job's purpose.
-  public var teacher: RoleSampling
-  public var student: RoleSampling
-  public var judge: RoleSampling
-  public var augmentor: RoleSampling
+  public var roles: Roles
   /// The recipe for projector pretraining. `seed` is replaced by `Seeds.training`, as in
   /// `finetune`.
   public var pretrain: TrainingRecipe
@@ -49,8 +35,6 @@ public struct RunSettings: Hashable, Codable, Sendable {
   /// training.
   public var fineTuningCommand: String?
   public var answers = AnswerSource.teacher
-  /// Set if the run has one prompt for all images.
-  public var task: TaskPrompts?
   /// The fewest steps of each training run; see `TrainingRecipe.extended`.
   public var minPretrainSteps: Int?
   public var minFinetuneSteps: Int?
@@ -58,9 +42,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
   static let badRecordsMin = 10
 
   public init(
-    run: String, method: Method = Method(), prompts: PromptSet,
-    teacherTemplate: ChatTemplate, studentTemplate: ChatTemplate,
-    teacher: RoleSampling, student: RoleSampling, judge: RoleSampling, augmentor: RoleSampling,
+    run: String, method: Method = Method(), prompts: PromptSet, roles: Roles,
     pretrain: TrainingRecipe, finetune: TrainingRecipe, kernelSet: String? = nil,
     reuse: Bool = true,
     timing: Timing = Timing(), limits: Limits = Limits()
@@ -68,12 +50,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
     self.run = run
     self.method = method
     self.prompts = prompts
-    self.teacherTemplate = teacherTemplate
-    self.studentTemplate = studentTemplate
-    self.teacher = teacher
-    self.student = student
-    self.judge = judge
-    self.augmentor = augmentor
+    self.roles = roles
     self.pretrain = pretrain
     self.finetune = finetune
     self.kernelSet = kernelSet
@@ -87,10 +64,8 @@ extension RunSettings {
   /// Whether all numbers are in a valid range. Those from `cluster.yaml` are, but a journal is
   /// untrusted input.
   public var isSound: Bool {
-    let roles = [teacher, student, judge, augmentor]
-    let prompts = task.map { [$0.teacher, $0.untrained, $0.student] } ?? []
-    return [pretrain, finetune].allSatisfy(\.isSound) && timing.isSound && limits.isSound
-      && (roles.map(\.maxTokens) + prompts.map(\.maxTokens)).allSatisfy(ClosedRange.tokens.contains)
+    [pretrain, finetune].allSatisfy(\.isSound) && timing.isSound && limits.isSound
+      && ModelRole.allCases.allSatisfy { ClosedRange.tokens.contains(roles[$0].sampling.maxTokens) }
       && ClosedRange.iterations.contains(method.iterations)
       && [method.judgeAttempts, method.turnsMax].allSatisfy(ClosedRange.attempts.contains)
       && ClosedRange.counts.contains(method.instructionCharactersMax)
@@ -123,40 +98,6 @@ extension Limits {
       heldJobsMax, askedAheadMax, failedWorkersMax, failuresMax, lostWithMax, lostAloneMax,
       attemptsMax,
     ].allSatisfy(ClosedRange.counts.contains)
-  }
-}
-
-/// How prompts are formatted for a model.
-public struct ModelFormat: Hashable, Codable, Sendable {
-  public var template: ChatTemplate
-  public var precision: Precision
-  public init(_ template: ChatTemplate, _ precision: Precision) {
-    self.template = template
-    self.precision = precision
-  }
-}
-
-extension RunSettings {
-  func format(of role: ModelRole) -> ModelFormat {
-    let teacher = ModelFormat(teacherTemplate, teacherPrecision)
-    return switch role {
-    case .teacher: teacher
-    case .judge: judgeFormat ?? teacher
-    case .augmentor: augmentorFormat ?? teacher
-    case .student: ModelFormat(studentTemplate, studentPrecision)
-    }
-  }
-}
-
-/// Sampling parameters of one role.
-public struct RoleSampling: Hashable, Codable, Sendable {
-  public var temperature: Double
-  public var topP: Double
-  public var maxTokens: Int
-  public init(temperature: Double, topP: Double = 1, maxTokens: Int) {
-    self.temperature = temperature
-    self.topP = topP
-    self.maxTokens = maxTokens
   }
 }
 
@@ -229,87 +170,4 @@ public struct Limits: Hashable, Codable, Sendable {
   public var attemptsMax: Int = 64
 
   public init() {}
-}
-
-/// Models and data of a run, read and stored by the process.
-public struct RunInput: Hashable, Codable, Sendable {
-  public var teacher: Digest
-  /// The student before projector pretraining.
-  public var student: Digest
-  /// Whether there are captions or an `encoderTeacher`; otherwise pretraining is skipped.
-  public var hasPretraining: Bool
-  public var evaluationSets: [EvaluationQuestions]
-  /// The validation set, taken from the user's own instructions; nil if there is none.
-  public var validation: Int?
-  /// Images that no instruction uses yet, available for new instructions.
-  public var freshImages: [Digest]?
-  /// Judge and augmentor, if they are not the teacher.
-  public var judge: Digest?
-  public var augmentor: Digest?
-  /// The model whose image tokens the student learns in pretraining, instead of captions.
-  public var encoderTeacher: Digest?
-  /// Models that are served by endpoints.
-  public var served: [Digest] = []
-  /// The first instructions that the teacher has to generate; nil once the run has instructions.
-  public var bootstrap: BootstrapPlan?
-  /// Nil if the run has no limit on requests.
-  public var requestPlan: RequestPlan?
-
-  /// Whether the numbers are in a valid range; a journal is untrusted input.
-  public var isSound: Bool {
-    BootstrapPlan.perImageRange.contains(bootstrap?.perImage ?? 1)
-      && (0...1 << 32).contains(requestPlan?.perIteration ?? 0)
-  }
-
-  /// The model that has this role for the whole run; nil for the student.
-  func fixedModel(_ role: ModelRole) -> Digest? {
-    switch role {
-    case .teacher: teacher
-    case .judge: judge ?? teacher
-    case .augmentor: augmentor ?? teacher
-    case .student: nil
-    }
-  }
-
-  public init(
-    teacher: Digest, student: Digest, hasPretraining: Bool, evaluationSets: [EvaluationQuestions]
-  ) {
-    self.teacher = teacher
-    self.student = student
-    self.hasPretraining = hasPretraining
-    self.evaluationSets = evaluationSets
-  }
-}
-
-/// An evaluation set: questions with known answers, formatted as prompts.
-public struct EvaluationQuestions: Hashable, Codable, Sendable {
-  public var name: String
-  public var items: [EvaluationQuestion]
-  /// The same questions as the teacher is asked them; nil if its wording is the student's.
-  public var teacherItems: [EvaluationQuestion]?
-  public var sampling: RoleSampling
-  public init(name: String, items: [EvaluationQuestion], sampling: RoleSampling) {
-    self.name = name
-    self.items = items
-    self.sampling = sampling
-  }
-}
-
-public struct EvaluationQuestion: Hashable, Codable, Sendable {
-  public var messages: [Message<Digest>]
-  /// Prefilled at the start of the answer.
-  public var answerPrefix: String?
-  /// The answer is the most likely of these; nil: free-form generation.
-  public var choices: [String]?
-
-  public var images: [Digest] { messages.flatMap(\.images) }
-  /// As `Instruction.text`.
-  public var text: String { messages.question }
-
-  /// The question with an instruction's prompt.
-  public init(_ instruction: Instruction) { messages = instruction.messages }
-
-  public init(images: [Digest], text: String, answerPrefix: String? = nil) {
-    (messages, self.answerPrefix) = ([.user(text, images: images)], answerPrefix)
-  }
 }

@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 
 /// Numbers that describe a machine's state. They are equal for two machines that have handled the
@@ -35,14 +36,15 @@ extension RunMachine {
   /// - Parameter effects: the hash of all effects since this machine was made.
   public func fingerprint(effects: EffectsHash) -> StateFingerprint {
     let (phase, iteration) = state.phase.numbers
-    let counts = board.counts
+    let counts = scheduler.board.counts
     var workers = EffectsHash()
-    for worker in registry.ids { workers.combine(0, worker.incarnation) }
+    for worker in scheduler.registry.ids { workers.combine(0, worker.incarnation) }
     let small = [
-      phase, iteration, isPaused ? 1 : 0, Int(board.created), counts.unsettled, counts.waiting,
+      phase, iteration, scheduler.isPaused ? 1 : 0, Int(scheduler.board.created), counts.unsettled,
+      counts.waiting,
       counts.leased, counts.settled, counts.accepted, counts.reused, counts.failures,
       counts.quarantined, counts.reassigned, counts.speculated, counts.duplicatesCompared,
-      counts.duplicatesDiffering, backlog.count, registry.names.count,
+      counts.duplicatesDiffering, backlog.count, scheduler.registry.names.count,
     ]
     let training = [
       UInt64(training?.participants.count ?? 0), training?.attempt ?? 0,
@@ -158,7 +160,6 @@ public struct EffectsHash: Hashable, Sendable {
     case .finish: combine(64)
     case .fail: combine(66)
     case .startAgain: combine(67)
-    case .deliver(let number, _): combine(69, 0, number)
     case .importInstructions(let decisions): combine(68, 0, decisions.count)
     }
   }

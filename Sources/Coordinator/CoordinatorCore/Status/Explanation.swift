@@ -160,34 +160,37 @@ extension RunMachine {
   }
 
   private func explain(_ job: JobID) -> Explanation {
-    .job(job, reason(of: job), kind: board.entries[job]?.job.purpose)
+    .job(job, scheduler.reason(of: job), kind: scheduler.board.entries[job]?.job.purpose)
   }
 
   private func explain(_ question: InstructionID) -> Explanation {
-    let jobs = board.entries.values.lazy.map(\.job).filter { $0.purpose.question == question }
+    let jobs = scheduler.board.entries.values.lazy.map(\.job).filter {
+      $0.purpose.question == question
+    }
     return jobs.map(\.id).min().map(explain) ?? .quietQuestion(question, state.phase)
   }
 
   private var phaseReasons: [PhaseReason] {
     if let failure { return [.aborted(failure)] }
-    guard input != nil, !state.isAwaitingPool else { return [.inputNotRead] }
+    guard let input, !state.isAwaitingPool else { return [.inputNotRead] }
     if state.phase == .finished {
-      return [
-        .finished(
-          settings.method.completion(
-            after: state.begunIterations, loopState))
-      ]
+      return [.finished(input.recipe.completion(of: input, in: state))]
     }
     var reasons: [PhaseReason] = []
-    if isPaused { reasons.append(.paused) }
-    if registry.names.isEmpty { reasons.append(.noWorkers) }
+    if scheduler.isPaused { reasons.append(.paused) }
+    if scheduler.registry.names.isEmpty { reasons.append(.noWorkers) }
     if let dataset = state.awaitingDataset { reasons.append(.dataset(dataset)) }
     if let training { reasons.append(.training(training.plan.training, training.activity)) }
-    if board.counts.unsettled > 0 || !backlog.isEmpty {
-      reasons.append(.jobs(waiting: board.open.count + backlog.count, leased: board.counts.leased))
+    if scheduler.board.counts.unsettled > 0 || !backlog.isEmpty {
+      reasons.append(
+        .jobs(
+          waiting: scheduler.board.open.count + backlog.count, leased: scheduler.board.counts.leased
+        ))
     }
-    if case .fineTuning = state.phase, !board.open.isEmpty,
-      !registry.names.contains(where: { board.servers.mayCompute(ExternalFineTuning.model, $0) })
+    if case .fineTuning = state.phase, !scheduler.board.open.isEmpty,
+      !scheduler.registry.names.contains(where: {
+        scheduler.board.servers.mayCompute(ExternalFineTuning.model, $0)
+      })
     {
       reasons.append(.noTrainer)
     }
@@ -195,7 +198,43 @@ extension RunMachine {
     return reasons + troubles.map { .trouble($0) }
   }
 
-  private func reason(of job: JobID) -> JobReason {
+  func reason(ofWorker name: String) -> WorkerReason {
+    if scheduler.registry.revoked.contains(name) { return .revoked }
+    guard let member = scheduler.registry.workers[name] else {
+      return scheduler.departures[name].map { .left($0) } ?? .unknown
+    }
+    let holding = scheduler.board.heldCount(member.id)
+    let now = scheduler.clock.now
+    if let cut = member.disconnectedAt { return .disconnected(now - cut) }
+    if member.health == .suspect { return .silent(now - member.heardAt) }
+    if member.draining { return .draining(holding: holding) }
+    if let training, !state.trainingDone {
+      let participant = training.participants[member.id]
+      // A worker that was late or failed has no pace until it is measured again.
+      let why = participant?.pace == nil ? "it was late or failed" : "others are faster without it"
+      let record = training.record(of: member.id)
+      let suspension = record.suspendedUntil.flatMap { end in
+        end > now ? "\(text(of: end - now)): \(why)" : nil
+      }
+      return .training(
+        training.plan.training, participant?.trainingStatus, suspension: suspension,
+        excluded: record.isExcluded,
+        unreachable: training.brokenLinks(of: member.id))
+    }
+    if scheduler.isPaused { return .paused }
+    if member.heldBackUntil > now { return .heldBack(member.heldBackUntil - now) }
+    if holding > 0 {
+      return holding >= member.capacity ? .noCredit(holding: holding) : .working(holding: holding)
+    }
+    if member.capacity == 0 { return .noCredit(holding: 0) }
+    let isAvoided = scheduler.board.workersToAvoid(at: now).values.contains { $0.contains(name) }
+    return isAvoided && !scheduler.board.open.isEmpty
+      ? .avoided(waiting: scheduler.board.open.count) : .nothingToDo
+  }
+}
+
+extension Scheduler {
+  fileprivate func reason(of job: JobID) -> JobReason {
     guard let entry = board.entries[job] else {
       return (1...max(1, board.created)).contains(job.number) ? .ended : .unknown
     }
@@ -238,38 +277,5 @@ extension RunMachine {
     case .following(let other): return .following(other)
     case .quarantined(let reason): return .quarantined(reason)
     }
-  }
-
-  func reason(ofWorker name: String) -> WorkerReason {
-    if registry.revoked.contains(name) { return .revoked }
-    guard let member = registry.workers[name] else {
-      return departures[name].map { .left($0) } ?? .unknown
-    }
-    let holding = board.heldCount(member.id)
-    let now = clock.now
-    if let cut = member.disconnectedAt { return .disconnected(now - cut) }
-    if member.health == .suspect { return .silent(now - member.heardAt) }
-    if member.draining { return .draining(holding: holding) }
-    if let training, !state.trainingDone {
-      let participant = training.participants[member.id]
-      // A worker that was late or failed has no pace until it is measured again.
-      let why = participant?.pace == nil ? "it was late or failed" : "others are faster without it"
-      let record = training.record(of: member.id)
-      let suspension = record.suspendedUntil.flatMap { end in
-        end > now ? "\(text(of: end - now)): \(why)" : nil
-      }
-      return .training(
-        training.plan.training, participant?.trainingStatus, suspension: suspension,
-        excluded: record.isExcluded,
-        unreachable: training.brokenLinks(of: member.id))
-    }
-    if isPaused { return .paused }
-    if member.heldBackUntil > now { return .heldBack(member.heldBackUntil - now) }
-    if holding > 0 {
-      return holding >= member.capacity ? .noCredit(holding: holding) : .working(holding: holding)
-    }
-    if member.capacity == 0 { return .noCredit(holding: 0) }
-    let isAvoided = board.workersToAvoid(at: now).values.contains { $0.contains(name) }
-    return isAvoided && !board.open.isEmpty ? .avoided(waiting: board.open.count) : .nothingToDo
   }
 }

@@ -1,11 +1,6 @@
 import Distillation
 public import Domain
 
-public struct AssessmentCounts: Hashable, Sendable {
-  public var judged = 0
-  public var difficult = 0
-}
-
 public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
   case waiting(QuorumWait)
   /// `awaited`: members that have not voted yet. `patience`: the time limit of the step, from its
@@ -29,20 +24,22 @@ public enum TrainingActivity: Hashable, Sendable, CustomStringConvertible {
 extension RunMachine {
   public var phase: RunPhase { state.phase }
   /// Results that workers have sent since the coordinator started.
-  public var acceptedResults: Int { board.counts.accepted }
+  public var acceptedResults: Int { scheduler.board.counts.accepted }
 
   /// The state machine's part of the status; `ClusterLoop.status` adds the rest.
   public func status(at moment: Moment) -> StatusReport {
-    let (rate, jobs) = (rates.perSecond, board.counts)
-    let away = departures.filter { registry.workers[$0.key] == nil }.sorted { $0.key < $1.key }
+    let (rate, jobs) = (rates.perSecond, scheduler.board.counts)
+    let away = scheduler.departures.filter { scheduler.registry.workers[$0.key] == nil }.sorted {
+      $0.key < $1.key
+    }
     return StatusReport(
       run: settings.run, phase: state.phase.name, iterations: settings.method.iterations,
-      paused: isPaused,
+      paused: scheduler.isPaused,
       jobs: StatusReport.Jobs(
         waiting: jobs.waiting + backlog.count + judgementsToCome, leased: jobs.leased,
         done: jobs.settled, quarantined: jobs.quarantined, speculated: jobs.speculated,
         reassigned: jobs.reassigned),
-      jobsPerSecond: rate, etaSeconds: isPaused ? nil : remaining(rate)?.inSeconds,
+      jobsPerSecond: rate, etaSeconds: scheduler.isPaused ? nil : remaining(rate)?.inSeconds,
       tuningPool: state.pools.tuning.count, cachePool: state.pools.cache.count,
       judged: state.assessmentCounts.judged, difficult: state.assessmentCounts.difficult,
       training: training?.status, workers: workers,
@@ -54,7 +51,7 @@ extension RunMachine {
 
   private var workers: [StatusReport.Worker] {
     let speeds = speeds
-    return registry.names.compactMap { registry.workers[$0] }.map { worker in
+    return scheduler.registry.names.compactMap { scheduler.registry.workers[$0] }.map { worker in
       var doing = [reason(ofWorker: worker.id.name).description, worker.activity]
       if let speed = speeds[worker.id], speed < 0.5 {
         doing.append("computes \(rounded(1 / speed, 1)) times slower than the others")
@@ -62,8 +59,9 @@ extension RunMachine {
       return StatusReport.Worker(
         name: worker.id.name, incarnation: String(worker.id.incarnation, radix: 16),
         health: worker.draining ? "draining" : worker.health == .alive ? "alive" : "suspect",
-        silentSeconds: (clock.now - worker.heardAt).inSeconds, threads: worker.hello.threads,
-        holding: board.heldCount(worker.id), accepted: worker.accepted,
+        silentSeconds: (scheduler.clock.now - worker.heardAt).inSeconds,
+        threads: worker.hello.threads,
+        holding: scheduler.board.heldCount(worker.id), accepted: worker.accepted,
         busySeconds: Double(worker.busyMilliseconds) / 1000, memoryBytes: worker.hello.memoryBytes,
         doing: doing.filter { !$0.isEmpty }.joined(separator: "; "),
         speed: speeds[worker.id].map { rounded($0, 2) })
@@ -77,10 +75,10 @@ extension RunMachine {
     if let training, !state.trainingDone {
       groups = [training.participants.compactMapValues(\.pace)]
     } else {
-      let members = registry.workers.values.filter { $0.lastModel != nil }
+      let members = scheduler.registry.workers.values.filter { $0.lastModel != nil }
       groups = Dictionary(grouping: members, by: \.lastModel).map { model, members in
         let times = members.map { member in
-          (member.id, model.flatMap { board.usualPerToken(of: $0, on: member.id.name) })
+          (member.id, model.flatMap { scheduler.board.usualPerToken(of: $0, on: member.id.name) })
         }
         return Dictionary(times, uniquingKeysWith: { $1 }).compactMapValues { $0?.inSeconds }
       }
@@ -101,13 +99,14 @@ extension RunMachine {
       }
     }
     guard let rate, rate > 0 else { return nil }
-    return .seconds(Double(board.counts.unsettled + backlog.count + judgementsToCome) / rate)
+    return .seconds(
+      Double(scheduler.board.counts.unsettled + backlog.count + judgementsToCome) / rate)
   }
 
   /// Each pending student answer will be judged in both orders.
   private var judgementsToCome: Int {
     guard case .assessing = state.phase, state.scores != .agreement else { return 0 }
-    let answers = board.entries.values.count { entry in
+    let answers = scheduler.board.entries.values.count { entry in
       guard case .studentAnswer = entry.job.purpose else { return false }
       if case .quarantined = entry.state { return false }
       return true

@@ -30,6 +30,7 @@ func text(of kind: JobKind) -> String {
   case .judgeCheck: "a test of the judge"
   case .candidate: "the student's answer to a candidate"
   case .evaluation: "an evaluation"
+  case .prediction: "a prediction"
   case .fineTuning: "a fine-tuning job"
   }
 }

@@ -42,9 +42,10 @@ extension RunMachine {
     guard case .reports(let reports) = message else {
       return training?.awaitedUpload(with: message, from: worker)
     }
-    for report in reports where board.entries[report.job]?.job.purpose.isFineTuning == true {
+    for report in reports
+    where scheduler.board.entries[report.job]?.job.purpose.isFineTuning == true {
       guard let student = report.outcome.student,
-        board.leases(of: report.job).contains(where: { $0.worker == worker })
+        scheduler.board.leases(of: report.job).contains(where: { $0.worker == worker })
       else { continue }
       return .student(student)
     }

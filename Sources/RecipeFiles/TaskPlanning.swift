@@ -1,5 +1,4 @@
-import ChatTemplates
-import CoordinatorCore
+import CoordinatorRuntime
 import Datasets
 import Distillation
 import Domain
@@ -16,8 +15,8 @@ import Tasks
 /// What a task's run decides when it starts.
 struct TaskPlan: Codable, Sendable {
   var split: TaskSplit
-  /// The generated images that measure a model's bias; empty if there is no calibration.
-  var calibration: [Digest]
+  /// The generated images that measure a model's prior; empty if choices are not corrected.
+  var priorImages: [Digest]
   /// From an earlier run, for the case that this one has only stored answers.
   var teacherSpeed: Verdict.Speed?
   /// The longer side, in pixels, that nine in ten of the sampled images do not exceed.
@@ -25,24 +24,21 @@ struct TaskPlan: Codable, Sendable {
   /// See `Verdict.lookalikeImages`.
   var lookalikes: Int?
 
-  /// The images of the validation phase, in the order of its items.
-  var evaluated: [Digest] { split.evaluation.map(\.digest) + calibration }
+  /// The facts with the plan of this run, and of the run that it follows.
+  static let fact = "task"
+  static let previousFact = "previous_task"
+
+  private enum CodingKeys: String, CodingKey {
+    case split, lookalikes
+    case priorImages = "prior_images"
+    case teacherSpeed = "teacher_speed"
+    case imageSide = "image_side"
+  }
 }
 
 extension RunStore {
-  /// Imports the results of another run. If that has a task, this run keeps its validation images.
-  func inherit(from other: String, _ log: Logger) throws {
-    let count = try importResults(from: other)
-    log.info("imported \(count) results from \(other)")
-    guard try phase() == .preparing,
-      var plan: TaskPlan = try RunStore(reading: other).largeValue(Fact.task)
-    else { return }
-    let report = FileManager.default.contents(atPath: RunFolder(path: other).report)
-      .flatMap { try? RunReport.decoder().decode(RunReport.self, from: $0) }
-    plan.split = try RunStore(reading: other).split(of: plan)
-    plan.teacherSpeed = report?.verdict?.teacher
-    try setLargeValue(Fact.previousTask, plan)
-  }
+  /// Nil until the run is planned.
+  func taskPlan() throws -> TaskPlan? { try largeValue(TaskPlan.fact) }
 
   /// The plan's split, with the candidates that have been selected up to this iteration.
   func split(of plan: TaskPlan, upTo last: Int = .max) throws -> TaskSplit {
@@ -61,20 +57,21 @@ extension Preparation {
   private static let trainingImages = (min: 12, few: 100)
 
   /// The pool of a task: one instruction for each training image, with its label as the reference.
-  func readPool(of task: TaskSettings, for models: [(CheckedModel, ChatTemplate)]) throws
+  func readImages(_ io: TaskIO, for models: PromptedModels) throws
     -> ImportedPool
   {
     for (model, _) in models { try model.requireVision() }
+    let task = io.task
     var skipped = SkippedRecords(phase: Self.imageFolderTitle)
     let plan: TaskPlan
-    if try store.phase().hasPool, let kept: TaskPlan = try store.largeValue(Fact.task) {
+    if try store.phase().hasPool, let kept = try store.taskPlan() {
       plan = kept
       // The inventory was lost.
       let items = kept.split.evaluation + kept.split.training + (kept.split.candidates ?? [])
       _ = fileDigests.digests(ofImages: items.map(\.name), in: imageFolder(of: task))
     } else {
-      plan = try makePlan(task, skipping: &skipped)
-      try store.setLargeValue(Fact.task, plan)
+      plan = try makePlan(io, skipping: &skipped)
+      try store.setLargeValue(TaskPlan.fact, plan)
     }
     try fileDigests.save()
     func draft(_ image: Digest, name: String = "", label: String? = nil) -> InstructionDraft {
@@ -88,8 +85,8 @@ extension Preparation {
     }
     let candidates = (plan.split.candidates ?? []).map { draft($0.digest, name: $0.name) }
     return ImportedPool(
-      instructions: Pools(imported: drafts).cache, validation: plan.evaluated.map { draft($0) },
-      total: plan.split.images, skipped: skipped,
+      Pools(imported: drafts).cache, validation: io.recipe(plan).validationImages.map { draft($0) },
+      source: (settings.data.images, plan.split.images), skipped: skipped,
       plan: plan.split.perIteration.map { RequestPlan(perIteration: $0, candidates: candidates) })
   }
 
@@ -99,28 +96,30 @@ extension Preparation {
       settings.data.images, roots: settings.reading.imageRoots + task.labels.map(labelFolder))
   }
 
-  private func makePlan(_ task: TaskSettings, skipping skipped: inout SkippedRecords) throws
+  private func makePlan(_ io: TaskIO, skipping skipped: inout SkippedRecords) throws
     -> TaskPlan
   {
+    let (task, prompt) = (io.task, io.teacherPrompt)
     let listing = try ImageListing(folder: settings.data.images)
-    let previous: TaskPlan? = try store.largeValue(Fact.previousTask)
+    let previous: TaskPlan? = try store.largeValue(TaskPlan.previousFact)
     let teacher =
       try settings.endpoints[.teacher]?.digest ?? model(settings.models.teacher, .teacher).1
-    let calibration =
+    let priorImages =
       task.calibrates && task.definition.choices != nil
-      ? try (0..<calibrationImageCount).map { try store.blobs.put(calibrationImage($0).png()) } : []
+      ? try (0..<priorImageCount).map { try store.blobs.put(priorImage($0).png()) } : []
     // Answers from a preview are paid for by this run, so they must not make its sample larger.
-    let known = Set(previous.map { $0.evaluated + $0.split.training.map(\.digest) } ?? [])
+    let known = Set(
+      previous.map { io.recipe($0).validationImages + $0.split.training.map(\.digest) } ?? [])
     func isAnswered(_ image: Digest) throws -> Bool {
-      guard known.contains(image), let prompt = run.task?.teacher else { return false }
+      guard known.contains(image) else { return false }
       let address = Digest(of: .generation(prompt.request(about: image, to: teacher)))
       return try !store.results(for: [address]).isEmpty
     }
-    let calibrating = try calibration.count { try !isAnswered($0) }
+    let forPrior = try priorImages.count { try !isAnswered($0) }
     var (problems, sides) = ([DataProblem.Kind](), [Int]())
     var sampler = TaskSampler(
       names: listing.images.map(\.text),
-      requestsMax: task.maxTeacherRequests - settings.spareTeacherRequests - calibrating,
+      requestsMax: task.maxTeacherRequests - settings.spareTeacherRequests - forPrior,
       seed: settings.method.seed
     ) { names in
       try contents(of: names, in: imageFolder(of: task)).map { result in
@@ -140,7 +139,7 @@ extension Preparation {
     progress.begin("reading images", unit: "images")
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
-    split.requests += calibrating
+    split.requests += forPrior
     for problem in problems { skipped.add(DataProblem(file: settings.data.images, problem)) }
     skipped.add(sampler.excluded, in: settings.data.images)
     skipped.add(listing, in: settings.data.images)
@@ -164,7 +163,7 @@ extension Preparation {
     let isSameTeacher = try known.contains(where: isAnswered)
     let teacherSpeed = isSameTeacher ? previous?.teacherSpeed : nil
     return TaskPlan(
-      split: split, calibration: calibration, teacherSpeed: teacherSpeed,
+      split: split, priorImages: priorImages, teacherSpeed: teacherSpeed,
       imageSide: sides.sorted().dropLast(sides.count / 10).last,
       lookalikes: sampler.lookalikes > 0 && !task.groupsByFolder ? sampler.lookalikes : nil)
   }
@@ -272,12 +271,6 @@ extension Preparation {
 }
 
 extension SkippedRecords {
-  mutating func add(_ listing: ImageListing, in folder: String) {
-    for (reason, files) in listing.skipped.sorted(by: { $0.key < $1.key }) {
-      for file in files { add(file: folder + "/" + file.text, topic: reason, reason: reason) }
-    }
-  }
-
   fileprivate mutating func add(
     _ excluded: [(name: String, reason: TaskSampler.Exclusion)], in folder: String
   ) {

@@ -1,3 +1,4 @@
+import CoordinatorRuntime
 import Datasets
 import Domain
 import Foundation

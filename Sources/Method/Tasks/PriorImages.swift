@@ -2,12 +2,12 @@ public import Formats
 import ModelTypes
 
 /// How many images `Choices.prior(from:)` averages over.
-public let calibrationImageCount = 16
+public let priorImageCount = 16
 
 /// A generated image that shows nothing; the same for a given number on every machine.
 ///
 /// A model reads something into each kind, such as balls into discs, so the kinds are mixed.
-public func calibrationImage(_ number: Int) -> Image {
+public func priorImage(_ number: Int) -> Image {
   var painter = Painter(random: SeededRandom(seed: UInt64(number), "calibration image"))
   let values =
     switch number % 8 {

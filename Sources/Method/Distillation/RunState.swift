@@ -1,107 +1,107 @@
-import Distillation
-import Domain
+public import Domain
 
 /// An answer, or the fact that there will be none.
-enum Answer: Hashable, Sendable {
+public enum SettledAnswer: Hashable, Sendable {
   case text(String)
   /// Its job was quarantined.
   case unavailable
 }
 
 /// One evaluation of one model on one set.
-struct EvaluationRun: Hashable, Comparable, Sendable {
-  var subject: EvaluationSubject
-  var set: Int
-  static func < (a: EvaluationRun, b: EvaluationRun) -> Bool {
+public struct EvaluationRun: Hashable, Comparable, Sendable {
+  public var subject: EvaluationSubject
+  public var set: Int
+
+  public init(subject: EvaluationSubject, set: Int) { (self.subject, self.set) = (subject, set) }
+
+  public static func < (a: EvaluationRun, b: EvaluationRun) -> Bool {
     (a.set, a.subject.rawValue) < (b.set, b.subject.rawValue)
   }
 }
 
-/// Warns early that the teacher's answers exceed `max_new_tokens`, before all of them are paid for.
-struct TruncatedAnswers: Sendable {
-  private var all = 0
-  private var truncated = 0
-  private var isTold = false
-
-  /// - Returns: a note once, as soon as one answer in ten is truncated.
-  mutating func add(isTruncated: Bool) -> Note? {
-    all += 1
-    truncated += isTruncated ? 1 : 0
-    guard !isTold, truncated >= 10, truncated * 10 >= all else { return nil }
-    isTold = true
-    return .answersTruncated(truncated, of: all)
-  }
+public struct AssessmentCounts: Hashable, Sendable {
+  public var judged = 0
+  public var difficult = 0
 }
 
-/// The progress of the method: phase, pools, and what the current phase has collected.
+/// The settings of the method and its progress: phase, pools, and what the current phase has
+/// collected. The coordinator updates it, and a `Recipe` decides from it.
 ///
 /// It is independent of workers and leases. Jobs may end in any order; the state kept for later
 /// phases does not depend on it.
-struct RunState: Sendable {
-  var phase: RunPhase
-  var pools: Pools
+public struct RunState: Sendable {
+  public let method: Method
+  public let prompts: PromptSet
+  public let roles: Roles
+  public var phase: RunPhase
+  public var pools: Pools
   /// The teacher's replies while bootstrapping.
-  var firstReplies: [JobKind: FirstReply] = [:]
+  public var firstReplies: [JobKind: FirstReply] = [:]
   /// `Request.importInstructions` has not been answered yet.
-  var isAwaitingPool = false
-  /// Answers to the instructions of all tuning pools so far; `keep` adds one.
-  var teacherAnswers: [InstructionID: Answer] = [:]
-  var truncatedAnswers = TruncatedAnswers()
+  public var isAwaitingPool = false
+  /// Answers to the instructions of all tuning pools so far.
+  public var teacherAnswers: [InstructionID: SettledAnswer] = [:]
   /// Answers in the current assessment.
-  var studentAnswers: [InstructionID: Answer] = [:]
-  var judgements: [InstructionID: JudgementProgress] = [:]
+  public var studentAnswers: [InstructionID: SettledAnswer] = [:]
+  public var judgements: [InstructionID: JudgementProgress] = [:]
   /// `assess` adds one.
-  private(set) var assessments: [InstructionID: Assessment] = [:]
-  private(set) var assessmentCounts = AssessmentCounts()
+  public private(set) var assessments: [InstructionID: Assessment] = [:]
+  public private(set) var assessmentCounts = AssessmentCounts()
   /// The image of each new instruction, where it differs from its source's.
-  var freshImages: [InstructionID: Digest] = [:]
+  public var freshImages: [InstructionID: Digest] = [:]
   /// Replies of the augmentor in the current phase.
-  var proposals: [InstructionID: Proposal] = [:]
+  public var proposals: [InstructionID: Proposal] = [:]
   /// The instructions that the augmentor is given in the current phase.
-  var sources: [InstructionID] = []
+  public var sources: [InstructionID] = []
   /// What the next tuning pool is selected from, and the student's margins by index; nil for a
   /// quarantined job.
-  var candidates: [InstructionDraft] = []
-  var margins: [Int: Float?] = [:]
-  var judgeTrial: JudgeTrial
-  var judgePairs: [JudgeTrial.Pair] = []
+  public var candidates: [InstructionDraft] = []
+  public var margins: [Int: Float?] = [:]
+  public var judgeTrial: JudgeTrial
+  public var judgePairs: [JudgeTrial.Pair] = []
   /// The source of scores, which the judge's trial may have changed.
-  var scores: ScoreSource
+  public var scores: ScoreSource
   /// The number of tuning pools so far.
-  var begunIterations: Int
+  public var begunIterations: Int
   /// Number of jobs that each current evaluation still waits for; `scoring`: evaluations that are
   /// being scored.
-  var answersMissing: [EvaluationRun: Int] = [:]
-  var scoring: Set<EvaluationRun> = []
-  var evaluations: [EvaluationScore]
+  public var answersMissing: [EvaluationRun: Int] = [:]
+  public var scoring: Set<EvaluationRun> = []
+  public var evaluations: [EvaluationScore]
   /// The student that each training run exported, by iteration; none if the run had no steps.
-  var exports: [Int: TrainingExport] = [:]
+  public var exports: [Int: TrainingExport] = [:]
   /// Training runs that were in the store when the coordinator started.
-  var begun: [TrainingID: RestoredTraining] = [:]
+  public var begun: [TrainingID: RestoredTraining] = [:]
   /// Purposes for which the phase already has a job after a restart; empty once these are
   /// processed.
-  var asked: Set<JobKind> = []
-  var awaitingDataset: TrainingID?
+  public var asked: Set<JobKind> = []
+  public var awaitingDataset: TrainingID?
   /// The current phase's training is finished, or there is nothing to train.
-  var trainingDone = false
-  let seeds: Seeds
+  public var trainingDone = false
+  public let seeds: Seeds
   private let usesReferences: Bool
+  private let testsJudge: Bool
 
-  init(settings: RunSettings, restored: RestoredRun) {
+  public init(
+    method: Method, prompts: PromptSet, roles: Roles, scores: ScoreSource, answers: AnswerSource,
+    restored: RestoredRun
+  ) {
+    (self.method, self.prompts, self.roles) = (method, prompts, roles)
+    testsJudge = method.checksJudge && scores != .agreement
     phase = restored.phase
-    seeds = Seeds(run: settings.method.seed)
-    usesReferences = settings.answers == .references
+    seeds = Seeds(run: method.seed)
+    usesReferences = answers == .references
     pools = Pools(
       restoring: restored.instructions, tuningIteration: restored.tuningIteration,
       iteration: max(1, restored.phase.numbers.iteration))
     evaluations = restored.evaluations
     begunIterations = restored.tuningIteration.last ?? 1
-    judgeTrial = JudgeTrial(settings.scores)
+    judgeTrial = JudgeTrial(scores)
     for job in restored.ended { judgeTrial.receive(job.text, scores: job.scores, to: job.purpose) }
     for job in restored.jobs where job.state == .quarantined {
       judgeTrial.receive(nil, scores: nil, to: job.job.purpose)
     }
-    scores = judgeTrial.outcome?.used ?? settings.scores
+    self.scores = judgeTrial.outcome?.used ?? scores
     for training in restored.trainings {
       begun[training.plan.training] = training
       if let export = training.export { exports[export.training.iteration] = export }
@@ -109,7 +109,7 @@ struct RunState: Sendable {
     keepReferences()
   }
 
-  mutating func importPool(_ pool: [Instruction]) {
+  public mutating func importPool(_ pool: [Instruction]) {
     pools = Pools(
       restoring: pool, tuningIteration: Array(repeating: 1, count: pool.count), iteration: 1)
     keepReferences()
@@ -119,20 +119,40 @@ struct RunState: Sendable {
   private mutating func keepReferences() {
     guard usesReferences else { return }
     for instruction in pools.cache {
-      if let reference = instruction.reference { keep(.text(reference), to: instruction.id) }
+      if let reference = instruction.reference { teacherAnswers[instruction.id] = .text(reference) }
     }
   }
 
   /// The student after projector pretraining (0) or after the fine-tuning of `iteration`.
-  func student(after iteration: Int, base: Digest) -> Digest {
+  public func student(after iteration: Int, base: Digest) -> Digest {
     for earlier in stride(from: iteration, through: 0, by: -1) {
       if let export = exports[earlier] { return export.model }
     }
     return base
   }
 
+  public var iteration: Int { phase.numbers.iteration }
+
+  /// The model that has this role in the current phase.
+  public func model(of role: ModelRole, in input: RunInput) -> Digest {
+    switch role {
+    case .teacher: input.teacher
+    case .judge: input.judge ?? input.teacher
+    case .augmentor: input.augmentor ?? input.teacher
+    case .student: student(after: iteration, base: input.student)
+    }
+  }
+
+  /// The pairs on which the judge is tested; empty if it is not.
+  public func drawJudgePairs() -> [JudgeTrial.Pair] {
+    guard testsJudge else { return [] }
+    return JudgeTrial.pairs(of: pools.cache, seed: method.seed) { id in
+      if case .text(let answer) = teacherAnswers[id] { answer } else { nil }
+    }
+  }
+
   /// Whether this training run is finished or was rolled back.
-  func isOver(_ id: TrainingID) -> Bool {
+  public func isOver(_ id: TrainingID) -> Bool {
     if begun[id]?.isVoid == true { return true }
     return switch phase {
     case .preparing, .bootstrapping: false
@@ -146,11 +166,8 @@ struct RunState: Sendable {
     }
   }
 
-  /// Keeps the teacher's answer to an instruction that has none yet.
-  mutating func keep(_ answer: Answer, to id: InstructionID) { teacherAnswers[id] = answer }
-
   /// Keeps the assessment of an instruction that has none yet in this iteration.
-  mutating func assess(_ id: InstructionID, _ assessment: Assessment) {
+  public mutating func assess(_ id: InstructionID, _ assessment: Assessment) {
     assessments[id] = assessment
     switch assessment {
     case .judged(_, _, _, let difficult):
@@ -161,7 +178,7 @@ struct RunState: Sendable {
   }
 
   /// Enters a phase and clears what only the previous one needed.
-  mutating func enter(_ phase: RunPhase) {
+  public mutating func enter(_ phase: RunPhase) {
     self.phase = phase
     asked = []
     answersMissing = [:]
@@ -175,7 +192,6 @@ struct RunState: Sendable {
       assessments = [:]
       assessmentCounts = AssessmentCounts()
     }
-    truncatedAnswers = TruncatedAnswers()
     studentAnswers = [:]
     judgements = [:]
     proposals = [:]

@@ -1,6 +1,6 @@
 import BlobStore
-import CoordinatorCore
-import Datasets
+import CoordinatorRuntime
+import Distillation
 package import Domain
 package import Endpoints
 import Foundation
@@ -25,22 +25,13 @@ package final class TaskPreview: Sendable {
   package init(_ settings: ClusterSettings, runFolder: String, resultsFrom: String?, log: Logger)
     throws
   {
-    let folder = RunFolder(path: runFolder)
-    store = try RunStore(folder: runFolder)
-    fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    try store.pin(settings, in: folder, fileDigests)
-    if let resultsFrom { try store.inherit(from: resultsFrom, log) }
-    let progress = PreparationProgress()
-    let images = ImageFolder(settings.data.images, roots: settings.reading.imageRoots)
-    let prepared = try Preparation(
-      settings: settings, run: RunSettings(settings, kernelSet: nil), store: store,
-      reader: RecordReader(fileDigests: fileDigests, folder: images, progress: progress),
-      folder: folder, progress: progress, log: log
-    ).read()
-    guard let plan: TaskPlan = try store.largeValue(Fact.task) else {
-      preconditionFailure("a preview needs a task")
-    }
-    (split, teacher) = (plan.split, prepared.input.teacher)
+    guard let task = settings.task else { preconditionFailure("a preview needs a task") }
+    let io = TaskIO(task, in: settings)
+    let preparation = try Preparation(settings, io: io, runFolder: runFolder, log: log)
+    (store, fileDigests) = (preparation.store, preparation.fileDigests)
+    if let resultsFrom { try store.inherit(from: resultsFrom, io, log) }
+    teacher = try preparation.read().input.teacher
+    split = try io.plan(in: store).split
     ledger = try TokenLedger(settings, store: store)
     retriesMax = try ledger.retriesLeft(settings)
   }
@@ -69,9 +60,4 @@ package final class TaskPreview: Sendable {
     request.model = teacher
     return Digest(of: .generation(request))
   }
-}
-
-extension RunStore {
-  /// The number of answers that previews got from an endpoint.
-  func previewAnswers() throws -> Int { try value(Fact.previewAnswers) ?? 0 }
 }

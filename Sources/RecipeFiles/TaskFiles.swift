@@ -1,3 +1,4 @@
+import CoordinatorRuntime
 import Distillation
 import Domain
 import Foundation
@@ -12,12 +13,12 @@ extension TaskResults {
   /// nothing that differs between two runs with the same inputs, such as speeds or paths.
   func studentFiles(_ verdict: Verdict) throws -> [String: [UInt8]] {
     let card = TaskCard(
-      definition, precision: studentPrecision,
-      teacherCalibration: try teacherCalibration().prior != nil,
-      validation: definition.confidenceRecord(try evaluatedImages(iteration: savedIteration() ?? 1))
+      definition, precision: recipe.studentPrecision,
+      teacherCalibration: recipe.teacherPrior(teacher).prior != nil,
+      validation: definition.confidenceRecord(try evaluatedImages())
     )
     return [
-      TaskCard.fileName: [UInt8](try ReportWriter.json(card)),
+      TaskCard.fileName: [UInt8](try RunReport.encoder().encode(card)),
       "README.md": Array(modelCard(verdict).utf8),
     ]
   }
@@ -64,7 +65,7 @@ extension TaskResults {
       ## Evaluation
 
       Verdict: **\(verdict.outcome.rawValue.replacing("-", with: " "))**. Measured on validation \
-      images, in \(studentPrecision.rawValue).
+      images, in \(recipe.studentPrecision.rawValue).
 
       | | | 95 % interval | Images |
       |---|---:|---:|---:|
@@ -98,13 +99,12 @@ extension TaskResults {
       return ([escaped(image, with: "./"), split] + shown).map(quoted).joined(separator: ",")
         + "," + (human.map { quoted(escaped($0, with: " ")) } ?? "") + "\n"
     }
-    var invalid = SkippedRecords(phase: "")
     let lines =
-      try evaluatedImages(iteration: savedIteration() ?? 1).map {
+      try evaluatedImages().map {
         line($0.image.name, "validation", $0.teacher, $0.student?.text, label: $0.image.label)
       }
-      + teacherAnswers(upTo: settings.method.iterations, skipping: &invalid).map {
-        line(name(of: $0.instruction), "training", $0.answer, nil)
+      + teacherAnswers(upTo: settings.method.iterations).map {
+        line($0.instruction.record ?? "", "training", $0.answer, nil)
       }
       + plan.split.training.compactMap { image in
         image.label.map { line(image.name, "training", $0.isHuman ? nil : $0.text, nil, label: $0) }

@@ -1,0 +1,50 @@
+package import Distillation
+package import Domain
+package import Logging
+package import Store
+
+/// The files that a `Recipe` needs and leaves. The coordinator is handed one, and does not know
+/// which.
+package protocol RecipeIO: Sendable {
+  /// Files that must not change once the run has started, besides those that every run has.
+  var pinnedFiles: [InputFiles] { get }
+  /// The format of the teacher's answers to the pool.
+  var teacherForm: ReplyForm { get }
+
+  /// Takes what this run keeps of an earlier one, besides its results. The run has not started.
+  func inherit(from earlier: String, into store: RunStore) throws
+  /// Reads the user's data as the first pool and the validation set.
+  func readPool(_ preparation: Preparation, for models: PromptedModels) throws -> ImportedPool
+  /// The run's recipe, once the pool has been read, by this process or an earlier one.
+  func recipe(in store: RunStore) throws -> any Recipe
+  /// Adds the recipe's own results to a report.
+  func complete(_ report: inout RunReport, of input: RunInput, from store: RunStore) throws
+  /// Writes the recipe's own files into the folder of a finished run.
+  ///
+  /// - Parameter isRerun: the run had finished before this process started.
+  /// - Returns: further files for the student's folder, by name.
+  func finish(
+    _ report: RunReport, of input: RunInput, in store: RunStore, isRerun: Bool, log: Logger
+  )
+    throws -> [String: [UInt8]]
+}
+
+/// The user's data as instructions, and the records that cannot be used.
+package struct ImportedPool {
+  var instructions: [Instruction]
+  /// The validation set, which no student is trained on.
+  var validation: [InstructionDraft]
+  /// The file or folder that was read, and its number of records.
+  var source: (path: String, records: Int)
+  var skipped: SkippedRecords
+  /// The later iterations, if the recipe has planned them itself.
+  var plan: RequestPlan?
+
+  package init(
+    _ instructions: [Instruction], validation: [InstructionDraft],
+    source: (path: String, records: Int), skipped: SkippedRecords, plan: RequestPlan? = nil
+  ) {
+    (self.instructions, self.validation) = (instructions, validation)
+    (self.source, self.skipped, self.plan) = (source, skipped, plan)
+  }
+}

@@ -1,0 +1,47 @@
+public import ChatTemplates
+public import Domain
+
+/// How the model of each role is prompted.
+public struct Roles: Hashable, Codable, Sendable {
+  public var teacher: RoleSettings
+  public var judge: RoleSettings
+  public var augmentor: RoleSettings
+  public var student: RoleSettings
+
+  public init(_ settings: (ModelRole) -> RoleSettings) {
+    (teacher, judge) = (settings(.teacher), settings(.judge))
+    (augmentor, student) = (settings(.augmentor), settings(.student))
+  }
+
+  public subscript(role: ModelRole) -> RoleSettings {
+    switch role {
+    case .teacher: teacher
+    case .judge: judge
+    case .augmentor: augmentor
+    case .student: student
+    }
+  }
+}
+
+public struct RoleSettings: Hashable, Codable, Sendable {
+  public var template: ChatTemplate
+  public var precision: Precision
+  /// The seed follows from `Method.seed` and the job.
+  public var sampling: RoleSampling
+
+  public init(_ template: ChatTemplate, _ precision: Precision = .f32, sampling: RoleSampling) {
+    (self.template, self.precision, self.sampling) = (template, precision, sampling)
+  }
+}
+
+/// Sampling parameters of one role.
+public struct RoleSampling: Hashable, Codable, Sendable {
+  public var temperature: Double
+  public var topP: Double
+  public var maxTokens: Int
+  public init(temperature: Double, topP: Double = 1, maxTokens: Int) {
+    self.temperature = temperature
+    self.topP = topP
+    self.maxTokens = maxTokens
+  }
+}

@@ -1,0 +1,140 @@
+import CoordinatorRuntime
+import Datasets
+import Distillation
+import Domain
+import Logging
+import Settings
+import Store
+
+/// The files of `CompetitiveRecipe`: it reads a file of instructions, and writes none.
+struct CompetitiveIO: RecipeIO {
+  let pinnedFiles: [InputFiles] = []
+  let teacherForm = ReplyForm.text
+
+  func inherit(from earlier: String, into store: RunStore) {}
+
+  func readPool(_ preparation: Preparation, for models: PromptedModels) throws -> ImportedPool {
+    try preparation.readInstructions(for: models)
+  }
+
+  func recipe(in store: RunStore) -> any Recipe { CompetitiveRecipe() }
+
+  func complete(_ report: inout RunReport, of input: RunInput, from store: RunStore) {}
+
+  func finish(
+    _ report: RunReport, of input: RunInput, in store: RunStore, isRerun: Bool, log: Logger
+  )
+    -> [String: [UInt8]]
+  { [:] }
+}
+
+extension Preparation {
+  /// The imported pool (eq. 4), with IDs in the order of the file.
+  fileprivate func readInstructions(for models: PromptedModels) throws -> ImportedPool {
+    let file = settings.data.instructions
+    var drafts: [InstructionDraft] = []
+    var skipped = SkippedRecords(phase: "instructions")
+    // Records that are used without some of their messages; they do not count as invalid.
+    var partial = SkippedRecords(phase: "instructions-in-part")
+    let total = try reader.forEach(
+      of: file, InstructionFile(file, encoding: settings.reading.encoding), skipping: &skipped
+    ) { record in
+      RecordPlace(number: record.number, line: record.line, images: record.images)
+    } _: { record, images, skipped in
+      let digests = Dictionary(zip(record.images.map(FileName.init), images)) { $1 }
+      var problems: [DataProblem.Kind] = []
+      for (turn, question) in record.questions.enumerated() {
+        let messages = (settings.turns == .split ? question.alone : question.withContext).map {
+          $0.mapImages { digests[FileName($0)] ?? images[0] }
+        }
+        if let problem = tooLong(messages, for: models) {
+          problems.append(problem)
+          continue
+        }
+        drafts.append(
+          InstructionDraft(
+            messages: messages, reference: question.reference, task: record.task,
+            lineage: .imported(record: record.name, turn: turn)))
+      }
+      func problem(_ kind: DataProblem.Kind) -> DataProblem {
+        DataProblem(file: file, record: record.number, line: record.line, kind)
+      }
+      if problems.count == record.questions.count {
+        skipped.add(problem(problems[0]))
+      } else if !problems.isEmpty {
+        partial.add(problem(.turnsTooLong(problems.count, of: record.questions.count)))
+      } else if record.hasGreeting {
+        partial.add(problem(.greeting))
+      }
+    }
+    try fileDigests.save()
+    try partial.finish(of: total, atMost: 1, in: folder, log)
+    try skipped.finish(of: total, atMost: settings.reading.badRecords, in: folder, log)
+    if let limit = settings.data.instructionsLimit, limit < drafts.count {
+      var random = SeededRandom(seed: settings.method.seed, "instructions limit")
+      let kept = random.shuffled(Array(drafts.indices)).prefix(limit).sorted()
+      drafts = kept.map { drafts[$0] }
+    }
+    var count = settings.data.validationSize(of: drafts.count)
+    if settings.data.validationSize == nil, let limit = settings.method.maxTeacherRequests {
+      count = min(count, limit / 5)
+    }
+    if count > drafts.count / 2, !drafts.isEmpty {
+      throw PreparationError.validationSetTooLarge(count, of: drafts.count)
+    }
+    let held = Distillation.validation(count, of: drafts, seed: settings.method.seed)
+    let trainedOn = drafts.indices.filter { !held.contains($0) }
+    let pool = Pools(imported: trainedOn.map { drafts[$0] }).cache
+    if pool.isEmpty {
+      throw PreparationError.noInstructions(file: file, first: skipped.records.first)
+    }
+    if !held.isEmpty {
+      log.info("validation set: \(held.count) more instructions, evaluated every iteration")
+    }
+    tell(of: pool)
+    return ImportedPool(
+      pool, validation: held.sorted().map { drafts[$0] }, source: (file, total), skipped: skipped)
+  }
+
+  private func tell(of pool: [Instruction]) {
+    let shown = pool.count { !$0.images.isEmpty }
+    if shown == 0 {
+      log.warning("none of the \(pool.count) instructions has an image")
+    } else {
+      log.info("\(pool.count) instructions, \(shown) of them with an image")
+    }
+    if settings.reading.instructionsPerImage != nil,
+      (try? store.fact(Fact.firstInstructions)) == nil
+    {
+      log.info(
+        """
+        using the existing \(settings.data.instructions), which is about \
+        \(Set(pool.flatMap(\.images)).count) training images; delete it to generate instructions \
+        for more
+        """)
+    }
+    let followUps = pool.count { $0.explicitMessages?.contains { $0.role == .assistant } == true }
+    if followUps > 0 {
+      log.info(
+        """
+        \(followUps) instructions are asked with their earlier turns as context; \
+        `method.turns: split` asks them alone
+        """)
+    }
+    let references = pool.count { $0.reference != nil }
+    if settings.answers == .references {
+      log.log(
+        level: references == 0 ? .warning : .info,
+        """
+        \(references) instructions have a reference answer to train on; the teacher answers the \
+        other \(pool.count - references)
+        """)
+    } else if references > 0 {
+      log.info(
+        """
+        \(references) instructions have a reference answer; `method.answers: references` trains \
+        on it instead of the teacher's
+        """)
+    }
+  }
+}

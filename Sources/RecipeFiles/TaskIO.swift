@@ -1,0 +1,88 @@
+import CoordinatorRuntime
+import Datasets
+import Distillation
+import Domain
+import Foundation
+import Logging
+import Settings
+import Store
+import Tasks
+
+/// The files of `TaskRecipe`: it reads a folder of images and their labels, and leaves a verdict, a
+/// task card, a model card and a table for review.
+struct TaskIO: RecipeIO {
+  let task: TaskSettings
+  let settings: ClusterSettings
+
+  init(_ task: TaskSettings, in settings: ClusterSettings) {
+    (self.task, self.settings) = (task, settings)
+  }
+
+  var pinnedFiles: [InputFiles] {
+    task.labels.filter { labelFolder($0) != $0 }.enumerated().map {
+      InputFiles("task.labels.\($0)", "labels", $1)
+    }
+  }
+
+  var teacherPrompt: TaskPrompt {
+    let teacher = settings.roles.teacher
+    return task.definition.prompt(in: teacher.template, teacher.precision)
+  }
+
+  var teacherForm: ReplyForm { teacherPrompt.form }
+
+  /// If the earlier run has a task, this one keeps its validation images.
+  func inherit(from earlier: String, into store: RunStore) throws {
+    let other = try RunStore(reading: earlier)
+    guard var plan = try other.taskPlan() else { return }
+    let report = FileManager.default.contents(atPath: RunFolder(path: earlier).report)
+      .flatMap { try? RunReport.decoder().decode(RunReport.self, from: $0) }
+    plan.split = try other.split(of: plan)
+    plan.teacherSpeed = report?.verdict?.teacher
+    try store.setLargeValue(TaskPlan.previousFact, plan)
+  }
+
+  func readPool(_ preparation: Preparation, for models: PromptedModels) throws -> ImportedPool {
+    try preparation.readImages(self, for: models)
+  }
+
+  func recipe(in store: RunStore) throws -> any Recipe { try recipe(plan(in: store)) }
+
+  func recipe(_ plan: TaskPlan) -> TaskRecipe {
+    TaskRecipe(
+      task.definition, studentPrecision: task.studentPrecision ?? settings.models.student.precision,
+      split: plan.split, priorImages: plan.priorImages)
+  }
+
+  func plan(in store: RunStore) throws -> TaskPlan {
+    guard let plan = try store.taskPlan() else {
+      throw StoreError.corrupt(path: store.folder + "/run.sqlite", reason: "its plan is missing")
+    }
+    return plan
+  }
+
+  func complete(_ report: inout RunReport, of input: RunInput, from store: RunStore) throws {
+    report.verdict = try TaskResults(self, store: store, set: input.validation)?.verdict(in: report)
+  }
+
+  func finish(
+    _ report: RunReport, of input: RunInput, in store: RunStore, isRerun: Bool, log: Logger
+  )
+    throws -> [String: [UInt8]]
+  {
+    guard let verdict = report.verdict,
+      let results = try TaskResults(self, store: store, set: input.validation)
+    else { return [:] }
+    try results.writeReviewTable(to: store.folder + "/review.csv")
+    // Someone who reruns a finished task after adding images expects a new student.
+    let listing = isRerun ? try? ImageListing(folder: settings.data.images) { _ in true } : nil
+    if let added = listing.map({ $0.imageCount - results.plan.split.images }), added > 0 {
+      log.warning(
+        """
+        \(added) images were added after this run started, and it does not use them. To train the \
+        next student, rerun with another --dir and `--results-from \(store.folder)`
+        """)
+    }
+    return try results.studentFiles(verdict)
+  }
+}
