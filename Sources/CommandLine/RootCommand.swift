@@ -37,7 +37,7 @@ package struct RootCommand: AsyncParsableCommand {
         name: "Model and data",
         subcommands: [
           ModelCommand.self, PlanTraining.self, Generate.self, Predict.self, Serve.self,
-          Export.self, DataCommand.self, Batch.self, Evaluate.self,
+          Export.self, DataCommand.self, Evaluate.self,
           ShapesCommand.self,
         ]),
     ])

@@ -160,7 +160,7 @@ struct FallbackTests {
       in: trial.folder.path)
     let port = try #require(
       await server.firstLine(containing: "serving")?.firstMatch(of: /:(\d+)\/v1/)?.1)
-    let png = Data(calibrationImage(1).png())
+    let png = Data(priorImage(1).png())
     func ask(after earlier: String = "", about image: Data? = nil) async throws -> String {
       let url = "data:image/png;base64," + (image ?? png).base64EncodedString()
       let part = #"{"type": "image_url", "image_url": {"url": "\#(url)"}}"#
@@ -179,7 +179,7 @@ struct FallbackTests {
     #expect(try await ask(after: system).contains("send no system prompt"))
     teacher.close()
     #expect(try await ask().contains(#""task":{"source":"teacher"}"#), "it is in the ledger")
-    let other = try await ask(about: Data(calibrationImage(2).png()))
+    let other = try await ask(about: Data(priorImage(2).png()))
     #expect(other.contains(#""fallback":"unavailable","source":"student""#))
   }
 

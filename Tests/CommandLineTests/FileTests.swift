@@ -152,7 +152,6 @@ struct OutputTests {
       ["export", "--dir", model, "--model", model, "--out", out],
       ["data", "captions", "--in", model + "/config.json", "--out", out],
       ["report", "--dir", model, "--html", out],
-      ["batch", "export", "--config", model + "/config.json", "--dir", model, "--out", out],
       ["shapes", "sample", "--out", out],
       ["parity", "logits", "--model", model, "--tokens", "1", "--out", out],
     ]

@@ -131,7 +131,7 @@ final class FirstInstructionsTests: Sendable {
     #expect(status == 0, "\(log)")
   }
 
-  @Test("are counted by `comd data check`, and exported by `comd batch` before their answers")
+  @Test("are counted by `comd data check`")
   func withoutCoordinator() async throws {
     let server = try ScriptedServer { _, body in reply(body) }
     defer { server.close() }
@@ -142,24 +142,6 @@ final class FirstInstructionsTests: Sendable {
         "data", "check", "--config", config, "--dir", folder, "--trial", "0")).end()
     #expect(check.status == 0 && check.output.contains("will generate 16 instructions"))
     #expect(check.output.contains(/teacher .* 32\s/), "\(check.output)")
-
-    for (name, isFirst) in [("first", true), ("answers", false)] {
-      let path = "\(trial.folder)/\(name).jsonl"
-      let export = try trial.start(
-        "batch", "export", "--config", config, "--dir", folder, "--out", path)
-      try #require(await export.end().status == 0)
-      let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
-      #expect(lines.count == 16 && lines.allSatisfy { $0.contains(firstPrompt) == isFirst })
-      let replies = try lines.enumerated().map { number, line in
-        let id = try #require(line.firstMatch(of: /"custom_id":"\w+"/)).output
-        return "{\(id), \"response\": {\"body\": \(completion("q\(number)"))}}"
-      }
-      try Data(replies.joined(separator: "\n").utf8).write(to: URL(filePath: path))
-      let imported = try trial.start("batch", "import", "--config", config, "--dir", folder, path)
-      try #require(await imported.end().status == 0)
-    }
-    let (status, log) = try await run()
-    #expect(status == 0 && server.questions.isEmpty, "\(log)")
   }
 
   @Test("are in the config that a run generates from flags, with the key file's absolute path")

@@ -84,9 +84,9 @@ actor TaskModel {
   }
 
   private nonisolated func measurePrior(of choices: Choices) async throws -> [Double]? {
-    let numbers = Array(0..<calibrationImageCount)
+    let numbers = Array(0..<priorImageCount)
     let logprobs = try await reporter.map(numbers, "calibrating", unit: "images") { [self] number in
-      let image = InputImage(calibrationImage(number).png(), name: "a calibration image")
+      let image = InputImage(priorImage(number).png(), name: "a calibration image")
       do {
         return try await ask(about: image).choiceLogprobs
       } catch ComdError.unanswered(let reason) {

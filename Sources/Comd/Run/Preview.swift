@@ -7,6 +7,7 @@ import Endpoints
 import Executors
 import Foundation
 import Inference
+import RecipeFiles
 import Settings
 import Store
 import Tasks

@@ -3,6 +3,7 @@ import Domain
 public import Executors
 import Formats
 import Foundation
+import RecipeFiles
 package import Settings
 package import Store
 public import Tasks
@@ -140,7 +141,7 @@ public struct Run: Sendable {
   {
     CoordinatorService(
       CoordinatorOptions(
-        settings: settings, configText: config.text, runFolder: folder,
+        settings: settings, io: settings.recipeIO, configText: config.text, runFolder: folder,
         keysFolder: keys, resultsFrom: resultsFrom, allowsOtherPorts: allowsOtherPorts),
       log: reporter.serviceLog("coordinator"))
   }

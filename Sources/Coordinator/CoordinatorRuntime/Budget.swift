@@ -1,10 +1,10 @@
 import CoordinatorCore
 import Domain
-import Settings
-import Store
+package import Settings
+package import Store
 
 /// What a run's endpoints have cost according to its ledger, and whether they may be sent more.
-struct Budget: Sendable {
+package struct Budget: Sendable {
   /// Why the budget stops the run.
   enum End: Error, CustomStringConvertible {
     case spent(Double, of: Double)
@@ -26,12 +26,12 @@ struct Budget: Sendable {
   let ledger: Ledger
   private let settings: ClusterSettings
 
-  init(_ settings: ClusterSettings, store: RunStore) {
+  package init(_ settings: ClusterSettings, store: RunStore) {
     (self.settings, ledger) = (settings, store.ledger)
   }
 
   /// How many requests may still repeat an invalid answer within the limit on requests.
-  func retriesLeft() throws -> Int {
+  package func retriesLeft() throws -> Int {
     let total = try ledger.totals()[.teacher] ?? Ledger.Total()
     // Each start also sends up to four probes.
     return max(0, settings.spareTeacherRequests - max(0, total.usage.requests - total.answers) - 4)

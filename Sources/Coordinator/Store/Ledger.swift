@@ -10,8 +10,8 @@ import Locks
 /// answer. Paths and URLs are not part of it. A deliberate second attempt, such as a judge's, has the
 /// next seed, and so its own address.
 ///
-/// A run's ledger is part of its database, so that the scheduler finds an answer from a preview, a
-/// batch API or another run, and ends a job in the transaction that stores its result. Commands
+/// A run's ledger is part of its database, so that the scheduler finds an answer from a preview or
+/// another run, and ends a job in the transaction that stores its result. Commands
 /// without a run keep the same tables in a file of their own, which processes may share.
 public struct Ledger: Sendable {
   /// What a role's endpoint has been sent in all.
@@ -24,15 +24,7 @@ public struct Ledger: Sendable {
   }
 
   /// A reply that has arrived.
-  public struct Entry: Sendable {
-    var address: Digest
-    var role: ModelRole
-    var reply: Reply
-
-    public init(_ reply: Reply, to address: Digest, as role: ModelRole) {
-      (self.address, self.role, self.reply) = (address, role, reply)
-    }
-  }
+  typealias Entry = (address: Digest, role: ModelRole, reply: Reply)
 
   /// `charges` has a row for each reply of an endpoint, and `totals` their sums.
   static let tables = """
@@ -122,18 +114,15 @@ public struct Ledger: Sendable {
 
   /// Stores results and their costs in one transaction, which is durable on return. An address
   /// keeps its first result. Of a failure, only the cost is stored.
-  ///
-  /// - Returns: the number of new results.
-  @discardableResult
-  public func record(_ entries: [Entry]) throws(StoreError) -> Int {
+  func record(_ entries: [Entry]) throws(StoreError) {
     try write { db in
       let (before, now) = (try db.totals(), Date.now.milliseconds)
-      var (totals, added) = (before, 0)
+      var totals = before
       for entry in entries {
         var isAnswered = false
         if case .success(let result) = entry.reply.outcome {
           isAnswered = true
-          added += try db.run(
+          try db.run(
             """
             INSERT OR IGNORE INTO results (address, at, \(resultColumns))
             VALUES (?, ?, ?, ?, ?, ?, ?)
@@ -153,7 +142,6 @@ public struct Ledger: Sendable {
           [role.rawValue, total.answers] + total.usage.columns
             + [total.usage.promptTokensMost, total.usage.replyTokensMost])
       }
-      return added
     }
   }
 
@@ -165,9 +153,7 @@ public struct Ledger: Sendable {
     }
   }
 
-  private func write<Value: Sendable>(_ body: (Database) throws -> Value) throws(StoreError)
-    -> Value
-  {
+  private func write(_ body: (Database) throws -> Void) throws(StoreError) {
     switch storage {
     case .run(let store): try store.write { db in try db.transaction { try body(db) } }
     case .file: try read { db in try db.transaction { try body(db) } }

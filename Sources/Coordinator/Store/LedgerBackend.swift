@@ -33,7 +33,7 @@ public actor LedgerBackend: Backend {
     let address = Digest(of: request)
     if let result = try await lookUp(address) { return Reply(.success(result)) }
     let reply = try await backend.answer(request, images: images)
-    unwritten.withLock { $0.append(Ledger.Entry(reply, to: address, as: role)) }
+    unwritten.withLock { $0.append((address, role, reply)) }
     try await write()
     return reply
   }

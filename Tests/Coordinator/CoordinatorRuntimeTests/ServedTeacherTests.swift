@@ -1,6 +1,7 @@
 import ClusterFixtures
 import Foundation
 import Logging
+import RecipeFiles
 import Settings
 import TestSupport
 import Testing
@@ -36,7 +37,8 @@ private func run(_ cluster: TinyCluster, budget: Double) async throws {
   var log = Logger(label: "coordinator")
   log.logLevel = .critical
   let options = CoordinatorOptions(
-    settings: settings, configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
+    settings: settings, io: settings.recipeIO,
+    configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
     runFolder: folder, keysFolder: ring.folder)
   _ = try await CoordinatorService(options, log: log).run(onListening: { _, _ in })
 }
@@ -68,51 +70,6 @@ struct ServedTeacherTests {
 
   private func state(_ cluster: TinyCluster) -> OfflineState {
     OfflineState(RunFolder(path: cluster.folder + "/run"))
-  }
-
-  @Test("does not repeat requests that a batch API has answered")
-  func batch() async throws {
-    let server = try ScriptedServer { _, _ in .json(completion("3")) }
-    defer { server.close() }
-    let cluster = try cluster(server)
-    defer { cluster.remove() }
-    let settings = try ClusterSettings.load(file: cluster.config)
-    let (requests, replies) = (
-      cluster.folder + "/requests.jsonl", cluster.folder + "/replies.jsonl"
-    )
-    let log = Logger(label: "batch")
-    func batch() throws -> TeacherBatch {
-      try TeacherBatch(settings, runFolder: cluster.folder + "/run", log: log)
-    }
-    let first = try batch()
-    #expect(try first.export(to: requests) == 12)
-    try first.close()
-    // One request was rejected, one line is malformed, and the rest are out of order.
-    let asked = try String(contentsOfFile: requests, encoding: .utf8).split(separator: "\n")
-    let lines = try asked.reversed().enumerated().map { place, line in
-      let object = try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any]
-      let id = try #require(object?["custom_id"] as? String)
-      let answer = completion("answer \(place)")
-      return switch place {
-      case 0: #"{"custom_id": "\#(id)", "response": null, "error": {"message": "too long"}}"#
-      case 1: #"{"custom_id": "\#(id)", "resp"#
-      case _: #"{"custom_id": "\#(id)", "response": {"status_code": 200, "body": \#(answer)}}"#
-      }
-    }
-    try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: replies))
-    let second = try batch()
-    let found = try second.read(replies)
-    #expect(found.answers == 10)
-    #expect(found.problems.count == 2 && found.problems[0].hasSuffix(": too long"))
-    #expect(try second.export(to: requests) == 2)
-    try second.close()
-
-    let running = Task { try await run(cluster, budget: 1000) }
-    while server.questions.count < 2 { try await Task.sleep(for: .milliseconds(20)) }
-    try await Task.sleep(for: .milliseconds(200))
-    running.cancel()
-    _ = try await running.value
-    #expect(server.questions.count == 2)
   }
 
   @Test("starts even if the teacher spends the probe's one token on reasoning")

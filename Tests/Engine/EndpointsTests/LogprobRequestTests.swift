@@ -56,15 +56,4 @@ struct LogprobRequestTests {
     #expect(server.questions.last?.contains("logprobs") == true)
     #expect(await asked.logprobsRefusal == nil)
   }
-
-  @Test("are requested in batch files unless extra_body removes them, and are read from replies")
-  func batch() throws {
-    for (options, isAsked) in [("{}", true), (#"{"logprobs": null}"#, false)] {
-      var lines = BatchLines(ChatEndpoint(url: "http://a/v1", model: "m", options: options))
-      let line = try lines.line(question(), address: digest(2)) { _ in [] }
-      #expect(String(decoding: line, as: UTF8.self).contains("logprobs") == isAsked)
-    }
-    let reply = #"{"custom_id": "\#(digest(2).hex)", "response": {"body": \#(Self.answer)}}"#
-    #expect(try BatchLines.read(Data(reply.utf8))?.answer.get().logprobs == [-0.5])
-  }
 }

@@ -351,7 +351,9 @@ package struct RandomMessages: RandomValues {
       func parts(_ messages: inout Self) -> [SamplePart] {
         messages.several(5) { SamplePart($0.part(), trained: $0.upTo(1) == 0) }
       }
-      return TrainingSample(parts(&messages), branches: messages.several(2) { parts(&$0) })
+      var sample = TrainingSample(parts(&messages), branches: messages.several(2) { parts(&$0) })
+      sample.classProbabilities = messages.several(2) { $0.pick([0, 0.3, 1]) }
+      return sample
     }
   }
 }
