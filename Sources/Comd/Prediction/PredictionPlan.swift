@@ -8,6 +8,7 @@ import Foundation
 package import Inference
 import Kernels
 import PromptEncoding
+import RecipeFiles
 import Settings
 import Store
 package import Tasks
@@ -162,7 +163,7 @@ package struct PredictionPlan: Sendable {
   /// Everything that the answers depend on, besides the images' contents.
   private func settings(_ images: String) -> [String: String] {
     [
-      "the model": identity.hex, predictedFolderKey: resolved(images),
+      "format_version": "1", "the model": identity.hex, predictedFolderKey: resolved(images),
       "--precision": prompt.precision.rawValue, "--prompt": prompt.text,
       "--choices": prompt.form.choices.joined(separator: "\n"), "--calibration": "\(calibrates)",
       "--schema": prompt.form.schema ?? "", "--max-new-tokens": "\(prompt.maxTokens)",

@@ -20,7 +20,7 @@ func unknownCommand(
     }
     let names = subcommands.map { $0._commandName }
     let guess = nearest(to: word, among: names).map { "; did you mean '\($0)'?" } ?? ";"
-    return .usage(
+    return .invalidInput(
       "there is no command '\(word)'\(guess) there are: \(names.joined(separator: ", "))")
   }
   return nil

@@ -1,12 +1,12 @@
+import BlobStore
 import ChatTemplates
 public import CoordinatorCore
 import Domain
 import Executors
 import Foundation
-import BlobStore
 public import Logging
 public import Settings
-package import Store
+import Store
 import Transport
 
 /// The coordinator's startup options.
@@ -273,9 +273,6 @@ extension RunStore {
     try setFact(Fact.verificationSeed, "\(seed)")
     return seed
   }
-
-  /// The number of answers that previews got from an endpoint.
-  package func previewAnswers() throws -> Int { try value(Fact.previewAnswers) ?? 0 }
 
   /// The limit on a worker's uploads that are not yet referenced: 16 times the student's size. A
   /// full training state is 8 times the size of a bf16 student, an export twice. 0 until the

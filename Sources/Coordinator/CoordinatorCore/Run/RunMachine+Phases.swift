@@ -1,5 +1,5 @@
 import Distillation
-public import Domain
+import Domain
 
 // The phases of the method: which jobs each one creates, what it collects, when it is over.
 
