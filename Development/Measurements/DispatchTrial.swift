@@ -94,7 +94,7 @@ public struct DispatchTrial: Sendable {
       Instruction(
         id: InstructionID(Int64(number + 1)),
         images: [Digest(hashing: "picture \(number / 2)".utf8)],
-        text: "Question \(number)?", task: .conversation,
+        text: "Question \(number)?", type: .conversation,
         lineage: .imported(record: "\(number)", turn: 0))
     }
   }
@@ -112,11 +112,11 @@ extension ClusterLoop {
     _ journalBytesMax: Int64?, _ log: Logger
   ) throws -> ClusterLoop {
     let role = RoleSampling(temperature: 0, maxTokens: 1)
-    let recipe = TrainingRecipe(learningRate: 0, trained: .projector, seed: 1)
+    let arguments = TrainingArguments(learningRate: 0, trained: .projector, seed: 1)
     let settings = RunSettings(
       run: "trial", prompts: try PromptSet(replacing: [:]),
       roles: Roles { _ in RoleSettings(.plain, sampling: role) },
-      pretrain: recipe, finetune: recipe)
+      pretrain: arguments, finetune: arguments)
     return try ClusterLoop(
       machine: RunMachine(
         settings: settings, restored: store.restore(), address: { Digest(of: $0) }, at: .zero),

@@ -69,7 +69,7 @@ public struct RestartTrial: Sendable {
   private func instruction(_ number: Int) -> Instruction {
     Instruction(
       id: InstructionID(Int64(number + 1)), images: [Digest(hashing: "picture \(number / 6)".utf8)],
-      text: "What is the person on the left holding, and why? (\(number))", task: .conversation,
+      text: "What is the person on the left holding, and why? (\(number))", type: .conversation,
       lineage: .imported(record: "\(number / 6)", turn: number % 6))
   }
 

@@ -33,9 +33,9 @@ public struct StepListing {
           }, mask: segments.map(\.trained))
       }
     }
-    order = SampleOrder(samples: samples.count, recipe: plan.recipe)
+    order = SampleOrder(samples: samples.count, arguments: plan.arguments)
     schedule = LearningRateSchedule(
-      base: plan.recipe.learningRate, warmupRatio: plan.recipe.warmupRatio,
+      base: plan.arguments.learningRate, warmupRatio: plan.arguments.warmupRatio,
       stepsTotal: plan.stepsTotal)
   }
 

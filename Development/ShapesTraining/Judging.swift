@@ -57,7 +57,7 @@ public func asking(
   let asked = items.map { item in
     let instruction = Instruction(
       id: InstructionID(1), images: [placeholder], text: item.exercise.question.text,
-      task: item.exercise.question.query.kind.task, lineage: .imported(record: "", turn: 0))
+      type: item.exercise.question.query.kind.type, lineage: .imported(record: "", turn: 0))
     return (prompts.newInstruction(from: instruction, in: teacher.encoder.template), item.scene)
   }
   let replies = try teacher.answers(to: asked, maxTokens: 30, temperature: temperature)

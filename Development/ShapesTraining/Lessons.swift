@@ -133,7 +133,7 @@ public struct LessonWriter: Sendable {
   /// The augmentor's prompt, with a new question as the reply.
   private func asked(_ new: Question, after old: Question) -> LessonItem {
     let instruction = Instruction(
-      id: InstructionID(1), images: [], text: old.text, task: old.query.kind.task,
+      id: InstructionID(1), images: [], text: old.text, type: old.query.kind.type,
       lineage: .imported(record: "", turn: 0))
     let prompt = prompts.newInstruction(from: instruction, in: .plain)
     return LessonItem(question: prompt.firstText, answer: new.text)

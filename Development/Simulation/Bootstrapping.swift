@@ -29,7 +29,7 @@ extension Simulator {
     let drafts = decisions.compactMap { decision in
       decision.instruction.map { text in
         InstructionDraft(
-          images: [decision.reply.image], text: text, task: decision.reply.task,
+          images: [decision.reply.image], text: text, type: decision.reply.type,
           lineage: .imported(record: decision.reply.image.hex, turn: decision.reply.turn))
       }
     }

@@ -43,16 +43,16 @@ public struct DecisionTrial {
         images: [simulatedDigest("picture", UInt64(number / 6))],
         text:
           "What is the person on the left of picture \(number / 6) holding, and why? (\(number))",
-        task: .conversation, lineage: .imported(record: "\(number)", turn: number % 6))
+        type: .conversation, lineage: .imported(record: "\(number)", turn: number % 6))
     }
     let role = RoleSampling(temperature: 0, maxTokens: 32)
-    let recipe = TrainingRecipe(learningRate: 0, epochs: 0, trained: .projector, seed: 1)
+    let arguments = TrainingArguments(learningRate: 0, epochs: 0, trained: .projector, seed: 1)
     let prompts: PromptSet
     do { prompts = try PromptSet(replacing: [:]) } catch { preconditionFailure("\(error)") }
     var settings = RunSettings(
       run: "decisions", prompts: prompts,
       roles: Roles { _ in RoleSettings(.plain, sampling: role) },
-      pretrain: recipe, finetune: recipe)
+      pretrain: arguments, finetune: arguments)
     settings.roles.judge.sampling = RoleSampling(temperature: 0, maxTokens: Self.judgementTokens)
     settings.verification = verification
     // Every instruction is judged.

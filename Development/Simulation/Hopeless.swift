@@ -37,7 +37,7 @@ extension World {
         Instruction(
           id: InstructionID(Int64(number)), images: [],
           text: number > tooLong ? "question number \(number) here ?" : "\(poison) \(number)",
-          task: .conversation, lineage: .imported(record: "r\(number)", turn: 0))
+          type: .conversation, lineage: .imported(record: "r\(number)", turn: 0))
       }
     }
   }

@@ -33,13 +33,13 @@ struct LocalTraining {
   /// any.
   func kept(_ range: Range<Int>) -> [Float] {
     Array(first[range]) + Array(second[range])
-      + (plan.recipe.gradientFormat == .bf16 ? Array(master[range]) : [])
+      + (plan.arguments.gradientFormat == .bf16 ? Array(master[range]) : [])
   }
 
   /// Updates the weights from the master weights. Returns the change, which other members are sent;
   /// nil with f32.
   mutating func follow(_ range: Range<Int>) -> [Float]? {
-    let gradientFormat = plan.recipe.gradientFormat
+    let gradientFormat = plan.arguments.gradientFormat
     if gradientFormat == .f32 { return nil }
     return range.map { place in
       let change = gradientFormat.rounded(master[place] - weights[place])
@@ -108,7 +108,7 @@ extension Simulator {
       counts.statesLoaded += 1
       for shard in saved { put(blobs[shard.weights] ?? [], shard.shard, &local.weights) }
     }
-    let gradientFormat = local.plan.recipe.gradientFormat
+    let gradientFormat = local.plan.arguments.gradientFormat
     local.member = ExchangeStateMachine(
       grid: simulatedGrid, rollbackGeneration: local.plan.rollbackGeneration,
       gradientFormat: gradientFormat, momentCount: 2, step: local.plan.baseStep
@@ -169,7 +169,7 @@ extension Simulator {
     if let failure = world.failure(of: local.plan.training, plan.step, program) ?? worker.fail() {
       return fail(failure, worker)
     }
-    let gradientFormat = local.plan.recipe.gradientFormat
+    let gradientFormat = local.plan.arguments.gradientFormat
     var stack: [(sum: [Float], ranks: [RankStatistics])] = []
     for instruction in program {
       switch instruction {
@@ -384,7 +384,7 @@ extension Simulator {
     local.first[place] = local.first[place] * 0.5 + slope
     local.second[place] = local.second[place] * 0.25 + abs(slope)
     let change = 1e-6 * (local.first[place] + 0.001 * local.second[place])
-    switch local.plan.recipe.gradientFormat {
+    switch local.plan.arguments.gradientFormat {
     case .f32: local.weights[place] -= change
     case .bf16: local.master[place] -= change
     }

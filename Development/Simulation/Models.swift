@@ -130,7 +130,7 @@ func gradient(
   of plan: TrainingPlan, step: Int, rank: Int, weights: [Float]
 ) -> (slopes: [Float], loss: Double) {
   var random = SeededRandom(
-    seed: plan.dataset.words.0 &+ plan.recipe.seed, "gradient", UInt64(step << 8 | rank))
+    seed: plan.dataset.words.0 &+ plan.arguments.seed, "gradient", UInt64(step << 8 | rank))
   let slopes = weights.map { weight in
     (Float(random.unit()) - 0.5) * Float(1 << random.below(20)) + weight * 0.125
   }

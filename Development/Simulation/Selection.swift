@@ -11,7 +11,7 @@ extension World {
     func draft(_ number: Int, _ word: String = "candidate") -> InstructionDraft {
       InstructionDraft(
         images: [simulatedDigest("candidate", UInt64(number))], text: "\(word) \(number)",
-        task: .conversation, lineage: .imported(record: "c\(number)", turn: 0))
+        type: .conversation, lineage: .imported(record: "c\(number)", turn: 0))
     }
     switch random.below(16) {
     case 0...2:

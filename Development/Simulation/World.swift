@@ -27,7 +27,7 @@ struct World: Sendable {
         text: isDeadly
           ? "\(deadly) \(number)"
           : isPoisoned ? "\(poison) \(number)" : "imported question number \(number) here ?",
-        task: .conversation, lineage: .imported(record: "r\(number)", turn: 0))
+        type: .conversation, lineage: .imported(record: "r\(number)", turn: 0))
     }
     let items = (0..<(1 + random.below(3))).map { item in
       EvaluationQuestion(
@@ -76,8 +76,8 @@ struct World: Sendable {
       return RoleSettings(
         .plain, sampling: RoleSampling(temperature: 0.5, maxTokens: simulated.rawValue))
     }
-    func recipe(_ part: TrainedPart) -> TrainingRecipe {
-      TrainingRecipe(
+    func arguments(_ part: TrainedPart) -> TrainingArguments {
+      TrainingArguments(
         batch: 3, learningRate: 1, epochs: 2, trained: part, virtualRanks: 3 + random.below(6),
         checkpointEvery: 2 + random.below(3), seed: 0)
     }
@@ -85,7 +85,7 @@ struct World: Sendable {
       run: "simulated",
       method: Method(iterations: 2, judgeAttempts: 2, seed: seed), prompts: shortPrompts(),
       roles: roles,
-      pretrain: recipe(.projector), finetune: recipe(.projectorAndLanguage))
+      pretrain: arguments(.projector), finetune: arguments(.projectorAndLanguage))
     var draw = SeededRandom(seed: seed, "wire")
     for part in [\RunSettings.pretrain, \.finetune] where draw.below(3) == 0 {
       settings[keyPath: part].gradientFormat = .bf16

@@ -53,7 +53,7 @@ extension Preparation {
         }
         drafts.append(
           InstructionDraft(
-            messages: messages, reference: question.reference, task: record.task,
+            messages: messages, reference: question.reference, type: record.type,
             lineage: .imported(record: record.name, turn: turn)))
       }
       func problem(_ kind: DataProblem.Kind) -> DataProblem {

@@ -77,7 +77,7 @@ extension Preparation {
     func draft(_ image: Digest, name: String = "", label: String? = nil) -> InstructionDraft {
       InstructionDraft(
         messages: [.user(task.definition.prompt, images: [image])], reference: label,
-        task: .conversation, lineage: .imported(record: name, turn: 0))
+        type: .conversation, lineage: .imported(record: name, turn: 0))
     }
     let drafts = plan.split.training.map { draft($0.digest, name: $0.name, label: $0.label?.text) }
     if let problem = drafts.first.flatMap({ tooLong($0.instruction.messages, for: models) }) {
@@ -226,11 +226,11 @@ extension Preparation {
       """)
     if let distillation = settings.encoderDistillation {
       let images = min(training + (split.candidates?.count ?? 0), distillation.maxImages)
-      let recipe = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images)
+      let arguments = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images)
       log.info(
         """
         first, pretraining distills the vision encoder on \(images) images \
-        (\(recipe.steps(samples: images)) steps), without requests
+        (\(arguments.steps(samples: images)) steps), without requests
         """)
     }
     if !task.labels.isEmpty {

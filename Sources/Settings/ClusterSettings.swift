@@ -36,11 +36,11 @@ public struct ClusterSettings: Hashable, Sendable {
   public var filters = FilterSettings()
   public var maxTokens: TokenLimits
   /// Pretraining; trains the projector unless `trainable` says otherwise.
-  public var pretrain: TrainingRecipe
+  public var pretrain: TrainingArguments
   /// If set, pretraining distills the student's vision encoder, on the images of the instructions.
   public var encoderDistillation: EncoderDistillationSettings?
   /// The fine-tuning in every iteration.
-  public var finetune: TrainingRecipe
+  public var finetune: TrainingArguments
   public var minSteps = MinSteps()
   public var nounPhrases: NounPhraseSource
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.
@@ -114,21 +114,21 @@ public struct ClusterSettings: Hashable, Sendable {
   public var hasPretraining: Bool { data.hasTextForPretraining || encoderDistillation != nil }
 
   /// Measured with SmolVLM-256M at 256 pixels: docs/results.md.
-  static func encoderDistillationDefault(seed: UInt64) -> TrainingRecipe {
-    TrainingRecipe(
+  static func encoderDistillationDefault(seed: UInt64) -> TrainingArguments {
+    TrainingArguments(
       batch: 4, learningRate: 5e-5, warmupRatio: 0.05, epochs: 2, trained: .visionAndProjector,
       virtualRanks: 4, seed: seed)
   }
 
   /// Pretraining as in section 4.1.3: AdamW, batch size 16, learning rate 2e-3, warmup ratio 0.03.
-  static func pretrainDefault(seed: UInt64) -> TrainingRecipe {
-    TrainingRecipe(learningRate: 2e-3, trained: .projector, seed: seed)
+  static func pretrainDefault(seed: UInt64) -> TrainingArguments {
+    TrainingArguments(learningRate: 2e-3, trained: .projector, seed: seed)
   }
 
   /// Fine-tuning as in section 4.1.3: like pretraining, with learning rate 2e-5 and `epochs` of 1
   /// per iteration.
-  static func finetuneDefault(seed: UInt64) -> TrainingRecipe {
-    TrainingRecipe(learningRate: 2e-5, trained: .projectorAndLanguage, seed: seed)
+  static func finetuneDefault(seed: UInt64) -> TrainingArguments {
+    TrainingArguments(learningRate: 2e-5, trained: .projectorAndLanguage, seed: seed)
   }
 }
 

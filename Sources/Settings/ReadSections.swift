@@ -203,38 +203,38 @@ private func readTokenLimits(_ section: Section, isTask: Bool) -> TokenLimits {
   return limits
 }
 
-private func readTraining(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
-  var recipe = defaults
-  section.take("batch_size", .integer(1...1_000_000), into: &recipe.batch)
-  section.take("learning_rate", .number(above: 0, to: 1), into: &recipe.learningRate)
-  section.take("warmup_ratio", .number(0...1), into: &recipe.warmupRatio)
-  section.take("num_train_epochs", .integer(1...10_000), into: &recipe.epochs)
-  section.take("weight_decay", .number(0...1), into: &recipe.weightDecay)
-  section.take("optimizer", .oneOf, into: &recipe.optimizer)
-  (recipe.beta1, recipe.beta2) = recipe.optimizer.betas
+private func readTraining(_ section: Section, defaults: TrainingArguments) -> TrainingArguments {
+  var arguments = defaults
+  section.take("batch_size", .integer(1...1_000_000), into: &arguments.batch)
+  section.take("learning_rate", .number(above: 0, to: 1), into: &arguments.learningRate)
+  section.take("warmup_ratio", .number(0...1), into: &arguments.warmupRatio)
+  section.take("num_train_epochs", .integer(1...10_000), into: &arguments.epochs)
+  section.take("weight_decay", .number(0...1), into: &arguments.weightDecay)
+  section.take("optimizer", .oneOf, into: &arguments.optimizer)
+  (arguments.beta1, arguments.beta2) = arguments.optimizer.betas
   if let betas = section.values("betas", count: 2, .number(from: 0, below: 1)) {
-    (recipe.beta1, recipe.beta2) = (betas[0], betas[1])
+    (arguments.beta1, arguments.beta2) = (betas[0], betas[1])
   }
-  section.take("adam_epsilon", .number(above: 0, to: 1), into: &recipe.epsilon)
-  section.take("max_grad_norm", .number(0...1e6), into: &recipe.maxGradNorm)
-  section.take("trainable", .trained, into: &recipe.trained)
-  section.take("virtual_ranks", .integer(1...4_096), into: &recipe.virtualRanks)
-  section.take("save_steps", .integer(1...1_000_000), into: &recipe.checkpointEvery)
-  section.take("gradient_checkpointing", .flag, into: &recipe.gradientCheckpointing)
+  section.take("adam_epsilon", .number(above: 0, to: 1), into: &arguments.epsilon)
+  section.take("max_grad_norm", .number(0...1e6), into: &arguments.maxGradNorm)
+  section.take("trainable", .trained, into: &arguments.trained)
+  section.take("virtual_ranks", .integer(1...4_096), into: &arguments.virtualRanks)
+  section.take("save_steps", .integer(1...1_000_000), into: &arguments.checkpointEvery)
+  section.take("gradient_checkpointing", .flag, into: &arguments.gradientCheckpointing)
   section.take(
-    "optimizer_replicas", .integer(0...64), into: &recipe.optimizerReplicas
+    "optimizer_replicas", .integer(0...64), into: &arguments.optimizerReplicas
   )
-  section.take("gradient_dtype", .oneOf, into: &recipe.gradientFormat)
-  return recipe
+  section.take("gradient_dtype", .oneOf, into: &arguments.gradientFormat)
+  return arguments
 }
 
 private func readPretraining(_ section: Section, _ distillsEncoder: Bool, seed: UInt64)
-  -> TrainingRecipe
+  -> TrainingArguments
 {
   let defaults =
     distillsEncoder ? ClusterSettings.encoderDistillationDefault : ClusterSettings.pretrainDefault
-  let recipe = readTraining(section, defaults: defaults(seed))
-  if distillsEncoder, recipe.trained != .visionAndProjector {
+  let arguments = readTraining(section, defaults: defaults(seed))
+  if distillsEncoder, arguments.trained != .visionAndProjector {
     let problem = "with an encoder_teacher, set trainable: vision-and-projector, or remove it"
     section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
   }
@@ -242,20 +242,20 @@ private func readPretraining(_ section: Section, _ distillsEncoder: Bool, seed: 
     let problem = "projector pretraining does not support LoRA; put lora under finetune"
     section.note(.conflict(problem), "lora", line: entry.line)
   }
-  return recipe
+  return arguments
 }
 
-private func readFineTuning(_ section: Section, defaults: TrainingRecipe) -> TrainingRecipe {
-  var recipe = readTraining(section, defaults: defaults)
-  guard section.entry("lora") != nil else { return recipe }
-  recipe.adapters = section.section("lora", readAdapters)
-  if recipe.trained != .projectorAndLanguage {
+private func readFineTuning(_ section: Section, defaults: TrainingArguments) -> TrainingArguments {
+  var arguments = readTraining(section, defaults: defaults)
+  guard section.entry("lora") != nil else { return arguments }
+  arguments.adapters = section.section("lora", readAdapters)
+  if arguments.trained != .projectorAndLanguage {
     let problem =
       "LoRA trains the projector and the adapters: set trainable: projector-and-language,"
       + " or remove lora"
     section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
   }
-  return recipe
+  return arguments
 }
 
 private func readAdapters(_ section: Section) -> LoRAConfig {

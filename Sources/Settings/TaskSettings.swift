@@ -54,7 +54,7 @@ public struct TaskSettings: Hashable, Sendable {
   public var studentPrecision: Precision?
 }
 
-/// The fewest steps of a training run; nil for no minimum. See `TrainingRecipe.extended`.
+/// The fewest steps of a training run; nil for no minimum. See `TrainingArguments.extended`.
 public struct MinSteps: Hashable, Sendable {
   public var pretrain: Int?
   public var finetune: Int?
@@ -66,8 +66,8 @@ public struct MinSteps: Hashable, Sendable {
 
 extension ClusterSettings {
   /// Measured with SmolVLM-256M: docs/results.md.
-  static func taskFinetuneDefault(seed: UInt64) -> TrainingRecipe {
-    TrainingRecipe(
+  static func taskFinetuneDefault(seed: UInt64) -> TrainingArguments {
+    TrainingArguments(
       batch: 8, learningRate: 2e-5, warmupRatio: 0.05, trained: .projectorAndLanguage,
       virtualRanks: 4, seed: seed)
   }

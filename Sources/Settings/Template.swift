@@ -127,7 +127,7 @@ extension ClusterSettings {
 
     # Projector pretraining. The same keys apply to finetune (docs/training.md).
     # optimizer: adamw, or lion, which halves the optimizer state.
-    # min_steps: raises num_train_epochs, up to \(TrainingRecipe.extendedEpochsMax), until \
+    # min_steps: raises num_train_epochs, up to \(TrainingArguments.extendedEpochsMax), until \
     training has this many steps.
     # max_grad_norm: 0 disables gradient clipping.
     # trainable: projector, projector-and-language, vision-and-projector, or all.
@@ -198,23 +198,23 @@ extension ClusterSettings {
   }
 
   /// Has every key: `redacted` uses it, too.
-  func text(of recipe: TrainingRecipe) -> String {
+  func text(of arguments: TrainingArguments) -> String {
     """
-      batch_size: \(recipe.batch)
-      learning_rate: \(recipe.learningRate)
-      warmup_ratio: \(recipe.warmupRatio)
-      num_train_epochs: \(recipe.epochs)
-      optimizer: \(recipe.optimizer.rawValue)
-      weight_decay: \(recipe.weightDecay)
-      betas: [\(recipe.beta1), \(recipe.beta2)]
-      adam_epsilon: \(recipe.epsilon)
-      max_grad_norm: \(recipe.maxGradNorm)
-      trainable: \(recipe.trained.written)
-      virtual_ranks: \(recipe.virtualRanks)
-      save_steps: \(recipe.checkpointEvery)
-      optimizer_replicas: \(recipe.optimizerReplicas)
-      gradient_checkpointing: \(recipe.gradientCheckpointing)
-      gradient_dtype: \(recipe.gradientFormat.rawValue)
+      batch_size: \(arguments.batch)
+      learning_rate: \(arguments.learningRate)
+      warmup_ratio: \(arguments.warmupRatio)
+      num_train_epochs: \(arguments.epochs)
+      optimizer: \(arguments.optimizer.rawValue)
+      weight_decay: \(arguments.weightDecay)
+      betas: [\(arguments.beta1), \(arguments.beta2)]
+      adam_epsilon: \(arguments.epsilon)
+      max_grad_norm: \(arguments.maxGradNorm)
+      trainable: \(arguments.trained.written)
+      virtual_ranks: \(arguments.virtualRanks)
+      save_steps: \(arguments.checkpointEvery)
+      optimizer_replicas: \(arguments.optimizerReplicas)
+      gradient_checkpointing: \(arguments.gradientCheckpointing)
+      gradient_dtype: \(arguments.gradientFormat.rawValue)
     """
   }
 

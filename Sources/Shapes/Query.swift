@@ -64,7 +64,7 @@ public enum QuestionKind: Int, CaseIterable, Hashable, Sendable {
 
   /// LLaVA's three task types: descriptions are `detail`, questions that combine several facts are
   /// `complexReasoning`.
-  public var task: TaskType {
+  public var type: InstructionType {
     switch self {
     case .describe, .describeObject: .detail
     case .moreThan, .sameColour, .mostCommon, .remaining, .moved, .neighbour, .extreme:

@@ -61,7 +61,7 @@ extension Scene {
       return Question(query.query, wording: wording)
     }
     let relatedKinds = QuestionKind.allCases.filter {
-      $0 != kind && $0.dimension == kind.dimension && $0.task == kind.task
+      $0 != kind && $0.dimension == kind.dimension && $0.type == kind.type
     }
     for related in random.shuffled(relatedKinds) {
       if let query = balanced(queries(of: related, using: &random), using: &random) {

@@ -107,9 +107,9 @@ private struct EvaluationRecord: Encodable {
 private func records(
   _ exercises: [Exercise], scene: Scene, image: String
 ) -> [InstructionRecord] {
-  let tasks: [TaskType] = [.conversation, .detail, .complexReasoning]
+  let tasks: [InstructionType] = [.conversation, .detail, .complexReasoning]
   return tasks.compactMap { task in
-    let turns = exercises.filter { $0.question.query.kind.task == task }
+    let turns = exercises.filter { $0.question.query.kind.type == task }
     guard !turns.isEmpty else { return nil }
     var messages: [InstructionRecord.Message] = []
     for (number, turn) in turns.enumerated() {

@@ -44,11 +44,11 @@ struct ReadingTests {
     #expect(settings.method.threshold == 0.33)
     #expect(settings.method.rougeLMax == 0.7)
     #expect(settings.method.temperature == 0.5)
-    for (recipe, rate) in [(settings.pretrain, 2e-3), (settings.finetune, 2e-5)] {
-      #expect(recipe.batch == 16)
-      #expect(recipe.learningRate == rate)
-      #expect(recipe.warmupRatio == 0.03)
-      #expect(recipe.epochs == 1)
+    for (arguments, rate) in [(settings.pretrain, 2e-3), (settings.finetune, 2e-5)] {
+      #expect(arguments.batch == 16)
+      #expect(arguments.learningRate == rate)
+      #expect(arguments.warmupRatio == 0.03)
+      #expect(arguments.epochs == 1)
     }
     #expect(settings.pretrain.trained == .projector)
     #expect(settings.finetune.trained == .projectorAndLanguage)
@@ -109,7 +109,7 @@ struct ReadingTests {
     #expect(settings.maxTokens.answer == 1)
     #expect(settings.maxTokens.judge == 2)
     #expect(settings.maxTokens.instruction == 3)
-    var finetune = TrainingRecipe(
+    var finetune = TrainingArguments(
       batch: 2, learningRate: 1.5e-3, warmupRatio: 0, epochs: 3, weightDecay: 0.1, beta1: 0.8,
       beta2: 0.98, epsilon: 1e-6, maxGradNorm: 0, trained: .all, virtualRanks: 4,
       checkpointEvery: 7, seed: .max)

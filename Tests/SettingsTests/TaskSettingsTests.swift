@@ -12,7 +12,7 @@ struct TaskSettingsTests {
 
     """
 
-  @Test("have a default student and recipe, and survive being written and read again")
+  @Test("have a default student and hyperparameters, and survive being written and read again")
   func defaults() throws {
     let settings = try ClusterSettings.parse(text, file: "/first/cluster.yaml")
     #expect(settings.task?.definition.choices?.names == ["yes", "no"])

@@ -13,7 +13,7 @@ struct TaskSimulationTests {
     let task = ImageTask(prompt: "What is this?", answer: .text)
     let drafts = (0..<15).map { number in
       InstructionDraft(
-        images: [simulatedDigest("task", UInt64(number))], text: task.prompt, task: .conversation,
+        images: [simulatedDigest("task", UInt64(number))], text: task.prompt, type: .conversation,
         lineage: .imported(record: "\(number)", turn: 0))
     }
     var split = TaskSplit()

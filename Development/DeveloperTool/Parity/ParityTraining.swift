@@ -13,7 +13,7 @@ struct ParityTraining: ParsableCommand {
     commandName: "training",
     abstract: "The inputs and losses of each step of a training run, as JSON Lines.",
     discussion: """
-      The first line is the recipe. Each other line is a step: its samples as token ids, with the \
+      The first line is the config. Each other line is a step: its samples as token ids, with the \
       mask of the tokens that count for the loss, its learning rate, and the loss in the run, if \
       the run has reached the step. A step's loss is the mean over all tokens that count.
 
@@ -27,7 +27,7 @@ struct ParityTraining: ParsableCommand {
   var iteration = 0
   @OptionGroup var model: ModelOptions
 
-  private struct Recipe: Encodable {
+  private struct Config: Encodable {
     var steps: Int
     var betas: [Double]
     var epsilon: Double
@@ -60,11 +60,12 @@ struct ParityTraining: ParsableCommand {
     let samples = try decodeTrainingSamples(
       view.blobs.read(plan.dataset))
     var listing = try StepListing(plan, samples: samples, model: try Model.load(model.path))
-    let recipe = plan.recipe
+    let arguments = plan.arguments
     try printJSON(
-      Recipe(
-        steps: plan.stepsTotal, betas: [recipe.beta1, recipe.beta2], epsilon: recipe.epsilon,
-        weightDecay: recipe.weightDecay, maxGradNorm: recipe.maxGradNorm))
+      Config(
+        steps: plan.stepsTotal, betas: [arguments.beta1, arguments.beta2],
+        epsilon: arguments.epsilon,
+        weightDecay: arguments.weightDecay, maxGradNorm: arguments.maxGradNorm))
     for step in 0..<plan.stepsTotal {
       try printJSON(
         Step(

@@ -65,8 +65,8 @@ func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> D
   var (trained, answered) = (0, validation + candidates)
   for iteration in 0..<(candidates > 0 ? settings.method.iterations : 1) {
     let samples = split.training.count + iteration * (split.perIteration ?? 0)
-    let recipe = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
-    trained += recipe.epochs * samples
+    let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
+    trained += arguments.epochs * samples
     answered += validation
   }
   let (tokens, training) = (40, split.training.count + candidates)

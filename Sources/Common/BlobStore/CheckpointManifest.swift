@@ -27,7 +27,7 @@ public struct CheckpointManifest: Hashable, Sendable, Codable {
   public init(_ plan: TrainingPlan, step: Int, _ saved: [SavedShard]) {
     training = plan.training.iteration
     self.step = step
-    seed = plan.recipe.seed
+    seed = plan.arguments.seed
     model = plan.model
     shards = saved.sorted { $0.shard < $1.shard }
       .map { Shard(weights: $0.weights, moments: $0.moments) }

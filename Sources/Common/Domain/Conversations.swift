@@ -1,11 +1,11 @@
 /// A task type. LLaVA defines conversation, detail and complex; others are allowed.
-public struct TaskType: Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
+public struct InstructionType: Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
   public var name: String
   public init(_ name: String) { self.name = name }
-  public static let conversation = TaskType("conversation")
-  public static let detail = TaskType("detail")
-  public static let complexReasoning = TaskType("complex")
-  public static func < (a: TaskType, b: TaskType) -> Bool { a.name < b.name }
+  public static let conversation = InstructionType("conversation")
+  public static let detail = InstructionType("detail")
+  public static let complexReasoning = InstructionType("complex")
+  public static func < (a: InstructionType, b: InstructionType) -> Bool { a.name < b.name }
   public var description: String { name }
 }
 
@@ -24,7 +24,7 @@ public struct Instruction: Hashable, Codable, Sendable {
   public var images: [Digest]
   /// The text of the last user message, or the system prompt if that message has only images.
   public var text: String
-  public var task: TaskType
+  public var type: InstructionType
   public var lineage: Lineage
   /// The prompt, unless it is a single user message with `images` before `text`. Most are, and a
   /// pool may have millions.
@@ -34,20 +34,22 @@ public struct Instruction: Hashable, Codable, Sendable {
 
   /// An instruction that is a single user message, with the images before the text.
   public init(
-    id: InstructionID, images: [Digest], text: String, task: TaskType, lineage: Lineage
+    id: InstructionID, images: [Digest], text: String, type: InstructionType, lineage: Lineage
   ) {
     self.id = id
     self.images = images
     self.text = text
-    self.task = task
+    self.type = type
     self.lineage = lineage
   }
 
   /// - Parameter messages: an optional system message, earlier turns, and the user message to
   ///   answer.
-  public init(id: InstructionID, messages: [Message<Digest>], task: TaskType, lineage: Lineage) {
+  public init(
+    id: InstructionID, messages: [Message<Digest>], type: InstructionType, lineage: Lineage
+  ) {
     self.init(
-      id: id, images: messages.flatMap(\.images), text: messages.question, task: task,
+      id: id, images: messages.flatMap(\.images), text: messages.question, type: type,
       lineage: lineage)
     if messages != self.messages { explicitMessages = messages }
   }

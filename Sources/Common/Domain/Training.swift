@@ -4,7 +4,7 @@ public enum TrainedPart: Int, Hashable, Codable, Sendable, CaseIterable {
 }
 
 /// The hyperparameters of one training run: projector pretraining or an iteration's fine-tuning.
-public struct TrainingRecipe: Hashable, Codable, Sendable {
+public struct TrainingArguments: Hashable, Codable, Sendable {
   /// The global batch size, over all virtual ranks.
   public var batch: Int
   public var learningRate: Double
@@ -69,13 +69,15 @@ public struct TrainingRecipe: Hashable, Codable, Sendable {
   /// More epochs on a small dataset would only memorize it.
   public static let extendedEpochsMax = 5
 
-  /// This recipe with enough epochs for `minSteps` steps, or else with `extendedEpochsMax`.
-  public func extended(to minSteps: Int?, samples: Int) -> TrainingRecipe {
-    var recipe = self
-    while recipe.steps(samples: samples) < minSteps ?? 0, recipe.epochs < Self.extendedEpochsMax {
-      recipe.epochs += 1
+  /// These arguments with enough epochs for `minSteps` steps, or else with `extendedEpochsMax`.
+  public func extended(to minSteps: Int?, samples: Int) -> TrainingArguments {
+    var arguments = self
+    while arguments.steps(samples: samples) < minSteps ?? 0,
+      arguments.epochs < Self.extendedEpochsMax
+    {
+      arguments.epochs += 1
     }
-    return recipe
+    return arguments
   }
 }
 
@@ -86,7 +88,7 @@ public struct TrainingPlan: Hashable, Sendable {
   public var model: Digest
   /// A blob: the encoded `[TrainingSample]`.
   public var dataset: Digest
-  public var recipe: TrainingRecipe
+  public var arguments: TrainingArguments
   public var stepsTotal: Int
   /// The latest checkpoint, from which training resumes if the workers have lost their state.
   public var checkpoint: TrainingCheckpoint?
@@ -95,13 +97,13 @@ public struct TrainingPlan: Hashable, Sendable {
   public var rollbackGeneration: UInt64 = 0
 
   public init(
-    training: TrainingID, model: Digest, dataset: Digest, recipe: TrainingRecipe,
+    training: TrainingID, model: Digest, dataset: Digest, arguments: TrainingArguments,
     stepsTotal: Int, checkpoint: TrainingCheckpoint?
   ) {
     self.training = training
     self.model = model
     self.dataset = dataset
-    self.recipe = recipe
+    self.arguments = arguments
     self.stepsTotal = stepsTotal
     self.checkpoint = checkpoint
   }

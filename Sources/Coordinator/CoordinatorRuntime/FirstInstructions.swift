@@ -63,7 +63,7 @@ struct FirstInstructions: Sendable {
     let decisions = plan.images.flatMap { image in
       (0..<plan.perImage).map { turn in
         FirstDecision(
-          FirstReply(image: image, turn: turn, task: .conversation, text: nil),
+          FirstReply(image: image, turn: turn, type: .conversation, text: nil),
           .success("What is thing \(turn + 1) in this image?"))
       }
     }
@@ -82,7 +82,7 @@ struct FirstInstructions: Sendable {
       let reply = decision.reply
       guard let text = decision.instruction, let name = names[reply.image] else { return nil }
       return Record(
-        id: "\(name)#\(reply.turn)", image: name, type: reply.task.name,
+        id: "\(name)#\(reply.turn)", image: name, type: reply.type.name,
         conversations: [["from": "human", "value": text]])
     }
     let file = URL(filePath: path)

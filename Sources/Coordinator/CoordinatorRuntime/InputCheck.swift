@@ -156,9 +156,9 @@ public final class InputCheck: Sendable {
       instructions.map { AnsweredInstruction($0, answer: "?") }, turnsMax: settings.method.turnsMax,
       iteration: 1, seeds: Seeds(run: settings.method.seed)
     ).count
-    let recipe = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
+    let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: samples)
     return InputReport.Training(
-      name: "iteration 1", samples: samples, steps: recipe.steps(samples: samples))
+      name: "iteration 1", samples: samples, steps: arguments.steps(samples: samples))
   }
 
   private func readPretrainingData(
@@ -219,7 +219,7 @@ public final class InputCheck: Sendable {
         inputs.questions.prefix(questions).map {
           ChatRecord(
             [Turn(prompt: $0.messages, answer: $0.reference ?? "").mapImages(path)],
-            type: "\($0.task)")
+            type: "\($0.type)")
         }, "instructions.json"),
       images: "/")
     var trial = settings.trial(on: data)

@@ -130,7 +130,7 @@ struct ChangeWriter {
       [
         instruction.id.number,
         instruction.images.isEmpty ? nil : instruction.images.flatMap(\.bytes), instruction.text,
-        instruction.task.name, record, turn, parent, written, iteration,
+        instruction.type.name, record, turn, parent, written, iteration,
       ])
     guard instruction.explicitMessages != nil || instruction.reference != nil else { return }
     var messages = ByteWriter()
@@ -269,7 +269,7 @@ struct ChangeWriter {
         steps_total = ?4, recipe = ?5, planned_step = ?6, planned_state = ?7, void = 0
       """,
       [
-        plan.training.iteration, plan.model, plan.dataset, plan.stepsTotal, encode(plan.recipe),
+        plan.training.iteration, plan.model, plan.dataset, plan.stepsTotal, encode(plan.arguments),
         plan.checkpoint?.step, plan.checkpoint?.state,
       ])
   }

@@ -62,7 +62,7 @@ extension Database {
     }
     var instruction = Instruction(
       id: InstructionID(try fields.ordinal(0)), images: try fields.digests(1),
-      text: try fields.text(2), task: TaskType(try fields.text(3)), lineage: lineage)
+      text: try fields.text(2), type: InstructionType(try fields.text(3)), lineage: lineage)
     instruction.reference = try fields.optionalText(9)
     if fields.isNull(8) { return instruction }
     instruction.explicitMessages = try fields.decoded(8) { bytes in

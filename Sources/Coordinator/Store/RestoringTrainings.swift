@@ -23,7 +23,7 @@ extension Database {
       let training = TrainingID(iteration: try fields.integer(0, in: .iterations))
       var plan = TrainingPlan(
         training: training, model: try fields.digest(1), dataset: try fields.digest(2),
-        recipe: try fields.decoded(4, decodeTrainingRecipe),
+        arguments: try fields.decoded(4, decodeTrainingArguments),
         stepsTotal: try fields.integer(3, in: .steps),
         checkpoint: nil)
       if let state = try fields.optionalDigest(6) {

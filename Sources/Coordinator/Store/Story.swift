@@ -57,7 +57,7 @@ extension Database {
     guard let instruction = try instruction(id) else { return nil }
     let answers = try answers(PurposeColumns.teacherAnswer, iteration: nil, among: "\(id)")
     var story = InstructionHistory(
-      id: id, question: instruction.text, task: instruction.task.name, images: instruction.images,
+      id: id, question: instruction.text, task: instruction.type.name, images: instruction.images,
       ancestors: [], teacher: answers[id], iterations: [])
     story.reference = instruction.reference
     if instruction.transcript != instruction.text { story.prompt = instruction.transcript }

@@ -22,7 +22,7 @@ public struct InstructionRecord: Hashable, Sendable {
   /// Each is a path relative to the image folder, or the image itself as a data URL
   /// (`inlineImage`).
   public var images: [String]
-  public var task: TaskType
+  public var type: InstructionType
   /// Never empty.
   public var questions: [Question]
   /// Whether an assistant message precedes the first question. Chat templates have no place for it.
@@ -78,7 +78,8 @@ public struct InstructionFile: Sequence, IteratorProtocol {
     let name = (record["id"] ?? record["question_id"])?.name
     return InstructionRecord(
       number: numbered.number, line: numbered.line, name: name ?? String(numbered.number),
-      images: messageList.images, task: taskType(of: record, name: name), questions: questions,
+      images: messageList.images, type: instructionType(of: record, name: name),
+      questions: questions,
       hasGreeting: messageList.entries.first?.message.role == .assistant)
   }
 
@@ -132,14 +133,14 @@ public struct InstructionFile: Sequence, IteratorProtocol {
   }
 }
 
-private func taskType(of record: JSONValue, name: String?) -> TaskType {
+private func instructionType(of record: JSONValue, name: String?) -> InstructionType {
   let named = ["type", "task", "category"].lazy.compactMap { record[$0]?.text }.first
-  if let named, !named.isEmpty { return knownTask(startingWith: named) ?? TaskType(named) }
+  if let named, !named.isEmpty { return knownTask(startingWith: named) ?? InstructionType(named) }
   return name.flatMap(knownTask(startingWith:)) ?? .conversation
 }
 
 /// LLaVA's three task types by the names in its files: `conv`, `detail_23k`, `complex_…`.
-private func knownTask(startingWith name: String) -> TaskType? {
+private func knownTask(startingWith name: String) -> InstructionType? {
   let name = name.lowercased()
   if name == "conv" || name.hasPrefix("conversation") { return .conversation }
   if name.hasPrefix("detail") { return .detail }

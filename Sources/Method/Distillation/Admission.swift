@@ -65,7 +65,7 @@ public func admit(
       if proposal.isTruncated { throw .form("cut off") }
       let text = try cleanProposal(
         reply, like: source.text, charactersMax: method.instructionCharactersMax)
-      if let prompt = prompts?.augmentorWording(for: source.task), isEcho(text, of: prompt) {
+      if let prompt = prompts?.augmentorWording(for: source.type), isEcho(text, of: prompt) {
         throw .form("repeats the prompt")
       }
       let id = InstructionID(pools.nextID.number + Int64(drafts.count))
@@ -73,7 +73,7 @@ public func admit(
       let system = source.explicitMessages?.filter { $0.role == .system } ?? []
       drafts.append(
         InstructionDraft(
-          messages: system + [.user(text, images: source.images)], task: source.task,
+          messages: system + [.user(text, images: source.images)], type: source.type,
           lineage: .augmented(from: source.id, iteration: iteration)))
       outcome = .admitted(id)
     } catch {

@@ -27,16 +27,18 @@ public struct FirstReply: Hashable, Sendable {
   public var image: Digest
   /// The instruction's index among those about its image, from 0.
   public var turn: Int
-  public var task: TaskType
+  public var type: InstructionType
   /// The raw reply; nil if the job failed permanently.
   public var text: String?
   /// The reply was truncated at the token limit.
   public var isTruncated: Bool
 
-  public init(image: Digest, turn: Int, task: TaskType, text: String?, isTruncated: Bool = false) {
+  public init(
+    image: Digest, turn: Int, type: InstructionType, text: String?, isTruncated: Bool = false
+  ) {
     self.image = image
     self.turn = turn
-    self.task = task
+    self.type = type
     self.text = text
     self.isTruncated = isTruncated
   }
@@ -69,7 +71,7 @@ public func admitFirstInstructions(
       guard let raw = reply.text else { throw .failed }
       if reply.isTruncated { throw .form("truncated at max_new_tokens.instruction") }
       let text = try cleanProposal(raw, like: "", charactersMax: method.instructionCharactersMax)
-      let (preamble, rest) = prompts.bootstrapText(for: reply.task)
+      let (preamble, rest) = prompts.bootstrapText(for: reply.type)
       if isEcho(text, of: preamble + "\n" + rest) { throw .form("repeats the prompt") }
       try index.insert(text, of: [reply.image], as: InstructionID(Int64(number)))
       return FirstDecision(reply, .success(text))

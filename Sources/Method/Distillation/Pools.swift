@@ -5,16 +5,16 @@ public struct InstructionDraft: Hashable, Codable, Sendable {
   /// Its id is 0.
   public var instruction: Instruction
 
-  public init(images: [Digest], text: String, task: TaskType, lineage: Lineage) {
+  public init(images: [Digest], text: String, type: InstructionType, lineage: Lineage) {
     instruction = Instruction(
-      id: InstructionID(0), images: images, text: text, task: task, lineage: lineage)
+      id: InstructionID(0), images: images, text: text, type: type, lineage: lineage)
   }
 
   public init(
-    messages: [Message<Digest>], reference: String? = nil, task: TaskType, lineage: Lineage
+    messages: [Message<Digest>], reference: String? = nil, type: InstructionType, lineage: Lineage
   ) {
     instruction = Instruction(
-      id: InstructionID(0), messages: messages, task: task, lineage: lineage)
+      id: InstructionID(0), messages: messages, type: type, lineage: lineage)
     instruction.reference = reference
   }
 

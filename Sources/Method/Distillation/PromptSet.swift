@@ -15,7 +15,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
   /// Captioning instructions; never empty.
   public var captions: [String]
   /// Descriptions of task types; a type without one is described by its name.
-  public var tasks: [TaskType: String]
+  public var tasks: [InstructionType: String]
 
   /// Uses the default texts, except for those given.
   ///
@@ -37,7 +37,7 @@ public struct PromptSet: Hashable, Codable, Sendable {
       guard fields.count == 2, !fields.contains("") else {
         throw .taskLine(line.number, line.text)
       }
-      tasks[TaskType(fields[0])] = fields[1]
+      tasks[InstructionType(fields[0])] = fields[1]
     }
   }
 }
@@ -96,31 +96,31 @@ extension PromptSet {
     from instruction: Instruction, in template: ChatTemplate
   ) -> Prompt {
     let (preamble, rest) = augmentor.filled([
-      .question: instruction.text, .task: tasks[instruction.task] ?? instruction.task.name,
+      .question: instruction.text, .task: tasks[instruction.type] ?? instruction.type.name,
     ])
     return prompt(preamble, instruction.images, rest, in: template)
   }
 
   /// The augmentor's prompt without a source instruction.
-  func augmentorWording(for type: TaskType) -> String {
+  func augmentorWording(for type: InstructionType) -> String {
     let (preamble, rest) = augmentor.filled([.question: "", .task: tasks[type] ?? type.name])
     return preamble + "\n" + rest
   }
 
   /// The task type of an image's first instruction `turn`: the types take turns, sorted by name.
-  public func task(ofTurn turn: Int) -> TaskType {
+  public func instructionType(ofTurn turn: Int) -> InstructionType {
     tasks.isEmpty ? .conversation : tasks.keys.sorted()[turn % tasks.count]
   }
 
   /// Builds the teacher's prompt for first instruction `turn` (from 0) about an image.
   public func firstInstruction(about image: Digest, turn: Int, in template: ChatTemplate) -> Prompt
   {
-    let (preamble, rest) = bootstrapText(for: task(ofTurn: turn))
+    let (preamble, rest) = bootstrapText(for: instructionType(ofTurn: turn))
     return prompt(preamble, [image], rest, in: template)
   }
 
   /// The request for a first instruction: the text before the image, and the text after it.
-  func bootstrapText(for type: TaskType) -> (String, String) {
+  func bootstrapText(for type: InstructionType) -> (String, String) {
     bootstrap.filled([.task: tasks[type] ?? type.name])
   }
 

@@ -144,7 +144,7 @@ import CProtocol
   static let jobReport = unsafe Self(comd__job_report__descriptor)
   static let workCost = unsafe Self(comd__work_cost__descriptor)
   static let generationResult = unsafe Self(comd__generation_result__descriptor)
-  static let trainingRecipe = unsafe Self(comd__training_recipe__descriptor)
+  static let trainingArguments = unsafe Self(comd__training_recipe__descriptor)
   static let summaryEvent = unsafe Self(comd__summary_event__descriptor)
 
   /// Never changed, and never freed.

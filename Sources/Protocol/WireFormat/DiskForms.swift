@@ -21,13 +21,13 @@ public func decodeGenerationResult(_ bytes: [UInt8]) throws(ProtocolError) -> Ge
   try CMessageType.generationResult.unpackChecked(bytes, Wire.result)
 }
 
-/// Encodes a recipe for the store.
-public func encode(_ recipe: TrainingRecipe) -> [UInt8] {
-  CMessageType.trainingRecipe.packChecked(recipe, Wire.recipe)
+/// Encodes training arguments for the store.
+public func encode(_ arguments: TrainingArguments) -> [UInt8] {
+  CMessageType.trainingArguments.packChecked(arguments, Wire.arguments)
 }
 
-public func decodeTrainingRecipe(_ bytes: [UInt8]) throws(ProtocolError) -> TrainingRecipe {
-  try CMessageType.trainingRecipe.unpackChecked(bytes, Wire.recipe)
+public func decodeTrainingArguments(_ bytes: [UInt8]) throws(ProtocolError) -> TrainingArguments {
+  try CMessageType.trainingArguments.unpackChecked(bytes, Wire.arguments)
 }
 
 /// Encodes a cost for the store.

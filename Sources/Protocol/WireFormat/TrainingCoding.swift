@@ -6,15 +6,15 @@ extension Wire {
       training: field("training", \.training, trainingID),
       model: field("model", \.model, digest),
       dataset: field("dataset", \.dataset, digest),
-      recipe: field("recipe", \.recipe, required(recipe)),
+      arguments: field("recipe", \.arguments, required(arguments)),
       stepsTotal: field("steps_total", \.stepsTotal, integer(1...ClosedRange.steps.upperBound)),
       checkpoint: field("checkpoint", \.checkpoint, optional(checkpoint)))
     plan.rollbackGeneration = try field("rollback_generation", \.rollbackGeneration, counter)
     return plan
   }
 
-  static let recipe = message(TrainingRecipe.self) { field in
-    var recipe = try TrainingRecipe(
+  static let arguments = message(TrainingArguments.self) { field in
+    var arguments = try TrainingArguments(
       batch: field("batch", \.batch, integer(.batches)),
       learningRate: field("learning_rate", \.learningRate, real(0...1e6)),
       warmupRatio: field("warmup_ratio", \.warmupRatio, real(0...1)),
@@ -29,15 +29,15 @@ extension Wire {
       checkpointEvery: field("checkpoint_every", \.checkpointEvery, integer(.steps)),
       seed: field("seed", \.seed, word),
       precision: field("precision", \.precision, enumeration(from: 0)))
-    recipe.gradientCheckpointing = try field(
+    arguments.gradientCheckpointing = try field(
       "gradient_checkpointing", \.gradientCheckpointing, flag)
-    recipe.optimizerReplicas = try field(
+    arguments.optimizerReplicas = try field(
       "optimizer_replicas", \.optimizerReplicas, integer(0...WireLimits.membersMax))
-    recipe.gradientFormat = try field("gradient_format", \.gradientFormat, enumeration(from: 0))
-    recipe.optimizer = try field("optimizer", \.optimizer, enumeration(from: 0))
-    recipe.adapters = try field("adapters", \.adapters, optional(adapters))
-    recipe.encoderTeacher = try field("encoder_teacher", \.encoderTeacher, optionalDigest)
-    return recipe
+    arguments.gradientFormat = try field("gradient_format", \.gradientFormat, enumeration(from: 0))
+    arguments.optimizer = try field("optimizer", \.optimizer, enumeration(from: 0))
+    arguments.adapters = try field("adapters", \.adapters, optional(adapters))
+    arguments.encoderTeacher = try field("encoder_teacher", \.encoderTeacher, optionalDigest)
+    return arguments
   }
 
   private static let adapters = message(LoRAConfig.self) { field in

@@ -73,10 +73,11 @@ actor ModelLibrary {
 
   /// A private copy of the model, for a training run that modifies its parameters. The inference
   /// copy is unloaded to make room.
-  func student(_ digest: Digest, _ recipe: TrainingRecipe) async throws -> Model {
+  func student(_ digest: Digest, _ arguments: TrainingArguments) async throws -> Model {
     loaded.removeAll { $0.digest == digest }
     return try Model.load(
-      try await path(of: digest), adapters: recipe.adapters, seed: recipe.seed, towerCache: features
+      try await path(of: digest), adapters: arguments.adapters, seed: arguments.seed,
+      towerCache: features
     )
   }
 

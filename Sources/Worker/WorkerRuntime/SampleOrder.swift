@@ -1,41 +1,41 @@
 package import Domain
 
-/// Which samples each virtual rank computes in each step: a pure function of the recipe.
+/// Which samples each virtual rank computes in each step: a pure function of the plan.
 ///
 /// Each epoch reshuffles the samples from the seed. A step takes the next batch, and the last step
 /// of an epoch takes the remainder. Each rank takes an equal share of the step's samples.
 package struct SampleOrder {
   let samples: Int
-  let recipe: TrainingRecipe
+  let arguments: TrainingArguments
   private var epoch = -1
   private var order: [Int] = []
 
-  package init(samples: Int, recipe: TrainingRecipe) {
+  package init(samples: Int, arguments: TrainingArguments) {
     precondition(samples > 0, "at least 1 sample expected")
     self.samples = samples
-    self.recipe = recipe
+    self.arguments = arguments
   }
 
-  private var stepsPerEpoch: Int { (samples + recipe.batch - 1) / recipe.batch }
+  private var stepsPerEpoch: Int { (samples + arguments.batch - 1) / arguments.batch }
 
   /// The samples of the global batch of `step`, from 0, in the order of the ranks.
   package mutating func batch(step: Int) -> ArraySlice<Int> {
     let wanted = step / stepsPerEpoch
     if wanted != epoch {
-      var random = SeededRandom(seed: recipe.seed, "sample order", UInt64(wanted))
+      var random = SeededRandom(seed: arguments.seed, "sample order", UInt64(wanted))
       order = random.shuffled(Array(0..<samples))
       epoch = wanted
     }
-    let start = step % stepsPerEpoch * recipe.batch
-    return order[start..<min(start + recipe.batch, samples)]
+    let start = step % stepsPerEpoch * arguments.batch
+    return order[start..<min(start + arguments.batch, samples)]
   }
 
   /// The samples that one rank computes in `step`; may be empty if there are fewer samples than
   /// ranks.
   mutating func samples(step: Int, rank: Int) -> ArraySlice<Int> {
     let batch = batch(step: step)
-    let first = batch.startIndex + rank * batch.count / recipe.virtualRanks
-    let end = batch.startIndex + (rank + 1) * batch.count / recipe.virtualRanks
+    let first = batch.startIndex + rank * batch.count / arguments.virtualRanks
+    let end = batch.startIndex + (rank + 1) * batch.count / arguments.virtualRanks
     return batch[first..<end]
   }
 }

@@ -45,11 +45,11 @@ struct SavedState: Sendable {
 
   /// The stored moments and master weights of a shard. `count` is the length of the whole vector.
   nonisolated(nonsending) func replicaState(
-    of shard: Int, shards: Int, count: Int, _ recipe: TrainingRecipe, _ blobs: BlobClient
+    of shard: Int, shards: Int, count: Int, _ arguments: TrainingArguments, _ blobs: BlobClient
   ) async throws -> ReplicaState {
     let range = shardRange(shard, of: count, shards: shards)
     let state = ReplicaState(
-      zeros: range.count, moments: recipe.optimizer.momentCount, recipe.gradientFormat)
+      zeros: range.count, moments: arguments.optimizer.momentCount, arguments.gradientFormat)
     guard manifest.shards.count == shards else {
       throw TrainingStateError.foreign(bytes: manifest.shards.count, expected: shards)
     }
@@ -84,8 +84,8 @@ public func student(
   of plan: TrainingPlan, at checkpoint: TrainingCheckpoint, base: String,
   read: (Digest) throws -> [UInt8]
 ) throws -> Model {
-  let model = try Model.load(base, adapters: plan.recipe.adapters, seed: plan.recipe.seed)
-  let weights = model.parameters[model.layout.range(of: TrainedParts(plan.recipe))]
+  let model = try Model.load(base, adapters: plan.arguments.adapters, seed: plan.arguments.seed)
+  let weights = model.parameters[model.layout.range(of: TrainedParts(plan.arguments))]
   try SavedState(checkpoint, bytes: read(checkpoint.state)).restore(weights, read: read)
   return model.endingGeneration(asIn: try decodeTrainingSamples(read(plan.dataset)))
 }

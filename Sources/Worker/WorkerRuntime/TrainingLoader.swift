@@ -19,14 +19,14 @@ struct TrainingLoader: Sendable {
     _ plan: TrainingPlan, compute: Compute
   ) async throws -> TrainingState {
     let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
-    let student = try await library.student(plan.model, plan.recipe)
+    let student = try await library.student(plan.model, plan.arguments)
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = cache.pin(shown)
     let state: TrainingState
-    if let digest = plan.recipe.encoderTeacher {
+    if let digest = plan.arguments.encoderTeacher {
       // W8A8 halves the time for the targets, and changes them far less than the final error.
-      let precision: Precision = plan.recipe.precision == .bf16 ? .w8a8 : .f32
+      let precision: Precision = plan.arguments.precision == .bf16 ? .w8a8 : .f32
       let teacher = try await library.model(digest, for: .generation(precision, on: compute))
       let images = try samples.map { sample in
         guard let image = sample.images.first else { throw InputError.empty }
@@ -58,16 +58,16 @@ struct TrainingLoader: Sendable {
   /// - Parameter weights: (N), the weights at that point.
   nonisolated(nonsending) func replicaState(
     of shard: Int, shards: Int, weights: FloatBuffer, _ base: TrainingBase,
-    _ recipe: TrainingRecipe
+    _ arguments: TrainingArguments
   ) async throws -> ReplicaState {
     let range = shardRange(shard, of: weights.count, shards: shards)
     switch base {
     case .beginning:
       return ReplicaState(
-        from: weights[range], moments: recipe.optimizer.momentCount, recipe.gradientFormat)
+        from: weights[range], moments: arguments.optimizer.momentCount, arguments.gradientFormat)
     case .checkpoint(let checkpoint):
       return try await SavedState(checkpoint, blobs)
-        .replicaState(of: shard, shards: shards, count: weights.count, recipe, blobs)
+        .replicaState(of: shard, shards: shards, count: weights.count, arguments, blobs)
     }
   }
 

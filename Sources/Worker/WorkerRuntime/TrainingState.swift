@@ -5,7 +5,7 @@ import BlobStore
 import Kernels
 import Transformer
 
-/// What a worker needs to compute training steps: model, samples and recipe.
+/// What a worker needs to compute training steps: model, samples and arguments.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
   private enum Objective {
@@ -25,13 +25,13 @@ struct TrainingState {
   /// Start of the interval that no vote has reported yet; nil before the first gradient.
   private var unreportedSince: ContinuousClock.Instant?
 
-  /// - Parameter model: with the recipe's LoRA adapters. Training modifies it in place, so nothing
+  /// - Parameter model: with the plan's LoRA adapters. Training modifies it in place, so nothing
   ///   else may use it.
   init(plan: TrainingPlan, model: Model, inputs: [TrainingInput], compute: Compute) {
-    let model = model.with(matmul: plan.recipe.matmulFormat)
+    let model = model.with(matmul: plan.arguments.matmulFormat)
     let trainer = Trainer(
-      model: model, trained: TrainedParts(plan.recipe), compute: compute,
-      gradientCheckpointing: plan.recipe.gradientCheckpointing)
+      model: model, trained: TrainedParts(plan.arguments), compute: compute,
+      gradientCheckpointing: plan.arguments.gradientCheckpointing)
     self.init(plan, model, .nextToken(trainer, inputs))
   }
 
@@ -40,29 +40,29 @@ struct TrainingState {
     plan: TrainingPlan, model: Model, teacher: Model, images: [EncoderDistiller.Sample],
     compute: Compute
   ) throws(EncoderMismatch) {
-    let model = model.with(matmul: plan.recipe.matmulFormat)
+    let model = model.with(matmul: plan.arguments.matmulFormat)
     let distiller = try EncoderDistiller(student: model, teacher: teacher, compute: compute)
     self.init(plan, model, .imageTokens(distiller, images))
   }
 
   private init(_ plan: TrainingPlan, _ model: Model, _ objective: Objective) {
-    let recipe = plan.recipe
+    let arguments = plan.arguments
     (self.plan, self.model, self.objective) = (plan, model, objective)
     switch objective {
     case .nextToken(let trainer, let inputs):
       weights = model.parameters[trainer.trainedRange]
       groups = [ParameterGroup(0..<weights.count)]
-      order = SampleOrder(samples: inputs.count, recipe: recipe)
+      order = SampleOrder(samples: inputs.count, arguments: arguments)
     case .imageTokens(let distiller, let images):
       weights = model.parameters[distiller.trainedRange]
       groups = distiller.parameterGroups
-      order = SampleOrder(samples: images.count, recipe: recipe)
+      order = SampleOrder(samples: images.count, arguments: arguments)
     }
     schedule = LearningRateSchedule(
-      base: recipe.learningRate, warmupRatio: recipe.warmupRatio, stepsTotal: plan.stepsTotal)
+      base: arguments.learningRate, warmupRatio: arguments.warmupRatio, stepsTotal: plan.stepsTotal)
     optimizer = Optimizer(
-      recipe.optimizer, betas: (recipe.beta1, recipe.beta2), epsilon: recipe.epsilon,
-      weightDecay: recipe.weightDecay, maxGradNorm: recipe.maxGradNorm)
+      arguments.optimizer, betas: (arguments.beta1, arguments.beta2), epsilon: arguments.epsilon,
+      weightDecay: arguments.weightDecay, maxGradNorm: arguments.maxGradNorm)
   }
 
   /// SHA-256 of the trained weights: equal on every worker after the same step.
@@ -101,7 +101,7 @@ struct TrainingState {
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
     unreportedSince = .now
-    return cost.withPeak(plan.recipe.precision == .bf16 ? .bf16 : .f32, threads: threads)
+    return cost.withPeak(plan.arguments.precision == .bf16 ? .bf16 : .f32, threads: threads)
   }
 
   /// Applies one cell of a step's summed gradient.
@@ -148,10 +148,10 @@ func digest(of values: FloatBuffer) -> Digest {
 }
 
 extension TrainedParts {
-  init(_ recipe: TrainingRecipe) {
+  init(_ arguments: TrainingArguments) {
     self =
-      switch recipe.trained {
-      case _ where recipe.adapters != nil: .projectorAndAdapters
+      switch arguments.trained {
+      case _ where arguments.adapters != nil: .projectorAndAdapters
       case .projector: .projector
       case .projectorAndLanguage: .projectorAndLanguage
       case .all: .all
@@ -160,6 +160,6 @@ extension TrainedParts {
   }
 }
 
-extension TrainingRecipe {
+extension TrainingArguments {
   fileprivate var matmulFormat: FloatFormat { precision == .bf16 ? .bf16 : .f32 }
 }

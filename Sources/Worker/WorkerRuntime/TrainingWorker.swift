@@ -190,14 +190,14 @@ actor TrainingWorker {
     do {
       let loaded = try await loader.load(plan, compute: compute)
       state = loaded
-      sums = RankSums(count: loaded.weights.count, plan.recipe.gradientFormat)
+      sums = RankSums(count: loaded.weights.count, plan.arguments.gradientFormat)
       step = plan.baseStep
       lastWholeStep = step
       log.info("\(plan.training): ready at step \(step) of \(plan.stepsTotal)")
       await exchange.begin(
         plan.training, loaded.weights, rollbackGeneration: plan.rollbackGeneration,
-        gradientFormat: plan.recipe.gradientFormat,
-        momentCount: plan.recipe.optimizer.momentCount, step: plan.baseStep)
+        gradientFormat: plan.arguments.gradientFormat,
+        momentCount: plan.arguments.optimizer.momentCount, step: plan.baseStep)
     } catch {
       fail(plan.training, JobFailure(error, model: plan.model))
     }
@@ -225,7 +225,7 @@ actor TrainingWorker {
       return fail(error)
     }
     let isIdle = !plan.rankOwners.contains { plan.members[$0].worker == me }
-    let ranks = state.plan.recipe.virtualRanks
+    let ranks = state.plan.arguments.virtualRanks
     // A joining member receives weights in this step and computes from the next one on: allocate
     // its vectors now.
     if isIdle, plan.members.count <= ranks {
@@ -345,7 +345,7 @@ actor TrainingWorker {
     guard plan.attempt == attempt, let state, let base = plan.base else { return }
     do {
       let loaded = try await loader.replicaState(
-        of: shard, shards: plan.shards.count, weights: state.weights, base, state.plan.recipe)
+        of: shard, shards: plan.shards.count, weights: state.weights, base, state.plan.arguments)
       await exchange.loaded(shard: shard, loaded, attempt: plan.attempt)
     } catch {
       fail(error)

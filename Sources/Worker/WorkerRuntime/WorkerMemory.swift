@@ -41,11 +41,11 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
     let recipes =
       (settings.hasPretraining ? [settings.pretrain] : [])
       + (settings.method.iterations > 0 ? [settings.finetune] : [])
-    let needs = recipes.map { recipe in
+    let needs = recipes.map { arguments in
       outline.trainingMemory(
-        TrainedParts(recipe), rows: max(rows, Trainer.standardRowsPerPass),
-        gradientCheckpointing: recipe.gradientCheckpointing,
-        adapters: recipe.adapters, on: compute)
+        TrainedParts(arguments), rows: max(rows, Trainer.standardRowsPerPass),
+        gradientCheckpointing: arguments.gradientCheckpointing,
+        adapters: arguments.adapters, on: compute)
     }
     training = Dictionary(
       uniqueKeysWithValues: workers.map { count in
@@ -57,11 +57,12 @@ public struct WorkerMemory: Encodable, Hashable, Sendable {
 extension TrainingMemory {
   /// The peak memory per worker, in bytes, with `workers` workers. Each holds the full weights and
   /// gradients; only the optimizer state is sharded.
-  public func perWorker(of workers: Int, _ recipe: TrainingRecipe) -> Int {
+  public func perWorker(of workers: Int, _ arguments: TrainingArguments) -> Int {
     let exchange = TrainingForecast(
-      parameters: max(1, trainedWeights / 4), members: workers, virtualRanks: recipe.virtualRanks,
-      replicaCount: recipe.optimizerReplicas, optimizer: recipe.optimizer,
-      gradientFormat: recipe.gradientFormat
+      parameters: max(1, trainedWeights / 4), members: workers,
+      virtualRanks: arguments.virtualRanks,
+      replicaCount: arguments.optimizerReplicas, optimizer: arguments.optimizer,
+      gradientFormat: arguments.gradientFormat
     ).memory
     // The program, its tokenizers and leftover generation buffers; measured with SmolLM2.
     let process = 350 << 20

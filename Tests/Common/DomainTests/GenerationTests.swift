@@ -55,16 +55,16 @@ struct GenerationRequestTests {
   }
 }
 
-@Suite("A training recipe")
-struct TrainingRecipeTests {
+@Suite("A set of training arguments")
+struct TrainingArgumentsTests {
   @Test("takes one step per batch, including partial ones, in all epochs")
   func steps() {
-    var recipe = TrainingRecipe(learningRate: 1e-3, trained: .all, seed: 1)
-    #expect(recipe.steps(samples: 16) == 1)
-    #expect(recipe.steps(samples: 17) == 2)
-    #expect(recipe.steps(samples: 0) == 0)
-    recipe.epochs = 3
-    #expect(recipe.steps(samples: 33) == 9)
+    var arguments = TrainingArguments(learningRate: 1e-3, trained: .all, seed: 1)
+    #expect(arguments.steps(samples: 16) == 1)
+    #expect(arguments.steps(samples: 17) == 2)
+    #expect(arguments.steps(samples: 0) == 0)
+    arguments.epochs = 3
+    #expect(arguments.steps(samples: 33) == 9)
   }
 }
 

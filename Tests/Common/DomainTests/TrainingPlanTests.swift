@@ -8,7 +8,7 @@ struct TrainingPlanTests {
     let digest = Digest(words: (1, 2, 3, 4))
     var plan = TrainingPlan(
       training: .pretraining, model: digest, dataset: digest,
-      recipe: TrainingRecipe(learningRate: 1, trained: .all, seed: 1), stepsTotal: 5,
+      arguments: TrainingArguments(learningRate: 1, trained: .all, seed: 1), stepsTotal: 5,
       checkpoint: nil)
     #expect(plan.isCurrent(attempt: 1))
     plan.rollbackGeneration = 7

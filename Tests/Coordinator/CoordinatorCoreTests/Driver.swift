@@ -145,18 +145,20 @@ func testPool(_ count: Int, _ images: Int) -> [Instruction] {
   (0..<count).map { place in
     Instruction(
       id: InstructionID(Int64(place + 1)), images: [digest(UInt64(place % images))],
-      text: "question \(place)", task: .conversation,
+      text: "question \(place)", type: .conversation,
       lineage: .imported(record: "r", turn: place))
   }
 }
 
 func testSettings() -> RunSettings {
   let role = RoleSampling(temperature: 0.5, maxTokens: 16)
-  let recipe = TrainingRecipe(batch: 2, learningRate: 1, trained: .all, virtualRanks: 4, seed: 0)
+  let arguments = TrainingArguments(
+    batch: 2, learningRate: 1, trained: .all, virtualRanks: 4, seed: 0)
   do {
     return RunSettings(
       run: "test", method: Method(iterations: 1), prompts: try PromptSet(),
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: recipe, finetune: recipe
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: arguments,
+      finetune: arguments
     )
   } catch {
     preconditionFailure("the default prompts are sound: \(error)")

@@ -9,7 +9,7 @@ struct ExternalFineTuningTests {
   private func driver(_ jobs: [RestoredJob] = []) -> Driver {
     let plan = TrainingPlan(
       training: TrainingID(iteration: 1), model: digest(200), dataset: digest(4),
-      recipe: testSettings().finetune, stepsTotal: 9, checkpoint: nil)
+      arguments: testSettings().finetune, stepsTotal: 9, checkpoint: nil)
     let training = RestoredTraining(
       plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil)
     return Driver(

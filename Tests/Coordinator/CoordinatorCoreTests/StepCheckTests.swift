@@ -216,7 +216,7 @@ struct CheckedTrainingTests {
     for isNew in [true, false] {
       let plan = TrainingPlan(
         training: .pretraining, model: digest(200), dataset: digest(4),
-        recipe: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
+        arguments: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
       var training = RestoredTraining(
         plan: plan, attempt: 12, stepsCommitted: 5,
         lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12), export: nil)

@@ -12,7 +12,7 @@ struct TrainingRestartTests {
   ) -> Driver {
     let plan = TrainingPlan(
       training: .pretraining, model: digest(200), dataset: digest(4),
-      recipe: testSettings().pretrain, stepsTotal: 9, checkpoint: checkpoint)
+      arguments: testSettings().pretrain, stepsTotal: 9, checkpoint: checkpoint)
     let training = RestoredTraining(
       plan: plan, attempt: 12, stepsCommitted: committed,
       lastTotals: StepTotals(loss: 1, tokens: 2, sumOfSquares: 3, attempt: 12), export: nil)

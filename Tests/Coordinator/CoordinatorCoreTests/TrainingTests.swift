@@ -14,13 +14,13 @@ private func shardsMovedMax(_ plan: StepPlan) -> Int {
 
 @Suite("A training step")
 struct TrainingTests {
-  @Test("uses a recipe in the student's precision")
+  @Test("trains in the student's precision")
   func precision() {
     var driver = Driver(input: testInput(captions: true)) { $0.roles.student.precision = .bf16 }
     _ = driver.join(alice)
     let effects = driver.handle(.datasetBuilt(.pretraining, dataset: digest(4), samples: 4))
     let recipes = effects.persisted.compactMap { change in
-      if case .trainingPlanned(let plan) = change { plan.recipe } else { nil }
+      if case .trainingPlanned(let plan) = change { plan.arguments } else { nil }
     }
     #expect(recipes.map(\.precision) == [.bf16])
   }
@@ -43,7 +43,7 @@ struct TrainingTests {
     #expect(effects.persisted == [.attemptOpened(group.training, attempt: 1)])
   }
 
-  @Test("has as many replicas of each shard as the recipe specifies", arguments: [(1, 1), (0, 3)])
+  @Test("has as many replicas of each shard as the plan specifies", arguments: [(1, 1), (0, 3)])
   func replicaCount(asked: Int, replicas: Int) throws {
     var group = Group([alice, bob, carol], replicaCount: asked)
     for worker in [alice, bob] { _ = group.ready(worker) }

@@ -9,7 +9,7 @@ struct UnreliableWorkerTests {
   private func training(_ records: [String: MemberRecord]) -> TrainingMachine {
     let plan = TrainingPlan(
       training: .pretraining, model: digest(200), dataset: digest(4),
-      recipe: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
+      arguments: testSettings().pretrain, stepsTotal: 9, checkpoint: nil)
     return TrainingMachine(
       RestoredTraining(plan: plan, attempt: 0, stepsCommitted: 0, lastTotals: nil, export: nil),
       records: records, isNew: true, timing: Timing(), at: .zero)

@@ -28,10 +28,11 @@ private struct Control {
     server = try MessageServer(
       endpoint: "tcp://127.0.0.1:0", security: .curve(keys, allowed))
     let role = RoleSampling(temperature: 0, maxTokens: 4)
-    let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 0)
+    let arguments = TrainingArguments(learningRate: 1, trained: .all, seed: 0)
     let settings = RunSettings(
       run: "loop", method: Method(iterations: 1), prompts: try PromptSet(),
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: recipe, finetune: recipe
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: arguments,
+      finetune: arguments
     )
     loop = ClusterLoop(
       machine: RunMachine(
@@ -49,7 +50,7 @@ private struct Control {
       student: Digest(hashing: "student".utf8),
       hasPretraining: hasPretraining, evaluationSets: [])
     let instruction = Instruction(
-      id: InstructionID(1), images: [], text: "why?", task: .conversation,
+      id: InstructionID(1), images: [], text: "why?", type: .conversation,
       lineage: .imported(record: "r", turn: 0))
     try await loop.handle(.prepared(input, pool: [instruction]))
   }

@@ -43,7 +43,7 @@ private struct Life {
     let pool = (1...jobs).map { number in
       Instruction(
         id: InstructionID(Int64(number)), images: [], text: "why \(number)?",
-        task: .conversation, lineage: .imported(record: "r", turn: number))
+        type: .conversation, lineage: .imported(record: "r", turn: number))
     }
     let isNew = try store.phase() == .preparing
     try await loop.handle(
@@ -56,11 +56,11 @@ private struct Life {
 
   static func settings(kernelSet: String?, credit: Int = 16) throws -> RunSettings {
     let role = RoleSampling(temperature: 0, maxTokens: 4)
-    let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 0)
+    let arguments = TrainingArguments(learningRate: 1, trained: .all, seed: 0)
     var settings = RunSettings(
       run: "lives", method: Method(iterations: 1), prompts: try PromptSet(),
-      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: recipe,
-      finetune: recipe, kernelSet: kernelSet)
+      roles: Roles { _ in RoleSettings(.plain, sampling: role) }, pretrain: arguments,
+      finetune: arguments, kernelSet: kernelSet)
     settings.limits.heldJobsMax = credit
     // These workers send no heartbeats, so they must never time out, however slowly the test runs.
     settings.timing.suspectAfter = .seconds(3600)

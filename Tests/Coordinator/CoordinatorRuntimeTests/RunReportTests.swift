@@ -17,7 +17,7 @@ struct RunReportTests {
     let store = try RunStore(folder: folder.path)
     func addIteration(_ iteration: Int, correct: Int) throws {
       let (training, blob) = (TrainingID(iteration: iteration), Digest(hashing: [1]))
-      let recipe = TrainingRecipe(learningRate: 1, trained: .all, seed: 1)
+      let arguments = TrainingArguments(learningRate: 1, trained: .all, seed: 1)
       var score = EvaluationScore(
         subject: "student", set: 0, iteration: iteration, items: 80, correct: 10 * correct,
         categories: [])
@@ -25,7 +25,7 @@ struct RunReportTests {
       try store.commit([
         .trainingPlanned(
           TrainingPlan(
-            training: training, model: blob, dataset: blob, recipe: recipe, stepsTotal: 1,
+            training: training, model: blob, dataset: blob, arguments: arguments, stepsTotal: 1,
             checkpoint: nil)),
         .trainingFinished(TrainingExport(training: training, model: blob, weights: blob)),
         .evaluated(score),

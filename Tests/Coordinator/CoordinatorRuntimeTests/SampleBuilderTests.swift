@@ -224,7 +224,7 @@ extension RunStore {
     let result = GenerationResult(
       text: text, tokens: [], stop: stop, promptTokens: 3, choiceLogprobs: choiceLogprobs)
     let instruction = Instruction(
-      id: id, images: images, text: "how many", task: .conversation,
+      id: id, images: images, text: "how many", type: .conversation,
       lineage: .imported(record: "\(number)", turn: 0))
     try commit([
       .instructionsAdded([instruction], iteration: iteration), .jobsCreated([job]),

@@ -11,7 +11,7 @@ struct TrialInputsTests {
     let questions = (0..<6_000).map { number in
       Instruction(
         id: InstructionID(Int64(number + 1)), images: [Digest(hashing: "\(number % 1_000)".utf8)],
-        text: "?", task: .conversation, lineage: .imported(record: "", turn: 0))
+        text: "?", type: .conversation, lineage: .imported(record: "", turn: 0))
     }
     #expect(Set(TrialInputs(questions, []).questions.prefix(24).map(\.images)).count == 4)
   }

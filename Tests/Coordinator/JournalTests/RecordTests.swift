@@ -61,14 +61,14 @@ struct RecordTests {
 
   private func start() throws -> CoordinatorStart {
     let role = RoleSampling(temperature: 0.1, maxTokens: 4)
-    var recipe = TrainingRecipe(learningRate: 2e-5, trained: .all, seed: UInt64.max)
-    recipe.adapters = LoRAConfig()
+    var arguments = TrainingArguments(learningRate: 2e-5, trained: .all, seed: UInt64.max)
+    arguments.adapters = LoRAConfig()
     return CoordinatorStart(
       startedAt: 1_700_000_000_123,
       settings: RunSettings(
         run: "recorded", prompts: try PromptSet(),
         roles: Roles { _ in RoleSettings(.vicunaV1, sampling: role) },
-        pretrain: recipe, finetune: recipe, kernelSet: "k"),
+        pretrain: arguments, finetune: arguments, kernelSet: "k"),
       revoked: ["w7"], version: "1")
   }
 

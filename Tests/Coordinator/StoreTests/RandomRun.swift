@@ -151,7 +151,7 @@ struct RandomRun: RandomValues {
         [
           Instruction(
             id: instruction, images: pick([[], [digest()], [digest(), digest()]]), text: text(),
-            task: pick([.detail, TaskType("other")]), lineage: lineage)
+            type: pick([.detail, InstructionType("other")]), lineage: lineage)
         ], iteration: iteration)
     case 2:
       let judged = Assessment.judged(
@@ -185,21 +185,21 @@ struct RandomRun: RandomValues {
   private mutating func learning() -> Change {
     let training = training()
     guard let known = model.trainings[training] else {
-      var recipe = TrainingRecipe(
+      var arguments = TrainingArguments(
         learningRate: 2e-3, trained: pick(TrainedPart.allCases), seed: random.next(),
         precision: pick([.f32, .bf16]))
-      recipe.gradientCheckpointing = pick([false, true])
-      recipe.optimizerReplicas = pick([0, 1, 2])
-      recipe.gradientFormat = pick(FloatFormat.allCases)
-      recipe.optimizer = pick(OptimizerKind.allCases)
-      recipe.adapters = pick([
+      arguments.gradientCheckpointing = pick([false, true])
+      arguments.optimizerReplicas = pick([0, 1, 2])
+      arguments.gradientFormat = pick(FloatFormat.allCases)
+      arguments.optimizer = pick(OptimizerKind.allCases)
+      arguments.adapters = pick([
         nil, LoRAConfig(),
         LoRAConfig(rank: 3, alpha: 0.5, targets: [pick(AdaptedLayer.allCases), .up]),
       ])
       return .trainingPlanned(
         TrainingPlan(
           training: training, model: digest(), dataset: digest(),
-          recipe: recipe, stepsTotal: 100,
+          arguments: arguments, stepsTotal: 100,
           checkpoint: pick([nil, TrainingCheckpoint(step: 0, state: digest())])))
     }
     return switch random.below(6) {

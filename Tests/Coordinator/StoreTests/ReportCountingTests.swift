@@ -104,7 +104,7 @@ struct ReportCountingTests {
     try withStore { store in
       func instruction(_ number: Int64) -> Instruction {
         Instruction(
-          id: InstructionID(number), images: [], text: "q\(number)", task: .detail,
+          id: InstructionID(number), images: [], text: "q\(number)", type: .detail,
           lineage: .imported(record: "r", turn: 0))
       }
       func judged(_ first: (Double, Double), _ second: (Double, Double), _ difficult: Bool)
@@ -142,7 +142,7 @@ struct ReportCountingTests {
         .trainingPlanned(
           TrainingPlan(
             training: training, model: Digest(hashing: [3]), dataset: Digest(hashing: [4]),
-            recipe: TrainingRecipe(learningRate: 1e-5, trained: .all, seed: 1), stepsTotal: 3,
+            arguments: TrainingArguments(learningRate: 1e-5, trained: .all, seed: 1), stepsTotal: 3,
             checkpoint: nil)),
         .stepCommitted(training, step: 0, totals(2, attempt: 1)),
         .stepCommitted(training, step: 1, totals(1.5, attempt: 2)),

@@ -78,7 +78,7 @@ struct RestoreTests {
     let store = try RunStore(folder: folder)
     func instruction(_ number: Int64) -> Instruction {
       Instruction(
-        id: InstructionID(number), images: [], text: "question \(number)", task: .conversation,
+        id: InstructionID(number), images: [], text: "question \(number)", type: .conversation,
         lineage: .imported(record: "r", turn: 0))
     }
     func item(_ number: Int, _ subject: EvaluationSubject, iteration: Int) -> JobKind {

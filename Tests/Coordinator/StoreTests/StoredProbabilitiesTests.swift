@@ -19,7 +19,7 @@ struct StoredProbabilitiesTests {
       job(3, .judgement(id, iteration: 1, order: .studentFirst, attempt: 1)),
     ]
     let instruction = Instruction(
-      id: id, images: [], text: "what?", task: .conversation,
+      id: id, images: [], text: "what?", type: .conversation,
       lineage: .imported(record: "r", turn: 0))
     let pair = ScorePair(teacher: 7, student: 2)
     try store.commit([

@@ -37,7 +37,7 @@ struct InstructionFileTests {
     #expect(found.map(\.name) == ["7", "8", "3"])
     #expect(found.map(\.number) == [1, 2, 3])
     #expect(found.map(\.line) == [1, 4, 5])
-    #expect(found.map(\.task) == [.conversation, .conversation, .conversation])
+    #expect(found.map(\.type) == [.conversation, .conversation, .conversation])
   }
 
   @Test("gives each question its system prompt, its earlier turns and its reference")
@@ -106,7 +106,7 @@ struct InstructionFileTests {
       """)
     #expect(found.map(\.texts) == [["One?"], ["Two?"], ["Three?"]])
     #expect(found.map(\.name) == ["3", "complex_77k_1", "3"])
-    #expect(found.map(\.task) == [.detail, .complexReasoning, TaskType("counting")])
+    #expect(found.map(\.type) == [.detail, .complexReasoning, InstructionType("counting")])
   }
 
   @Test("reports every invalid record with its number and line, and reads the others")

@@ -68,7 +68,7 @@ struct AdmissionTests {
   @Test("keeps image, task type and lineage, and counts failed jobs and malformed replies")
   func lineage() {
     var pools = Pools(imported: [
-      draft("one", task: .detail), draft("two"), draft("three"), draft("four"), draft("five"),
+      draft("one", type: .detail), draft("two"), draft("three"), draft("four"), draft("five"),
     ])
     let decisions = admit(
       [
@@ -86,7 +86,7 @@ struct AdmissionTests {
     #expect(
       Array(pools.tuning) == [
         Instruction(
-          id: InstructionID(6), images: [imageDigest(1)], text: "nine?", task: .detail,
+          id: InstructionID(6), images: [imageDigest(1)], text: "nine?", type: .detail,
           lineage: .augmented(from: InstructionID(1), iteration: 3))
       ])
   }

@@ -14,7 +14,7 @@ struct BootstrappingTests {
     ]
     let replies = texts.map {
       FirstReply(
-        image: imageDigest($0.image), turn: 0, task: .detail, text: $0.text,
+        image: imageDigest($0.image), turn: 0, type: .detail, text: $0.text,
         isTruncated: $0.isTruncated)
     }
     #expect(
@@ -35,7 +35,7 @@ struct BootstrappingTests {
       ("List the things, their number, place, colour or actions near the red car.", true),
     ])
   func echoes(text: String, isAdmitted: Bool) throws {
-    let reply = FirstReply(image: imageDigest(1), turn: 0, task: .conversation, text: text)
+    let reply = FirstReply(image: imageDigest(1), turn: 0, type: .conversation, text: text)
     let prompts = try PromptSet(replacing: [
       .bootstrap: "Write a question. {task} It must be possible to answer it from the picture.",
       .tasks: "conversation: what can be seen: things, their number, place, colour or actions",

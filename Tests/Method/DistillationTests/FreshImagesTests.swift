@@ -8,12 +8,12 @@ struct FreshImagesTests {
   private var pools: Pools {
     var drafts = (0..<20).map { number in
       InstructionDraft(
-        images: [imageDigest(UInt64(number / 2))], text: "Q\(number)", task: .conversation,
+        images: [imageDigest(UInt64(number / 2))], text: "Q\(number)", type: .conversation,
         lineage: .imported(record: "r", turn: number))
     }
     drafts.append(
       InstructionDraft(
-        images: [], text: "Q", task: .conversation, lineage: .imported(record: "r", turn: 20)))
+        images: [], text: "Q", type: .conversation, lineage: .imported(record: "r", turn: 20)))
     return Pools(imported: drafts)
   }
 

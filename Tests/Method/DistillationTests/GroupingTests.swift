@@ -96,7 +96,7 @@ struct GroupingTests {
     let items = prompts.enumerated().map { number, messages in
       AnsweredInstruction(
         Instruction(
-          id: InstructionID(Int64(number)), messages: messages, task: .conversation,
+          id: InstructionID(Int64(number)), messages: messages, type: .conversation,
           lineage: .imported(record: "", turn: 0)), answer: "\(number)")
     }
     let groups = groupByImage(items, turnsMax: 8, iteration: 1, seeds: seeds)

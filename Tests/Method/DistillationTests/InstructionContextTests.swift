@@ -6,7 +6,7 @@ import Testing
 struct InstructionContextTests {
   private func draft(_ messages: [Message<Digest>]) -> InstructionDraft {
     InstructionDraft(
-      messages: messages, task: .conversation, lineage: .imported(record: "", turn: 0))
+      messages: messages, type: .conversation, lineage: .imported(record: "", turn: 0))
   }
 
   private let followUp: [Message<Digest>] = [

@@ -134,7 +134,7 @@ struct PromptSetTests {
       _ text: String, _ images: [Digest], _ template: ChatTemplate = .chatML
     ) throws -> String {
       let prompts = try PromptSet(replacing: [.system: "", .augmentor: text, .tasks: "k: K"])
-      var instruction = instruction(1, "Q", task: TaskType("k"))
+      var instruction = instruction(1, "Q", type: InstructionType("k"))
       instruction.images = images
       let parts = prompts.newInstruction(from: instruction, in: template).parts.map { part in
         switch part {
@@ -161,12 +161,12 @@ struct PromptSetTests {
     let prompts = try PromptSet(replacing: [
       .augmentor: "{task} | {question}", .tasks: "detail: describe: all\n\n complex :reason ",
     ])
-    func asked(_ task: TaskType) -> String {
-      text(prompts.newInstruction(from: instruction(1, "Q", task: task), in: .plain))
+    func asked(_ type: InstructionType) -> String {
+      text(prompts.newInstruction(from: instruction(1, "Q", type: type), in: .plain))
     }
     #expect(asked(.detail) == "describe: all | Q")
     #expect(asked(.complexReasoning) == "reason | Q")
-    #expect(asked(TaskType("counting")) == "counting | Q")
+    #expect(asked(InstructionType("counting")) == "counting | Q")
   }
 
   @Test("make a caption the answer to a random instruction, with the image before or after it")

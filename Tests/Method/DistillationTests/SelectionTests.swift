@@ -40,7 +40,7 @@ struct SelectionTests {
   func first() {
     let given = (0..<100).map {
       InstructionDraft(
-        images: [], text: "\($0)", task: .conversation, lineage: .imported(record: "", turn: $0))
+        images: [], text: "\($0)", type: .conversation, lineage: .imported(record: "", turn: $0))
     }
     let (first, plan) = Method(iterations: 3).plan(30, for: given) { $0.text.hasSuffix("7") }
     #expect(first.count == 20 && first.count { $0.text.hasSuffix("7") } == 10)

@@ -6,7 +6,7 @@ import Testing
 struct ValidationSetTests {
   private func question(_ text: String, about images: [UInt64]) -> InstructionDraft {
     InstructionDraft(
-      images: images.map(imageDigest), text: text, task: .conversation,
+      images: images.map(imageDigest), text: text, type: .conversation,
       lineage: .imported(record: text, turn: 0))
   }
 

@@ -46,7 +46,7 @@ struct QuestionTests {
   func coverage() {
     #expect(QuestionKind.allCases.count >= 27)
     #expect(Set(QuestionKind.allCases.map(\.dimension)).count == 9)
-    #expect(Set(QuestionKind.allCases.map(\.task)) == [.conversation, .detail, .complexReasoning])
+    #expect(Set(QuestionKind.allCases.map(\.type)) == [.conversation, .detail, .complexReasoning])
   }
 
   @Test("is sampled with balanced answers: yes and no are equally frequent")
@@ -78,7 +78,7 @@ struct QuestionTests {
         if new.query.kind == exercise.question.query.kind { sameKind += 1 }
         #expect(scene.answer(to: new.query) != nil)
         #expect(new.text != exercise.question.text)
-        #expect(new.query.kind.task == exercise.question.query.kind.task)
+        #expect(new.query.kind.type == exercise.question.query.kind.type)
         #expect(new.query.kind.dimension == exercise.question.query.kind.dimension)
       }
     }

@@ -51,7 +51,7 @@ struct WorldDataTests {
         let question = try #require(Question(parsing: text), "\(text)")
         let truth = scene.answer(to: question.query)?.text
         #expect(record.conversations[pair + 1].value == truth)
-        #expect(question.query.kind.task.name == record.type)
+        #expect(question.query.kind.type.name == record.type)
       }
     }
     let lines = String(decoding: try read("evaluation.jsonl"), as: UTF8.self).split(

@@ -148,22 +148,22 @@ package struct RandomMessages: RandomValues {
   }
 
   package mutating func plan() -> TrainingPlan {
-    var recipe = TrainingRecipe(
+    var arguments = TrainingArguments(
       batch: number(.batches), learningRate: pick([0, 2e-5]),
       warmupRatio: pick([0, 0.03, 1]), epochs: 1, weightDecay: 0.1, beta1: 0.9, beta2: 0.999,
       epsilon: 1e-8, maxGradNorm: pick([0, 1]), trained: pick(TrainedPart.allCases),
       virtualRanks: pick([1, 16, 65_536]), checkpointEvery: count(), seed: word(),
       precision: pick([.f32, .bf16]))
-    recipe.gradientCheckpointing = pick([false, true])
-    recipe.gradientFormat = pick(FloatFormat.allCases)
-    recipe.optimizer = pick(OptimizerKind.allCases)
-    recipe.adapters = pick([
+    arguments.gradientCheckpointing = pick([false, true])
+    arguments.gradientFormat = pick(FloatFormat.allCases)
+    arguments.optimizer = pick(OptimizerKind.allCases)
+    arguments.adapters = pick([
       nil, LoRAConfig(rank: pick([1, 65_536]), alpha: pick([0.5, 32])),
       LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
     ])
-    recipe.encoderTeacher = pick([nil, digest()])
+    arguments.encoderTeacher = pick([nil, digest()])
     return TrainingPlan(
-      training: training(), model: digest(), dataset: digest(), recipe: recipe,
+      training: training(), model: digest(), dataset: digest(), arguments: arguments,
       stepsTotal: 1 + upTo(1 << 40), checkpoint: upTo(1) == 0 ? nil : checkpoint())
   }
 

@@ -270,11 +270,11 @@ struct ModelLibraryTests {
     weights[0] = 1_234
     #expect(try await workshop.library.model(workshop.model, for: .anything).parameters[0] == 1_234)
     // Training gets a private copy, which replaces the inference copy.
-    let recipe = TrainingRecipe(learningRate: 0, trained: .all, seed: 0)
-    let own = try await workshop.library.student(workshop.model, recipe).parameters
+    let arguments = TrainingArguments(learningRate: 0, trained: .all, seed: 0)
+    let own = try await workshop.library.student(workshop.model, arguments).parameters
     #expect(own[0] != 1_234)
     own[0] = 5_678
-    #expect(try await workshop.library.student(workshop.model, recipe).parameters[0] != 5_678)
+    #expect(try await workshop.library.student(workshop.model, arguments).parameters[0] != 5_678)
     let again = try await workshop.library.model(workshop.model, for: .anything).parameters
     #expect(again[0] != 1_234 && again[0] != 5_678)
     again[0] = 1_234

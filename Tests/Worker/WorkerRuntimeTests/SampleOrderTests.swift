@@ -5,13 +5,13 @@ import Testing
 
 @Suite("The order of samples")
 struct SampleOrderTests {
-  let recipe = TrainingRecipe(
+  let arguments = TrainingArguments(
     batch: 16, learningRate: 1, epochs: 2, trained: .projector, virtualRanks: 6, seed: 3)
 
   @Test("takes every sample once in each epoch, and the ranks of a step share its batch")
   func complete() {
-    var order = SampleOrder(samples: 41, recipe: recipe)
-    let steps = recipe.steps(samples: 41)
+    var order = SampleOrder(samples: 41, arguments: arguments)
+    let steps = arguments.steps(samples: 41)
     #expect(steps == 6)
     for epoch in 0..<2 {
       var seen: [Int] = []
@@ -26,8 +26,8 @@ struct SampleOrderTests {
 
   @Test("does not depend on which step is requested first, and differs in every epoch")
   func stateless() {
-    var forwards = SampleOrder(samples: 41, recipe: recipe)
-    var backwards = SampleOrder(samples: 41, recipe: recipe)
+    var forwards = SampleOrder(samples: 41, arguments: arguments)
+    var backwards = SampleOrder(samples: 41, arguments: arguments)
     let up = (0..<6).map { Array(forwards.batch(step: $0)) }
     let down = (0..<6).reversed().map { Array(backwards.batch(step: $0)) }
     #expect(up == down.reversed())

@@ -31,16 +31,16 @@ struct TrainingStateTests {
   func plan(
     _ adapters: LoRAConfig?, gradientFormat: FloatFormat = .f32, seed: UInt64 = 3
   ) -> TrainingPlan {
-    var recipe = TrainingRecipe(
+    var arguments = TrainingArguments(
       batch: 2, learningRate: 1e-2, warmupRatio: 0, trained: .projectorAndLanguage,
       virtualRanks: 1, seed: seed)
-    recipe.adapters = adapters
-    recipe.gradientCheckpointing = adapters != nil
-    recipe.gradientFormat = gradientFormat
+    arguments.adapters = adapters
+    arguments.gradientCheckpointing = adapters != nil
+    arguments.gradientFormat = gradientFormat
     return TrainingPlan(
       training: TrainingID(iteration: 1), model: Digest(words: (1, 0, 0, 0)),
       dataset: Digest(words: (2, 0, 0, 0)),
-      recipe: recipe, stepsTotal: 3, checkpoint: nil)
+      arguments: arguments, stepsTotal: 3, checkpoint: nil)
   }
 
   func state(_ plan: TrainingPlan) throws -> TrainingState {
@@ -48,7 +48,7 @@ struct TrainingStateTests {
       let tokens = (0..<9).map { (place: Int) -> Int32 in Int32(6 + (7 * sample + 5 * place) % 50) }
       return TrainingInput(prefix: tokens.map { TrainingSegment(.token($0), trained: true) })
     }
-    let model = try Model.load(path, adapters: plan.recipe.adapters, seed: plan.recipe.seed)
+    let model = try Model.load(path, adapters: plan.arguments.adapters, seed: plan.arguments.seed)
     return TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
   }
 
@@ -58,7 +58,7 @@ struct TrainingStateTests {
   func advance(_ state: inout TrainingState, _ moments: ReplicaState, step: Int) throws -> [Float] {
     let gradient = FloatBuffer(zeros: state.weights.count)
     let sum = try state.gradient(step: step, rank: 0, into: gradient)
-    state.plan.recipe.gradientFormat.round(gradient, on: compute)
+    state.plan.arguments.gradientFormat.round(gradient, on: compute)
     let totals = StepTotals(
       loss: sum.mean, tokens: Int64(sum.tokens),
       sumOfSquares: sumOfSquares(gradient, on: compute), attempt: 1)
@@ -198,7 +198,7 @@ struct TrainingStateTests {
     for shard in 0..<8 {
       let range = shardRange(shard, of: count, shards: 8)
       let part = try await stored.replicaState(
-        of: shard, shards: 8, count: count, first.plan.recipe, blobs)
+        of: shard, shards: 8, count: count, first.plan.arguments, blobs)
       if let master = part.master { restored.master?[range].copy(from: master) }
       for (all, some) in zip(restored.moments, part.moments) { all[range].copy(from: some) }
     }
@@ -226,7 +226,7 @@ struct TrainingStateTests {
     }
   }
 
-  @Test("initializes the adapters from the recipe's seed")
+  @Test("initializes the adapters from the plan's seed")
   func seed() throws {
     let adapters = LoRAConfig(rank: 3)
     let one = try state(plan(adapters))
@@ -252,7 +252,7 @@ struct TrainingStateTests {
     }
     await #expect(throws: TrainingStateError.self) {
       _ = try await stored.replicaState(
-        of: 0, shards: 1, count: first.weights.count, first.plan.recipe, blobs)
+        of: 0, shards: 1, count: first.weights.count, first.plan.arguments, blobs)
     }
     let invalidMessage = TrainingCheckpoint(step: 2, state: try cache.put([1, 2, 3]))
     await #expect(throws: ManifestError.self) { _ = try await SavedState(invalidMessage, blobs) }

@@ -160,7 +160,7 @@ struct ModelFacts: Encodable {
       weightBytes = memory.weights
       packedBytes = memory.packed
       activationBytes = memory.activations
-      let defaults = TrainingRecipe(learningRate: 0, trained: .all, seed: 0)
+      let defaults = TrainingArguments(learningRate: 0, trained: .all, seed: 0)
       workers = [1, 2, 4, 8].map {
         Share(workers: $0, bytesPerWorker: memory.perWorker(of: $0, defaults))
       }

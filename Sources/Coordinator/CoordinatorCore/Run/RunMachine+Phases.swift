@@ -144,7 +144,8 @@ extension RunMachine {
       switch job.purpose {
       case .firstInstruction(let image, let turn):
         state.firstReplies[job.purpose] = FirstReply(
-          image: image, turn: turn, task: settings.prompts.task(ofTurn: turn), text: job.text,
+          image: image, turn: turn, type: settings.prompts.instructionType(ofTurn: turn),
+          text: job.text,
           isTruncated: job.isTruncated)
       case .teacherAnswer(let id):
         state.teacherAnswers[id] = answer(job.text)

@@ -25,14 +25,14 @@ extension RunMachine {
   ) {
     guard state.awaitingDataset == id, let input else { return }
     state.awaitingDataset = nil
-    var recipe =
+    var arguments =
       id == .pretraining
       ? settings.pretrain.extended(to: settings.minPretrainSteps, samples: samples)
       : settings.finetune.extended(to: settings.minFinetuneSteps, samples: samples)
-    recipe.seed = state.seeds.training(id)
-    recipe.precision = settings.roles.student.precision
-    if id == .pretraining { recipe.encoderTeacher = input.encoderTeacher }
-    let steps = recipe.steps(samples: samples)
+    arguments.seed = state.seeds.training(id)
+    arguments.precision = settings.roles.student.precision
+    if id == .pretraining { arguments.encoderTeacher = input.encoderTeacher }
+    let steps = arguments.steps(samples: samples)
     if samples == 0 { return abortRun(.noSamples(id), &effects) }
     guard steps > 0 else {
       state.trainingDone = true
@@ -40,7 +40,7 @@ extension RunMachine {
     }
     var plan = TrainingPlan(
       training: id, model: state.student(after: id.iteration - 1, base: input.student),
-      dataset: dataset, recipe: recipe, stepsTotal: steps, checkpoint: nil)
+      dataset: dataset, arguments: arguments, stepsTotal: steps, checkpoint: nil)
     effects.persist(.trainingPlanned(plan))
     if let before = state.begun[id] {
       plan.rollbackGeneration = before.attempt + 1
@@ -62,12 +62,12 @@ extension RunMachine {
 
   /// The command is part of the request, so a different command does not reuse these results.
   func externalRequest(_ plan: TrainingPlan) -> JobRequest {
-    let recipe = plan.recipe
+    let arguments = plan.arguments
     return .fineTuning(
       ExternalFineTuning(
         student: plan.model, samples: plan.dataset, command: settings.fineTuningCommand ?? "",
-        batch: recipe.batch, epochs: recipe.epochs, learningRate: recipe.learningRate,
-        seed: Int(recipe.seed & 0x7fff_ffff)))
+        batch: arguments.batch, epochs: arguments.epochs, learningRate: arguments.learningRate,
+        seed: Int(arguments.seed & 0x7fff_ffff)))
   }
 
   /// Handles the result of an external fine-tuning job, or its failure.

@@ -8,11 +8,11 @@ public struct RunSettings: Hashable, Codable, Sendable {
   public var method: Method
   public var prompts: PromptSet
   public var roles: Roles
-  /// The recipe for projector pretraining. `seed` is replaced by `Seeds.training`, as in
+  /// The arguments of projector pretraining. `seed` is replaced by `Seeds.training`, as in
   /// `finetune`.
-  public var pretrain: TrainingRecipe
-  /// The recipe for fine-tuning, in every iteration.
-  public var finetune: TrainingRecipe
+  public var pretrain: TrainingArguments
+  /// The arguments of fine-tuning, in every iteration.
+  public var finetune: TrainingArguments
   /// The kernel set that the run is pinned to; nil until its first worker decides it.
   public var kernelSet: String?
   /// Whether results are looked up by address before jobs are handed out.
@@ -35,7 +35,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
   /// training.
   public var fineTuningCommand: String?
   public var answers = AnswerSource.teacher
-  /// The fewest steps of each training run; see `TrainingRecipe.extended`.
+  /// The fewest steps of each training run; see `TrainingArguments.extended`.
   public var minPretrainSteps: Int?
   public var minFinetuneSteps: Int?
   /// This many jobs of a phase may always be quarantined, however small the phase is.
@@ -43,7 +43,7 @@ public struct RunSettings: Hashable, Codable, Sendable {
 
   public init(
     run: String, method: Method = Method(), prompts: PromptSet, roles: Roles,
-    pretrain: TrainingRecipe, finetune: TrainingRecipe, kernelSet: String? = nil,
+    pretrain: TrainingArguments, finetune: TrainingArguments, kernelSet: String? = nil,
     reuse: Bool = true,
     timing: Timing = Timing(), limits: Limits = Limits()
   ) {
@@ -73,7 +73,7 @@ extension RunSettings {
   }
 }
 
-extension TrainingRecipe {
+extension TrainingArguments {
   fileprivate var isSound: Bool {
     ClosedRange.batches.contains(batch) && ClosedRange.epochs.contains(epochs)
       && ClosedRange.virtualRanks.contains(virtualRanks)

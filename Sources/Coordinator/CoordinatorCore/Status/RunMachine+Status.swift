@@ -120,7 +120,7 @@ extension TrainingMachine {
   var ranksMaxNow: Int {
     if case .stepping(let round) = mode { return round.ranksMax }
     let workers = max(1, participants.count)
-    return (plan.recipe.virtualRanks + workers - 1) / workers
+    return (plan.arguments.virtualRanks + workers - 1) / workers
   }
 
   var activity: TrainingActivity {

@@ -72,7 +72,7 @@ extension TrainingMachine {
     let paces = participants.compactMapValues(\.pace)
     let finding = slowMembers.add(
       now - round.openedAt, members: members, paces: paces,
-      virtualRanks: plan.recipe.virtualRanks, factorMin: timing.slowFactor)
+      virtualRanks: plan.arguments.virtualRanks, factorMin: timing.slowFactor)
     guard let finding, participants[finding.worker] != nil else { return }
     var record = record(of: finding.worker)
     let time = Self.slowFor * (1 << min(record.timesSlow, 6))

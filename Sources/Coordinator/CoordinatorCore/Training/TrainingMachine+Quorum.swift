@@ -53,7 +53,7 @@ extension TrainingMachine {
   func hasWeights(_ participant: Participant) -> Bool {
     if participant.weightsAt == position { return true }
     guard let since = participant.memberSince else { return false }
-    let gradientFormat = plan.recipe.gradientFormat
+    let gradientFormat = plan.arguments.gradientFormat
     return gradientFormat == .f32
       || participant.weightsAt.map { since <= $0 && $0 < position } ?? false
   }
@@ -144,11 +144,11 @@ extension TrainingMachine {
     if position == plan.baseStep, kept.contains(where: \.isEmpty) {
       return (
         ShardPlacement.fresh(
-          members: able, replicaCount: plan.recipe.optimizerReplicas, shards: shards), plan.base
+          members: able, replicaCount: plan.arguments.optimizerReplicas, shards: shards), plan.base
       )
     }
     var placement = ShardPlacement(
-      members: able, replicaCount: plan.recipe.optimizerReplicas, replicas: kept)
+      members: able, replicaCount: plan.arguments.optimizerReplicas, replicas: kept)
     return (placement.place(movesMax: timeouts > 0 ? 0 : movesMax), nil)
   }
 
@@ -173,7 +173,7 @@ extension TrainingMachine {
       return check.owners(among: able.map { members[$0].0.name }).map { able[$0] }
     }
     guard let activeAttempt else {
-      return rankOwners(virtualRanks: plan.recipe.virtualRanks, paces: paces).map { able[$0] }
+      return rankOwners(virtualRanks: plan.arguments.virtualRanks, paces: paces).map { able[$0] }
     }
     let before = activeAttempt.ranks.map { worker in whole.first { members[$0].0 == worker } }
     return rankOwners(

@@ -352,7 +352,7 @@ extension TrainingMachine {
       guard isLost || now - saving.askedAt >= timing.uploadPatience else { return false }
       self.saving = nil
     }
-    let every = plan.recipe.checkpointEvery
+    let every = plan.arguments.checkpointEvery
     guard every > 0, position < plan.stepsTotal, position / every > plan.baseStep / every else {
       return false
     }

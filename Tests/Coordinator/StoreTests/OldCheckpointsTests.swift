@@ -6,12 +6,12 @@ import Testing
 @testable import Store
 
 @Suite("Checkpoints of a training run")
-struct OldStatesTests {
+struct OldCheckpointsTests {
   private func plan(_ iteration: Int) -> TrainingPlan {
     TrainingPlan(
       training: TrainingID(iteration: iteration), model: Digest(hashing: [1]),
       dataset: Digest(hashing: [2]),
-      recipe: TrainingRecipe(learningRate: 1, trained: .all, seed: 1),
+      arguments: TrainingArguments(learningRate: 1, trained: .all, seed: 1),
       stepsTotal: 100, checkpoint: nil)
   }
 
