@@ -241,7 +241,8 @@ let package = Package(
         "BlobStore", "ChatTemplates", "CoordinatorCore", "CoordinatorRuntime", "Datasets",
         "Distillation", "Domain", "Endpoints", "Evaluation", "Executors", "Formats", "HTTPClient",
         "Hub", "Inference", "JSON", "Kernels", "Locations", "Locks", "ModelTypes", "PromptEncoding",
-        "RecipeFiles", "Settings", "Store", "Tasks", "Transformer", "Transport", "WorkerRuntime", logging,
+        "RecipeFiles", "Settings", "Store", "Tasks", "Transformer", "Transport", "WorkerRuntime",
+        logging,
       ], settings: strict + unoptimized),
 
     .target(

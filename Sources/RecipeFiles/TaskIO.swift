@@ -29,7 +29,6 @@ struct TaskIO: RecipeIO {
     return task.definition.prompt(in: teacher.template, teacher.precision)
   }
 
-
   /// If the earlier run has a task, this one keeps its validation images.
   func inherit(from earlier: String, into store: RunStore) throws {
     let other = try RunStore(reading: earlier)

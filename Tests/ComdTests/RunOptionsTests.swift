@@ -40,7 +40,8 @@ struct RunOptionsTests {
       max_new_tokens: { answer: 9 }
       finetune: { trainable: all, num_train_epochs: 2, learning_rate: 1e-3 }
       """,
-      teacher: "endpoint: \"http://h/v1\", model: m, api_key: \"env:PATH\", price: { input: 1, output: 2 }"
+      teacher:
+        "endpoint: \"http://h/v1\", model: m, api_key: \"env:PATH\", price: { input: 1, output: 2 }"
     ) {
       $0.teacher = Teacher(
         "http://h/v1", servedModel: "m", apiKey: .environment("PATH"),
@@ -54,7 +55,8 @@ struct RunOptionsTests {
 
   @Test("without a prompt mean what the same keys of a config file mean")
   func loop() throws {
-    let data = "data: { images: /photos, instructions: /runs/a/questions.json, instructions_per_image: 3 }"
+    let data =
+      "data: { images: /photos, instructions: /runs/a/questions.json, instructions_per_image: 3 }"
     try expect(data) { _ in }
     try expect(
       """

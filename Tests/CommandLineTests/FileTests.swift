@@ -161,7 +161,8 @@ struct OutputTests {
   func file(command: Int) async throws {
     let out = try scratch.write("mine", "mine")
     let words = Self.commands(scratch.path("model"), out)[command]
-    #expect(await execute(words, root: words[0] == "parity" ? ComdDev.self : RootCommand.self) == .usage)
+    #expect(
+      await execute(words, root: words[0] == "parity" ? ComdDev.self : RootCommand.self) == .usage)
     #expect(FileManager.default.contents(atPath: out) == Data("mine".utf8))
   }
 

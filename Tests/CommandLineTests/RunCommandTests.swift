@@ -32,7 +32,9 @@ struct RunCommandTests {
       if let name = option.3 { words.append(values[String(name)] ?? file) }
       if option.1 == "--instructions-per-image" { words[1] = "3" }
       let command = try RunCommand.parse(["--config", file, "--dir", folder.path("run")] + words)
-      let error = await #expect(throws: ValidationError.self, "\(words)") { try await command.run() }
+      let error = await #expect(throws: ValidationError.self, "\(words)") {
+        try await command.run()
+      }
       #expect(error?.message.contains("cannot be combined") == true, "\(words)")
     }
   }

@@ -69,7 +69,8 @@ struct BenchAllReduce: AsyncParsableCommand {
       var coordinator = SumCoordinator(server: server, members: workers)
       try await coordinator.seatAll()
       _ = try await coordinator.sum(round: 1)
-      let progress = CommandLineTool.terminal.progress("bench allreduce", unit: "runs", total: rounds)
+      let progress = CommandLineTool.terminal.progress(
+        "bench allreduce", unit: "runs", total: rounds)
       var seconds: [Double] = []
       for round in 0..<rounds {
         seconds.append(try await coordinator.sum(round: round + 2))

@@ -62,7 +62,8 @@ func measure(
   _ work: () throws -> Void
 ) throws {
   try work()
-  let progress = CommandLineTool.terminal.progress("bench \(bench)", unit: "runs", total: options.runs)
+  let progress = CommandLineTool.terminal.progress(
+    "bench \(bench)", unit: "runs", total: options.runs)
   var rates: [Double] = []
   for run in 0..<options.runs {
     let elapsed = try ContinuousClock().measure(work)

@@ -55,7 +55,9 @@ struct ParityImage: ParsableCommand {
   }
 
   func run() throws {
-    let pixels = try ImageProcessor(folder: ModelSource.path(of: model.model, weights: false, terminal)).pixelValues(
+    let pixels = try ImageProcessor(
+      folder: ModelSource.path(of: model.model, weights: false, terminal)
+    ).pixelValues(
       try bytes(of: image), name: image)
     let shape = [pixels.channels, pixels.height, pixels.width]
     let isTiled = pixels.imageSize != nil

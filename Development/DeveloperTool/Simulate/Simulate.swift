@@ -48,7 +48,8 @@ struct Simulate: AsyncParsableCommand {
     let (range, threads, alone) = (seeds.seeds, threads, seeds.seeds.count == 1)
     let total = try await untilStopped { [self] in
       var total = Total()
-      let progress = CommandLineTool.terminal.progress("simulating", unit: "seeds", total: range.count)
+      let progress = CommandLineTool.terminal.progress(
+        "simulating", unit: "seeds", total: range.count)
       try await forEachOutcome(of: range, threads: threads, faultSet, bug) { outcome in
         total.add(outcome)
         progress.update(total.seeds)

@@ -19,7 +19,8 @@ private final class CountingBackend: Backend {
     }
     let result = GenerationResult(text: "\(number)", tokens: [], stop: .stopToken, promptTokens: 7)
     return Reply(
-      request.prompt.parts.contains(.text("no")) ? .failure(.requestRefused("no")) : .success(result),
+      request.prompt.parts.contains(.text("no"))
+        ? .failure(.requestRefused("no")) : .success(result),
       usage: TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
   }
 }
@@ -39,7 +40,8 @@ struct LedgerTests {
 
   private func backend(inRun: Bool = false) throws -> LedgerBackend {
     let ledger =
-      try inRun ? RunStore(folder: folder.path("run")).ledger : Ledger(file: folder.path("a.ledger"))
+      try inRun
+      ? RunStore(folder: folder.path("run")).ledger : Ledger(file: folder.path("a.ledger"))
     return LedgerBackend(teacher, as: .teacher, ledger: ledger)
   }
 
@@ -55,7 +57,9 @@ struct LedgerTests {
     func answers() async throws -> [JobOutcome] {
       let backend = try backend(inRun: inRun)
       var outcomes: [JobOutcome] = []
-      for request in requests { outcomes.append(try await backend.answer(request, images: []).outcome) }
+      for request in requests {
+        outcomes.append(try await backend.answer(request, images: []).outcome)
+      }
       #expect(try backend.ledger.totals()[.teacher]?.usage.promptTokens == 7 * 7)
       return outcomes
     }

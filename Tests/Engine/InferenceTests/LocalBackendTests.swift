@@ -33,9 +33,12 @@ final class LocalBackendTests: Sendable {
       sampling: Sampling(temperature: 0.5, maxTokens: maxTokens, seed: 3))
   }
 
-  @Test("gives each request the answer that it gets alone, while others join, wait and are cancelled")
+  @Test(
+    "gives each request the answer that it gets alone, while others join, wait and are cancelled")
   func batches() async throws {
-    let requests = (1...24).map { request(String(repeating: "red ", count: $0), maxTokens: 25 - $0) }
+    let requests = (1...24).map {
+      request(String(repeating: "red ", count: $0), maxTokens: 25 - $0)
+    }
     let (alone, shared) = (try backend(), try backend(batchMax: 3))
     let tasks = requests.map { request in
       Task { try await shared.answer(request, images: [image]).outcome }
