@@ -3,8 +3,8 @@ import Settings
 import Store
 import Transformer
 
-/// Why an operation failed. Each message says what happened, where, and what to do. It names options
-/// as the command line spells them: `--max-teacher-requests` is `maxTeacherRequests`.
+/// Why an operation failed. Each message says what happened, where, and what to do. It names
+/// options as the command line spells them: `--max-teacher-requests` is `maxTeacherRequests`.
 public enum ComdError: Error, Hashable, Sendable, CustomStringConvertible {
   /// An option, a config file or a path cannot be used as it is.
   case invalidInput(String)

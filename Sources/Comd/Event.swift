@@ -29,8 +29,8 @@ public struct ProgressUpdate: Hashable, Sendable {
   public var elapsed: Duration?
 }
 
-/// Where the library's events go. The command line also takes a coordinator's log and status as they
-/// are; other callers get them as events.
+/// Where the library's events go. The command line also takes a coordinator's log and status as
+/// they are; other callers get them as events.
 package struct Reporter: Sendable {
   private let send: EventHandler
   package var serviceLog: @Sendable (_ label: String) -> Logger
@@ -105,8 +105,8 @@ private struct EventLog: LogHandler {
 }
 
 extension Reporter {
-  /// Transforms the elements concurrently, as one phase. Enough are started at a time to keep a model
-  /// in this process busy.
+  /// Transforms the elements concurrently, as one phase. Enough are started at a time to keep a
+  /// model in this process busy.
   func map<Element: Sendable, Output: Sendable>(
     _ elements: [Element], _ phase: String, unit: String,
     _ transform: @escaping @Sendable (Element) async throws -> Output

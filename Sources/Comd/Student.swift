@@ -24,8 +24,8 @@ public struct Student: Sendable {
   ///   - model: the folder `student` of a run with a prompt, or its Hugging Face Hub ID.
   ///   - fallback: the teacher that answers where the student is unsure.
   ///   - onEvent: also receives the warnings of later predictions.
-  /// - Throws: `invalidInput` if the model is not a task's student, `failed` if it is corrupt or does
-  ///   not fit in memory.
+  /// - Throws: `invalidInput` if the model is not a task's student, `failed` if it is corrupt or
+  ///   does not fit in memory.
   public static func load(
     _ model: String, options: InferenceOptions = InferenceOptions(), fallback: Fallback? = nil,
     onEvent: @escaping EventHandler = { _ in }

@@ -123,7 +123,8 @@ public struct TokenPrice: Hashable, Sendable {
     (Double(promptTokens) * input + Double(replyTokens) * output) / 1e6
   }
 
-  /// The cost of these requests, with an estimate for those that reported no usage; nil if none did.
+  /// The cost of these requests, with an estimate for those that reported no usage; nil if none
+  /// did.
   public func cost(of usage: TokenUsage) -> Double? {
     if usage.isUnknown { return nil }
     let most = cost(promptTokens: usage.promptTokensMost, replyTokens: usage.replyTokensMost)

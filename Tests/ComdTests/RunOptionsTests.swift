@@ -20,7 +20,9 @@ struct RunOptionsTests {
     let settings = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in })
     let text = """
       run: a
-      models: { teacher: { \(teacher ?? "path: " + model) }, student: { path: \(student ?? model) } }
+      models:
+        teacher: { \(teacher ?? "path: " + model) }
+        student: { path: \(student ?? model) }
       \(yaml)
       """
     for text in [text, settings.redacted] {

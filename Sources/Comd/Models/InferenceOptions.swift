@@ -43,8 +43,8 @@ public struct InferenceOptions: Hashable, Sendable {
     }
     if let validated, validated != precision {
       reporter.warning(
-        "the student was validated in \(validated.rawValue), so its verdict, its confidence and the "
-          + "threshold of a fallback may not hold in \(precision.rawValue): omit --precision")
+        "the student was validated in \(validated.rawValue), so its verdict, its confidence "
+          + "and a fallback's threshold may not hold in \(precision.rawValue): omit --precision")
     }
     return precision
   }
@@ -83,8 +83,8 @@ extension ChatTemplate {
 }
 
 extension Digest {
-  /// The identity of a model that belongs to no run: the paths, sizes and dates of its files, because
-  /// hashing gigabytes would delay every command.
+  /// The identity of a model that belongs to no run: the paths, sizes and dates of its files,
+  /// because hashing gigabytes would delay every command.
   package init(ofModelAt path: String) throws {
     let files = try ModelFiles(path).paths.map { file in
       let file = resolved(file)

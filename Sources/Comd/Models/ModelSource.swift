@@ -143,8 +143,8 @@ extension ModelSource {
     try ModelSource(model, weights: weights, reporter).path()
   }
 
-  /// Downloads what is missing. The weights come last, unless the small files show that the model is
-  /// not supported.
+  /// Downloads what is missing. The weights come last, unless the small files show that the model
+  /// is not supported.
   package init(_ model: String, weights: Bool = true, _ reporter: Reporter) throws {
     let files = FileManager.default
     if hubName(model) == nil, !files.fileExists(atPath: model) {

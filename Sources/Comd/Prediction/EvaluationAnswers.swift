@@ -45,8 +45,8 @@ package struct EvaluatedModel: Sendable {
     modelType = if case .visionLanguage(let config) = config { config.modelType } else { nil }
   }
 
-  /// Answers the questions, and writes the answers to a JSON Lines file. The ledger beside that file
-  /// gets each one on arrival, so the same call resumes after an interruption.
+  /// Answers the questions, and writes the answers to a JSON Lines file. The ledger beside that
+  /// file gets each one on arrival, so the same call resumes after an interruption.
   ///
   /// - Parameter system: the system prompt; if empty, that of the model's chat template.
   /// - Returns: one answer for each item, in the same order.

@@ -18,8 +18,8 @@ public struct Fallback: Hashable, Sendable {
   /// The agreement with the teacher that student and fallback have to reach together, from 0.01 to
   /// 0.9999. It holds at 90 % confidence, on images like those of the validation set.
   public var agreement: Double
-  /// The JSON Lines file to which the teacher's answers are appended, as labels for the next student.
-  /// Their ledger is beside it, with the extension `.ledger`.
+  /// The JSON Lines file to which the teacher's answers are appended, as labels for the next
+  /// student. Their ledger is beside it, with the extension `.ledger`.
   public var answersFile: String
 
   public init(

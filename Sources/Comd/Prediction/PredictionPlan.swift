@@ -14,8 +14,8 @@ import Store
 package import Tasks
 import Transformer
 
-/// Which model is asked what. Making a plan checks the options and loads no weights, but for those of
-/// a fallback.
+/// Which model is asked what. Making a plan checks the options and loads no weights, but for those
+/// of a fallback.
 package struct PredictionPlan: Sendable {
   /// What the user has asked for; a student has its own task.
   package struct Request: Sendable {

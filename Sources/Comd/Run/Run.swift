@@ -17,8 +17,8 @@ import Transformer
 ///     let result = try await Run(options, folder: "runs/first").start()
 ///     let student = try Student.load(result.student)
 ///
-/// After an interruption, the same calls resume it. A run's files are private: from its creation on,
-/// the umask of the process is 077.
+/// After an interruption, the same calls resume it. A run's files are private: from its creation
+/// on, the umask of the process is 077.
 public struct Run: Sendable {
   /// A finished run.
   public struct Result: Sendable {
@@ -101,7 +101,8 @@ public struct Run: Sendable {
   /// can join with the spare access file in `keys/workers`.
   ///
   /// - Parameters:
-  ///   - workers: each holds its own copy of the models. The student does not depend on their number.
+  ///   - workers: each holds its own copy of the models. The student does not depend on their
+  ///     number.
   ///   - threads: for all workers together.
   /// - Throws: `stopped` if the task is cancelled.
   public func start(workers: Int = 1, threads: Int = availableProcessors()) async throws(ComdError)

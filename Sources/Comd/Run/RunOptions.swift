@@ -81,8 +81,8 @@ extension ImageTask {
 extension RunOptions {
   var pixels: Int? { if case .pixels(let pixels) = resolution { pixels } else { nil } }
 
-  /// - Parameter saved: the settings in the run's folder, if there are any. A resumed run keeps what
-  ///   was chosen by looking at the endpoint, the images or the student.
+  /// - Parameter saved: the settings in the run's folder, if there are any. A resumed run keeps
+  ///   what was chosen by looking at the endpoint, the images or the student.
   func settings(in folder: String, saved: ClusterSettings?, _ reporter: Reporter) throws
     -> ClusterSettings
   {

@@ -57,8 +57,8 @@ struct EndpointOptions: ParsableArguments {
       }, price: teacherPrice)
   }
 
-  /// Moves a secret into an environment variable of this process, so that a config file can name it.
-  /// Child processes do not inherit it; see `childEnvironment`.
+  /// Moves a secret into an environment variable of this process, so that a config file can name
+  /// it. Child processes do not inherit it; see `childEnvironment`.
   private func hide(_ secret: String, of option: String, in variable: String) -> String {
     setenv(variable, secret, 1)
     log(

@@ -12,8 +12,8 @@ extension InputImage {
     self.init(name: name, digest: Digest(hashing: bytes)) { bytes }
   }
 
-  /// Hashes a file, without keeping its content. Reading it fails if it has changed by then, so that
-  /// no answer is stored under the digest of another image.
+  /// Hashes a file, without keeping its content. Reading it fails if it has changed by then, so
+  /// that no answer is stored under the digest of another image.
   public init(file path: String) throws(Unreadable) {
     var status = stat()
     // Opening a pipe would block.

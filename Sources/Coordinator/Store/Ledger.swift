@@ -5,10 +5,10 @@ import Locks
 
 /// Keeps answers and what they cost, so that no request is paid for twice.
 ///
-/// The key of an answer is its *address*, `Digest(of: request)`: the SHA-256 of the model's identity,
-/// the prompt, the contents of its images, the sampling parameters, the seed and the format of the
-/// answer. Paths and URLs are not part of it. A deliberate second attempt, such as a judge's, has the
-/// next seed, and so its own address.
+/// The key of an answer is its *address*, `Digest(of: request)`: the SHA-256 of the model's
+/// identity, the prompt, the contents of its images, the sampling parameters, the seed and the
+/// format of the answer. Paths and URLs are not part of it. A deliberate second attempt, such as a
+/// judge's, has the next seed, and so its own address.
 ///
 /// A run's ledger is part of its database, so that the scheduler finds an answer from a preview or
 /// another run, and ends a job in the transaction that stores its result. Commands

@@ -8,8 +8,8 @@ public import Transformer
 /// A model in this process. This is the only driver of `Generator`: workers, `comd serve` and all
 /// other commands go through it.
 ///
-/// Requests join and leave the batch between tokens (continuous batching). The decode loop runs on a
-/// thread of its own while there are requests, and images are decoded on another.
+/// Requests join and leave the batch between tokens (continuous batching). The decode loop runs on
+/// a thread of its own while there are requests, and images are decoded on another.
 public actor LocalBackend: Backend {
   /// The special tokens that are used in addition to those that a request names.
   public enum ImpliedTokens: Sendable {
@@ -118,8 +118,8 @@ public actor LocalBackend: Backend {
     }
   }
 
-  /// Starts a chat request, which has more sampling parameters than a `GenerationRequest`, and whose
-  /// latency matters. It is cancelled when nobody reads its updates any more.
+  /// Starts a chat request, which has more sampling parameters than a `GenerationRequest`, and
+  /// whose latency matters. It is cancelled when nobody reads its updates any more.
   ///
   /// - Parameter streams: whether there is an update after every token, or only the final one.
   /// - Throws: `InputError`, or an error from loading an image.

@@ -9,8 +9,8 @@ import Settings
 import Transformer
 import WireFormat
 
-/// Runs a worker's jobs, for one model at a time. Inference goes to a `Backend`: the built-in engine,
-/// or the server that `engine.serve` starts. Fine-tuning jobs go to `engine.train`.
+/// Runs a worker's jobs, for one model at a time. Inference goes to a `Backend`: the built-in
+/// engine, or the server that `engine.serve` starts. Fine-tuning jobs go to `engine.train`.
 actor JobRunner {
   private enum State {
     case idle

@@ -6,8 +6,8 @@ import Foundation
 import JSON
 import Tasks
 
-/// `comd serve --stdio`: answers a student's task over standard input and output, for the process that
-/// started it. The Python module's `load` uses it.
+/// `comd serve --stdio`: answers a student's task over standard input and output, for the process
+/// that started it. The Python module's `load` uses it.
 ///
 /// A request is a line of JSON: `{"id": "7", "path": "cat.jpg"}`, or `{"id": "7", "bytes": 5120}`
 /// followed by that many bytes of an encoded image. The first line of the output is the task. Each
