@@ -141,43 +141,36 @@ public struct CoordinatorService: Sendable {
         settings, io: options.io, store: store, fileDigests: fileDigests, progress: progress,
         log: log), configText: options.configText, services: services, loop: loop)
 
+    // The coordinator continues when one of these returns, and ends when one throws.
+    var tasks: [@Sendable () async throws -> Void] = [
+      blobServer.run, updates.watch, { try await serve(control, loop, admin) },
+      { await watch(loop, onProgress) },
+      {
+        while true {
+          try await Task.sleep(for: runSettings.timing.tickEvery)
+          try await loop.tick()
+        }
+      },
+    ]
+    for service in services.services {
+      tasks.append {
+        try await EndpointWorker(
+          service, image: services.image, loop: loop, budget: budget,
+          heartbeatEvery: runSettings.timing.heartbeatEvery, log: log
+        ).run()
+      }
+    }
     let result: Result<RunEnd, any Error>
     do {
       result = .success(
         try await withThrowingTaskGroup(of: RunEnd?.self) { group in
-          group.addTask {
-            await blobServer.run()
-            return nil
-          }
-          group.addTask {
-            try await serve(control, loop, admin)
-            return nil
-          }
-          group.addTask {
-            while true {
-              try await Task.sleep(for: runSettings.timing.tickEvery)
-              try await loop.tick()
-            }
-          }
-          group.addTask {
-            try await updates.watch()
-            return nil
-          }
-          group.addTask { try await background.run(requests) }
-          for service in services.services {
+          for task in tasks {
             group.addTask {
-              try await EndpointWorker(
-                service, image: services.image, loop: loop, budget: budget,
-                heartbeatEvery: runSettings.timing.heartbeatEvery,
-                log: log
-              ).run()
+              try await task()
               return nil
             }
           }
-          group.addTask {
-            await watch(loop, onProgress)
-            return nil
-          }
+          group.addTask { try await background.run(requests) }
           group.addTask {
             await admin.stop.wait()
             return .stopped

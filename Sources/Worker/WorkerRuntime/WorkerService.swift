@@ -198,70 +198,43 @@ public struct WorkerService: Sendable {
     log.info("waiting for the coordinator at \(access.control)")
     onListening()
 
+    let followMoves = { @Sendable in
+      for await access in moves {
+        log.info("the coordinator is at \(access.control) now")
+        control.move(to: access.control)
+        bulk.move(to: access.bulk)
+      }
+    }
+    // The worker continues when one of these returns, and ends when one throws.
+    let tasks: [@Sendable () async throws -> Void] = [
+      blobs.run, share.run, uploads.run, followMoves, links.run, session.offerAgain, session.begin,
+      session.compute, session.keep, session.train,
+    ]
     return try await withThrowingTaskGroup(of: WorkerEnd?.self) { group in
-      group.addTask {
-        await blobs.run()
-        return nil
-      }
-      group.addTask {
-        await share.run()
-        return nil
-      }
-      group.addTask {
-        await uploads.run()
-        return nil
-      }
-      group.addTask {
-        for await access in moves {
-          log.info("the coordinator is at \(access.control) now")
-          control.move(to: access.control)
-          bulk.move(to: access.bulk)
+      for task in tasks {
+        group.addTask {
+          try await task()
+          return nil
         }
-        return nil
       }
       group.addTask {
         await leave.wait()
         return await session.leave() ? nil : .stopped
       }
-      group.addTask {
-        await links.run()
-        return nil
-      }
-      group.addTask {
-        try await session.offerAgain()
-        return nil
-      }
-      group.addTask {
-        try await session.begin()
-        return nil
-      }
-      group.addTask {
-        try await session.compute()
-        return nil
-      }
-      group.addTask {
-        try await session.keep()
-        return nil
-      }
-      group.addTask {
-        await session.train()
-        return nil
-      }
       group.addTask { try await session.run() }
       var end: WorkerEnd?
+      var failure: (any Error)?
       do {
         while end == nil, let result = try await group.next() { end = result }
-      } catch is CancellationError {
-        end = .stopped
       } catch {
-        group.cancelAll()
-        await runner.close()
-        await close(control, bulk, [sharing])
-        throw error
+        if !(error is CancellationError) { failure = error }
       }
       group.cancelAll()
       await runner.close()
-      await close(control, bulk, [sharing])
+      await control.close()
+      await bulk.close()
+      await sharing.close()
+      if let failure { throw failure }
       return end ?? .stopped
     }
   }
@@ -285,13 +258,5 @@ public struct WorkerService: Sendable {
       case .io(let path, let reason): throw .folder(path: path, reason: reason)
       }
     }
-  }
-
-  private func close(
-    _ control: MessageClient, _ bulk: MessageClient, _ servers: [MessageServer]
-  ) async {
-    await control.close()
-    await bulk.close()
-    for server in servers { await server.close() }
   }
 }
