@@ -43,7 +43,7 @@ struct CommandTests {
       "resume", "backup", "report", "replay", "model info", "model convert",
       "model assemble", "generate", "parity logits", "parity gradients", "parity tokens",
       "parity image", "parity training", "plan", "export",
-      "data check", "data captions", "eval", "bench train", "bench prefill", "bench decode",
+      "data check", "eval", "bench train", "bench prefill", "bench decode",
       "bench answer", "bench vision", "bench judge", "bench allreduce", "bench dispatch",
       "simulate",
       "shapes build",

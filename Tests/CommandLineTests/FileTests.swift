@@ -103,19 +103,6 @@ struct FileTests {
     #expect(error?.description.contains("record 1") == true)
   }
 
-  @Test("as captions is filtered: those with only rare noun phrases are skipped")
-  func captions() async throws {
-    var lines = (1...4).map { "p\($0).jpg,A red dog on the beach \($0)." }
-    lines.insert("rare.jpg,A purple cathedral under seven moons.", at: 2)
-    let input = try scratch.file(
-      "captions.csv", (["image,caption"] + lines).joined(separator: "\n") + "\n")
-    let out = scratch.path("out.json")
-    #expect(await execute(["data", "captions", "--in", input, "--out", out]) == .done)
-    struct Pair: Decodable { var image: String }
-    let pairs = try JSONDecoder().decode([Pair].self, from: Data(contentsOf: URL(filePath: out)))
-    #expect(pairs.map(\.image) == ["p1.jpg", "p2.jpg", "p3.jpg", "p4.jpg"])
-  }
-
   @Test("as a run's folder is reported as text and as one HTML file")
   func report() async throws {
     _ = try scratch.file("report.json", exampleReport)
@@ -150,14 +137,13 @@ struct OutputTests {
         out,
       ],
       ["export", "--dir", model, "--model", model, "--out", out],
-      ["data", "captions", "--in", model + "/config.json", "--out", out],
       ["report", "--dir", model, "--html", out],
       ["shapes", "sample", "--out", out],
       ["parity", "logits", "--model", model, "--tokens", "1", "--out", out],
     ]
   }
 
-  @Test("does not overwrite an existing file", arguments: 0..<8)
+  @Test("does not overwrite an existing file", arguments: 0..<6)
   func file(command: Int) async throws {
     let out = try scratch.write("mine", "mine")
     let words = Self.commands(scratch.path("model"), out)[command]

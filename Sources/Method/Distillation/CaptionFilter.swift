@@ -46,9 +46,8 @@ public struct CaptionFilter: Sendable {
   /// - Parameters:
   ///   - seed: `Seeds.captionSubset`.
   ///   - limit: stop at this many pairs; nil for no limit.
-  public func select(
-    seed: UInt64, frequencyMin: Int = 3, subsetMax: Int = 100, limit: Int? = nil
-  ) -> CaptionSelection {
+  public func select(seed: UInt64, limit: Int? = nil) -> CaptionSelection {
+    let (frequencyMin, subsetMax) = (3, 100)
     let holders = holdersByPhrase()
     let kept = names.indices.filter { holders.of($0).count >= frequencyMin }
     let ordered = kept.sorted { a, b in
@@ -57,7 +56,6 @@ public struct CaptionFilter: Sendable {
     }
     var isTaken = [Bool](repeating: false, count: count)
     var taken: [Int] = []
-    var subsets = 0
     for (rank, phrase) in ordered.enumerated() {
       if let limit, taken.count >= limit { break }
       var candidates = Array(holders.of(phrase))
@@ -67,7 +65,6 @@ public struct CaptionFilter: Sendable {
           candidates.swapAt(place, place + random.below(candidates.count - place))
         }
         candidates = candidates.prefix(subsetMax).sorted()
-        subsets += 1
       }
       for caption in candidates.map(Int.init) where !isTaken[caption] {
         isTaken[caption] = true
@@ -80,8 +77,7 @@ public struct CaptionFilter: Sendable {
     }
     return CaptionSelection(
       taken: limit.map { Array(taken.prefix($0)) } ?? taken, captions: count,
-      captionsCovered: isCovered.count { $0 }, phrases: names.count, phrasesKept: kept.count,
-      phrasesDrawn: subsets)
+      captionsCovered: isCovered.count { $0 }, phrases: names.count, phrasesKept: kept.count)
   }
 
   /// An inverted index: phrase `p` occurs in `captions[starts[p]..<starts[p + 1]]`.
@@ -122,20 +118,6 @@ public struct CaptionSelection: Hashable, Sendable {
   public var phrases: Int
   /// Of these, phrases frequent enough to count.
   public var phrasesKept: Int
-  /// Of these, phrases so frequent that their captions were subsampled.
-  public var phrasesDrawn: Int
-
-  public init(
-    taken: [Int], captions: Int, captionsCovered: Int, phrases: Int, phrasesKept: Int,
-    phrasesDrawn: Int
-  ) {
-    self.taken = taken
-    self.captions = captions
-    self.captionsCovered = captionsCovered
-    self.phrases = phrases
-    self.phrasesKept = phrasesKept
-    self.phrasesDrawn = phrasesDrawn
-  }
 
   /// Whether to use the selection rather than all captions. The filter is meant to remove
   /// repetition. If most captions share no phrase with others (the dataset is small, or the phrase

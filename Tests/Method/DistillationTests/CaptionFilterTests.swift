@@ -1,5 +1,6 @@
-import Distillation
 import Testing
+
+@testable import Distillation
 
 @Suite("The caption filter")
 struct CaptionFilterTests {
@@ -19,8 +20,7 @@ struct CaptionFilterTests {
     #expect(
       selection
         == CaptionSelection(
-          taken: [2, 4, 7, 0, 3, 5], captions: 8, captionsCovered: 6, phrases: 3, phrasesKept: 2,
-          phrasesDrawn: 0))
+          taken: [2, 4, 7, 0, 3, 5], captions: 8, captionsCovered: 6, phrases: 3, phrasesKept: 2))
   }
 
   @Test("sorts equally frequent phrases by their text")
@@ -36,7 +36,6 @@ struct CaptionFilterTests {
     #expect(selection.taken.count == 100)
     #expect(selection.taken.allSatisfy { $0 % 2 == 0 })
     #expect(Set(selection.taken).count == 100)
-    #expect(selection.phrasesDrawn == 1)
     #expect(filter(captions).select(seed: 1) == selection)
     #expect(filter(captions).select(seed: 2).taken != selection.taken)
   }
