@@ -1,4 +1,5 @@
 private let header = Array("comd-request-1".utf8)
+private let fineTuningHeader = Array("comd-fine-tuning-1".utf8)
 
 extension GenerationRequest {
   /// The canonical encoding of this request; its SHA-256 is the request's content address.
@@ -64,45 +65,33 @@ extension GenerationRequest {
 
 extension JobRequest {
   /// The canonical encoding of this request; its SHA-256 is the job's content address.
-  ///
-  /// Fine-tuning is encoded as a generation request to `ExternalFineTuning.model`, with one
-  /// `name=value` text per member.
   public var canonicalBytes: [UInt8] {
     switch self {
     case .generation(let request): return request.canonicalBytes
     case .fineTuning(let request):
-      let members = request.hyperparameters.merging([
-        "student": request.student.hex, "samples": request.samples.hex, "command": request.command,
-      ]) { $1 }
-      return GenerationRequest(
-        model: ExternalFineTuning.model,
-        prompt: Prompt(members.sorted { $0.key < $1.key }.map { .text("\($0.key)=\($0.value)") }),
-        sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0)
-      ).canonicalBytes
+      var writer = ByteWriter()
+      writer.raw(fineTuningHeader + request.student.bytes + request.samples.bytes)
+      writer.text(request.command)
+      for count in [request.batch, request.epochs] { writer.count(count) }
+      writer.bigEndian(request.learningRate.bitPattern, 8)
+      writer.count(request.seed)
+      return writer.bytes
     }
   }
 
   /// - Throws: `MalformedBytes` if the bytes are not the canonical encoding of a request.
   public init(canonicalBytes bytes: [UInt8]) throws {
-    let request = try GenerationRequest(canonicalBytes: bytes)
-    guard request.model == ExternalFineTuning.model else {
-      self = .generation(request)
+    var reader = ByteReader(bytes)
+    guard reader.skip(fineTuningHeader) else {
+      self = .generation(try GenerationRequest(canonicalBytes: bytes))
       return
-    }
-    func member<Value>(_ name: String, _ parse: (String) -> Value?) throws -> Value {
-      let key = "\(name)=".utf8
-      for case .text(let text) in request.prompt.parts where text.utf8.starts(with: key) {
-        let written = String(decoding: text.utf8.dropFirst(key.count), as: UTF8.self)
-        if let value = parse(written) { return value }
-      }
-      throw MalformedBytes("a fine-tuning request has no valid \(name)")
     }
     self = try .fineTuning(
       ExternalFineTuning(
-        student: member("student") { Digest(hex: $0) },
-        samples: member("samples") { Digest(hex: $0) }, command: member("command") { $0 },
-        batch: member("batch") { Int($0) }, epochs: member("epochs") { Int($0) },
-        learningRate: member("learning_rate") { Double($0) }, seed: member("seed") { Int($0) }))
+        student: reader.digest(), samples: reader.digest(), command: reader.text(),
+        batch: reader.count(in: .batches), epochs: reader.count(in: .epochs),
+        learningRate: Double(bitPattern: reader.bigEndian(8)),
+        seed: reader.count(in: ExternalFineTuning.seeds)))
     guard canonicalBytes == bytes else { throw MalformedBytes("not a canonical request") }
   }
 }

@@ -60,7 +60,7 @@ public struct JudgementProgress: Hashable, Sendable {
 ///
 /// - Parameters:
 ///   - scores: those computed from the distribution of a constrained reply.
-///   - text: parsed only without `scores`: the judge wrote free text, or 1.0 stored the reply.
+///   - text: parsed only without `scores`: the judge wrote free text.
 public func judgedScores(
   _ scores: JudgeScores?, text: String, order: PresentationOrder
 ) -> ScorePair? {

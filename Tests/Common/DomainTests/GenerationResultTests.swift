@@ -41,22 +41,16 @@ struct GenerationResultTests {
 
 @Suite("A fine-tuning request")
 struct FineTuningRequestTests {
-  @Test("has the encoding, and so the address, that it had in 1.0")
+  @Test("is read back from its canonical encoding, and from no other bytes")
   func address() throws {
     let request = JobRequest.fineTuning(
       ExternalFineTuning(
         student: digest(1), samples: digest(2), command: "train --lr={learning_rate}", batch: 8,
         epochs: 3, learningRate: 2e-5, seed: 77))
-    let texts = [
-      "batch=8", "command=train --lr={learning_rate}", "epochs=3", "learning_rate=2e-05",
-      "samples=\(digest(2).hex)", "seed=77", "student=\(digest(1).hex)",
-    ]
-    var earlier = GenerationRequest(
-      model: ExternalFineTuning.model, prompt: Prompt(texts.map(PromptPart.text)),
-      sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
-    #expect(request.canonicalBytes == earlier.canonicalBytes)
-    #expect(try JobRequest(canonicalBytes: earlier.canonicalBytes) == request)
-    earlier.prompt.parts[0] = .text("batch=many")
-    #expect(throws: MalformedBytes.self) { try JobRequest(canonicalBytes: earlier.canonicalBytes) }
+    let bytes = request.canonicalBytes
+    #expect(try JobRequest(canonicalBytes: bytes) == request)
+    for other in [bytes + [0], Array(bytes.dropLast())] {
+      #expect(throws: MalformedBytes.self) { try JobRequest(canonicalBytes: other) }
+    }
   }
 }
