@@ -13,8 +13,7 @@ extension ClusterSettings {
   /// and models not at all: they are compared by digest.
   public var pinnedValues: [String: String] {
     var values: [String: String] = [:]
-    func pin(_ section: String, _ members: KeyValuePairs<String, (any LosslessStringConvertible)?>)
-    {
+    func pin(_ section: String, _ members: Members) {
       for (key, value) in members { values["\(section).\(key)"] = value?.description ?? "none" }
     }
     func name(_ path: String) -> String { URL(filePath: path).lastPathComponent }
@@ -23,71 +22,95 @@ extension ClusterSettings {
       pin(
         "models.\(role.rawValue)",
         [
-          "chat_template": model(of: role)?.chatTemplate.name,
-          "precision": model(of: role)?.precision.rawValue,
+          ("chat_template", model(of: role)?.chatTemplate.name),
+          ("precision", model(of: role)?.precision.rawValue),
         ])
     }
     pin(
       "task",
       [
-        "prompt": task?.definition.prompt,
-        "choices": task?.definition.choices.map { list($0.names) },
-        "schema": task?.definition.schema, "labels": task.map { list($0.labels.map(name)) },
-        "max_teacher_requests": task?.maxTeacherRequests, "group_by": task?.groupsByFolder,
-        "calibration": task?.calibrates, "resolution": task?.resolution.description,
+        ("prompt", task?.definition.prompt),
+        ("choices", task?.definition.choices.map { list($0.names) }),
+        ("schema", task?.definition.schema), ("labels", task.map { list($0.labels.map(name)) }),
+        ("max_teacher_requests", task?.maxTeacherRequests), ("group_by", task?.groupsByFolder),
+        ("calibration", task?.calibrates), ("resolution", task?.resolution.description),
       ])
-    pin(
-      "data",
-      [
-        "instructions": name(data.instructions), "images": name(data.images),
-        "captions": data.captions.map(name), "conversations": data.conversations.map(name),
-        "max_instructions": data.instructionsLimit, "max_captions": data.captionsLimit,
-        "validation_size": data.validationSize, "encoding": reading.encoding.rawValue,
-      ])
-    pin(
-      "method",
-      [
-        "iterations": method.iterations, "seed": method.seed, "threshold": method.threshold,
-        "min_new_instructions": method.minNewInstructions, "max_rouge_l": method.rougeLMax,
-        "temperature": method.temperature, "judge_attempts": method.judgeAttempts,
-        "max_turns": method.turnsMax, "max_instruction_chars": method.instructionCharactersMax,
-        "max_teacher_requests": method.maxTeacherRequests, "selection": method.selection.rawValue,
-        "candidates_per_answer": method.candidatesPerAnswer, "check_judge": method.checksJudge,
-        "scores": scores.rawValue, "train_on": trainOn.rawValue, "samples": samples.rawValue,
-        "images": images.rawValue, "turns": turns.rawValue, "answers": answers.rawValue,
-      ])
-    pin(
-      "max_new_tokens",
-      [
-        "answer": maxTokens.answer, "judge": maxTokens.judge, "instruction": maxTokens.instruction,
-      ])
+    pin("data", dataMembers(writingPaths: name))
+    pin("method", methodMembers + competitiveMembers)
+    pin("max_new_tokens", maxTokens.members)
     for (section, training, minSteps) in [
       ("pretrain", pretrain, minSteps.pretrain), ("finetune", finetune, minSteps.finetune),
     ] {
+      pin(section, training.members + [("min_steps", minSteps)])
       pin(
-        section,
+        section + ".lora",
         [
-          "batch_size": training.batch, "learning_rate": training.learningRate,
-          "warmup_ratio": training.warmupRatio, "num_train_epochs": training.epochs,
-          "min_steps": minSteps, "weight_decay": training.weightDecay, "beta1": training.beta1,
-          "beta2": training.beta2, "adam_epsilon": training.epsilon,
-          "max_grad_norm": training.maxGradNorm, "trainable": training.trained.rawValue,
-          "virtual_ranks": training.virtualRanks, "save_steps": training.checkpointEvery,
-          "optimizer_replicas": training.optimizerReplicas,
-          "gradient_checkpointing": training.gradientCheckpointing,
-          "gradient_dtype": training.gradientFormat.rawValue,
-          "lora.r": training.adapters?.rank, "lora.lora_alpha": training.adapters?.alpha,
-          "lora.target_modules": training.adapters.map { list($0.orderedTargets.map(\.rawValue)) },
+          ("r", training.adapters?.rank), ("lora_alpha", training.adapters?.alpha),
+          ("target_modules", training.adapters.map { list($0.orderedTargets.map(\.rawValue)) }),
         ])
     }
-    pin("pretrain", ["max_images": encoderDistillation?.maxImages])
+    pin("pretrain", [("max_images", encoderDistillation?.maxImages)])
     // The commands themselves may change, so that a broken one can be fixed.
-    pin("engine", ["serve": engine?.serve != nil, "train": engine?.train != nil])
+    pin("engine", [("serve", engine?.serve != nil), ("train", engine?.train != nil)])
     values["noun_phrases"] =
       if case .spacy(let command) = nounPhrases { command } else { "builtin" }
     values["prompts"] = prompts.map(name) ?? "none"
     values["evaluate"] = list(
       evaluate.map { "\($0.name.rawValue) \($0.limit ?? 0) \($0.temperature) \(name($0.path))" })
     return values
+  }
+}
+
+/// The keys of a section of `cluster.yaml`, with their values; nil if a key is not set.
+///
+/// The lists below are pinned, and also written into config files.
+typealias Members = [(key: String, value: (any CustomStringConvertible)?)]
+
+extension ClusterSettings {
+  func dataMembers(writingPaths path: (String) -> String) -> Members {
+    [
+      ("instructions", task == nil ? path(data.instructions) : nil), ("images", path(data.images)),
+      ("captions", data.captions.map(path)), ("conversations", data.conversations.map(path)),
+      ("max_instructions", data.instructionsLimit), ("max_captions", data.captionsLimit),
+      ("validation_size", data.validationSize), ("encoding", reading.encoding.rawValue),
+    ]
+  }
+
+  /// The keys of `method` that both recipes have.
+  var methodMembers: Members {
+    [
+      ("iterations", method.iterations), ("selection", method.selection.rawValue),
+      ("candidates_per_answer", method.candidatesPerAnswer), ("seed", method.seed),
+    ]
+  }
+
+  /// The keys of `method` that a task does not have.
+  var competitiveMembers: Members {
+    [
+      ("max_teacher_requests", method.maxTeacherRequests), ("threshold", method.threshold),
+      ("min_new_instructions", method.minNewInstructions), ("max_rouge_l", method.rougeLMax),
+      ("temperature", method.temperature), ("scores", scores.rawValue),
+      ("train_on", trainOn.rawValue), ("samples", samples.rawValue), ("images", images.rawValue),
+      ("judge_attempts", method.judgeAttempts), ("turns", turns.rawValue),
+      ("answers", answers.rawValue), ("check_judge", method.checksJudge),
+      ("max_turns", method.turnsMax), ("max_instruction_chars", method.instructionCharactersMax),
+    ]
+  }
+}
+
+extension TokenLimits {
+  var members: Members { [("answer", answer), ("judge", judge), ("instruction", instruction)] }
+}
+
+extension TrainingArguments {
+  var members: Members {
+    [
+      ("batch_size", batch), ("learning_rate", learningRate), ("warmup_ratio", warmupRatio),
+      ("num_train_epochs", epochs), ("weight_decay", weightDecay), ("betas", [beta1, beta2]),
+      ("adam_epsilon", epsilon), ("max_grad_norm", maxGradNorm), ("trainable", trained.written),
+      ("virtual_ranks", virtualRanks), ("save_steps", checkpointEvery),
+      ("optimizer_replicas", optimizerReplicas), ("gradient_checkpointing", gradientCheckpointing),
+      ("gradient_dtype", gradientFormat.rawValue),
+    ]
   }
 }

@@ -29,14 +29,10 @@ extension ClusterSettings {
     }
     var lines = ["run: \(run)", "models:"] + models
     if let task { lines.append("task: " + text(of: task)) }
-    lines += ["data: " + dataText, "method: " + methodText, "filters:"]
-    lines += filters.lines(commented: false)
-    lines.append(
-      "max_new_tokens: "
-        + mapping([
-          ("answer", maxTokens.answer), ("judge", maxTokens.judge),
-          ("instruction", maxTokens.instruction),
-        ]))
+    lines.append("data: " + dataText)
+    lines.append("method: " + mapping(methodMembers + (task == nil ? competitiveMembers : [])))
+    lines += ["filters:"] + filters.lines(commented: false)
+    lines.append("max_new_tokens: " + mapping(maxTokens.members))
     lines += ["pretrain:", text(of: pretrain)]
     if let steps = minSteps.pretrain { lines.append("  min_steps: \(steps)") }
     if let distillation = encoderDistillation {
@@ -108,36 +104,12 @@ extension ClusterSettings {
 
   private var dataText: String {
     let roots = reading.imageRoots.map(quoted).joined(separator: ", ")
-    return mapping([
-      ("instructions", task == nil ? quoted(data.instructions) : nil),
-      ("images", quoted(data.images)),
-      ("captions", data.captions.map(quoted)), ("conversations", data.conversations.map(quoted)),
-      ("max_instructions", data.instructionsLimit), ("max_captions", data.captionsLimit),
-      ("validation_size", data.validationSize),
+    let unpinned: Members = [
       ("instructions_per_image", reading.instructionsPerImage),
       ("max_invalid_fraction", reading.badRecords),
-      ("encoding", reading.encoding.rawValue),
       ("image_roots", roots.isEmpty ? nil : "[\(roots)]"),
-    ])
-  }
-
-  private var methodText: String {
-    let shared: [(key: String, value: Any?)] = [
-      ("iterations", method.iterations), ("selection", method.selection.rawValue),
-      ("candidates_per_answer", method.candidatesPerAnswer), ("seed", method.seed),
     ]
-    if task != nil { return mapping(shared) }
-    let own: [(key: String, value: Any?)] = [
-      ("max_teacher_requests", method.maxTeacherRequests), ("threshold", method.threshold),
-      ("min_new_instructions", method.minNewInstructions), ("max_rouge_l", method.rougeLMax),
-      ("temperature", method.temperature),
-      ("scores", scores.rawValue), ("train_on", trainOn.rawValue), ("samples", samples.rawValue),
-      ("images", images.rawValue), ("judge_attempts", method.judgeAttempts),
-      ("turns", turns.rawValue), ("answers", answers.rawValue), ("check_judge", method.checksJudge),
-      ("max_turns", method.turnsMax),
-      ("max_instruction_chars", method.instructionCharactersMax),
-    ]
-    return mapping(shared + own)
+    return mapping(dataMembers(writingPaths: quoted) + unpinned)
   }
 
   private var timingText: String {
@@ -170,7 +142,7 @@ private func withoutTexts(_ object: String) -> String {
 }
 
 /// A mapping on one line, without the keys that have no value.
-private func mapping(_ members: [(key: String, value: Any?)]) -> String {
+func mapping(_ members: Members) -> String {
   let written = members.compactMap { key, value in value.map { "\(key): \($0)" } }
   return "{ " + written.joined(separator: ", ") + " }"
 }

@@ -122,8 +122,7 @@ extension ClusterSettings {
       # command: python3 filter.py   # JSON Lines in and out: docs/data.md
 
     # Maximum number of generated tokens, by the kind of output.
-    max_new_tokens: { answer: \(maxTokens.answer), judge: \(maxTokens.judge), \
-    instruction: \(maxTokens.instruction) }
+    max_new_tokens: \(mapping(maxTokens.members))
 
     # Projector pretraining. The same keys apply to finetune (docs/training.md).
     # min_steps: raises num_train_epochs, up to \(TrainingArguments.extendedEpochsMax), until \
@@ -196,24 +195,8 @@ extension ClusterSettings {
       + " precision: \(model.precisionName) }"
   }
 
-  /// Has every key: `redacted` uses it, too.
   func text(of arguments: TrainingArguments) -> String {
-    """
-      batch_size: \(arguments.batch)
-      learning_rate: \(arguments.learningRate)
-      warmup_ratio: \(arguments.warmupRatio)
-      num_train_epochs: \(arguments.epochs)
-      weight_decay: \(arguments.weightDecay)
-      betas: [\(arguments.beta1), \(arguments.beta2)]
-      adam_epsilon: \(arguments.epsilon)
-      max_grad_norm: \(arguments.maxGradNorm)
-      trainable: \(arguments.trained.written)
-      virtual_ranks: \(arguments.virtualRanks)
-      save_steps: \(arguments.checkpointEvery)
-      optimizer_replicas: \(arguments.optimizerReplicas)
-      gradient_checkpointing: \(arguments.gradientCheckpointing)
-      gradient_dtype: \(arguments.gradientFormat.rawValue)
-    """
+    arguments.members.map { "  \($0.key): \($0.value?.description ?? "")" }.joined(separator: "\n")
   }
 
   private func lines(of adapters: LoRAConfig?) -> String {
