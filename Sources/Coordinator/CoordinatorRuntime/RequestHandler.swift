@@ -42,10 +42,10 @@ struct RequestHandler: Sendable {
       return .evaluationScored(try validate(subject, set: set, iteration: iteration))
     }
     let items = evaluationSets[set].items
-    let known = try store.answers(of: subject, set: set, iteration: iteration)
-    let answers = items.indices.map { known[$0] }
+    let known = try store.results(of: subject, set: set, iteration: iteration)
+    let answers = items.indices.map { known[$0]?.text }
     if subject != .studentBlind {
-      let truncated = try store.truncatedAnswers(of: subject, set: set, iteration: iteration)
+      let truncated = known.values.count(where: \.stop.isTruncated)
       if truncated > 0 {
         log.warning(
           """
