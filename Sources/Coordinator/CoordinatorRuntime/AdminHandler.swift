@@ -14,8 +14,6 @@ public enum AdminCommand: Hashable, Codable, Sendable {
   case revoke(worker: String)
   /// Readmits a worker that was revoked as faulty.
   case admit(worker: String)
-  /// Stops the coordinator as SIGTERM does; the run can be resumed later.
-  case stop
 }
 
 /// The requests of `comd status` and similar commands, authenticated with the operator's key.
@@ -197,7 +195,6 @@ struct AdminHandler: Sendable {
   let keys: KeyUpdates
   let store: RunStore
   let budget: Budget
-  let stop: Signal
   let log: Logger
 
   func answer(_ incoming: Incoming) async {
@@ -235,7 +232,6 @@ struct AdminHandler: Sendable {
       try await loop.handle(.command(.drain(worker: worker)))
     case .perform(.revoke(let worker)): try await keys.revoke(worker)
     case .perform(.admit(let worker)): try await keys.admit(worker)
-    case .perform(.stop): stop.raise()
     }
     return .done
   }

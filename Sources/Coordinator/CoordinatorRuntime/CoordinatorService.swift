@@ -56,7 +56,7 @@ public struct CoordinatorService: Sendable {
     self.log = log
   }
 
-  /// Runs until the run finishes, the task is cancelled, or the operator stops it.
+  /// Runs until the run finishes or the task is cancelled.
   ///
   /// - Parameters:
   ///   - onListening: called with the control and bulk endpoints for workers on this machine; not
@@ -130,8 +130,7 @@ public struct CoordinatorService: Sendable {
       blobs: blobServer, log: log)
     let budget = Budget(settings, store: store)
     let admin = AdminHandler(
-      loop: loop, control: control, keys: updates, store: store, budget: budget, stop: Signal(),
-      log: log)
+      loop: loop, control: control, keys: updates, store: store, budget: budget, log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
     let services = try ModelServices(settings, retriesMax: budget.retriesLeft()) {
       try fileDigests.content(of: $0)
@@ -171,10 +170,6 @@ public struct CoordinatorService: Sendable {
             }
           }
           group.addTask { try await background.run(requests) }
-          group.addTask {
-            await admin.stop.wait()
-            return .stopped
-          }
           defer { group.cancelAll() }
           while let end = try await group.next() {
             if let end { return end }
