@@ -19,7 +19,7 @@ package final class TaskPreview: Sendable {
   private let store: RunStore
   private let fileDigests: FileDigestCache
 
-  /// - Parameter resultsFrom: as for `CoordinatorOptions`.
+  /// - Parameter resultsFrom: as for `CoordinatorService`.
   /// - Precondition: the settings have a task.
   package init(_ settings: ClusterSettings, runFolder: String, resultsFrom: String?, log: Logger)
     throws

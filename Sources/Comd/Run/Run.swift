@@ -141,9 +141,8 @@ public struct Run: Sendable {
     -> CoordinatorService
   {
     CoordinatorService(
-      CoordinatorOptions(
-        settings: settings, io: settings.recipeIO, configText: config.text, runFolder: folder,
-        keysFolder: keys, resultsFrom: resultsFrom, allowsOtherPorts: allowsOtherPorts),
+      settings: settings, io: settings.recipeIO, configText: config.text, runFolder: folder,
+      keysFolder: keys, resultsFrom: resultsFrom, allowsOtherPorts: allowsOtherPorts,
       log: reporter.serviceLog("coordinator"))
   }
 

@@ -4,39 +4,10 @@ public import CoordinatorCore
 import Domain
 import Executors
 import Foundation
-public import Logging
-public import Settings
+package import Logging
+package import Settings
 import Store
 import Transport
-
-/// The coordinator's startup options.
-public struct CoordinatorOptions: Sendable {
-  public var settings: ClusterSettings
-  var io: any RecipeIO
-  /// The text of `cluster.yaml`, for the run's manifest.
-  public var configText: String
-  public var runFolder: String
-  /// The folder written by `KeyRing.make`.
-  public var keysFolder: String
-  /// The folder of another run, whose results are reused for identical requests.
-  public var resultsFrom: String?
-  /// Whether a port that is in use is replaced by a free one, instead of being an error.
-  public var allowsOtherPorts: Bool
-
-  package init(
-    settings: ClusterSettings, io: any RecipeIO, configText: String, runFolder: String,
-    keysFolder: String,
-    resultsFrom: String? = nil, allowsOtherPorts: Bool = false
-  ) {
-    self.settings = settings
-    self.io = io
-    self.configText = configText
-    self.runFolder = runFolder
-    self.keysFolder = keysFolder
-    self.resultsFrom = resultsFrom
-    self.allowsOtherPorts = allowsOtherPorts
-  }
-}
 
 /// How a coordinator ended without an error.
 public enum RunEnd: Hashable, Sendable {
@@ -48,11 +19,30 @@ public enum RunEnd: Hashable, Sendable {
 
 /// A coordinator process, which starts a new run or resumes an existing one.
 public struct CoordinatorService: Sendable {
-  private let options: CoordinatorOptions
+  private let settings: ClusterSettings
+  private let io: any RecipeIO
+  /// The text of `cluster.yaml`, for the run's manifest.
+  private let configText: String
+  private let folder: RunFolder
+  /// The folder written by `KeyRing.make`.
+  private let keysFolder: String
+  /// The folder of another run, whose results are reused for identical requests.
+  private let resultsFrom: String?
+  /// Whether a port that is in use is replaced by a free one, instead of being an error.
+  private let allowsOtherPorts: Bool
   private let log: Logger
 
-  public init(_ options: CoordinatorOptions, log: Logger) {
-    self.options = options
+  package init(
+    settings: ClusterSettings, io: any RecipeIO, configText: String, runFolder: String,
+    keysFolder: String, resultsFrom: String? = nil, allowsOtherPorts: Bool = false, log: Logger
+  ) {
+    self.settings = settings
+    self.io = io
+    self.configText = configText
+    folder = RunFolder(path: runFolder)
+    self.keysFolder = keysFolder
+    self.resultsFrom = resultsFrom
+    self.allowsOtherPorts = allowsOtherPorts
     self.log = log
   }
 
@@ -66,14 +56,12 @@ public struct CoordinatorService: Sendable {
     onListening: @Sendable (_ control: String, _ bulk: String) -> Void = { _, _ in },
     onProgress: @escaping @Sendable (StatusReport) -> Void = { _ in }
   ) async throws -> RunEnd {
-    let folder = RunFolder(path: options.runFolder)
-    let settings = options.settings
     let store = try RunStore(folder: folder.path)
     let fileDigests = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    try store.pin(settings, options.io, fileDigests)
-    try store.setFact(Fact.config, Digest(hashing: options.configText.utf8).hex)
-    if let other = options.resultsFrom { try store.inherit(from: other, options.io, log) }
-    let keys = try KeyRing(reading: options.keysFolder)
+    try store.pin(settings, io, fileDigests)
+    try store.setFact(Fact.config, Digest(hashing: configText.utf8).hex)
+    if let other = resultsFrom { try store.inherit(from: other, io, log) }
+    let keys = try KeyRing(reading: keysFolder)
     let revoked = RevokedWorkers(store: store)
     let allowList = AllowList(keys.allowList(without: try revoked.names()))
     let security = ServerSecurity.curve(keys.keys, allowList)
@@ -82,7 +70,7 @@ public struct CoordinatorService: Sendable {
     log.info("run \(settings.run): control \(control.endpoint), bulk \(bulk.endpoint)")
     var presence = Presence(
       pid: ProcessInfo.processInfo.processIdentifier, control: local(control.endpoint),
-      keys: URL(filePath: options.keysFolder).standardizedFileURL.path)
+      keys: URL(filePath: keysFolder).standardizedFileURL.path)
     try presence.write(to: folder)
     if try store.phase() != .finished {
       onListening(local(control.endpoint), local(bulk.endpoint))
@@ -137,8 +125,8 @@ public struct CoordinatorService: Sendable {
     }
     let background = BackgroundTasks(
       preparation: try Preparation(
-        settings, io: options.io, store: store, fileDigests: fileDigests, progress: progress,
-        log: log), configText: options.configText, services: services, loop: loop)
+        settings, io: io, store: store, fileDigests: fileDigests, progress: progress,
+        log: log), configText: configText, services: services, loop: loop)
 
     // The coordinator continues when one of these returns, and ends when one throws.
     var tasks: [@Sendable () async throws -> Void] = [
@@ -205,7 +193,7 @@ public struct CoordinatorService: Sendable {
     do {
       return try MessageServer(endpoint: endpoint.zeroMQ, security: security, limits: limits)
     } catch {
-      guard case .bind = error, options.allowsOtherPorts, endpoint.port != 0 else { throw error }
+      guard case .bind = error, allowsOtherPorts, endpoint.port != 0 else { throw error }
       log.info("port \(endpoint.port) is in use, using another")
       return try listen(at: Endpoint(host: endpoint.host, port: 0), security, limits)
     }

@@ -36,11 +36,11 @@ private func run(_ cluster: TinyCluster, budget: Double) async throws {
     bulk: "tcp://127.0.0.1:1")
   var log = Logger(label: "coordinator")
   log.logLevel = .critical
-  let options = CoordinatorOptions(
+  let coordinator = CoordinatorService(
     settings: settings, io: settings.recipeIO,
     configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
-    runFolder: folder, keysFolder: ring.folder)
-  _ = try await CoordinatorService(options, log: log).run(onListening: { _, _ in })
+    runFolder: folder, keysFolder: ring.folder, log: log)
+  _ = try await coordinator.run(onListening: { _, _ in })
 }
 
 @Suite("A run whose teacher is an endpoint", .timeLimit(.minutes(5)))

@@ -41,10 +41,9 @@ private func run(
     folder: folder + "/keys", workers: (1...workers).map { "w\($0)" },
     control: "tcp://127.0.0.1:1", bulk: "tcp://127.0.0.1:1")
   let coordinator = CoordinatorService(
-    CoordinatorOptions(
-      settings: settings, io: settings.recipeIO,
-      configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
-      runFolder: folder, keysFolder: ring.folder, resultsFrom: resultsFrom), log: log)
+    settings: settings, io: settings.recipeIO,
+    configText: try String(contentsOfFile: cluster.config, encoding: .utf8),
+    runFolder: folder, keysFolder: ring.folder, resultsFrom: resultsFrom, log: log)
   var workerLog = Logger(label: "worker")
   workerLog.logLevel = .error
   return try await withThrowingTaskGroup(of: RunEnd?.self) { group in
