@@ -32,13 +32,6 @@ public struct SettingsProblem: Hashable, Sendable, CustomStringConvertible {
   public var key: String
   public var kind: Kind
 
-  public init(file: String, line: Int, key: String, kind: Kind) {
-    self.file = file
-    self.line = line
-    self.key = key
-    self.kind = kind
-  }
-
   public var description: String {
     let place = line > 0 ? "\(file):\(line): " : "\(file): "
     return place + (key.isEmpty ? "" : "\(key): ") + explanation

@@ -62,10 +62,6 @@ public struct TaskSettings: Hashable, Sendable {
 public struct MinSteps: Hashable, Sendable {
   public var pretrain: Int?
   public var finetune: Int?
-
-  public init(pretrain: Int? = nil, finetune: Int? = nil) {
-    (self.pretrain, self.finetune) = (pretrain, finetune)
-  }
 }
 
 extension ClusterSettings {

@@ -24,10 +24,6 @@ public struct Proposal: Hashable, Sendable {
 public struct Decision: Hashable, Sendable {
   public var from: InstructionID
   public var outcome: ProposalOutcome
-  public init(from: InstructionID, outcome: ProposalOutcome) {
-    self.from = from
-    self.outcome = outcome
-  }
 }
 
 /// Ends an iteration: filters all proposals and adds the admitted ones to the pools.

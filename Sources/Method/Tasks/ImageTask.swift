@@ -124,10 +124,6 @@ public struct TaskAnswer: Hashable, Sendable {
   public var probabilities: [Double] = []
   /// It reached the token limit. A JSON document is complete even then.
   public var isTruncated = false
-
-  public init(text: String, confidence: Double? = nil) {
-    (self.text, self.confidence) = (text, confidence)
-  }
 }
 
 // MARK: - Reading answers

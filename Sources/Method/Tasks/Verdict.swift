@@ -135,14 +135,6 @@ public struct EvaluatedImage: Hashable, Sendable {
   public var untrained: String?
   public var student: TaskAnswer?
 
-  public init(
-    image: TaskSplit.Item, isValidation: Bool, teacher: String?, untrained: String?,
-    student: TaskAnswer?
-  ) {
-    (self.image, self.isValidation) = (image, isValidation)
-    (self.teacher, self.untrained, self.student) = (teacher, untrained, student)
-  }
-
   var label: String? { image.label?.isHuman == true ? image.label?.text : nil }
 }
 

@@ -1,6 +1,5 @@
 import ArgumentParser
 import Comd
-import Comd
 import CoordinatorRuntime
 import Foundation
 import Settings

@@ -1,5 +1,3 @@
-import RecipeFiles
-import Store
 import ArgumentParser
 import BlobStore
 import Comd
@@ -8,6 +6,7 @@ import Distillation
 import Domain
 import Executors
 import Foundation
+import RecipeFiles
 import Settings
 import Store
 import WorkerRuntime

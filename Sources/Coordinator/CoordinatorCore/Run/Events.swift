@@ -101,8 +101,4 @@ public enum Request: Hashable, Sendable {
 public struct AddressQuery: Hashable, Sendable {
   public var job: JobID
   public var address: Digest
-  public init(job: JobID, address: Digest) {
-    self.job = job
-    self.address = address
-  }
 }

@@ -5,10 +5,6 @@ public import Domain
 public struct WorkerFailure: Hashable, Sendable {
   public var worker: WorkerID
   public var failure: JobFailure
-  public init(worker: WorkerID, failure: JobFailure) {
-    self.worker = worker
-    self.failure = failure
-  }
 }
 
 /// A job that was quarantined.
