@@ -7,10 +7,14 @@ import Yams
 
 /// Reads the whole file; reports a problem and returns nil if a required key is missing.
 func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
-  let run = root.value("run", .name)
-  let coordinator = root.section("coordinator", readCoordinator)
+  // Without models and data, these placeholders are never returned.
+  var settings = ClusterSettings(
+    models: ModelsSettings(teacher: .endpoint, student: .endpoint),
+    data: DataSettings(instructions: "", images: ""))
+  root.take("run", .name, into: &settings.run)
+  settings.coordinator = root.section("coordinator", readCoordinator)
   let isTask = root.entry("task") != nil
-  var task = isTask ? root.section("task") { readTask($0, places) } : nil
+  settings.task = isTask ? root.section("task") { readTask($0, places) } : nil
   let models = root.section("models", required: true) { readModels($0, places, isTask: isTask) }
   var reading = ReadingSettings()
   let data = root.section("data", required: true) { section in
@@ -24,84 +28,45 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     }
     return readData(section, places, generates: reading.instructionsPerImage != nil, isTask: isTask)
   }
-  var scores = ScoreSource.expected
-  var trainOn = TrainingScope.all
-  var samples = SampleFormat.singleTurn
-  var images = ImageSource.fresh
-  var turns = TurnHandling.context
-  var answers = AnswerSource.teacher
-  let method = root.section("method") { section in
+  settings.reading = reading
+  root.section("method") { section in
     if isTask {
-      // Every other key is about the judge, the augmentor or sampling; `close` reports it.
-      (scores, answers) = (.agreement, .references)
-      var method = Method(iterations: 1, temperature: 0, seed: section.value("seed", .seed) ?? 1)
-      section.take("iterations", .integer(1...1_000), into: &method.iterations)
-      readSelection(section, into: &method)
-      return method
+      readTaskMethod(section, into: &settings)
+    } else {
+      readMethod(section, into: &settings)
     }
-    var method = readMethod(section)
-    if section.value("preset", .oneOf) == MethodPreset.paper {
-      (trainOn, samples, images, turns) = (.new, .multiTurn, .same, .split)
-      method.minNewInstructions = method.minNewInstructions ?? 0
-    }
-    if method.maxTeacherRequests != nil { scores = .agreement }
-    section.take("scores", .oneOf, into: &scores)
-    if method.maxTeacherRequests != nil, scores != .agreement {
-      let problem = "a run with max_teacher_requests spends none on a judge; remove one"
-      section.note(.conflict(problem), "scores", line: section.line(of: "scores"))
-    }
-    section.take("train_on", .oneOf, into: &trainOn)
-    section.take("samples", .oneOf, into: &samples)
-    section.take("images", .oneOf, into: &images)
-    section.take("turns", .oneOf, into: &turns)
-    section.take("answers", .oneOf, into: &answers)
-    return method
   }
-  let filters = root.section("filters") { readFilters($0, places) }
+  let seed = settings.method.seed
+  settings.filters = root.section("filters") { readFilters($0, places) }
   let limits = root.section("max_new_tokens") { readTokenLimits($0, isTask: isTask) }
-  task?.definition.maxTokens = limits.answer
+  settings.maxTokens = limits
+  settings.task?.definition.maxTokens = limits.answer
   var minSteps = isTask ? ClusterSettings.taskMinSteps : MinSteps()
-  let (pretrain, encoderDistillation) = root.section("pretrain") { section in
+  (settings.pretrain, settings.encoderDistillation) = root.section("pretrain") { section in
     readMinSteps(section, into: &minSteps.pretrain)
     let distillation = readEncoderDistillation(section, places, data)
     // A task gets an encoder teacher when its student is shrunk.
     let distills = distillation != nil || isTask && data?.hasTextForPretraining != true
-    return (readPretraining(section, distills, seed: method.seed), distillation)
+    return (readPretraining(section, distills, seed: seed), distillation)
   }
-  let finetune = root.section("finetune") { section in
+  settings.finetune = root.section("finetune") { section in
     readMinSteps(section, into: &minSteps.finetune)
     let defaults = isTask ? ClusterSettings.taskFinetuneDefault : ClusterSettings.finetuneDefault
-    return readFineTuning(section, defaults: defaults(method.seed))
+    return readFineTuning(section, defaults: defaults(seed))
   }
+  settings.minSteps = minSteps
   if isTask { refuseInTask(root, "prompts") }
-  let nounPhrases = readNounPhrases(root)
-  let prompts = readPrompts(root, places)
-  let timing = root.section("timing", readTiming)
-  let evaluate = root.list("evaluate") { readEvaluation($0, places) }.compactMap(\.self)
-
-  let engine = root.entry("engine") == nil ? nil : root.section("engine", readEngine)
-  let budget = root.value("budget", .number(above: 0, to: 1e12))
-  let verify = root.value("verify", .percentage)
+  settings.nounPhrases = readNounPhrases(root)
+  settings.prompts = readPrompts(root, places)
+  settings.timing = root.section("timing", readTiming)
+  settings.evaluate = root.list("evaluate") { readEvaluation($0, places) }.compactMap(\.self)
+  settings.engine = root.entry("engine") == nil ? nil : root.section("engine", readEngine)
+  settings.budget = root.value("budget", .number(above: 0, to: 1e12))
+  root.take("verify", .percentage, into: &settings.verify)
 
   guard let models, let data else { return nil }
-  var settings = ClusterSettings(
-    models: models.models, data: data, method: method, evaluate: evaluate)
+  (settings.models, settings.endpoints, settings.data) = (models.models, models.endpoints, data)
   (settings.judge, settings.augmentor) = (models.judge, models.augmentor)
-  (settings.endpoints, settings.budget) = (models.endpoints, budget)
-  (settings.engine, settings.task, settings.minSteps) = (engine, task, minSteps)
-  if let verify { settings.verify = verify }
-  if let run { settings.run = run }
-  settings.coordinator = coordinator
-  settings.reading = reading
-  settings.scores = scores
-  (settings.trainOn, settings.samples, settings.images) = (trainOn, samples, images)
-  (settings.turns, settings.answers, settings.filters) = (turns, answers, filters)
-  settings.maxTokens = limits
-  (settings.pretrain, settings.encoderDistillation) = (pretrain, encoderDistillation)
-  settings.finetune = finetune
-  settings.nounPhrases = nounPhrases
-  settings.prompts = prompts
-  settings.timing = timing
   return settings
 }
 
@@ -169,7 +134,15 @@ private func readData(_ section: Section, _ places: PathResolver, generates: Boo
   return data
 }
 
-private func readMethod(_ section: Section) -> Method {
+/// Every other key is about the judge, the augmentor or sampling; `Section.close` reports it.
+private func readTaskMethod(_ section: Section, into settings: inout ClusterSettings) {
+  (settings.scores, settings.answers) = (.agreement, .references)
+  settings.method = Method(iterations: 1, temperature: 0, seed: section.value("seed", .seed) ?? 1)
+  section.take("iterations", .integer(1...1_000), into: &settings.method.iterations)
+  readSelection(section, into: &settings.method)
+}
+
+private func readMethod(_ section: Section, into settings: inout ClusterSettings) {
   var method = Method()
   section.take("iterations", .integer(0...1_000), into: &method.iterations)
   section.take("threshold", .number(0...10), into: &method.threshold)
@@ -185,7 +158,23 @@ private func readMethod(_ section: Section) -> Method {
   method.maxTeacherRequests = section.value(
     "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange))
   readSelection(section, into: &method)
-  return method
+  if section.value("preset", .oneOf) == MethodPreset.paper {
+    (settings.trainOn, settings.samples) = (.new, .multiTurn)
+    (settings.images, settings.turns) = (.same, .split)
+    method.minNewInstructions = method.minNewInstructions ?? 0
+  }
+  settings.method = method
+  if method.maxTeacherRequests != nil { settings.scores = .agreement }
+  section.take("scores", .oneOf, into: &settings.scores)
+  if method.maxTeacherRequests != nil, settings.scores != .agreement {
+    let problem = "a run with max_teacher_requests spends none on a judge; remove one"
+    section.note(.conflict(problem), "scores", line: section.line(of: "scores"))
+  }
+  section.take("train_on", .oneOf, into: &settings.trainOn)
+  section.take("samples", .oneOf, into: &settings.samples)
+  section.take("images", .oneOf, into: &settings.images)
+  section.take("turns", .oneOf, into: &settings.turns)
+  section.take("answers", .oneOf, into: &settings.answers)
 }
 
 private func readSelection(_ section: Section, into method: inout Method) {
