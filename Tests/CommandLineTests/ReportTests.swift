@@ -23,9 +23,15 @@ let exampleReport = """
       "augmentation": {"asked": 240, "accepted": 200, "rejected_rouge_l": 30, "rejected_empty": 4,
                        "rejected_form": 6},
       "pools": {"tuning": 400, "cache": 600},
-      "evaluation": {"set": "shapes", "accuracy": 0.5,
-                     "by_category": {"counting_all": 0.25, "scene": 0.75}}
-    }, { "index": 2, "evaluation": {"accuracy": 0.625, "by_category": {"scene": 1.0}} }],
+      "evaluation": {"subject": "student", "set": "shapes", "accuracy": 0.5},
+      "evaluations": [{"subject": "student", "set": "shapes", "accuracy": 0.5,
+                       "by_category": {"counting_all": 0.25, "scene": 0.75}}]
+    }, {
+      "index": 2,
+      "evaluation": {"subject": "student", "set": "shapes", "accuracy": 0.625},
+      "evaluations": [{"subject": "student", "set": "shapes", "accuracy": 0.625,
+                       "by_category": {"scene": 1.0}}]
+    }],
     "jobs": {"accepted": 1500, "attempts": 1510, "reassigned": 10, "duplicates_compared": 1,
              "duplicates_differing": 0, "quarantined": 0, "lost": 0},
     "workers": [{"name": "w1", "joined": "2026-01-01T00:00:00Z", "jobs": 1500, "busy": 0.93}],

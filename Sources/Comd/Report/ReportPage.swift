@@ -166,7 +166,7 @@ private func charts(_ report: RunReport) -> [String] {
 
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let rows = accuracyRows(evaluationRun)
-  let title = "Accuracy by category" + (evaluationRun.name.map { ", \(displayName($0))" } ?? "")
+  let title = "Accuracy by category, " + displayName(evaluationRun.name)
   return htmlTable(title, (["kind"] + accuracyHeader(evaluationRun), rows))
     + (rows.joined().contains { $0.hasSuffix("(?)") }
       ? "<p>(?): not statistically significant.</p>" : "")

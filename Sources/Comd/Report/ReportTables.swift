@@ -129,7 +129,7 @@ func judgeText(_ report: RunReport) -> String? {
 
 private func accuracyTable(_ evaluationRun: RunReport.EvaluationRun) -> String {
   let rows = accuracyRows(evaluationRun)
-  let title = "accuracy" + (evaluationRun.name.map { ", \(displayName($0))" } ?? "")
+  let title = "accuracy, " + displayName(evaluationRun.name)
   return textTable([title] + accuracyHeader(evaluationRun), rows)
     + (rows.joined().contains { $0.hasSuffix("(?)") } ? "\n(?): not statistically significant" : "")
 }
@@ -159,7 +159,7 @@ func accuracyColumns(
   _ evaluationRun: RunReport.EvaluationRun
 ) -> [(name: String, evaluation: RunReport.Evaluation)] {
   evaluationRun.baselines.map {
-    (name: $0.subject == "student-blind" ? "no images" : $0.subject ?? "–", evaluation: $0)
+    (name: $0.subject == "student-blind" ? "no images" : $0.subject, evaluation: $0)
   }
     + evaluationRun.student.map { iteration, evaluation in
       (name: iteration == 0 ? "before" : "after \(iteration)", evaluation: evaluation)

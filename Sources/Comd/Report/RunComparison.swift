@@ -11,7 +11,7 @@ import Store
 /// Each list has an entry for each run.
 package struct RunComparison: Encodable, Equatable {
   struct EvaluationSet: Encodable, Equatable {
-    var name: String?
+    var name: String
     /// The student's accuracy before the first iteration, then after each.
     var student: [[Double]]
     var teacher: [Double?]
@@ -50,9 +50,7 @@ extension RunComparison {
     evaluationSets = names.indices.filter { names.firstIndex(of: names[$0]) == $0 }.map { place in
       let name = names[place]
       let own = reports.map { $0.evaluationRuns.first { $0.name == name } }
-      let credits = zip(folders, reports).map { folder, report in
-        name.flatMap { savedCredits(of: report, in: folder, set: $0) }
-      }
+      let credits = zip(folders, reports).map { savedCredits(of: $1, in: $0, set: name) }
       return EvaluationSet(
         name: name, student: own.map { $0?.student.map(\.evaluation.accuracy) ?? [] },
         teacher: own.map { $0?.baselines.first { $0.subject == "teacher" }?.accuracy },
@@ -89,8 +87,7 @@ extension RunComparison {
       if set.gain.contains(where: { $0 != nil }) {
         rows.append(["saved student against \(names[0])"] + set.gain.map { $0?.text ?? "–" })
       }
-      let title = "accuracy" + (set.name.map { ", \(displayName($0))" } ?? "")
-      return textTable([title] + names, rows)
+      return textTable(["accuracy, " + displayName(set.name)] + names, rows)
     }
     var costs = [["wall-clock time"] + seconds.map { $0.map(clock) ?? "–" }]
     if cost.contains(where: { $0 != nil }) {

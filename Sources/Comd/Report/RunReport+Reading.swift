@@ -69,7 +69,7 @@ extension RunReport {
 
   /// The results of one evaluation set.
   struct EvaluationRun {
-    var name: String?
+    var name: String
     /// The student's results after projector pretraining (0) and after each iteration.
     var student: [(iteration: Int, evaluation: Evaluation)]
     /// The results of subjects that are evaluated once: the teacher, the student without images.
@@ -109,28 +109,19 @@ extension RunReport {
   /// The results of each evaluation set, in the order of the sets.
   var evaluationRuns: [EvaluationRun] {
     let first = firstEvaluations ?? []
-    var evaluated = [(iteration: 0, evaluations: first)]
-    evaluated += iterations.map { iteration in
-      (iteration.index, iteration.evaluations ?? [iteration.evaluation].compactMap(\.self))
-    }
-    let all = evaluated.flatMap(\.evaluations)
-    // An evaluation without a set name belongs to the only evaluation set.
-    let unnamed = all.lazy.compactMap(\.set).first
-    var names: [String?] = []
-    for evaluation in all where !names.contains(evaluation.set ?? unnamed) {
-      names.append(evaluation.set ?? unnamed)
+    let evaluated = [(0, first)] + iterations.map { ($0.index, $0.evaluations ?? []) }
+    var names: [String] = []
+    for evaluation in evaluated.flatMap(\.1) where !names.contains(evaluation.set) {
+      names.append(evaluation.set)
     }
     return names.map { name in
-      func isOfStudent(_ evaluation: Evaluation) -> Bool {
-        (evaluation.subject ?? "student") == "student"
-      }
       let student = evaluated.flatMap { iteration, evaluations in
-        evaluations.filter { ($0.set ?? unnamed) == name && isOfStudent($0) }
+        evaluations.filter { $0.set == name && $0.subject == "student" }
           .map { (iteration: iteration, evaluation: $0) }
       }
       return EvaluationRun(
         name: name, student: student,
-        baselines: first.filter { ($0.set ?? unnamed) == name && !isOfStudent($0) },
+        baselines: first.filter { $0.set == name && $0.subject != "student" },
         savedIteration: self.student?.iteration)
     }
   }

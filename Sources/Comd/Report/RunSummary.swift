@@ -36,7 +36,7 @@ private func result(_ report: RunReport) -> String? {
   let questions = saved.items.map { " (\(grouped($0)) questions)" } ?? ""
   let margin = saved.margin.map { " (± \(percent($0)))" } ?? ""
   let teacher = set.baselines.first { $0.subject == "teacher" }
-  return "Accuracy\(set.name.map { " on \($0)" } ?? "")\(questions) is "
+  return "Accuracy on \(set.name)\(questions) is "
     + "\(percent(saved.accuracy))\(margin); "
     + (first.iteration == 0 ? "before fine-tuning" : "after iteration \(first.iteration)")
     + " it was \(percent(first.evaluation.accuracy))"

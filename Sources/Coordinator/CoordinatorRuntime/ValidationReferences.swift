@@ -28,9 +28,7 @@ struct ValidationReferences {
       question.reference.map { expectedAnswer($0, to: question.text) ?? .like($0) }
     }
     return try scored.compactMap { agreement in
-      guard let subject = EvaluationSubject(rawValue: agreement.subject ?? "student") else {
-        return nil
-      }
+      guard let subject = EvaluationSubject(rawValue: agreement.subject) else { return nil }
       let answers = try store.answers(of: subject, set: set, iteration: iteration)
       let credits = expected.enumerated().compactMap { item, expected in
         expected.map {

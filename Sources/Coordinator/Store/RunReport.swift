@@ -109,10 +109,10 @@ package struct RunReport: Codable, Equatable, Sendable {
 
   /// Accuracy, from 0 to 1.
   package struct Evaluation: Codable, Equatable, Sendable {
-    /// `student`, `student-blind` or `teacher`; absent for the student.
-    package var subject: String?
+    /// `student`, `student-blind` or `teacher`.
+    package var subject: String
     /// The evaluation set's name.
-    package var set: String?
+    package var set: String
     package var items: Int?
     package var accuracy: Double
     package var byCategory: [String: Double]?
