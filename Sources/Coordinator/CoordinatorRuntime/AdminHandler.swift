@@ -6,21 +6,11 @@ import Logging
 import Store
 import Transport
 
-/// An operator's commands to a running coordinator.
-public enum AdminCommand: Hashable, Codable, Sendable {
-  case pause
-  case resume
-  case drain(worker: String)
-  case revoke(worker: String)
-  /// Readmits a worker that was revoked as faulty.
-  case admit(worker: String)
-}
-
 /// The requests of `comd status` and similar commands, authenticated with the operator's key.
 enum AdminRequest: Codable, Sendable {
   case status
   case explain(String?)
-  case perform(AdminCommand)
+  case perform(Command)
 }
 
 enum AdminReply: Codable, Sendable {
@@ -117,7 +107,7 @@ public final class AdminClient: Sendable {
     return lines
   }
 
-  public func perform(_ command: AdminCommand) async throws {
+  public func perform(_ command: Command) async throws {
     _ = try await ask(.perform(command))
   }
 
@@ -231,7 +221,7 @@ struct AdminHandler: Sendable {
       try await keys.require(worker)
       try await loop.handle(.command(.drain(worker: worker)))
     case .perform(.revoke(let worker)): try await keys.revoke(worker)
-    case .perform(.admit(let worker)): try await keys.admit(worker)
+    case .perform(.unrevoke(let worker)): try await keys.admit(worker)
     }
     return .done
   }

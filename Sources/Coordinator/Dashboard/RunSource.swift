@@ -1,7 +1,7 @@
 import Domain
 import Store
-public import CoordinatorCore
-public import CoordinatorRuntime
+import CoordinatorCore
+import CoordinatorRuntime
 import Foundation
 
 /// The dashboard's data source and command handler.
@@ -9,16 +9,10 @@ public struct RunSource: Sendable {
   var status: @Sendable () async throws -> StatusReport
   /// Explains why a subject is waiting: a job ID, a worker name, or nil for the run.
   var explain: @Sendable (String?) async throws -> [String]
-  var perform: @Sendable (AdminCommand) async throws -> Void
+  var perform: @Sendable (Command) async throws -> Void
+}
 
-  public init(
-    status: @escaping @Sendable () async throws -> StatusReport,
-    explain: @escaping @Sendable (String?) async throws -> [String],
-    perform: @escaping @Sendable (AdminCommand) async throws -> Void
-  ) {
-    (self.status, self.explain, self.perform) = (status, explain, perform)
-  }
-
+extension RunSource {
   /// Queries the run's coordinator on this machine. If it is not running, the status comes from
   /// the run's last report.
   public init(runFolder: String) {

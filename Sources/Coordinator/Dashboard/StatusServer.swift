@@ -1,3 +1,4 @@
+import CoordinatorCore
 import CoordinatorRuntime
 import Foundation
 import HTTP

@@ -14,9 +14,9 @@ final class StatusServerTests {
   private let performed = Performed()
 
   private final class Performed: Sendable {
-    private let list = Mutex<[AdminCommand]>([])
-    var commands: [AdminCommand] { list.withLock { $0 } }
-    func add(_ command: AdminCommand) { list.withLock { $0.append(command) } }
+    private let list = Mutex<[Command]>([])
+    var commands: [Command] { list.withLock { $0 } }
+    func add(_ command: Command) { list.withLock { $0.append(command) } }
   }
 
   private var serving: Task<Void, any Error>?

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Comd
+import CoordinatorCore
 import CoordinatorRuntime
 
 struct Explain: AsyncParsableCommand {
@@ -96,7 +97,7 @@ struct Admit: AsyncParsableCommand {
   @OptionGroup var place: RunFolderOption
 
   func run() async throws {
-    try await AdminClient(runFolder: place.folder).perform(.admit(worker: worker))
+    try await AdminClient(runFolder: place.folder).perform(.unrevoke(worker: worker))
     log("\(worker) is readmitted; restart it")
   }
 }

@@ -45,7 +45,6 @@ public struct KnownResult: Hashable, Sendable {
 }
 
 /// A command of the operator, possible at any time.
-/// `AdminHandler` makes them from an `AdminCommand`.
 public enum Command: Hashable, Codable, Sendable {
   /// Hand out no more jobs and begin no more steps; those in progress are finished.
   case pause
