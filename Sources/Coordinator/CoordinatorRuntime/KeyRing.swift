@@ -75,6 +75,9 @@ public struct KeyRing: Sendable {
     try? AccessFile(reading: folder + "/admin.access").control
   }
 
+}
+
+extension KeyRing {
   /// Reads the keys that `make` wrote.
   public init(reading folder: String) throws(KeyRingError) {
     do {
@@ -95,23 +98,19 @@ public struct KeyRing: Sendable {
     }
   }
 
-  private init(
-    folder: String, keys: CurveKeyPair, allowed: [String: String], revoked: Set<String>
-  ) {
-    self.folder = folder
-    self.keys = keys
-    self.allowed = allowed
-    self.revoked = revoked
-  }
-
-  /// Revokes a worker's key in all runs of the cluster, including one in progress.
-  public mutating func revoke(_ worker: String) throws(KeyRingError) {
+  /// - Throws: unless there is a key for this worker.
+  func require(_ worker: String) throws(KeyRingError) {
     guard allowed[worker] != nil, worker != Self.admin else {
       let names = allowed.keys.filter { $0 != Self.admin }.sorted()
       throw KeyRingError(
         path: folder,
         what: "no key for worker \(worker); known workers: \(names.joined(separator: ", "))")
     }
+  }
+
+  /// Revokes a worker's key in all runs of the cluster, including one in progress.
+  public mutating func revoke(_ worker: String) throws(KeyRingError) {
+    try require(worker)
     revoked.insert(worker)
     do {
       try Self.write(revoked.sorted(), to: Self.revokedPath(folder))

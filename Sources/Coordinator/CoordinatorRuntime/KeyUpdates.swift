@@ -85,14 +85,7 @@ actor KeyUpdates {
     disconnected = names
   }
 
-  func require(_ worker: String) throws {
-    let ring = try KeyRing(reading: ring.folder)
-    guard ring.allowed[worker] != nil, worker != KeyRing.admin else {
-      let names = ring.allowed.keys.filter { $0 != KeyRing.admin }.sorted()
-      throw AdminError.failed(
-        "no key for worker \(worker); known workers: \(names.joined(separator: ", "))")
-    }
-  }
+  func require(_ worker: String) throws { try KeyRing(reading: ring.folder).require(worker) }
 
   private func apply(_ new: KeyRing) async throws {
     stamps = Self.stamps(new)
