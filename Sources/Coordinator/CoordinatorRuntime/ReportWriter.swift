@@ -110,8 +110,7 @@ struct ReportWriter {
   /// The quarantined jobs, by phase.
   private func quarantined() throws -> [SkippedRecords] {
     var phases: [SkippedRecords] = []
-    let events = try store.events(after: 0, limit: 100_000).map(\.event)
-    for event in events where event.kind == SkippedRecords.event {
+    for event in try store.events() where event.kind == SkippedRecords.event {
       let place = phases.firstIndex { $0.phase == event.subject } ?? phases.count
       if place == phases.count { phases.append(SkippedRecords(phase: event.subject)) }
       phases[place].addJob(event.words)

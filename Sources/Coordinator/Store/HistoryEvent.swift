@@ -19,9 +19,3 @@ public struct HistoryEvent: Hashable, Sendable {
     self.words = words
   }
 }
-
-/// A history event with its number, from 1.
-public struct HistoryEntry: Hashable, Sendable {
-  public var number: Int64
-  public var event: HistoryEvent
-}

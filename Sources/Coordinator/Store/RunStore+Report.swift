@@ -12,7 +12,7 @@ extension RunStore {
     now: Date = Date()
   ) throws(StoreError) -> RunReport {
     var report = try read { try $0.report(run: run, sets: sets, now: now) }
-    let events = try events(after: 0, limit: 100_000).map(\.event)
+    let events = try events()
     let phases = events.filter { $0.kind == HistoryEvent.phase }.map {
       RunReport.Phase(name: $0.subject, began: $0.at)
     }

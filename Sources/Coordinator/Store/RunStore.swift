@@ -236,20 +236,11 @@ public final class RunStore: Sendable {
     try commit([], history: events)
   }
 
-  /// Events after the one with this number, oldest first.
-  public func events(
-    after number: Int64, limit: Int
-  ) throws(StoreError) -> [HistoryEntry] {
+  /// The first 100,000 events, oldest first.
+  public func events() throws(StoreError) -> [HistoryEvent] {
     try read { db in
-      try db.rows(
-        "SELECT id, at, kind, subject, words FROM events WHERE id > ? ORDER BY id LIMIT ?",
-        [number, limit]
-      ) { fields in
-        HistoryEntry(
-          number: try fields.ordinal(0),
-          event: HistoryEvent(
-            at: try fields.date(1), kind: try fields.text(2),
-            subject: try fields.text(3), words: try fields.text(4)))
+      try db.rows("SELECT at, kind, subject, words FROM events ORDER BY id LIMIT 100000") {
+        try HistoryEvent(at: $0.date(0), kind: $0.text(1), subject: $0.text(2), words: $0.text(3))
       }
     }
   }

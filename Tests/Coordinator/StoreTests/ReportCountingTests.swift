@@ -189,9 +189,7 @@ struct ReportCountingTests {
       }
       try store.record(Array(events[..<3]))
       try store.commit([], history: Array(events[3...]))
-      let entries = try store.events(after: 1, limit: 3)
-      #expect(entries.map(\.number) == [2, 3, 4])
-      #expect(entries.map(\.event) == Array(events[1...3]))
+      #expect(try store.events() == events)
     }
   }
 }
