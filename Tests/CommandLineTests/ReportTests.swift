@@ -135,7 +135,7 @@ struct ReportTests {
     let error = #expect(throws: ComdError.self) {
       try RunReport(json: Data("{}".utf8), path: "there/report.json")
     }
-    #expect(error?.status == .failed)
+    #expect(error == .failed(error?.description ?? ""))
     #expect(error?.description.contains("there/report.json") == true)
     #expect(throws: ComdError.self) { try RunReport(runFolder: "/not/there") }
   }
