@@ -108,30 +108,29 @@ func visionConfig(_ config: ConfigObject, defaults: VisionConfig) throws(FormatE
     }
     return try config.integer(key, default: fallback, in: 1...65_536)
   }
-  return try checkedVision(
-    config,
-    VisionConfig(
-      family: defaults.family,
-      hiddenSize: try config.integer(
-        "hidden_size", default: defaults.hiddenSize, in: SizeLimits.hidden),
-      intermediateSize: try config.integer(
-        "intermediate_size", default: defaults.intermediateSize, in: SizeLimits.rows),
-      layerCount: try config.integer(
-        "num_hidden_layers", default: defaults.layerCount, in: 1...10_000),
-      headCount: try config.integer("num_attention_heads", default: defaults.headCount),
-      channelCount: try config.integer("num_channels", default: 3, in: 3...3),
-      imageSize: try edge("image_size", defaults.imageSize),
-      patchSize: try edge("patch_size", defaults.patchSize),
-      normEpsilon: try config.number("layer_norm_eps", default: defaults.normEpsilon, in: 0...1),
-      activation: try config.word("hidden_act", default: defaults.activation, activations),
-      projectionSize: try config.integer("projection_dim", default: 512)))
+  let vision = VisionConfig(
+    family: defaults.family,
+    hiddenSize: try config.integer(
+      "hidden_size", default: defaults.hiddenSize, in: SizeLimits.hidden),
+    intermediateSize: try config.integer(
+      "intermediate_size", default: defaults.intermediateSize, in: SizeLimits.rows),
+    layerCount: try config.integer(
+      "num_hidden_layers", default: defaults.layerCount, in: 1...10_000),
+    headCount: try config.integer("num_attention_heads", default: defaults.headCount),
+    channelCount: try config.integer("num_channels", default: 3, in: 3...3),
+    imageSize: try edge("image_size", defaults.imageSize),
+    patchSize: try edge("patch_size", defaults.patchSize),
+    normEpsilon: try config.number("layer_norm_eps", default: defaults.normEpsilon, in: 0...1),
+    activation: try config.word("hidden_act", default: defaults.activation, activations),
+    projectionSize: try config.integer("projection_dim", default: 512))
+  try checkDimensions(of: vision, in: config)
+  return vision
 }
 
 let activations = "quick_gelu, gelu or gelu_pytorch_tanh"
 
-func checkedVision(
-  _ config: ConfigObject, _ vision: VisionConfig
-) throws(FormatError) -> VisionConfig {
+/// It must not return `vision`, which Swift 6.3.1 miscompiles: see docs/log/size.md.
+func checkDimensions(of vision: VisionConfig, in config: ConfigObject) throws(FormatError) {
   guard vision.hiddenSize % vision.headCount == 0 else {
     throw config.failure(
       "num_attention_heads", .malformed(found: "\(vision.headCount)"),
@@ -142,5 +141,4 @@ func checkedVision(
       "patch_size", .malformed(found: "\(vision.patchSize)"),
       expected: "at most image_size (\(vision.imageSize))")
   }
-  return vision
 }

@@ -26,20 +26,20 @@ private func readEncoder(_ config: ConfigObject) throws(FormatError) -> VisionCo
       "use_swiglu_ffn", .unsupported(found: "true"), expected: "a two-layer MLP")
   }
   let hidden = try config.integer("hidden_size", default: 768, in: SizeLimits.hidden)
-  return try checkedVision(
-    config,
-    VisionConfig(
-      family: .dinov2, hiddenSize: hidden,
-      intermediateSize: hidden * (try config.integer("mlp_ratio", default: 4, in: 1...64)),
-      layerCount: try config.integer("num_hidden_layers", default: 12, in: 1...10_000),
-      headCount: try config.integer("num_attention_heads", default: 12),
-      channelCount: try config.integer("num_channels", default: 3, in: 3...3),
-      imageSize: try config.integer("image_size", default: 224, in: 1...65_536),
-      patchSize: try config.integer("patch_size", default: 14, in: 1...65_536),
-      normEpsilon: try config.number("layer_norm_eps", default: 1e-6, in: 0...1),
-      activation: try config.word("hidden_act", default: .gelu, activations),
-      queryKeyValueBias: try config.bool("qkv_bias", default: true),
-      layerScaleInitial: try config.number("layerscale_value", default: 1, in: -1e6...1e6)))
+  let vision = VisionConfig(
+    family: .dinov2, hiddenSize: hidden,
+    intermediateSize: hidden * (try config.integer("mlp_ratio", default: 4, in: 1...64)),
+    layerCount: try config.integer("num_hidden_layers", default: 12, in: 1...10_000),
+    headCount: try config.integer("num_attention_heads", default: 12),
+    channelCount: try config.integer("num_channels", default: 3, in: 3...3),
+    imageSize: try config.integer("image_size", default: 224, in: 1...65_536),
+    patchSize: try config.integer("patch_size", default: 14, in: 1...65_536),
+    normEpsilon: try config.number("layer_norm_eps", default: 1e-6, in: 0...1),
+    activation: try config.word("hidden_act", default: .gelu, activations),
+    queryKeyValueBias: try config.bool("qkv_bias", default: true),
+    layerScaleInitial: try config.number("layerscale_value", default: 1, in: -1e6...1e6))
+  try checkDimensions(of: vision, in: config)
+  return vision
 }
 
 private func encoderMembers(_ vision: VisionConfig) -> ConfigMembers {
