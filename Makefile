@@ -12,7 +12,9 @@ VENV := .build/venv
 RUFF := $(VENV)-lint/bin/ruff
 # Without the packages of that environment, the tests that need them are skipped.
 TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(VENV)-test/bin/python || echo python3)
-TEST_PACKAGE = PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts" \
+# A package of its own. With the same flags and build folder, it reuses the compiled library.
+BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build
+TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts" \
 	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
@@ -39,11 +41,13 @@ test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONL
 	@command -v curl >/dev/null || scripts/packages.sh curl
 	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
 	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
+	$(if $(ONLY),,$(BUILD_EXAMPLE))
 	$(if $(ONLY),,$(TEST_PACKAGE))
 
 test-tools: $(VENV)-test/ready ## install datasets and TensorBoard for `make test`
 
-test-package: build ## test the Python module, README's quick start and the tutorial
+test-package: build ## test the Python module, the Swift example, README's quick start and the tutorial
+	$(BUILD_EXAMPLE)
 	$(TEST_PACKAGE)
 
 test-python: ## run the unit tests of the Python scripts
@@ -74,13 +78,13 @@ $(VENV)-%/ready: scripts/requirements/%.txt
 	@touch $@
 
 lint: $(VENV)-lint/ready ## check the formatting of Swift and Python, and lint both
-	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift
+	swift format lint --strict --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict
 	$(RUFF) format --check
 	$(RUFF) check
 	$(VENV)-lint/bin/mypy --strict --ignore-missing-imports --cache-dir .build/mypy python/comd
 
 format: $(VENV)-lint/ready ## format the Swift and Python sources
-	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift
+	swift format format --in-place --recursive --configuration .swift-format Sources Development Tests Package.swift Examples/predict
 	$(RUFF) check --select I --fix
 	$(RUFF) format
 
