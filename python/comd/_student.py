@@ -11,7 +11,7 @@ import subprocess
 import threading
 import weakref
 from collections.abc import Iterable, Iterator
-from typing import IO, TYPE_CHECKING, Any, cast, overload
+from typing import IO, TYPE_CHECKING, Any, TypeAlias, cast, overload
 
 from comd._process import ComdError, failure, flags, relay_log, start
 from comd._results import Prediction
@@ -19,7 +19,7 @@ from comd._results import Prediction
 if TYPE_CHECKING:
     from PIL.Image import Image
 
-    ImageInput = str | os.PathLike[str] | bytes | bytearray | memoryview | Image
+    ImageInput: TypeAlias = str | os.PathLike[str] | bytes | bytearray | memoryview | Image
 
 # Images that are sent before their answers are read: enough for a full batch, and fewer than the
 # program accepts, so that neither side blocks the other.
@@ -71,7 +71,7 @@ class Student:
         self.choices: list[str] | None = self._server.task["choices"]
 
     @overload
-    def __call__(self, images: ImageInput) -> Prediction: ...  # type: ignore[overload-overlap]
+    def __call__(self, images: ImageInput) -> Prediction: ...
     @overload
     def __call__(self, images: Iterable[ImageInput]) -> list[Prediction]: ...
     def __call__(self, images: Any) -> Prediction | list[Prediction]:
@@ -90,14 +90,14 @@ class Student:
             ComdError: the program has failed.
             TypeError: something else than an image was given.
         """
-        if is_image(images):
-            return self([images])[0]
-        if hasattr(images, "__array__") and getattr(images, "ndim", 0) > 1:
+        is_single = is_image(images)
+        if getattr(images, "ndim", 0) > 1:
             raise TypeError("an array is not an image: convert it with PIL.Image.fromarray")
         with self._lock:
             if not self._server.is_usable():
                 self._server = Server(self._arguments, self._folder)
-            return self._server.predict(images)
+            predictions = self._server.predict([images] if is_single else images)
+        return predictions[0] if is_single else predictions
 
     def close(self) -> None:
         """Frees the model."""
@@ -133,7 +133,8 @@ class Server:
         return self.owner == os.getpid() and self.close.alive and self.process.poll() is None
 
     def predict(self, images: Iterable[Any]) -> list[Prediction]:
-        first, names = self.next_id, []
+        first = self.next_id
+        names: list[str] = []
         replies: dict[int, dict[str, Any]] = {}
 
         def receive() -> None:
@@ -143,6 +144,7 @@ class Server:
             if (index := int(reply["image"]) - first) >= 0:
                 if "error" in reply:
                     raise ImageError(f"image {index}: {reply['error']}", index)
+                reply["image"] = names[index]
                 replies[index] = reply
 
         for index, image in enumerate(images):
@@ -154,7 +156,7 @@ class Server:
                 receive()
         while len(replies) < len(names):
             receive()
-        return [Prediction(**replies[index] | {"image": name}) for index, name in enumerate(names)]
+        return [Prediction(**replies[index]) for index in range(len(names))]
 
     def send(self, header: dict[str, Any], content: bytes | memoryview) -> None:
         pipe = cast(IO[bytes], self.process.stdin)
