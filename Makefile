@@ -59,8 +59,8 @@ docs: references $(VENV)-docs/ready ## regenerate references and screenshots, an
 	$(VENV)-docs/bin/python scripts/screenshots.py --comd $(COMD)
 	$(MAKE) site
 
-references: build ## regenerate the pages and tables of docs/ that quote comd's output
-	scripts/tables.py --comd $(COMD) docs/training.md
+references: dev ## regenerate the pages and tables of docs/ that quote comd's output
+	scripts/tables.py --comd-dev $(COMD)-dev docs/training.md
 	scripts/references.py --comd $(COMD)
 
 site: $(VENV)-docs/ready ## build the site from docs/ as it is: .build/site

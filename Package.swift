@@ -142,7 +142,7 @@ let package = Package(
       "Engine", "Kernels", ["ModelTypes", "CKernels", "COpenBLAS"],
       settings: unsafeModule + optimized),
     module(
-      "Engine", "Formats", ["ModelTypes", "CImages", "JSON", "Locks"],
+      "Engine", "Formats", ["ModelTypes", "CImages", "JSON", "Locks", heap],
       settings: unsafeModule + optimized),
     module(
       "Engine", "Transformer", ["ModelTypes", "Kernels", "Formats", "Locks", "Schemas"],
@@ -260,10 +260,13 @@ let package = Package(
       ],
       path: "Development/Simulation", swiftSettings: strict),
     .target(
+      name: "ModelTools", dependencies: ["ModelTypes", "Formats", "Kernels", "Transformer"],
+      path: "Development/ModelTools", swiftSettings: strict + optimized),
+    .target(
       name: "ShapesTraining",
       dependencies: [
         "Domain", "ChatTemplates", "Distillation", "Shapes", "ModelTypes", "Formats", "Kernels",
-        "Transformer",
+        "ModelTools", "Transformer",
       ],
       path: "Development/ShapesTraining", swiftSettings: strict),
     .target(
@@ -273,7 +276,7 @@ let package = Package(
         "ExchangePlan",
         "Executors",
         "Formats", "BlobStore", "Kernels", "PromptEncoding", "WireFormat", "Store", "Transformer",
-        "Transport", "WorkerRuntime", logging,
+        "ModelTools", "Transport", "WorkerRuntime", logging,
       ],
       path: "Development/Measurements", swiftSettings: strict),
     .executableTarget(
@@ -283,7 +286,7 @@ let package = Package(
         "ChatTemplates", "Executors", "PromptEncoding",
         "Formats", "BlobStore", "Kernels", "ModelTypes", "WireFormat", "Settings", "ShapesTraining",
         "Measurements", "CoordinatorCore", "Simulation", "Store", "Transformer", "Transport",
-        "WorkerRuntime", "Locks", arguments,
+        "ExchangePlan", "ModelTools", "WorkerRuntime", "Locks", arguments,
       ],
       path: "Development/DeveloperTool", swiftSettings: strict + unoptimized),
 
@@ -295,7 +298,7 @@ let package = Package(
     .target(
       name: "ClusterFixtures",
       dependencies: [
-        "ModelTypes", "Formats", "Kernels", "Shapes", "ShapesTraining", "Transformer",
+        "ModelTypes", "Formats", "Kernels", "ModelTools", "Shapes", "ShapesTraining", "Transformer",
       ],
       path: "Tests/Support/ClusterFixtures", swiftSettings: strict),
     .target(
@@ -333,7 +336,9 @@ let package = Package(
     tests("Engine", "Formats", ["TestSupport", "ModelTypes", "JSON"]),
     tests(
       "Engine", "Transformer",
-      ["TestSupport", "ModelTypes", "Kernels", "Formats", "JSON", "Locks", "Schemas"]),
+      [
+        "TestSupport", "ModelTypes", "Kernels", "Formats", "JSON", "Locks", "ModelTools", "Schemas",
+      ]),
     tests(
       "Engine", "PromptEncoding",
       [
@@ -349,7 +354,7 @@ let package = Package(
       "Engine", "ChatServer",
       [
         "ClusterFixtures", "Domain", "ChatTemplates", "Endpoints", "Formats", "Kernels",
-        "Inference", "PromptEncoding", "TestSupport", "Transformer",
+        "Inference", "ModelTools", "PromptEncoding", "TestSupport", "Transformer",
       ]),
     tests(
       "Coordinator", "CoordinatorCore",
@@ -399,7 +404,8 @@ let package = Package(
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",
         "Shapes", "Datasets", "HTTPClient", "Tasks",
-        "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", arguments,
+        "CoordinatorCore", "CSQLite", "DeveloperTool", "Hub", "Locks", "Main", "ModelTools",
+        arguments,
       ], swiftSettings: strict + unoptimized),
     .testTarget(
       name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: strict + unoptimized),

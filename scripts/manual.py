@@ -15,8 +15,8 @@ ENVIRONMENT = {
     "COMD_LOG": "The minimum log level: trace, debug, info (the default), "
     "notice, warning, error or critical.",
     "COMD_LOG_FORMAT": "Set to json to write each line of standard error as a JSON object.",
-    "COMD_MATMUL": "The matmul backend: native (the default), openblas or "
-    "reference. On CPUs for which comd has no SIMD kernels, openblas is the default if it is "
+    "COMD_MATMUL": "The matmul backend: native (the default) or openblas. "
+    "On CPUs for which comd has no SIMD kernels, openblas is the default if it is "
     "installed.",
     "NO_COLOR": "If set and not empty, disables colored output.",
 }

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Regenerates the tables in Markdown files.
 
-usage: tables.py --comd FILE DOCUMENT...
+usage: tables.py --comd-dev FILE DOCUMENT...
 
-The text between the lines `<!-- comd … -->` and `<!-- end -->` is replaced by that command's
+The text between the lines `<!-- comd-dev … -->` and `<!-- end -->` is replaced by that command's
 output.
 """
 
@@ -12,17 +12,17 @@ import pathlib
 import re
 import subprocess
 
-BLOCK = re.compile(r"(<!-- comd ([^\n]*) -->\n).*?(<!-- end -->)", re.S)
+BLOCK = re.compile(r"(<!-- comd-dev ([^\n]*) -->\n).*?(<!-- end -->)", re.S)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--comd", required=True)
+    parser.add_argument("--comd-dev", required=True)
     parser.add_argument("documents", nargs="+", type=pathlib.Path)
     chosen = parser.parse_args()
 
     def printed(match):
-        words = [chosen.comd, *match[2].split()]
+        words = [chosen.comd_dev, *match[2].split()]
         table = subprocess.run(words, check=True, capture_output=True, text=True).stdout
         return f"{match[1]}{table}{match[3]}"
 

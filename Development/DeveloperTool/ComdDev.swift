@@ -12,7 +12,7 @@ struct ComdDev: AsyncParsableCommand {
         comd-dev simulate --seeds 1..2000
       """,
     version: RootCommand.configuration.version,
-    subcommands: [Bench.self, Parity.self, Simulate.self, ShapesModels.self])
+    subcommands: [Bench.self, Parity.self, PlanTraining.self, Simulate.self, ShapesModels.self])
 }
 
 @main

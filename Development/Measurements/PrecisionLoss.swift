@@ -1,3 +1,4 @@
+import ModelTools
 public import Transformer
 import Formats
 import Foundation

@@ -3,6 +3,7 @@ public import Distillation
 public import Domain
 import Formats
 public import Kernels
+import ModelTools
 public import Shapes
 public import Transformer
 

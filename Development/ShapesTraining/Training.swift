@@ -1,4 +1,5 @@
 import Kernels
+import ModelTools
 public import Transformer
 
 /// The learning rate schedule: warmup over `warmup` steps, a constant phase, then decay to 2 % of

@@ -3,6 +3,7 @@ import Domain
 import Formats
 import Foundation
 import Kernels
+import ModelTools
 import Shapes
 import Transformer
 

@@ -1,4 +1,5 @@
 public import Formats
+import ModelTools
 import ModelTypes
 public import Shapes
 public import Transformer

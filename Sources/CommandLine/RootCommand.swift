@@ -36,7 +36,7 @@ package struct RootCommand: AsyncParsableCommand {
       CommandGroup(
         name: "Model and data",
         subcommands: [
-          ModelCommand.self, PlanTraining.self, Generate.self, Predict.self, Serve.self,
+          ModelCommand.self, Generate.self, Predict.self, Serve.self,
           Export.self, DataCommand.self, Batch.self, Evaluate.self,
           ShapesCommand.self,
         ]),

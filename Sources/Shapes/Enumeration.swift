@@ -1,4 +1,4 @@
-import Domain
+package import Domain
 
 extension Scene {
   /// Every answerable query of a kind with its answer, in a fixed order. Only references vary: each
@@ -6,7 +6,7 @@ extension Scene {
   ///
   /// `exists` and `moreThan` have an answer for any colour and form. To avoid pointless questions,
   /// they only ask about combinations of which the scene has at least one.
-  func queries(
+  package func queries(
     of kind: QuestionKind, using random: inout SeededRandom
   ) -> [(query: Query, answer: Answer)] {
     candidates(of: kind, using: &random).compactMap { query in

@@ -162,7 +162,7 @@ public enum Query: Hashable, Sendable {
 // MARK: - A query as its kind and its arguments, for wording and parsing
 
 /// The content of one blank of a wording.
-enum Argument: Hashable {
+package enum Argument: Hashable {
   case reference(Reference)
   case place(Place)
   case colour(Colour)
@@ -181,7 +181,7 @@ enum Argument: Hashable {
 
 extension Query {
   /// The arguments in the order in which wordings number their blanks.
-  var arguments: [Argument] {
+  package var arguments: [Argument] {
     switch self {
     case .sceneName, .ground, .describe, .countAll, .anyTouch, .mostCommon, .countSigns: []
     case .sceneIs(let kind): [.scene(kind)]

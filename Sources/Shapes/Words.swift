@@ -2,14 +2,7 @@
 public enum SceneKind: Int, CaseIterable, Hashable, Sendable {
   case meadow, desert, sea, space
 
-  public var word: String {
-    switch self {
-    case .meadow: "meadow"
-    case .desert: "desert"
-    case .sea: "sea"
-    case .space: "space"
-    }
-  }
+  public var word: String { "\(self)" }
 
   /// What the ground of this place is made of.
   public var ground: String {
@@ -26,51 +19,21 @@ public enum SceneKind: Int, CaseIterable, Hashable, Sendable {
 public enum Colour: Int, CaseIterable, Hashable, Sendable {
   case red, green, blue, yellow, white, pink
 
-  public var word: String {
-    switch self {
-    case .red: "red"
-    case .green: "green"
-    case .blue: "blue"
-    case .yellow: "yellow"
-    case .white: "white"
-    case .pink: "pink"
-    }
-  }
+  public var word: String { "\(self)" }
 }
 
 public enum Size: Int, CaseIterable, Hashable, Sendable {
   case small, big
 
-  public var word: String {
-    switch self {
-    case .small: "small"
-    case .big: "big"
-    }
-  }
+  public var word: String { "\(self)" }
 }
 
 public enum Shape: Int, CaseIterable, Hashable, Sendable {
   case circle, square, triangle, cross, diamond
 
-  public var word: String {
-    switch self {
-    case .circle: "circle"
-    case .square: "square"
-    case .triangle: "triangle"
-    case .cross: "cross"
-    case .diamond: "diamond"
-    }
-  }
+  public var word: String { "\(self)" }
 
-  public var plural: String {
-    switch self {
-    case .circle: "circles"
-    case .square: "squares"
-    case .triangle: "triangles"
-    case .cross: "crosses"
-    case .diamond: "diamonds"
-    }
-  }
+  public var plural: String { self == .cross ? "crosses" : word + "s" }
 
   /// Whether the shape reaches the middle of each side of its bounding square, so that it can
   /// touch a neighbour there.
@@ -134,13 +97,6 @@ public enum Form: Hashable, Sendable {
     case .sign(let sign): sign
     }
   }
-
-  public var shape: Shape? {
-    switch self {
-    case .shape(let shape): shape
-    case .sign: nil
-    }
-  }
 }
 
 /// One of the nine cells of an image.
@@ -195,14 +151,7 @@ public enum Direction: Int, CaseIterable, Hashable, Sendable {
   }
 
   /// As an answer: `left`, `above`.
-  public var word: String {
-    switch self {
-    case .left: "left"
-    case .right: "right"
-    case .above: "above"
-    case .below: "below"
-    }
-  }
+  public var word: String { "\(self)" }
 
   /// Before a reference: `left of the circle`.
   package var relation: String {

@@ -47,7 +47,7 @@ struct CommandTests {
       "bench answer", "bench vision", "bench judge", "bench allreduce", "bench dispatch",
       "simulate",
       "shapes build",
-      "shapes sample", "shapes show",
+      "shapes sample",
     ]
     for name in expected { #expect(names.contains(name), "\(name)") }
   }
@@ -57,11 +57,11 @@ struct CommandTests {
     let document = URL(filePath: #filePath).deletingLastPathComponent()
       .appending(path: "../../docs/training.md")
     let blocks = try String(contentsOf: document, encoding: .utf8)
-      .components(separatedBy: "<!-- comd ").dropFirst()
+      .components(separatedBy: "<!-- comd-dev ").dropFirst()
     #expect(blocks.count == 4)
     for block in blocks {
       let parts = block.components(separatedBy: " -->\n")
-      let command = try RootCommand.parseAsRoot(parts[0].split(separator: " ").map(String.init))
+      let command = try ComdDev.parseAsRoot(parts[0].split(separator: " ").map(String.init))
       let plan = try #require(command as? PlanTraining)
       #expect(try parts[1] == plan.tables() + "\n<!-- end", "`make docs` regenerates it")
     }

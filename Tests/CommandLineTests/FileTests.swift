@@ -2,7 +2,6 @@ import Store
 import CoordinatorRuntime
 import Domain
 import Foundation
-import Shapes
 import TestSupport
 import Testing
 import Transformer
@@ -162,7 +161,8 @@ struct OutputTests {
   func file(command: Int) async throws {
     let out = try scratch.write("mine", "mine")
     let words = Self.commands(scratch.path("model"), out)[command]
-    #expect(await execute(words, root: words[0] == "parity" ? ComdDev.self : RootCommand.self) == .usage)
+    #expect(
+      await execute(words, root: words[0] == "parity" ? ComdDev.self : RootCommand.self) == .usage)
     #expect(FileManager.default.contents(atPath: out) == Data("mine".utf8))
   }
 
@@ -218,18 +218,5 @@ struct MeasurementTests {
     #expect(tokens != benchTokens(512, vocabulary: 1_000, seed: 4))
     #expect(tokens.allSatisfy { (0..<1_000).contains($0) })
     #expect(Set(tokens).count > 300)
-  }
-}
-
-@Suite("An image in the terminal")
-struct ImageTests {
-  @Test("has two pixels per character and resets its colors on every line")
-  func blocks() {
-    var random = SeededRandom(seed: 1)
-    let lines = colourBlocks(Scene.sample(from: .run, using: &random).drawing())
-      .split(separator: "\n")
-    #expect(lines.count == Drawing.side / 2)
-    #expect(lines.allSatisfy { $0.filter { $0 == "▀" }.count == Drawing.side })
-    #expect(lines.allSatisfy { $0.hasSuffix("\u{1b}[0m") })
   }
 }

@@ -3,10 +3,13 @@ import Domain
 import Formats
 import Foundation
 import Kernels
+import ModelTools
 import Shapes
 import TestSupport
 import Testing
 import Transformer
+
+@testable import DeveloperTool
 
 /// Runs the program and returns its output.
 private func comd(_ arguments: [String], in folder: String) async throws -> String {

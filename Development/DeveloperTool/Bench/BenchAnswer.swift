@@ -7,6 +7,7 @@ import Domain
 import Formats
 import Foundation
 import Kernels
+import ModelTools
 import PromptEncoding
 import Transformer
 

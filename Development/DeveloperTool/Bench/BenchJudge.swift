@@ -5,6 +5,7 @@ import Distillation
 import Domain
 import Formats
 import Kernels
+import ModelTools
 import Transformer
 
 struct BenchJudge: ParsableCommand {

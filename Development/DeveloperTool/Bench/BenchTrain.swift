@@ -3,6 +3,7 @@ import Comd
 import CommandLineTool
 import Formats
 import Kernels
+import ModelTools
 import ModelTypes
 import Transformer
 

@@ -8,6 +8,7 @@ import Domain
 import Foundation
 import Kernels
 import Measurements
+import ModelTools
 import Transformer
 
 struct ParityGradients: ParsableCommand {

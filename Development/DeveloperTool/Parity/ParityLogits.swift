@@ -4,6 +4,7 @@ import CommandLineTool
 import Formats
 import Kernels
 import Measurements
+import ModelTools
 import Transformer
 
 struct ParityLogits: ParsableCommand {

@@ -55,8 +55,11 @@ struct ParityImage: ParsableCommand {
   }
 
   func run() throws {
-    let pixels = try ImageProcessor(folder: ModelSource.path(of: model.model, weights: false, terminal)).pixelValues(
-      try bytes(of: image), name: image)
+    let folder = try ModelSource.path(of: model.model, weights: false, terminal)
+    guard let processor = try ImageProcessor.find(in: folder) else {
+      throw ComdError.failed("\(folder) has no preprocessor_config.json")
+    }
+    let pixels = try processor.pixelValues(try bytes(of: image), name: image)
     let shape = [pixels.channels, pixels.height, pixels.width]
     let isTiled = pixels.imageSize != nil
     try writeTensors(

@@ -47,23 +47,6 @@ package struct Bytes: ExpressibleByArgument, Equatable {
   }
 }
 
-/// Integers separated by commas: `1,2,3`.
-package struct NumberList: ExpressibleByArgument, Equatable {
-  package var numbers: [Int32]
-
-  package init(_ numbers: [Int32]) { self.numbers = numbers }
-
-  package init?(argument: String) {
-    let numbers = argument.split(separator: ",", omittingEmptySubsequences: false).map {
-      Int32($0.trimmingCharacters(in: .whitespaces))
-    }
-    guard !numbers.contains(nil) else { return nil }
-    self.numbers = numbers.compactMap(\.self)
-  }
-
-  package var defaultValueDescription: String { numbers.map(\.description).joined(separator: ",") }
-}
-
 /// Options for commands that print results.
 package struct FactOptions: ParsableArguments {
   @Flag(help: "Print results as JSON on standard output, one object per line.")

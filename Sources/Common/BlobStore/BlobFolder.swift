@@ -66,56 +66,40 @@ public struct BlobFolder: Sendable {
   public func put(_ bytes: [UInt8]) throws(BlobError) -> Digest {
     let digest = Digest(hashing: bytes)
     if has(digest) { return digest }
-    try write(to: digest) { file throws in
-      for start in stride(from: 0, to: bytes.count, by: chunkBytes) {
-        try file.write(bytes[start..<min(bytes.count, start + chunkBytes)])
+    return try naming(path(digest)) {
+      try store { file in
+        for start in stride(from: 0, to: bytes.count, by: chunkBytes) {
+          try file.write(bytes[start..<min(bytes.count, start + chunkBytes)])
+        }
+        return digest
       }
     }
-    return digest
   }
 
   /// Stores a copy of a file, which is read only once; the copy is durable on return.
   @discardableResult
   public func put(file: String) throws(BlobError) -> Digest {
-    let name = temporary + "/" + UUID().uuidString
-    return try naming(file) {
-      let copy = try TemporaryFile(path: name)
-      var hash = IncrementalHash()
-      do {
+    try naming(file) {
+      try store { copy in
+        var hash = IncrementalHash()
         try forEachChunk(of: file) { chunk in
           hash.update(chunk)
           try copy.write(chunk)
         }
-      } catch {
-        copy.discard()
-        throw error
+        return hash.finish()
       }
-      let digest = hash.finish()
-      if has(digest) {
-        copy.discard()
-      } else {
-        try makeFolder((path(digest) as NSString).deletingLastPathComponent)
-        try copy.publish(as: path(digest))
-      }
-      return digest
     }
   }
 
-  private func write(
-    to digest: Digest, _ body: (borrowing TemporaryFile) throws -> Void
-  ) throws(BlobError) {
-    let final = path(digest)
-    try naming(final) {
-      try makeFolder((final as NSString).deletingLastPathComponent)
-      let file = try TemporaryFile(path: temporary + "/" + UUID().uuidString)
-      do {
-        try body(file)
-      } catch {
-        file.discard()
-        throw error
-      }
-      try file.publish(as: final)
-    }
+  /// - Parameter write: fills a temporary file, and returns the digest of its content.
+  private func store(_ write: (borrowing TemporaryFile) throws -> Digest) throws -> Digest {
+    let name = temporary + "/" + UUID().uuidString
+    defer { unlink(name) }
+    let file = try TemporaryFile(path: name)
+    let digest = try write(file)
+    if has(digest) { return digest }
+    try file.publish(as: path(digest))
+    return digest
   }
 
   /// The whole blob, verified against its digest.

@@ -54,14 +54,21 @@ struct TemporaryFile: ~Copyable {
     try handle.synchronize()
     if !isReadSoon { posix_fadvise(handle.fileDescriptor, 0, 0, Int32(POSIX_FADV_DONTNEED)) }
     try handle.close()
-    guard rename(path, final) == 0 else { throw posixError(final) }
-    try synchronizeFolder((final as NSString).deletingLastPathComponent)
+    try move(path, to: final)
   }
 
   consuming func discard() {
     try? handle.close()
     unlink(path)
   }
+}
+
+/// Renames a file durably, and creates the folder of its new name if necessary.
+func move(_ path: String, to final: String) throws {
+  let folder = (final as NSString).deletingLastPathComponent
+  try makeFolder(folder)
+  guard rename(path, final) == 0 else { throw posixError(final) }
+  try synchronizeFolder(folder)
 }
 
 /// Calls fsync on a folder, which makes its entries durable.

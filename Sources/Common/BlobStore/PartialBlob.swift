@@ -75,10 +75,7 @@ public final class PartialBlob: Sendable {
     precondition(here.isWhole, "a whole blob expected")
     try naming(final) {
       guard fsync(descriptor) == 0 else { throw posixError(temporary) }
-      let folder = (final as NSString).deletingLastPathComponent
-      try makeFolder(folder)
-      guard rename(temporary, final) == 0 else { throw posixError(final) }
-      try synchronizeFolder(folder)
+      try move(temporary, to: final)
     }
   }
 

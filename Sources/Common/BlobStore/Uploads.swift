@@ -90,13 +90,7 @@ public final class Uploads: Sendable {
         if bytes > bytesMax { throw .tooLarge(blob, bytes: bytes, limit: bytesMax) }
       }
       for blob in wanted where !blobs.has(blob) {
-        let (from, final) = (place(blob, worker), blobs.path(blob))
-        try naming(final) {
-          let folder = (final as NSString).deletingLastPathComponent
-          try makeFolder(folder)
-          guard rename(from, final) == 0 else { throw posixError(final) }
-          try synchronizeFolder(folder)
-        }
+        try naming(blobs.path(blob)) { try move(place(blob, worker), to: blobs.path(blob)) }
       }
     }
   }

@@ -176,22 +176,13 @@ public struct JSONParser {
     }
     var code: UInt32 = 0
     for place in position + 1...position + 4 {
-      guard let digit = hexadecimalDigit(bytes[place]) else {
+      guard let digit = Character(Unicode.Scalar(bytes[place])).hexDigitValue else {
         throw expected("u and four hexadecimal digits")
       }
       code = code << 4 | UInt32(digit)
     }
     position += 5
     return code
-  }
-}
-
-private func hexadecimalDigit(_ byte: UInt8) -> UInt8? {
-  switch byte {
-  case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-  case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-  case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-  default: nil
   }
 }
 

@@ -46,11 +46,8 @@ public final class Compute: Sendable {
   }
 
   /// The same threads, multiplying in another format.
-  /// - Precondition: the backend multiplies this format.
   public func with(matmul matmulFormat: FloatFormat) -> Compute {
-    precondition(
-      matmulFormat == .f32 || matMul.multipliesBF16, "\(type(of: matMul)) supports only f32")
-    return matmulFormat == self.matmulFormat ? self : Compute(self, matmulFormat)
+    matmulFormat == self.matmulFormat ? self : Compute(self, matmulFormat)
   }
 
   /// Identifies everything that determines the bits of a result, except the precision that the

@@ -118,22 +118,6 @@ public struct FloatBuffer: Sendable {
     _ = unsafe madvise(base, count * MemoryLayout<Float>.stride, populateWrite)
   }
 
-  /// Maps a part of a file as f32 values in this machine's byte order; nothing is read until used.
-  ///
-  /// Writes stay private to this process and never reach the file. If another process truncates the
-  /// file while it is mapped, this process is killed (SIGBUS): map only files that are complete and
-  /// renamed into place.
-  /// - Parameter byteOffset: where the values begin; a multiple of 4.
-  /// - Throws: `KernelError.file` when the file cannot be opened or is shorter than asked for.
-  public static func mapping(
-    path: String, byteOffset: Int, count: Int
-  ) throws(KernelError) -> FloatBuffer {
-    precondition(byteOffset >= 0 && byteOffset % 4 == 0, "a byte offset divisible by 4 expected")
-    precondition(count >= 0, "a count of 0 or more expected, \(count) given")
-    let memory = try FloatMemory(mapping: path, byteOffset: byteOffset, count: count)
-    return unsafe FloatBuffer(memory: memory, base: memory.base, count: count)
-  }
-
   /// Whether two windows are the same one.
   public static func === (a: FloatBuffer, b: FloatBuffer) -> Bool {
     unsafe a.base == b.base && a.count == b.count
@@ -145,7 +129,7 @@ public struct FloatBuffer: Sendable {
   }
 }
 
-/// Owns the memory behind `FloatBuffer`: allocated, mapped from a file, or kept by another object.
+/// Owns the memory behind `FloatBuffer`: allocated, mapped, or kept by another object.
 @safe
 private final class FloatMemory: Sendable {
   private enum Origin {
@@ -216,30 +200,6 @@ private final class FloatMemory: Sendable {
     unsafe start = memory
     unsafe base = memory.assumingMemoryBound(to: Float.self)
     origin = .kept(by: owner)
-  }
-
-  init(mapping path: String, byteOffset: Int, count: Int) throws(KernelError) {
-    let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else {
-      throw .file(path: path, reason: .notReadable(errorNumber: errno))
-    }
-    defer { _ = close(descriptor) }
-    let end = byteOffset + count * MemoryLayout<Float>.stride
-    let size = Int(lseek(descriptor, 0, SEEK_END))
-    guard size >= end else {
-      throw .file(path: path, reason: .tooShort(bytes: size, needed: end))
-    }
-    // A mapping begins on a page; 64 KiB divides by every page size in use.
-    let lead = byteOffset % 65_536
-    let bytes = max(1, end - byteOffset + lead)
-    let mapped = unsafe mmap(
-      nil, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE, descriptor, off_t(byteOffset - lead))
-    guard let mapped = unsafe mapped, unsafe mapped != MAP_FAILED else {
-      throw .file(path: path, reason: .notMappable(errorNumber: errno))
-    }
-    unsafe start = mapped
-    unsafe base = (mapped + lead).bindMemory(to: Float.self, capacity: max(1, count))
-    origin = .mapped(bytes: bytes)
   }
 
   deinit {

@@ -28,8 +28,6 @@ public struct MatMulShape: Equatable, Sendable {
 
 /// The implementations of matrix multiplication.
 public enum MatMulBackend: String, CaseIterable, Sendable {
-  /// Three loops; for tests.
-  case reference
   /// This project's own; see `NativeMatMul`.
   case native
   case openBLAS = "openblas"
@@ -47,7 +45,6 @@ public enum MatMulBackend: String, CaseIterable, Sendable {
 
   func make() throws(KernelError) -> any MatMul {
     switch self {
-    case .reference: ReferenceMatMul()
     case .native: NativeMatMul()
     case .openBLAS: try OpenBLASMatMul()
     }
@@ -58,9 +55,6 @@ public enum MatMulBackend: String, CaseIterable, Sendable {
 public protocol MatMul: Sendable {
   /// Identifies what determines the bits: backend, version, and kernels where they matter.
   func kernelSet(on compute: Compute) -> String
-
-  /// Whether `matmulFormat` may be bf16.
-  var multipliesBF16: Bool { get }
 
   /// `c = op(a) · op(b)`, or `c += …`; shapes are checked by the caller, `matmul`.
   func multiply(
@@ -81,8 +75,6 @@ public protocol MatMul: Sendable {
 }
 
 extension MatMul {
-  public var multipliesBF16: Bool { false }
-
   public func pack(
     _ b: FloatBuffer, _ shape: MatMulShape, in memory: Arena, on compute: Compute
   ) -> PackedMatrix? { nil }
@@ -181,90 +173,4 @@ public func matmul(
   b.check(on: compute)
   guard shape.m > 0, shape.n > 0 else { return }
   compute.matMul.multiply(into: c, a, b, bias: bias, shape, on: compute)
-}
-
-/// The reference: each element is one chain of fused multiply-adds over k in order, which begins
-/// at the old value (`accumulate`) or 0. `NativeMatMul` gives exactly these bits.
-public func matmulReference(
-  into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape
-) {
-  let (m, n, k) = (shape.m, shape.n, shape.k)
-  for i in 0..<m {
-    for j in 0..<n {
-      var sum: Float = shape.accumulate ? c[i * n + j] : 0
-      for p in 0..<k {
-        let x = shape.transposeA ? a[p * m + i] : a[i * k + p]
-        let y = shape.transposeB ? b[j * k + p] : b[p * n + j]
-        sum.addProduct(x, y)
-      }
-      c[i * n + j] = sum
-    }
-  }
-}
-
-/// The reference for the bf16 matmul: both matrices are rounded first. Terms are processed in
-/// groups of 32; the last group is padded with zeros. In each group the even terms form one chain
-/// of fused multiply-adds from 0, the odd terms another; then `C = C + (even + odd)`. Subnormal
-/// numbers are read and written as 0. `NativeMatMul` gives exactly these bits.
-///
-/// - Source: the dot product of bf16 tiles, Intel 64 and IA-32 Architectures Software Developer's
-///   Manual, volume 2, TDPBF16PS; the padding and the order of groups are ours.
-public func bf16MatMulReference(
-  into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape
-) {
-  let (m, n, k) = (shape.m, shape.n, shape.k)
-  func term(_ i: Int, _ j: Int, _ p: Int) -> (Float, Float) {
-    guard p < k else { return (0, 0) }
-    return (
-      bf16Reference(flushed(shape.transposeA ? a[p * m + i] : a[i * k + p])),
-      bf16Reference(flushed(shape.transposeB ? b[j * k + p] : b[p * n + j]))
-    )
-  }
-  for i in 0..<m {
-    for j in 0..<n {
-      var sum = shape.accumulate ? flushed(c[i * n + j]) : 0
-      for group in stride(from: 0, to: k, by: 32) {
-        var (even, odd): (Float, Float) = (0, 0)
-        for p in stride(from: group, to: group + 32, by: 2) {
-          let (first, second) = (term(i, j, p), term(i, j, p + 1))
-          even = flushed(even.addingProduct(first.0, first.1))
-          odd = flushed(odd.addingProduct(second.0, second.1))
-        }
-        sum = flushed(sum + flushed(even + odd))
-      }
-      c[i * n + j] = sum
-    }
-  }
-}
-
-/// Replaces a subnormal number with 0 of the same sign.
-private func flushed(_ x: Float) -> Float {
-  abs(x) < .leastNormalMagnitude ? Float(signOf: x, magnitudeOf: 0) : x
-}
-
-/// The nearest bf16, ties to even; NaN stays NaN.
-///
-/// - Source: the format is f32's upper half.
-func bf16Reference(_ value: Float) -> Float {
-  let bits = value.bitPattern
-  if value.isNaN { return Float(bitPattern: (bits | 0x40_0000) & 0xffff_0000) }
-  let near = bits &+ 0x7fff &+ (bits >> 16 & 1)
-  return Float(bitPattern: near & 0xffff_0000)
-}
-
-struct ReferenceMatMul: MatMul {
-  func kernelSet(on compute: Compute) -> String { "native-fma-chain-1+bf16-groups-1" }
-
-  var multipliesBF16: Bool { true }
-
-  func multiply(
-    into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape,
-    on compute: Compute
-  ) {
-    if compute.matmulFormat == .bf16 {
-      bf16MatMulReference(into: c, a, b, shape)
-    } else {
-      matmulReference(into: c, a, b, shape)
-    }
-  }
 }

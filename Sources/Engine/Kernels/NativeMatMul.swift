@@ -10,8 +10,6 @@ import ModelTypes
 struct NativeMatMul: MatMul {
   func kernelSet(on compute: Compute) -> String { "native-fma-chain-1+bf16-groups-1" }
 
-  var multipliesBF16: Bool { true }
-
   func multiply(
     into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape,
     on compute: Compute

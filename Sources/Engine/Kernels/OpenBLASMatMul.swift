@@ -39,8 +39,6 @@ struct OpenBLASMatMul: MatMul {
     return "openblas-\(config.dropFirst().first ?? "unknown")-\(core)"
   }
 
-  var multipliesBF16: Bool { true }
-
   func multiply(
     into c: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ shape: MatMulShape,
     on compute: Compute

@@ -33,16 +33,10 @@ public struct ConversationFile: Sequence, IteratorProtocol {
   }
 
   public mutating func next() -> Result<ConversationRecord, DataProblem>? {
-    guard let next = records.next() else { return nil }
-    return next.flatMap { numbered in
-      do throws(DataProblem.Kind) {
-        let messageList = try MessageList(numbered.value)
-        return .success(
-          ConversationRecord(
-            number: numbered.number, line: numbered.line, turns: try turns(of: messageList)))
-      } catch {
-        return .failure(
-          DataProblem(file: file, record: numbered.number, line: numbered.line, error))
+    records.next()?.flatMap { record in
+      record.result(in: file) { () throws(DataProblem.Kind) in
+        ConversationRecord(
+          number: record.number, line: record.line, turns: try turns(of: MessageList(record.value)))
       }
     }
   }

@@ -54,14 +54,8 @@ public struct InstructionFile: Sequence, IteratorProtocol {
   }
 
   public mutating func next() -> Result<InstructionRecord, DataProblem>? {
-    guard let next = records.next() else { return nil }
-    return next.flatMap { numbered in
-      do throws(DataProblem.Kind) {
-        return .success(try instructions(numbered))
-      } catch {
-        return .failure(
-          DataProblem(file: file, record: numbered.number, line: numbered.line, error))
-      }
+    records.next()?.flatMap { record in
+      record.result(in: file) { () throws(DataProblem.Kind) in try instructions(record) }
     }
   }
 

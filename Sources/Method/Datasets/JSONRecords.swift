@@ -11,6 +11,13 @@ struct JSONRecords: Sequence, IteratorProtocol {
     var number: Int
     var line: Int
     var value: JSONValue
+
+    /// The result of `read`, or its problem with the place of this record in the file.
+    func result<Record>(in file: String, _ read: () throws(DataProblem.Kind) -> Record)
+      -> Result<Record, DataProblem>
+    {
+      Result(catching: read).mapError { DataProblem(file: file, record: number, line: line, $0) }
+    }
   }
 
   private enum State {

@@ -24,8 +24,7 @@ public struct LabelRecord: Hashable, Sendable {
 public func readLabels(_ path: String, encoding: TextEncoding = .utf8)
   -> [Result<LabelRecord, DataProblem>]
 {
-  var status = stat()
-  if stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR { return classFolders(path) }
+  if isFolder(path) { return classFolders(path) }
   let expected =
     #"CSV with the header image,label, or JSON such as {"image": "1.jpg", "label": "a"}"#
   var bytes = BufferedFile(path, encoding: encoding)
@@ -35,10 +34,8 @@ public func readLabels(_ path: String, encoding: TextEncoding = .utf8)
   if first == UInt8(ascii: "[") || first == UInt8(ascii: "{") {
     records = JSONRecords(bytes, expected: expected).map { read in
       read.flatMap { record in
-        do throws(DataProblem.Kind) {
-          return .success(try LabelRecord(record.value, line: record.line))
-        } catch {
-          return .failure(DataProblem(file: path, record: record.number, line: record.line, error))
+        record.result(in: path) { () throws(DataProblem.Kind) in
+          try LabelRecord(record.value, line: record.line)
         }
       }
     }

@@ -24,11 +24,6 @@ public func score(
     })
 }
 
-/// Accuracy in percent; nil if there are no items.
-public func accuracy(items: Int, correct: Int) -> Double? {
-  items == 0 ? nil : 100 * Double(correct) / Double(items)
-}
-
 /// The 95 % confidence interval of a proportion, 0…1; nil without items.
 ///
 /// - Source: Wilson 1927; also valid for few items and near 0 and 1.

@@ -6,6 +6,7 @@ import Formats
 import Foundation
 import Inference
 import Kernels
+import ModelTools
 import PromptEncoding
 import TestSupport
 import Testing

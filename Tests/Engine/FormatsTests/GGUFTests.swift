@@ -123,7 +123,7 @@ struct GGUFTests {
         == DecoderConfig(
           architecture: .llama, vocabularySize: 11, hiddenSize: 24, intermediateSize: 10,
           layerCount: 1, headCount: 4, keyValueHeadCount: 2, headSize: 6, contextLength: 64,
-          normEpsilon: 1e-5, ropeBase: 100_000, ropeStyle: .interleaved, queryKeyValueBias: false,
+          normEpsilon: 1e-5, ropeBase: 100_000, queryKeyValueBias: false,
           tiedEmbedding: true, beginToken: 1, endTokens: [2]))
   }
 
@@ -261,7 +261,7 @@ struct GGUFTests {
     let qwen = try GGUFFile(path: folder + "/Qwen2.5-Coder-0.5B-Instruct.Q4_K_M.gguf")
     let qwenConfig = try qwen.decoderConfig()
     #expect(qwenConfig.architecture == .qwen2 && qwenConfig.queryKeyValueBias)
-    #expect(!qwenConfig.tiedEmbedding && qwenConfig.ropeStyle == .halfSplit)
+    #expect(!qwenConfig.tiedEmbedding && qwenConfig.architecture.gguf.ropeStyle == .halfSplit)
     let tensors = try qwen.huggingFaceTensors()
     #expect(tensors.names.count == 291)
     #expect(try tensors.shape(of: "model.layers.23.mlp.down_proj.weight") == [896, 4864])

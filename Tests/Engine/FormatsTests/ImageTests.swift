@@ -196,7 +196,7 @@ struct ImageProcessorTests {
     "gives the pixel values of transformers with Pillow",
     arguments: ["clip", "bit", "bilinear", "padded", "siglip", "tiles", "unscaled"])
   func golden(_ name: String) throws {
-    let processor = try ImageProcessor(folder: fixture("images/processor-\(name)"))
+    let processor = try #require(try ImageProcessor.find(in: fixture("images/processor-\(name)")))
     let expected = try TensorStore(safetensors: fixture("images/processed.safetensors"))
     for file in ["wide.png", "tall.png", "tiny.png"] {
       let values = try processor.pixelValues(fixtureBytes("images/\(file)"), name: file)
@@ -211,10 +211,10 @@ struct ImageProcessorTests {
     "survives a save and load round trip",
     arguments: ["clip", "bit", "bilinear", "padded", "siglip", "tiles", "unscaled"])
   func saved(_ name: String) throws {
-    let processor = try ImageProcessor(folder: fixture("images/processor-\(name)"))
+    let processor = try #require(try ImageProcessor.find(in: fixture("images/processor-\(name)")))
     try withTemporaryFolder { folder in
       try processor.save(folder: folder)
-      #expect(try ImageProcessor(folder: folder) == processor)
+      #expect(try ImageProcessor.find(in: folder) == processor)
     }
   }
 
@@ -245,7 +245,7 @@ struct ImageProcessorTests {
     try withTemporaryFolder { folder in
       let text = #"{"image_processor": {"image_processor_type": "BitImageProcessor"}}"#
       _ = try write(text.utf8, folder, "processor_config.json")
-      #expect(try ImageProcessor(folder: folder).kind == .bit)
+      #expect(try ImageProcessor.find(in: folder)?.kind == .bit)
     }
     let siglip = ImageProcessor(
       kind: .siglip, resize: .exact(ImageProcessor.Size(height: 224, width: 224)), crop: nil,

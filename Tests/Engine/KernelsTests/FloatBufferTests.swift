@@ -22,25 +22,6 @@ struct FloatsTests {
     await #expect(processExitsWith: .failure) { _ = FloatBuffer([1, 2])[1..<3] }
   }
 
-  @Test("map part of a file copy-on-write, and reject a file that is too short")
-  func mapping() throws {
-    let folder = try TemporaryFolder()
-    let values: [Float] = (0..<40_000).map(Float.init)
-    let file = try values.withUnsafeBytes { try folder.write("floats", $0) }
-    let mapped = try FloatBuffer.mapping(path: file, byteOffset: 4 * 30_000, count: 10_000)
-    #expect(mapped.array == Array(values[30_000...]))
-    mapped[0] = -1
-    let again = try FloatBuffer.mapping(path: file, byteOffset: 4 * 30_000, count: 1)
-    #expect(mapped[0] == -1 && again[0] == 30_000)
-    #expect(
-      throws: KernelError.file(
-        path: file, reason: .tooShort(bytes: 160_000, needed: 160_004))
-    ) { try FloatBuffer.mapping(path: file, byteOffset: 4 * 30_000, count: 10_001) }
-    #expect(throws: KernelError.file(path: "/none", reason: .notReadable(errorNumber: ENOENT))) {
-      try FloatBuffer.mapping(path: "/none", byteOffset: 0, count: 1)
-    }
-  }
-
   @Test(
     "use reserved huge pages, and are zero-initialized",
     .enabled(if: hugePagesFree() > 64, "vm.nr_hugepages reserves too few huge pages here"))

@@ -11,10 +11,9 @@ struct HalfMatMulTests {
   /// The reference implementation.
   private func expected(
     _ start: FloatBuffer, _ a: FloatBuffer, _ b: FloatBuffer, _ product: MatMulShape
-  ) throws -> [UInt32] {
+  ) -> [UInt32] {
     let c = start.copy
-    matmul(
-      into: c, a, b, product, on: try Compute(matMul: .reference).with(matmul: .bf16))
+    bf16MatMulReference(into: c, a, b, product)
     return c.bits
   }
 
@@ -27,7 +26,7 @@ struct HalfMatMulTests {
         let product = MatMulShape(
           m: m, n: n, k: k, transposeA: variant & 1 != 0, transposeB: variant & 2 != 0,
           accumulate: variant & 4 != 0)
-        let expected = try expected(start, a, b, product)
+        let expected = expected(start, a, b, product)
         for compute in try everyCompute().map({ $0.with(matmul: .bf16) }) {
           let (lying, packed) = (start.copy, start.copy)
           matmul(into: lying, a, b, product, on: compute)
@@ -53,7 +52,7 @@ struct HalfMatMulTests {
     let (a, b, start) = (small(m * k, 0x1p-62), small(k * n, 0x1p-62), small(m * n, 0x1p-126))
     for accumulate in [false, true] {
       let product = MatMulShape(m: m, n: n, k: k, accumulate: accumulate)
-      let expected = try expected(start, a, b, product)
+      let expected = expected(start, a, b, product)
       let nothing = expected.filter { $0 << 1 == 0 }.count
       #expect(nothing > 10 && nothing < expected.count / 2)
       for compute in try everyCompute().map({ $0.with(matmul: .bf16) }) {

@@ -81,7 +81,7 @@ struct PackedMatrixTests {
 
   @Test("is nil for a backend without a packed layout")
   func otherBackends() throws {
-    let compute = try Compute(matMul: .reference)
+    let compute = try Compute(matMul: .openBLAS)
     #expect(packLinear(FloatBuffer([1, 2, 3, 4]), outputs: 2, in: Arena(), on: compute)?.n == nil)
   }
 }

@@ -100,9 +100,10 @@ struct CodesTests {
           let shape = MatMulShape(
             m: rows, n: outputs, k: inputs, transposeB: true, accumulate: rows % 2 == 0)
           let (expected, found) = (start.copy, start.copy)
-          matmul(
-            into: expected, x, decoded, shape,
-            on: try Compute(matMul: .reference).with(matmul: matmulFormat))
+          switch matmulFormat {
+          case .f32: matmulReference(into: expected, x, decoded, shape)
+          case .bf16: bf16MatMulReference(into: expected, x, decoded, shape)
+          }
           matmul(into: found, x, coded, shape, on: compute)
           #expect(found.bits == expected.bits, "\(rows) rows of (\(outputs), \(inputs))")
         }

@@ -1,5 +1,6 @@
 import Formats
 import Kernels
+import ModelTools
 import ModelTypes
 import TestSupport
 import Testing
@@ -32,9 +33,8 @@ struct ArchitectureTests {
     var sample = try golden.sample
     for index in sample.prefix.indices { sample.prefix[index].trained = false }
     sample.prefix += answer.tokens.map { TrainingSegment(.token($0), trained: true) }
-    let sum = try Trainer(model: golden.model, trained: .projector, compute: compute).loss(of: [
-      sample
-    ])
+    let sum = try Trainer(model: golden.model, trained: .projector, compute: compute)
+      .gradient(of: [sample], into: nil)
     #expect(sum.tokens == 8)
     #expect(abs(answer.choices.reduce(sum.loss) { $0 + Double($1.chosen.logProbability) }) < 1e-4)
   }

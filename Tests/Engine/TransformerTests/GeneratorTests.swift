@@ -1,5 +1,6 @@
 import Formats
 import Kernels
+import ModelTools
 import ModelTypes
 import Testing
 
@@ -89,16 +90,12 @@ struct GeneratorTests {
         keyValueBytesMax: pagesMax * pageBytes,
         prefixBytesMax: [0, pagesMax / 2, pagesMax][below(3)] * pageBytes,
         featureBytesMax: [0, 4_000, 1 << 20][below(3)], pageRows: 32))
-    let start = ContinuousClock.now
     var answers: [Int: GeneratedAnswer] = [:]
     var gone: Set<Int> = []
-    var (next, step) = (0, 0)
+    var next = 0
     while next < requests.count || generator.activeCount > 0 {
       while next < requests.count, below(3) > 0 {
-        let isShort = below(8) == 0
-        try generator.admit(
-          requests[next], id: next, priority: below(3),
-          deadline: isShort ? start + .seconds(step + below(9)) : nil)
+        try generator.admit(requests[next], id: next)
         next += 1
       }
       if below(12) == 0, next > 0 {
@@ -106,13 +103,9 @@ struct GeneratorTests {
         generator.cancel(id)
         if answers[id] == nil { gone.insert(id) }
       }
-      step += 1
-      for (id, result, _) in generator.step(at: start + .seconds(step)) {
+      for (id, result, _) in generator.step() {
         #expect(!gone.contains(id) && answers[id] == nil)
-        switch result {
-        case .success(let answer): answers[id] = answer
-        case .failure: gone.insert(id)
-        }
+        answers[id] = try result.get()
       }
     }
     for (id, answer) in answers { #expect(answer == alone[id], "request \(id)") }
@@ -170,28 +163,6 @@ struct GeneratorTests {
     #expect(order == [3, 1, 2])
   }
 
-  @Test("cancels a request after its deadline, whether it is queued or running")
-  func deadlines() throws {
-    let golden = try Golden("llama")
-    let generator = Generator(
-      model: golden.model, compute: try Compute(), limits: GenerationLimits(batchMax: 1))
-    let start = ContinuousClock.now
-    let request = GenerationInput(ModelInput(tokens: [6, 7, 8]), maxTokens: 50)
-    try generator.admit(request, id: 1, deadline: start + .seconds(3))
-    try generator.admit(request, id: 2, deadline: start + .seconds(2))
-    #expect(generator.step(at: start).isEmpty && !generator.hasRoom)
-    #expect(generator.step(at: start + .seconds(1)).isEmpty)
-    func late(_ ended: [Generator.Ended]) -> [Int: Int] {
-      Dictionary(
-        uniqueKeysWithValues: ended.compactMap { id, result, _ in
-          if case .failure(let late as DeadlinePassed) = result { (id, late.tokens) } else { nil }
-        })
-    }
-    #expect(late(generator.step(at: start + .seconds(2))) == [2: 0])
-    #expect(late(generator.step(at: start + .seconds(4))) == [1: 3])
-    #expect(generator.activeCount == 0 && generator.pool.usedCount == 0)
-  }
-
   @Test(
     "decodes greedily with the argmax of a full forward pass",
     arguments: ["llava-dinov2", "llava-siglip", "llava-next"])
@@ -212,7 +183,7 @@ struct GeneratorTests {
     for token in answer.tokens {
       let logits = try golden.model.logits(of: sample, on: compute).array
       #expect(
-        argmaxReference(FloatBuffer(Array(logits.suffix(golden.model.text.vocabularySize))))
+        argmax(FloatBuffer(Array(logits.suffix(golden.model.text.vocabularySize))))
           == token)
       sample.prefix.append(TrainingSegment(.token(token), trained: false))
     }
@@ -274,7 +245,7 @@ struct GeneratorTests {
       for token in answer.tokens {
         let logits = try model.logits(of: sample, on: compute)
         let last = logits[logits.count - model.text.vocabularySize..<logits.count]
-        #expect(argmaxReference(last) == token)
+        #expect(argmax(last) == token)
         sample.prefix.append(TrainingSegment(.token(token), trained: false))
       }
       #expect(try Generator(model: model, compute: compute).run([request]) == [answer])
@@ -315,11 +286,11 @@ struct GeneratorTests {
     try generator.admit(requests[0], id: 70)
     #expect(generator.step().isEmpty)
     try generator.admit(requests[1], id: 71)
-    #expect(!generator.hasRoom)
+    #expect(generator.activeCount == 2)
     var answers: [Int: GeneratedAnswer] = [:]
     var waiting: GenerationInput? = requests[2]
     while generator.activeCount > 0 || waiting != nil {
-      if let request = waiting, generator.hasRoom {
+      if let request = waiting, generator.activeCount < 2 {
         try generator.admit(request, id: 72)
         waiting = nil
       }

@@ -1,5 +1,6 @@
 import Formats
 import Kernels
+import ModelTools
 import TestSupport
 import Testing
 import Transformer
@@ -78,7 +79,7 @@ struct GoldenTests {
     let short = try golden.model.trainingInput(tokens: once, images: golden.images)
     let long = try golden.model.trainingInput(tokens: tokens, images: golden.images)
     #expect(short.prefix == long.prefix)
-    #expect(throws: InputError.imageTokens(found: 3, images: 2, patches: 32)) {
+    #expect(throws: ImageTokenMismatch(found: 3, images: 2, patches: 32)) {
       try golden.model.trainingInput(tokens: once + [imageToken], images: golden.images)
     }
   }

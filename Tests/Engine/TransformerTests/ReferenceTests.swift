@@ -1,6 +1,7 @@
 import Formats
 import Foundation
 import Kernels
+import ModelTools
 import ModelTypes
 import TestSupport
 import Testing

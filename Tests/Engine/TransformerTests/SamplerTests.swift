@@ -9,7 +9,7 @@ struct SamplerTests {
   func draw(_ logits: [Float], _ sampler: inout Sampler) -> Int32 {
     let row = FloatBuffer(logits)
     var weights: [Double] = []
-    return sampler.sample(row, best: argmaxReference(row), &weights)
+    return sampler.sample(row, best: argmax(row), &weights)
   }
 
   func shares(

@@ -1,6 +1,7 @@
 import Foundation
 import JSON
 import Kernels
+import ModelTools
 import ModelTypes
 import Schemas
 import TestSupport

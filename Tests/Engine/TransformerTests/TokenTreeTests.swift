@@ -1,6 +1,7 @@
 import Formats
 import Foundation
 import Kernels
+import ModelTools
 import ModelTypes
 import Testing
 
@@ -20,7 +21,7 @@ struct TokenTreeTests {
         TrainingSegment(.token($1), trained: $0 >= prompt.count)
       }
       let sample = TrainingInput(images: [], prefix: segments, branches: [])
-      return exp(-(try trainer.loss(of: [sample]).loss))
+      return exp(-(try trainer.gradient(of: [sample], into: nil).loss))
     }
     let tree = try #require(TokenTree(replies, scoring: .sequences))
     let answers = try Generator(model: model, compute: compute)

@@ -1,5 +1,6 @@
 import Formats
 import Kernels
+import ModelTools
 import TestSupport
 import Testing
 
@@ -210,38 +211,6 @@ struct TrainerTests {
       try run()
       #expect(abs(measured - Double(slope)) < 2e-2 * max(1, abs(measured)), "\(name)")
     }
-  }
-
-  @Test("supports interleaved RoPE when the query and key weights are ordered for it")
-  func interleaved() throws {
-    let golden = try Golden("llama")
-    var text = golden.model.text
-    text.ropeStyle = .interleaved
-    let other = Model(config: .decoder(text), parameters: golden.model.copy().parameters)
-    let half = text.headSize / 2
-    for layer in 0..<text.layerCount {
-      for part in ["q_proj", "k_proj"] {
-        let name = "model.layers.\(layer).self_attn.\(part).weight"
-        let target = try #require(other.tensor(name))
-        let source = try #require(golden.model.tensor(name))
-        let columns = text.hiddenSize
-        for row in 0..<target.count / columns {
-          let (head, place) = (row / text.headSize, row % text.headSize)
-          let from = head * text.headSize + (place % 2) * half + place / 2
-          target[row * columns..<(row + 1) * columns]
-            .copy(from: source[from * columns..<(from + 1) * columns])
-        }
-      }
-    }
-    let logits = try other.logits(of: golden.sample, on: Compute())
-    #expect(relativeDifference(logits.array, try golden.store.floats("logits")) < 1e-4)
-    let (loss, _, gradients) = try other.gradients(
-      of: [golden.sample], trained: .all, on: Compute())
-    #expect(abs(loss - Double(try golden.store.floats("loss")[0])) < 1e-4)
-    let norm = try #require(gradients.first { $0.name == "model.layers.0.input_layernorm.weight" })
-    #expect(
-      relativeDifference(norm.values.array, try golden.store.floats("gradient/" + norm.name))
-        < 1e-3)
   }
 
   @Test("rejects invalid input, and reports why")

@@ -30,8 +30,6 @@ struct ScoreTests {
             CategoryScore(name: "colour", items: 1, correct: 0),
             CategoryScore(name: "counting", items: 2, correct: 2),
           ]))
-    #expect(accuracy(items: 3, correct: 2) == 200.0 / 3)
-    #expect(accuracy(items: 0, correct: 0) == nil)
   }
 
   @Test("is shown in the paper's columns, with a dash for an empty category")
@@ -72,7 +70,7 @@ struct ScoreTests {
     }
     let found = score(answers, to: items, subject: .teacher, set: 0, iteration: 0)
     // Liu et al. 2023 report 90.92 % for this model; found here: 3863 of 4241.
-    let percent = try #require(accuracy(items: found.items, correct: found.correct))
+    let percent = 100 * Double(found.correct) / Double(found.items)
     #expect(found.items == 4241)
     #expect((90.9...91.3).contains(percent))
   }

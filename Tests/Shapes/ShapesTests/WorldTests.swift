@@ -1,5 +1,6 @@
 import Domain
 import Shapes
+import ShapesTraining
 import TestSupport
 import Testing
 

@@ -3,9 +3,7 @@ import Comd
 package import Domain
 import Executors
 import Foundation
-package import Kernels
 import Settings
-package import Transformer
 
 /// Threading and precision options.
 package struct ComputeOptions: ParsableArguments {
@@ -27,34 +25,10 @@ package struct ComputeOptions: ParsableArguments {
 
   package func validate() throws { try require("--threads", threads, in: 1...256) }
 
-  /// For work that cannot be done in int8.
-  package func compute() throws -> Compute {
-    _ = try matmulFormat
-    return try Compute(threads: threads, isPinned: pinsThreads)
-  }
-
-  /// For work that cannot be done in int8.
-  package var matmulFormat: FloatFormat {
-    get throws {
-      switch precision {
-      case .f32: .f32
-      case .bf16: .bf16
-      case .int8, .w8a8:
-        throw ComdError.invalidInput("--precision \(precision.rawValue) is for generation only")
-      }
-    }
-  }
-
   var options: InferenceOptions {
     var options = InferenceOptions(threads: threads, precision: requested.precision)
     options.pinsThreads = pinsThreads
     return options
-  }
-
-  /// Loads a model for a benchmark or a parity check.
-  package func generating(_ model: ModelOptions) throws -> (model: Model, compute: Compute) {
-    let compute = try Compute(threads: threads, isPinned: pinsThreads)
-    return (try Model.load(model.path, for: .generation(precision, on: compute)), compute)
   }
 }
 

@@ -4,12 +4,12 @@ public import ArgumentParser
 struct ShapesCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "shapes",
-    abstract: "Generate or inspect Shapes, the built-in synthetic dataset.",
+    abstract: "Generate Shapes, the built-in synthetic dataset.",
     discussion: """
       Example:
-        comd shapes show --seed 7
+        comd shapes tutorial --out tutorial
       """,
-    subcommands: [ShapesTutorial.self, ShapesSample.self, ShapesShow.self])
+    subcommands: [ShapesTutorial.self, ShapesSample.self])
 }
 
 extension Split: ExpressibleByArgument {}

@@ -73,7 +73,6 @@ public struct DecoderConfig: Hashable, Sendable {
   public var contextLength: Int
   public var normEpsilon: Double
   public var ropeBase: Double
-  public var ropeStyle: RopeStyle
   public var ropeScaling: RopeScaling
   /// Interleaved M-RoPE: how many frequencies of a head encode the time, row and column. Nil:
   /// positions have one axis.
@@ -95,7 +94,7 @@ public struct DecoderConfig: Hashable, Sendable {
   public init(
     architecture: DecoderArchitecture, vocabularySize: Int, hiddenSize: Int,
     intermediateSize: Int, layerCount: Int, headCount: Int, keyValueHeadCount: Int, headSize: Int,
-    contextLength: Int, normEpsilon: Double, ropeBase: Double, ropeStyle: RopeStyle = .halfSplit,
+    contextLength: Int, normEpsilon: Double, ropeBase: Double,
     ropeScaling: RopeScaling = .none, window: SlidingWindow? = nil, queryScalar: Double? = nil,
     queryKeyValueBias: Bool, attentionOutputBias: Bool = false, feedForwardBias: Bool = false,
     tiedEmbedding: Bool, beginToken: Int32? = nil, endTokens: [Int32] = [], padToken: Int32? = nil
@@ -111,7 +110,6 @@ public struct DecoderConfig: Hashable, Sendable {
     self.contextLength = contextLength
     self.normEpsilon = normEpsilon
     self.ropeBase = ropeBase
-    self.ropeStyle = ropeStyle
     self.ropeScaling = ropeScaling
     self.window = window
     self.queryScalar = queryScalar

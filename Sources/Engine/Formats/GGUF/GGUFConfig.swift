@@ -22,8 +22,7 @@ private func noOwnKeys(_ decoder: DecoderConfig) throws(FormatError) -> [String:
 extension GGUFFile {
   /// Reads the decoder's shape from the metadata.
   ///
-  /// `ropeStyle` describes the row order of `tensors`. For `huggingFaceTensors()` it is always
-  /// half-split. Of architectures that share their name in GGUF, the first in the registry is used.
+  /// Of architectures that share their name in GGUF, the first in the registry is used.
   /// - Throws: `FormatError` if the architecture is not supported.
   public func decoderConfig() throws(FormatError) -> DecoderConfig {
     let name = try string("general.architecture")
@@ -65,7 +64,6 @@ extension GGUFFile {
       contextLength: try integer("\(name).context_length", in: sizes),
       normEpsilon: try float("\(name).attention.layer_norm_rms_epsilon", default: nil),
       ropeBase: try float("\(name).rope.freq_base", default: architecture.gguf.ropeBase),
-      ropeStyle: architecture.gguf.ropeStyle,
       ropeScaling: try ropeScaling(name, headSize: headSize),
       queryKeyValueBias: tensors.contains("blk.0.attn_q.bias"),
       attentionOutputBias: tensors.contains("blk.0.attn_output.bias"),

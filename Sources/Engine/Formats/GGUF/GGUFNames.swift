@@ -15,7 +15,7 @@ extension GGUFFile {
       }
       var entry = try tensors.entry(name)
       if config.traits.normsAddOne && name.hasSuffix("norm.weight") { entry.added = 1 }
-      if isQueryOrKey && config.ropeStyle == .interleaved {
+      if isQueryOrKey && config.architecture.gguf.ropeStyle == .interleaved {
         // A bias has one element per row, so a block of several elements cannot be reordered.
         let isWhole = entry.shape.count > 1 || entry.encoding.elementsPerBlock == 1
         guard let rows = entry.shape.first, rows % config.headSize == 0, isWhole else {

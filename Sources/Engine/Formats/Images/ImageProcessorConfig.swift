@@ -5,15 +5,8 @@ extension ImageProcessor {
   /// `preprocessor_config.json`, as `transformers` does.
   ///
   /// Absent keys have the defaults of `transformers`.
-  public init(folder: String) throws(FormatError) {
-    if let found = try Self.find(in: folder) {
-      self = found
-    } else {
-      try self.init(ConfigObject(path: folder + "/preprocessor_config.json"))
-    }
-  }
-
-  /// Nil if the folder has no settings for images: a processor_config.json need not have any.
+  /// - Returns: nil if the folder has no settings for images: a processor_config.json need not
+  ///   have any.
   public static func find(in folder: String) throws(FormatError) -> ImageProcessor? {
     let (combined, own) = (folder + "/processor_config.json", folder + "/preprocessor_config.json")
     if isThere(combined), let inner = try ConfigObject(path: combined).object("image_processor") {

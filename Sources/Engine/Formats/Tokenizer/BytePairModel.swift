@@ -1,3 +1,4 @@
+import HeapModule
 import Locks
 
 /// Byte-pair encoding: merges the neighbouring pair with the lowest rank until no merge applies.
@@ -116,7 +117,7 @@ struct BytePairModel: Sendable {
     // −1 marks the end of the list; a symbol that was merged into its neighbour has id −1.
     var next = symbols.indices.map { $0 + 1 < symbols.count ? $0 + 1 : -1 }
     var previous = symbols.indices.map { $0 - 1 }
-    var candidates = BinaryHeap<Candidate>()
+    var candidates = Heap<Candidate>()
 
     func offer(_ position: Int) {
       guard position >= 0, next[position] >= 0 else { return }
@@ -128,7 +129,7 @@ struct BytePairModel: Sendable {
     }
 
     for position in symbols.indices { offer(position) }
-    while let candidate = candidates.removeFirst() {
+    while let candidate = candidates.popMin() {
       let position = Int(candidate.position)
       let right = next[position]
       guard symbols[position] == candidate.pair.left, right >= 0,
@@ -167,36 +168,6 @@ private final class WordCache: Sendable {
     words.withLock { words in
       if words.count >= Self.wordsMax { words = [:] }
       words[word] = tokens
-    }
-  }
-}
-
-/// A heap that returns its least element first.
-struct BinaryHeap<Element: Comparable> {
-  private var elements: [Element] = []
-
-  mutating func insert(_ element: Element) {
-    elements.append(element)
-    var child = elements.count - 1
-    while child > 0, elements[child] < elements[(child - 1) / 2] {
-      elements.swapAt(child, (child - 1) / 2)
-      child = (child - 1) / 2
-    }
-  }
-
-  mutating func removeFirst() -> Element? {
-    guard let first = elements.first else { return nil }
-    let last = elements.removeLast()
-    if elements.isEmpty { return first }
-    elements[0] = last
-    var parent = 0
-    while true {
-      var least = parent
-      for child in [2 * parent + 1, 2 * parent + 2]
-      where child < elements.count && elements[child] < elements[least] { least = child }
-      if least == parent { return first }
-      elements.swapAt(parent, least)
-      parent = least
     }
   }
 }

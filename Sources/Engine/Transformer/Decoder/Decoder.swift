@@ -40,7 +40,7 @@ struct Decoder {
     config = model.text
     precondition(isPacked || model.isTrainable, "an inference-only model cannot be trained")
     let tensors = model.decoderTensors()
-    weights = isPacked ? tensors.packed(config, model.coded, on: compute) : tensors
+    weights = isPacked ? tensors.packed(model.coded, on: compute) : tensors
     adapters = model.adapterTensors()
     codedEmbedding = model.coded[weights.embeddingName]
     embeddingRows = model.embeddingRows
@@ -135,12 +135,6 @@ struct Decoder {
 
   var columns: Int { config.hiddenSize }
   var epsilon: Float { Float(config.normEpsilon) }
-  var pairing: RotaryPairing {
-    switch config.ropeStyle {
-    case .halfSplit: .halfSplit
-    case .interleaved: .interleaved
-    }
-  }
 }
 
 /// The activations of one layer that are saved for the backward pass; all in the arena.
@@ -212,8 +206,8 @@ extension Decoder {
       apply(.value, of: index, normed, into: value, rows: rows)
       optionalNorm(rawQuery, layer.queryNorm, into: query)
       optionalNorm(rawKey, layer.keyNorm, into: key)
-      rotate(query, positions: pass.positions, rotary, pairing, on: compute)
-      rotate(key, positions: pass.positions, rotary, pairing, on: compute)
+      rotate(query, positions: pass.positions, rotary, .halfSplit, on: compute)
+      rotate(key, positions: pass.positions, rotary, .halfSplit, on: compute)
       attend(attentionValues, query, key, value)
       apply(
         .output, of: index, attentionValues, into: attentionOutput ?? attentionResidual, rows: rows)

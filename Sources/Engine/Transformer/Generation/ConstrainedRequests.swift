@@ -9,7 +9,6 @@ struct ConstrainedRequests {
     var temperature: Double
     /// Excludes the tokens of branches.
     var promptTokens: Int
-    var priority: Int
     /// Makes the request for a branch; its id is assigned later.
     var request: (TokenTree.Branch) -> RunningRequest
     /// The logprobs of each finished branch; an inner nil marks a branch pruned as too unlikely.
@@ -23,13 +22,12 @@ struct ConstrainedRequests {
     fileprivate var reportedTemperature: Double { temperature > 0 ? temperature : 1 }
 
     init(
-      tree: TokenTree, temperature: Double, promptTokens: Int, priority: Int,
+      tree: TokenTree, temperature: Double, promptTokens: Int,
       request: @escaping (TokenTree.Branch) -> RunningRequest
     ) {
       self.tree = tree
       self.temperature = temperature
       self.promptTokens = promptTokens
-      self.priority = priority
       self.request = request
     }
   }
@@ -37,7 +35,7 @@ struct ConstrainedRequests {
   /// What to do after a branch has ended.
   enum Outcome {
     /// Run these further branches; empty while others are still running.
-    case continues([RunningRequest], priority: Int)
+    case continues([RunningRequest])
     case ended(Generator.Ended)
   }
 
@@ -75,7 +73,7 @@ struct ConstrainedRequests {
     entries[id]?.known[branch] = .some(answer.probabilities)
     let further = askFurther(id)
     guard let entry = entries[id] else { return nil }
-    if !entry.asked.isEmpty { return .continues(further, priority: entry.priority) }
+    if !entry.asked.isEmpty { return .continues(further) }
     var whole = GeneratedAnswer(tokens: [], stop: .stopToken, promptTokens: entry.promptTokens)
     let known = entry.tree.branches.indices.map { entry.known[$0] ?? nil }
     whole.probabilities = entry.tree.probabilities(known, temperature: entry.temperature)

@@ -38,7 +38,7 @@ public final class Generator {
   /// The sum over all requests that have ended.
   public private(set) var cost = WorkCost()
 
-  /// The result of a request: an answer, `DeadlinePassed` or `NotFinite`.
+  /// The result of a request: an answer or `NotFinite`.
   public typealias Ended = (id: Int, result: Result<GeneratedAnswer, any Error>, cost: WorkCost)
 
   /// A request waits for a shared prefix that another is computing only if it saves this many
@@ -71,8 +71,6 @@ public final class Generator {
 
   /// Admitted requests whose result `step` has not returned yet.
   public var activeCount: Int { requests.count }
-  /// Whether a request that is admitted now can begin with the next step, memory permitting.
-  public var hasRoom: Bool { requests.count < limits.batchMax }
 
   /// Whether any request has finished prefill.
   public var isDecoding: Bool { requests.contains { !$0.isReading } }
@@ -96,15 +94,9 @@ public final class Generator {
 
   /// Adds a request; it waits for a batch slot and for memory.
   ///
-  /// - Parameters:
-  ///   - id: not negative, and not that of another active request.
-  ///   - priority: requests with a higher one begin first, whenever they arrived.
-  ///   - deadline: when the request is cancelled.
+  /// - Parameter id: not negative, and not that of another active request.
   /// - Throws: `InputError`, and errors from loading an image; the request is then not added.
-  public func admit(
-    _ request: GenerationInput, id: Int, priority: Int = 0,
-    deadline: ContinuousClock.Instant? = nil
-  ) throws {
+  public func admit(_ request: GenerationInput, id: Int) throws {
     precondition(id >= 0 && !isActive(id), "duplicate request \(id)")
     var stopwatch = Stopwatch()
     let prompt = try prompt(of: request.input)
@@ -115,28 +107,26 @@ public final class Generator {
     if cost.images > 0 { cost.towerSeconds = stopwatch.lap() }
     guard prompt.rows > 0 else { throw InputError.empty }
     guard let tree = request.allowed else {
-      var new = RunningRequest(
-        id: id, request, prompt, contextMax: contextMax, deadline: deadline)
+      var new = RunningRequest(id: id, request, prompt, contextMax: contextMax)
       new.cost = cost
       try check(new)
-      add(new, priority: priority)
+      add(new)
       return
     }
     let contextMax = contextMax
     let entry = ConstrainedRequests.Entry(
-      tree: tree, temperature: request.sampling.temperature, promptTokens: prompt.rows,
-      priority: priority
+      tree: tree, temperature: request.sampling.temperature, promptTokens: prompt.rows
     ) { branch in
       var asked = prompt
       for token in branch.prefix { asked.append(token) }
-      return RunningRequest(id: 0, request, asked, contextMax: contextMax, deadline: deadline)
+      return RunningRequest(id: 0, request, asked, contextMax: contextMax)
     }
     if let longest = tree.branches.max(by: { $0.prefix.count < $1.prefix.count }) {
       try check(entry.request(longest))
     }
     for var request in constrained.begin(id, entry) {
       if request.sharesPrompt { request.cost = cost }
-      add(request, priority: priority)
+      add(request)
     }
   }
 
@@ -164,7 +154,7 @@ public final class Generator {
     }
   }
 
-  private func add(_ new: RunningRequest, priority: Int) {
+  private func add(_ new: RunningRequest, priority: Int = 0) {
     requests.append(new)
     scheduler.add(
       new.id, priority: priority, promptRows: new.prompt.rows,
@@ -189,18 +179,11 @@ public final class Generator {
     scheduler.remove(id)
   }
 
-  public func cancelAll() {
-    constrained = ConstrainedRequests()
-    for id in requests.map(\.id) { remove(id) }
-  }
-
   /// Runs one step: decodes a token for every running request and prefills the next prompt chunks.
   ///
-  /// - Parameters:
-  ///   - now: the time with which deadlines are compared.
-  ///   - prefills: false: the step only decodes.
+  /// - Parameter prefills: false: the step only decodes.
   /// - Returns: the requests that ended, in no particular order.
-  public func step(at now: ContinuousClock.Instant = .now, prefills: Bool = true) -> [Ended] {
+  public func step(prefills: Bool = true) -> [Ended] {
     var ended: [Ended] = []
     func end(_ id: Int, _ result: Result<GeneratedAnswer, any Error>) {
       let cost = place(of: id).map { requests[$0].cost } ?? WorkCost()
@@ -209,40 +192,19 @@ public final class Generator {
       guard id < 0 else { return ended.append((id, result, cost)) }
       switch constrained.take(id, result, cost) {
       case nil: break
-      case .continues(let requests, let priority):
+      case .continues(let requests):
         // Ahead of other waiting requests, while the prompt is still cached.
         for request in requests where !handOver(from: id, to: request) {
-          add(request, priority: priority + 1)
+          add(request, priority: 1)
         }
       case .ended(let whole):
         ended.append(whole)
         cancel(whole.id)
       }
     }
-    for late in requests where late.deadline.map({ $0 <= now }) ?? false {
-      end(late.id, .failure(DeadlinePassed(tokens: late.tokens.count)))
-    }
     let parts = scheduler.next(prefills: prefills) { begin($0) }
     for (id, result) in run(parts) { end(id, result) }
     return ended
-  }
-
-  /// Generates outputs for a list of requests, batching as many as the limits allow.
-  /// - Returns: the answers in the order of the requests.
-  /// - Throws: as `admit`, or `NotFinite`, for the first failed request; the others are cancelled.
-  public func run(_ inputs: [GenerationInput]) throws -> [GeneratedAnswer] {
-    precondition(activeCount == 0, "other requests are in flight")
-    defer { cancelAll() }
-    var answers: [GeneratedAnswer?] = Array(repeating: nil, count: inputs.count)
-    var next = 0
-    while next < inputs.count || activeCount > 0 {
-      while next < inputs.count, hasRoom {
-        try admit(inputs[next], id: next)
-        next += 1
-      }
-      for (id, result, _) in step() { answers[id] = try result.get() }
-    }
-    return answers.compactMap { $0 }
   }
 }
 

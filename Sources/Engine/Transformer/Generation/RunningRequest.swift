@@ -6,7 +6,6 @@ import ModelTypes
 struct RunningRequest {
   var id: Int
   let request: GenerationInput
-  let deadline: ContinuousClock.Instant?
   /// Its maximum KV cache length; the last output token is not fed back and takes no position.
   let rowsMax: Int
   var prompt: PreparedPrompt
@@ -29,14 +28,10 @@ struct RunningRequest {
   var sharesPrompt = true
   var cost = WorkCost()
 
-  init(
-    id: Int, _ request: GenerationInput, _ prompt: PreparedPrompt, contextMax: Int,
-    deadline: ContinuousClock.Instant?
-  ) {
+  init(id: Int, _ request: GenerationInput, _ prompt: PreparedPrompt, contextMax: Int) {
     self.id = id
     self.request = request
     self.prompt = prompt
-    self.deadline = deadline
     rowsMax = max(prompt.rows, min(contextMax, prompt.rows + request.maxTokens - 1))
     sampler = Sampler(request.sampling, prompt: request.input.segments)
     schema = request.schema

@@ -10,9 +10,7 @@ struct GGUFModel {
 
   init(_ path: String) throws(FormatError) {
     let file = try GGUFFile(path: path)
-    var text = try file.decoderConfig()
-    // `huggingFaceTensors` permutes the query and key weights into Hugging Face's order.
-    text.ropeStyle = .halfSplit
+    let text = try file.decoderConfig()
     var tensors = try file.huggingFaceTensors()
     let projector = try GGUFProjector.find(beside: file, text)
     if let projector {

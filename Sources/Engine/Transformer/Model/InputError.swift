@@ -12,8 +12,6 @@ public enum InputError: Error, Hashable, Sendable, CustomStringConvertible {
   /// A tiled model needs the image's original size and the number of tiles that it implies; other
   /// models need a single tile.
   case imageTiles(found: Int, expected: Int?)
-  /// The number of image tokens matches neither that of images nor that of patches.
-  case imageTokens(found: Int, images: Int, patches: Int)
   /// A single request needs more KV cache memory than the generator's limit.
   case overMemory(bytes: Int, limit: Int)
   /// A JSON schema's shortest document has more tokens than the request may write.
@@ -40,11 +38,6 @@ public enum InputError: Error, Hashable, Sendable, CustomStringConvertible {
       """
       the image has the wrong tiles (\(found)), expected \
       \(expected.map { "\($0)" } ?? "those for its size"); use the model's own image processor
-      """
-    case .imageTokens(let found, let images, let patches):
-      """
-      found \(found) image tokens for \(images) images; expected one per image, or one for each \
-      of their \(patches) patches
       """
     case .overMemory(let bytes, let limit):
       "the request needs \(bytes) bytes of KV cache, but the limit is \(limit); raise it"

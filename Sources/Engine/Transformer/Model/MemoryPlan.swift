@@ -12,7 +12,6 @@ public struct ModelOutline: Sendable {
   /// The names of the matrices that are kept in W8A8 instead.
   private var w8a8: Set<String> = []
   private var matmulFormat = FloatFormat.f32
-  private var keyValues = FloatFormat.f32
   let layout: ParameterLayout
 
   /// - Parameter precision: the precision of generation.
@@ -22,12 +21,12 @@ public struct ModelOutline: Sendable {
       self.init(try ModelConfig(writingText: path), try ImageProcessor.find(in: path))
       try config.checkWork(of: imageProcessor, model: path)
       for parameter in layout.parameters { keep(parameter, stored: nil, precision) }
-      (matmulFormat, keyValues) = (precision.matmulFormat, precision.matmulFormat)
+      matmulFormat = precision.matmulFormat
       return
     }
     let model = try GGUFModel(path)
     self.init(model.config, model.projector?.imageProcessor)
-    (matmulFormat, keyValues) = (precision.matmulFormat, precision.matmulFormat)
+    matmulFormat = precision.matmulFormat
     let store = model.tensors
     for parameter in layout.parameters where store.contains(parameter.name) {
       keep(parameter, stored: try store.encoding(of: parameter.name).quantization, precision)
@@ -184,7 +183,7 @@ extension ModelOutline {
     return PagePool.pageBytes(
       PageLayout(
         layers: text.layerCount, rows: rows, keyValueHeads: text.keyValueHeadCount,
-        headSize: text.headSize, precision: keyValues))
+        headSize: text.headSize, precision: matmulFormat))
   }
 
   private func weightBytes(on compute: Compute) -> Int {

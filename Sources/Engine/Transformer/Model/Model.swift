@@ -7,8 +7,8 @@ public import ModelTypes
 /// It has a decoder, a vision encoder, or both with a projector between them; `load` returns only
 /// models with a decoder, and `VisionEncoder` runs the others.
 ///
-/// Copies share the vector, so a trainer's steps show in every copy; `copy()` returns a model with
-/// its own vector. Rotary embeddings always rotate halves, as in Hugging Face's files.
+/// Copies share the vector, so a trainer's steps show in every copy. Rotary embeddings always
+/// rotate halves, as in Hugging Face's files.
 public struct Model: Sendable {
   public private(set) var config: ModelConfig
   /// LoRA adapters of the language model; nil for a model without them.
@@ -24,7 +24,7 @@ public struct Model: Sendable {
   public let tokenizer: Tokenizer?
   public var imageProcessor: ImageProcessor?
   /// The sampling settings that came with the model, which are saved with it.
-  public internal(set) var generationConfig = GenerationConfig()
+  public package(set) var generationConfig = GenerationConfig()
   /// The number format of matmuls with the weights, in inference and training.
   public private(set) var matmulFormat = FloatFormat.f32
   /// The number format of keys and values, in attention and in the KV cache.
@@ -91,19 +91,6 @@ public struct Model: Sendable {
     var model = self
     model.config.endGeneration(at: tokens)
     return model
-  }
-
-  /// The same model with its own parameter vector.
-  /// - Precondition: `isTrainable`.
-  public func copy() -> Model {
-    precondition(isTrainable, "an inference-only model cannot be copied")
-    let own = FloatBuffer(zeros: parameters.count)
-    own.copy(from: parameters)
-    var model = Model(
-      config: config, adapters: adapters, parameters: own, tokenizer: tokenizer,
-      imageProcessor: imageProcessor)
-    model.generationConfig = generationConfig
-    return model.with(matmul: matmulFormat)
   }
 
   /// The values of one tensor; nil when the model has none of that name.

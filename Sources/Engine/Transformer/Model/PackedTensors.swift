@@ -12,8 +12,7 @@ extension LinearTensors<FloatBuffer> {
     linear(into: y, x, weight: weight, packed: packed, bias: bias, rows: rows, on: compute)
   }
 
-  /// - Parameter outputs: rows of the weight.
-  fileprivate mutating func pack(outputs: Int, _ packing: Packing) {
+  fileprivate mutating func pack(_ packing: Packing) {
     packed =
       packing.coded[name]
       ?? packLinear(weight, outputs: outputs, in: packing.memory, on: packing.compute)
@@ -30,23 +29,19 @@ private struct Packing {
 
 extension DecoderTensors<FloatBuffer> {
   /// - Parameter coded: weights that the model has packed, by name.
-  func packed(
-    _ config: DecoderConfig, _ coded: [String: PackedMatrix], on compute: Compute
-  ) -> Self {
+  func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
     var tensors = self
     let packing = Packing(coded: coded, compute: compute)
-    let queries = config.headCount * config.headSize
-    let keys = config.keyValueHeadCount * config.headSize
     for index in layers.indices {
-      tensors.layers[index].query.pack(outputs: queries, packing)
-      tensors.layers[index].key.pack(outputs: keys, packing)
-      tensors.layers[index].value.pack(outputs: keys, packing)
-      tensors.layers[index].output.pack(outputs: config.hiddenSize, packing)
-      tensors.layers[index].gate.pack(outputs: config.intermediateSize, packing)
-      tensors.layers[index].up.pack(outputs: config.intermediateSize, packing)
-      tensors.layers[index].down.pack(outputs: config.hiddenSize, packing)
+      tensors.layers[index].query.pack(packing)
+      tensors.layers[index].key.pack(packing)
+      tensors.layers[index].value.pack(packing)
+      tensors.layers[index].output.pack(packing)
+      tensors.layers[index].gate.pack(packing)
+      tensors.layers[index].up.pack(packing)
+      tensors.layers[index].down.pack(packing)
     }
-    tensors.head.pack(outputs: config.vocabularySize, packing)
+    tensors.head.pack(packing)
     return tensors
   }
 }
@@ -55,21 +50,17 @@ extension VisionTensors<FloatBuffer> {
   /// - Parameters:
   ///   - layersUsed: how many layers are packed, from the first.
   ///   - coded: weights that the model has packed, by name.
-  func packed(
-    _ config: VisionConfig, layersUsed: Int, _ coded: [String: PackedMatrix], on compute: Compute
-  ) -> Self {
+  func packed(layersUsed: Int, _ coded: [String: PackedMatrix], on compute: Compute) -> Self {
     var tensors = self
     let packing = Packing(coded: coded, compute: compute)
-    let columns = config.hiddenSize
-    tensors.patches.pack(outputs: columns, packing)
+    tensors.patches.pack(packing)
     for index in layers.indices.prefix(layersUsed) {
-      let parts = layers[index].queryKeyValue.indices
-      for part in parts {
-        tensors.layers[index].queryKeyValue[part].pack(outputs: 3 * columns / parts.count, packing)
+      for part in layers[index].queryKeyValue.indices {
+        tensors.layers[index].queryKeyValue[part].pack(packing)
       }
-      tensors.layers[index].output.pack(outputs: columns, packing)
-      tensors.layers[index].first.pack(outputs: config.intermediateSize, packing)
-      tensors.layers[index].second.pack(outputs: columns, packing)
+      tensors.layers[index].output.pack(packing)
+      tensors.layers[index].first.pack(packing)
+      tensors.layers[index].second.pack(packing)
     }
     return tensors
   }
@@ -77,14 +68,12 @@ extension VisionTensors<FloatBuffer> {
 
 extension ProjectorTensors<FloatBuffer> {
   /// - Parameter coded: weights that the model has packed, by name.
-  func packed(
-    outputs: Int, _ coded: [String: PackedMatrix], on compute: Compute
-  ) -> Self {
+  func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
     var tensors = self
     let packing = Packing(coded: coded, compute: compute)
     for (index, level) in levels.enumerated() where !level.isTransposed {
-      tensors.levels[index].first.pack(outputs: level.hiddenSize, packing)
-      tensors.levels[index].second?.pack(outputs: outputs, packing)
+      tensors.levels[index].first.pack(packing)
+      tensors.levels[index].second?.pack(packing)
     }
     return tensors
   }
@@ -99,7 +88,9 @@ extension ParameterLayout {
 }
 
 extension ParameterLayout.Parameter {
-  var isPositionTable: Bool { name.contains("position_embedding") || name.contains("pos_embed") }
+  package var isPositionTable: Bool {
+    name.contains("position_embedding") || name.contains("pos_embed")
+  }
 
   /// Whether matmuls read this tensor, in which case an inference-only model packs it. Position
   /// embeddings are only added.

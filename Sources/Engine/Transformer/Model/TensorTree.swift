@@ -14,20 +14,9 @@ struct LinearTensors<Tensor> {
   let name: String
   let weight: Tensor
   let bias: Tensor?
+  let outputs: Int
   /// The weight packed for fast matmuls, if it is frozen.
   var packed: PackedMatrix?
-
-  init(name: String, weight: Tensor, bias: Tensor? = nil) {
-    self.name = name
-    self.weight = weight
-    self.bias = bias
-  }
-
-  init(_ name: String, out: Int, in inputs: Int, bias: Bool, _ take: TakeTensor<Tensor>) {
-    self.name = "\(name).weight"
-    weight = take(self.name, [out, inputs])
-    self.bias = bias ? take("\(name).bias", [out]) : nil
-  }
 }
 
 /// A LayerNorm. Both: (hiddenSize).
@@ -107,7 +96,8 @@ struct DecoderTensors<Tensor> {
     }
     norm = take("\(names.decoder)norm.weight", [config.hiddenSize])
     head = LinearTensors(
-      name: headName, weight: config.tiedEmbedding ? embedding : take(headName, table))
+      name: headName, weight: config.tiedEmbedding ? embedding : take(headName, table), bias: nil,
+      outputs: config.vocabularySize)
   }
 }
 
@@ -186,11 +176,16 @@ struct VisionTensors<Tensor> {
 }
 
 extension LinearTensors {
-  /// A convolution whose stride equals its kernel size: weight (out, channels, patch, patch).
+  init(_ name: String, out: Int, in inputs: Int, bias: Bool, _ take: TakeTensor<Tensor>) {
+    self.init(name, shape: [out, inputs], bias: bias, take)
+  }
+
+  /// - Parameter shape: (out, in), or (out, channels, patch, patch) for a convolution whose stride
+  ///   equals its kernel size.
   init(_ name: String, shape: [Int], bias: Bool, _ take: TakeTensor<Tensor>) {
-    self.name = "\(name).weight"
-    weight = take(self.name, shape)
-    self.bias = bias ? take("\(name).bias", [shape[0]]) : nil
+    self.init(
+      name: "\(name).weight", weight: take("\(name).weight", shape),
+      bias: bias ? take("\(name).bias", [shape[0]]) : nil, outputs: shape[0])
   }
 }
 
@@ -216,8 +211,6 @@ struct ProjectorLayers<Tensor> {
   /// The weight of `first` is (in, out).
   let isTransposed: Bool
   var second: LinearTensors<Tensor>?
-  /// Outputs of `first`.
-  let hiddenSize: Int
 
   init(_ config: VisionLanguageConfig, _ layout: ProjectorLayout, _ take: TakeTensor<Tensor>) {
     let (inputs, outputs) = (config.featureSize, config.decoder.hiddenSize)
@@ -228,7 +221,7 @@ struct ProjectorLayers<Tensor> {
       LinearTensors(
         name: layer.weight,
         weight: take(layer.weight, layout.isTransposed ? [inputs, outputs] : [outputs, inputs]),
-        bias: config.projector.hasBias ? take(layer.bias, [outputs]) : nil)
+        bias: config.projector.hasBias ? take(layer.bias, [outputs]) : nil, outputs: outputs)
     }
     norm = layout.norm.map { norm in
       let shape = [norm.isPerPatch ? config.tower.hiddenSize : inputs]
@@ -237,6 +230,6 @@ struct ProjectorLayers<Tensor> {
     }
     first = linear(layout.first, inputs, hidden)
     second = layout.second.map { linear($0, hidden, outputs) }
-    (isTransposed, hiddenSize) = (layout.isTransposed, hidden)
+    isTransposed = layout.isTransposed
   }
 }

@@ -115,15 +115,6 @@ public final class Trainer {
     return .scratch(room)
   }
 
-  /// The summed loss, without a gradient.
-  public func loss(of samples: [TrainingInput]) throws -> LossSum {
-    try forEachPass(samples, passes(samples)) { pass, _ in
-      let (x, rows) = embed(pass)
-      decoder.forward(x, pass.packed.layout, rows)
-      return decoder.loss(x, pass.packed.targets, dx: nil, gradient: nil)
-    }
-  }
-
   /// Logits of every position of a sample, branches after the prefix.
   /// - Returns: (tokens, vocabulary), newly allocated.
   public func logits(of sample: TrainingInput) throws -> FloatBuffer {

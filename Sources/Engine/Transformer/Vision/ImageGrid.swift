@@ -1,4 +1,4 @@
-import Formats
+package import Formats
 
 /// The grid of patches of an image or tile.
 struct PatchGrid: Hashable {
@@ -85,6 +85,11 @@ extension Model {
       layout.append(.newline)
     }
     return (grid, layout)
+  }
+
+  /// For each position that an image takes, whether it holds one of `ImageMarkers`.
+  package func markerMask(of pixels: PixelValues) throws(InputError) -> [Bool] {
+    try arrange(pixels).layout.runs.flatMap { repeatElement($0.isToken, count: $0.rows) }
   }
 }
 

@@ -20,7 +20,7 @@ struct Projector {
     self.vlm = vlm
     inputs = vlm.featureSize
     outputs = vlm.decoder.hiddenSize
-    weights = isPacked ? tensors.packed(outputs: outputs, model.coded, on: compute) : tensors
+    weights = isPacked ? tensors.packed(model.coded, on: compute) : tensors
     switch vlm.projector.kind {
     case .linear: activation = nil
     case .mlp(let chosen): activation = chosen
@@ -67,9 +67,9 @@ struct Projector {
     } else if let norm = layers.norm {
       rmsNorm(into: normed, x, weight: norm.weight, plus: 1, eps: norm.epsilon, on: compute)
     }
-    let hidden = layers.second == nil ? y : arena.floats(rows * layers.hiddenSize)
+    let hidden = layers.second == nil ? y : arena.floats(rows * layers.first.outputs)
     if layers.isTransposed {
-      let shape = MatMulShape(m: rows, n: layers.hiddenSize, k: inputs)
+      let shape = MatMulShape(m: rows, n: layers.first.outputs, k: inputs)
       matmul(into: hidden, normed, layers.first.weight, shape, on: compute)
     } else {
       layers.first.apply(normed, into: hidden, rows: rows, on: compute)
@@ -124,7 +124,7 @@ struct Projector {
     _ layers: ProjectorLayers<FloatBuffer>, _ state: State, dy: FloatBuffer, dx: FloatBuffer?,
     _ gradient: ProjectorLayers<FloatBuffer>
   ) {
-    let (rows, hidden) = (dy.count / outputs, layers.hiddenSize)
+    let (rows, hidden) = (dy.count / outputs, layers.first.outputs)
     var dFirst = dy
     if let second = layers.second, let target = gradient.second, let activation {
       let activated = arena.floats(state.hidden.count)

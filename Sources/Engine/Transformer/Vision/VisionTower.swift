@@ -47,7 +47,7 @@ struct VisionTower {
     (self.config, self.outputs, cached) = (config, outputs, model.cachedTower)
     weights =
       isPacked
-      ? tensors.packed(config, layersUsed: outputs.layers, model.coded, on: compute) : tensors
+      ? tensors.packed(layersUsed: outputs.layers, model.coded, on: compute) : tensors
     shape = AttentionShape(
       heads: config.headCount, keyValueHeads: config.headCount,
       headSize: config.hiddenSize / config.headCount)

@@ -1,5 +1,22 @@
 import Formats
 public import Kernels
+public import Transformer
+
+/// The number of image tokens matches neither that of images nor that of patches.
+public struct ImageTokenMismatch: Error, Hashable, CustomStringConvertible {
+  let found, images, patches: Int
+
+  public init(found: Int, images: Int, patches: Int) {
+    (self.found, self.images, self.patches) = (found, images, patches)
+  }
+
+  public var description: String {
+    """
+    found \(found) image tokens for \(images) images; expected one per image, or one for each of \
+    their \(patches) patches
+    """
+  }
+}
 
 /// For comparisons with other implementations: logits, and gradients by name.
 extension Model {
@@ -9,7 +26,7 @@ extension Model {
   /// - Parameters:
   ///   - mask: for each token, whether the loss counts it; nil: counts all but image tokens.
   ///   - images: in order of appearance.
-  /// - Throws: `InputError`, and errors from loading an image.
+  /// - Throws: `InputError`, `ImageTokenMismatch`, and errors from loading an image.
   public func trainingInput(
     tokens: [Int32], mask: [Bool]? = nil, images: [ModelImage] = []
   ) throws -> TrainingInput {
@@ -21,10 +38,10 @@ extension Model {
         prefix: zip(tokens, mask).map { TrainingSegment(.token($0), trained: $1) })
     }
     guard vlm != nil else { throw InputError.cannotSee }
-    let layouts = try images.map { try arrange($0.load()).layout }
-    let patches = layouts.reduce(0) { $0 + $1.rows - $1.runs.count(where: \.isToken) }
+    let markers = try images.map { try markerMask(of: $0.load()) }
+    let patches = markers.joined().count { !$0 }
     guard found == images.count || found == patches else {
-      throw InputError.imageTokens(found: found, images: images.count, patches: patches)
+      throw ImageTokenMismatch(found: found, images: images.count, patches: patches)
     }
     var segments: [TrainingSegment] = []
     var image = 0
@@ -37,9 +54,9 @@ extension Model {
       } else {
         if found == patches {
           // The special tokens around an image count among its tokens.
-          let before = layouts[image].runs.prefix(while: \.isToken).count
+          let before = markers[image].prefix { $0 }.count
           segments.removeLast(min(before, segments.count))
-          skipped = layouts[image].rows - before - 1
+          skipped = markers[image].count - before - 1
         }
         segments.append(TrainingSegment(.image(image), trained: false))
         image += 1

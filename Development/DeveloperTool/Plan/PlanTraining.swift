@@ -1,6 +1,6 @@
 import ArgumentParser
 import Comd
-import CoordinatorCore
+import CommandLineTool
 import ExchangePlan
 import ModelTypes
 import Transformer
@@ -15,8 +15,8 @@ struct PlanTraining: ParsableCommand {
       over all workers. For activations and other memory, see `comd model info --train`.
 
       Example:
-        comd plan --parameters 6738415616 --workers 1,2,4,8,16 --gigabits 10
-        comd plan --model models/llava-7b --workers 8 --optimizer-replicas 3
+        comd-dev plan --parameters 6738415616 --workers 1,2,4,8,16 --gigabits 10
+        comd-dev plan --model models/llava-7b --workers 8 --optimizer-replicas 3
       """)
 
   @Option(help: "The number of trainable parameters.")

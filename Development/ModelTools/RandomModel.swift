@@ -1,7 +1,8 @@
-import ModelTypes
 public import Formats
 import Foundation
 import Kernels
+import ModelTypes
+public import Transformer
 
 /// How the parameters of a new model are initialised.
 ///
@@ -57,7 +58,7 @@ extension Model {
 }
 
 /// Fills in normal values by the transform of Box & Muller, in f64.
-func fillNormal(_ values: FloatBuffer, deviation: Double, seed: UInt64) {
+private func fillNormal(_ values: FloatBuffer, deviation: Double, seed: UInt64) {
   var stream = SeededRandom(seed: seed)
   for index in stride(from: 0, to: values.count, by: 2) {
     let radius = deviation * (-2 * log(1 - stream.unit())).squareRoot()
