@@ -18,7 +18,6 @@ ENVIRONMENT = {
     "COMD_MATMUL": "The matmul backend: native (the default) or openblas. "
     "On CPUs for which comd has no SIMD kernels, openblas is the default if it is "
     "installed.",
-    "NO_COLOR": "If set and not empty, disables colored output.",
 }
 FILES = {
     "/etc/comd/NAME.access": "The access file of the service comd-worker@NAME.",

@@ -151,5 +151,12 @@ func mapping(_ members: Members) -> String {
 private func quoted(_ text: String) -> String {
   let encoder = JSONEncoder()
   encoder.outputFormatting = .withoutEscapingSlashes
-  return (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\""
+  let json = (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\""
+  // JSON has these as they are, but YAML forbids them or takes them for line breaks.
+  return json.unicodeScalars.map { scalar in
+    switch scalar.value {
+    case 0x7F...0x9F, 0x2028, 0x2029, 0xFFFE, 0xFFFF: String(format: "\\u%04X", scalar.value)
+    default: String(scalar)
+    }
+  }.joined()
 }

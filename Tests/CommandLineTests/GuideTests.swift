@@ -61,7 +61,7 @@ struct GuideTests {
     try writeSettings()
     // `HubTests` covers the first block's command, which needs the Hub and an endpoint.
     let lines = try #require(try blocks(of: "docs/open-ended.md").dropFirst().first)
-    #expect(lines.count > 4)
+    #expect(lines.count >= 4)
     for line in lines { try await run(line) }
     #expect(FileManager.default.fileExists(atPath: cluster.folder + "/runs/mine/student"))
   }

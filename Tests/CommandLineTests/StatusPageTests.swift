@@ -54,7 +54,7 @@ struct StatusPageTests {
 
   @Test("replaces the previous one, line by line")
   func frame() {
-    let terminal = Terminal(movesCursor: true, showsColor: false, columns: 30, rows: 10)
+    let terminal = Terminal(movesCursor: true, columns: 30, rows: 10)
     var frame = LiveFrame()
     #expect(frame.text(["one", "two"], on: terminal) == "\rone\u{1b}[K\ntwo\u{1b}[K\n\u{1b}[J")
     let long = String(repeating: "x", count: 50)

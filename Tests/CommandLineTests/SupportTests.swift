@@ -48,9 +48,8 @@ struct SupportTests {
     #expect(Comd.short(0.1234) == "0.123")
   }
 
-  @Test("NO_COLOR and a dumb terminal are honored")
+  @Test("a dumb terminal and COLUMNS are honored")
   func terminal() {
-    #expect(!Terminal.current(environment: ["NO_COLOR": "1"]).showsColor)
     #expect(!Terminal.current(environment: ["TERM": "dumb"]).movesCursor)
     #expect(Terminal.current(environment: ["COLUMNS": "60"]).columns == 60)
   }

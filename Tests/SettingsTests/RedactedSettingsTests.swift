@@ -17,7 +17,7 @@ struct RedactedSettingsTests {
                  max_concurrency: 7, extra_body: { top_k: 3, deep: { flag: true } },
                  price: { input: 1.5, output: 2 } }
       student: { path: "s #1", chat_template: chatml, precision: bf16 }
-      judge: { path: j }
+      judge: { path: "j\\u007F\\u0085\\u2028 \\uFFFE" }
     data: { instructions: i.json, images: p, conversations: c.json, max_instructions: 5,
             max_captions: 6, instructions_per_image: 4, max_invalid_fraction: 0.5,
             encoding: latin-1, image_roots: [/a, "/b, c"] }

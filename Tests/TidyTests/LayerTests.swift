@@ -19,7 +19,7 @@ struct LayerTests {
         .flatMap { height, names in names.map { (String($0), height) } })
     var folders = [
       "Settings": "Settings", "Shapes": "Shapes", "RecipeFiles": "RecipeFiles",
-      "CommandLineTool": "CommandLine",
+      "Comd": "Comd", "CommandLineTool": "CommandLine",
     ]
     for folder in try Self.contents("Sources") {
       for module in try Self.contents("Sources/\(folder)") { folders[module] = folder }

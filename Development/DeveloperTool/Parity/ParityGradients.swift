@@ -48,7 +48,7 @@ struct ParityGradients: ParsableCommand {
   var mask: NumberList?
   @Option(help: "An image, JPEG or PNG.")
   var image: String?
-  @Option(help: "The chat template (default: the model's own).")
+  @Option(name: .customLong("chat-template"), help: "The chat template (default: the model's own).")
   var conversation: String?
   @Option(help: "Which parts get a gradient.")
   var train = Trained.all
@@ -58,7 +58,7 @@ struct ParityGradients: ParsableCommand {
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
-    try requireNew("--out", file: out)
+    try validating { try requireNew("--out", file: out) }
     if (conversations == nil) == (tokens == nil) {
       throw ValidationError("Give either --conversations or --tokens with --mask.")
     }

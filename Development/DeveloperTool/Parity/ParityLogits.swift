@@ -30,7 +30,7 @@ struct ParityLogits: ParsableCommand {
 
   func validate() throws {
     if let image { try requireFile("--image", image) }
-    try requireNew("--out", file: out)
+    try validating { try requireNew("--out", file: out) }
   }
 
   func run() throws {

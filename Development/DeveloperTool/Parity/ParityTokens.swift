@@ -51,7 +51,7 @@ struct ParityImage: ParsableCommand {
 
   func validate() throws {
     try requireFile("--image", image)
-    try requireNew("--out", file: out)
+    try validating { try requireNew("--out", file: out) }
   }
 
   func run() throws {

@@ -71,6 +71,9 @@ actor FallbackTeacher {
           + "validation images; it needs \(ConfidenceRecord.imagesNeeded(for: agreement)). Lower "
           + "--agreement, or train with a larger `data.validation_size`")
     }
+    guard !fallback.answersFile.hasSuffix(".ledger") else {
+      throw ComdError.invalidInput("--teacher-answers: `.ledger` is for their ledger; use `.jsonl`")
+    }
     kept = try TeacherAnswers(fallback.answersFile, reporter)
     let ledger = try Ledger(beside: fallback.answersFile)
     reporter.info(
@@ -88,7 +91,9 @@ actor FallbackTeacher {
         (identity, prompt) = try (Digest(ofModelAt: path), task.prompt(forModel: path, precision))
         backend = try LocalBackend(loading: path, precision, on: compute)
       }
-      let recorded = LedgerBackend(backend, as: .teacher, ledger: ledger)
+      let recorded = LedgerBackend(
+        backend, as: .teacher, ledger: ledger, keeps: { task.answer(in: $0) != nil },
+        onFailure: { reporter.warning("going on without the teacher's ledger: \($0)") })
       let model = TaskModel(
         task, prompt, identity: identity, on: recorded, calibrates: card.teacherCalibration,
         reporter)

@@ -119,7 +119,8 @@ package struct PredictionPlan: Sendable {
     case (.endpoint(let endpoint), _):
       let client = try endpoint.client()
       let ledger = try Ledger(beside: teacherAnswersFile(beside: out))
-      let backend = LedgerBackend(client, as: .teacher, ledger: ledger)
+      let backend = LedgerBackend(
+        client, as: .teacher, ledger: ledger, keeps: { [task] in task.answer(in: $0) != nil })
       try await race(
         { try await folder.run(predictor(on: backend)) }, { try await client.watch(reporter) })
       await backend.reportCost(at: endpoint.price, reporter)

@@ -104,11 +104,16 @@ public struct Run: Sendable {
   ///   - workers: each holds its own copy of the models. The student does not depend on their
   ///     number.
   ///   - threads: for all workers together.
-  /// - Throws: `stopped` if the task is cancelled.
+  /// - Throws: `stopped` if the task is cancelled. `invalidInput` if the settings have both an API
+  ///   key and an `engine`, whose commands would inherit it from this process.
   public func start(workers: Int = 1, threads: Int = availableProcessors()) async throws(ComdError)
     -> Result
   {
     guard (1...256).contains(workers) else { throw .invalidInput("a run has 1 to 256 workers") }
+    guard settings.engine == nil || settings.keyVariables.isEmpty else {
+      throw .invalidInput(
+        "the commands of `engine` would inherit this process's API keys: use `comd run`")
+    }
     do {
       return try await start(.tasks(workers), threads: min(max(1, threads / workers), 256))
     } catch {
@@ -186,7 +191,7 @@ extension RunOptions {
     let settings = try settings(in: folder, saved: saved, reporter)
     let config = "# Written by comd from the options of this run.\n" + settings.redacted
     // A config file has no key for the resolution of a student without a task: it names the result.
-    let isShrunkHere = pixels != nil && settings.task == nil && !exists
+    let isShrunkHere = pixels != nil && settings.task == nil
     // Options have the bounds of their keys, and their files have to exist.
     let written = try ClusterSettings.parse(
       config, file: path, inputs: isShrunkHere ? .unchecked : .mustExist)
@@ -199,7 +204,7 @@ extension RunOptions {
       _ = try ModelConfig(folder: ModelSource.path(of: model, weights: false, reporter))
     }
     var shrunk: Model?
-    if isShrunkHere, let pixels, let student {
+    if isShrunkHere, !exists, let pixels, let student {
       try requireNew("--resolution", folder: settings.models.student.path, isModelFile)
       shrunk = try shrunkModel(student, resolution: pixels, reporter)
     }

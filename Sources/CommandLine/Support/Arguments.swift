@@ -86,6 +86,11 @@ package func requireFile(_ option: String, _ path: String) throws {
   }
 }
 
+/// Runs a check of the library in `validate()`, where only a `ValidationError` is a usage error.
+package func validating(_ check: () throws -> Void) throws {
+  do { try check() } catch let error as ComdError { throw ValidationError("\(error).") }
+}
+
 /// Checks that an option is an existing file or folder, or a well-formed Hub ID.
 package func requireModel(_ option: String, _ model: String) throws {
   if hubName(model) == nil { try requireFile(option, model) }

@@ -5,12 +5,11 @@ import Foundation
 struct Terminal: Sendable {
   /// Whether standard error is a terminal that supports cursor movement.
   var movesCursor: Bool
-  var showsColor: Bool
   /// Columns and rows of standard error.
   var columns: Int
   var rows: Int
 
-  /// The terminal of this process. Honors a non-empty `NO_COLOR` and `TERM=dumb`. With JSON logs,
+  /// The terminal of this process. Honors `TERM=dumb`. With JSON logs,
   /// the output is never treated as a terminal.
   static func current(
     environment: [String: String] = ProcessInfo.processInfo.environment
@@ -18,7 +17,6 @@ struct Terminal: Sendable {
     let isTerminal = isatty(FileHandle.standardError.fileDescriptor) == 1
     let movesCursor =
       isTerminal && environment["TERM"] != "dumb" && environment["COMD_LOG_FORMAT"] != "json"
-    let noColor = environment["NO_COLOR"].map { !$0.isEmpty } ?? false
     var size = winsize()
     let isKnown =
       unsafe ioctl(FileHandle.standardError.fileDescriptor, UInt(TIOCGWINSZ), &size) == 0
@@ -27,7 +25,7 @@ struct Terminal: Sendable {
         ?? (isKnown && measured > 0 ? Int(measured) : otherwise)
     }
     return Terminal(
-      movesCursor: movesCursor, showsColor: movesCursor && !noColor,
+      movesCursor: movesCursor,
       columns: known("COLUMNS", size.ws_col, otherwise: 100),
       rows: known("LINES", size.ws_row, otherwise: 40))
   }

@@ -3,7 +3,7 @@ public import Domain
 import Foundation
 import Locks
 
-/// Keeps answers and what they cost, so that no request is paid for twice.
+/// Keeps answers and what they cost, so that an answer that has arrived is not paid for again.
 ///
 /// The key of an answer is its *address*, `Digest(of: request)`: the SHA-256 of the model's
 /// identity, the prompt, the contents of its images, the sampling parameters, the seed and the

@@ -80,6 +80,32 @@ struct LedgerTests {
     #expect(charged == 14)
   }
 
+  @Test("keeps only the cost of a result that is not worth reusing")
+  func invalid() async throws {
+    let ledger = try backend().ledger
+    let backend = LedgerBackend(teacher, as: .teacher, ledger: ledger, keeps: { $0.text != "1" })
+    var texts: [String] = []
+    for _ in 0..<3 {
+      let reply = try await backend.answer(request(), images: [])
+      if case .success(let result) = reply.outcome { texts.append(result.text) }
+    }
+    #expect(texts == ["1", "2", "2"])
+    #expect(try ledger.totals()[.teacher]?.usage.requests == 2)
+  }
+
+  @Test("fails a request if it cannot be written, or else is given up with one notice")
+  func unwritable() async throws {
+    let strict = try backend()
+    try Database(strict.ledger.path).execute("DROP TABLE charges")
+    await #expect(throws: StoreError.self) { try await strict.answer(request(), images: []) }
+    let notices = Mutex(0)
+    let lenient = LedgerBackend(
+      teacher, as: .teacher, ledger: strict.ledger, onFailure: { _ in notices.withLock { $0 += 1 } }
+    )
+    for _ in 0..<2 { _ = try await lenient.answer(request(), images: []) }
+    #expect(notices.withLock { $0 } == 1)
+  }
+
   @Test("has each answer on disk when it is returned, also with two writers")
   func shared() async throws {
     let (writers, reader) = (try [backend(), backend()], try backend().ledger)

@@ -29,7 +29,7 @@ struct Report: ParsableCommand {
       throw ValidationError("--html shows one run; --compare prints text, or JSON with --json.")
     }
     guard let html, !isReportPage(html) else { return }
-    try requireNew("--html", file: html)
+    try validating { try requireNew("--html", file: html) }
   }
 
   func run() throws {

@@ -52,7 +52,7 @@ struct Assemble: ParsableCommand {
   func validate() throws {
     try requireModel("--language", language)
     try requireModel("--vision", vision)
-    try requireNew("--out", folder: out, isModelFile)
+    try validating { try requireNew("--out", folder: out, isModelFile) }
     if let layers { try require("--layers", layers, in: 1...10_000) }
     if let imageSize { try require("--image-size", imageSize, in: 1...4_096) }
   }

@@ -57,7 +57,9 @@ struct Convert: ParsableCommand {
       throw ValidationError("--to peft and --base must be given together.")
     }
     if let base { try requireModel("--base", base) }
-    try requireNew("--out", folder: out) { to == .gguf ? $0.hasSuffix(".gguf") : isModelFile($0) }
+    try validating {
+      try requireNew("--out", folder: out) { to == .gguf ? $0.hasSuffix(".gguf") : isModelFile($0) }
+    }
     if let imageSide { try require("--image-side", imageSide, in: 1...16_384) }
   }
 

@@ -44,7 +44,9 @@ struct Export: ParsableCommand {
     var stepsTotal: Int
   }
 
-  func validate() throws { try requireNew("--out", folder: out, isModelFile) }
+  func validate() throws {
+    try validating { try requireNew("--out", folder: out, isModelFile) }
+  }
 
   func run() throws {
     let view = try RunStore(reading: dir)

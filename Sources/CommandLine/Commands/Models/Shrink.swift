@@ -29,7 +29,7 @@ struct Shrink: ParsableCommand {
 
   func validate() throws {
     try requireModel("model", model)
-    try requireNew("--out", folder: out) { isModelFile($0) }
+    try validating { try requireNew("--out", folder: out) { isModelFile($0) } }
   }
 
   func run() throws {

@@ -43,11 +43,18 @@ func serveStandardStreams(_ predictor: Predictor) async throws {
     for try await request in requests {
       group.addTask {
         defer { room.signal() }
-        let result =
-          switch request.image {
-          case .file(let path): try await predictor.predict(file: path)
-          case .bytes(let bytes): try await predictor.predict(InputImage(bytes, name: "the image"))
-          }
+        let result: Result<Prediction, ComdError>
+        do {
+          result =
+            switch request.image {
+            case .file(let path): try await predictor.predict(file: path)
+            case .bytes(let data): try await predictor.predict(InputImage(data, name: "the image"))
+            }
+        } catch {
+          // The group does not end while the loop waits for input.
+          inbox.finish(throwing: error)
+          throw error
+        }
         switch result {
         case .success(let prediction): reply(prediction.json(image: request.id, predictor.task))
         case .failure(let error):

@@ -36,7 +36,7 @@ struct ShapesSample: ParsableCommand {
     try require("--questions", questions, in: 1...40)
     try require("--captions", captions, in: 0...99_999)
     try require("--evaluation", evaluationPerKind, in: 0...1_000)
-    try requireNew("--out", folder: out) { WorldFile.all.contains($0) }
+    try validating { try requireNew("--out", folder: out) { WorldFile.all.contains($0) } }
   }
 
   func run() throws {

@@ -17,7 +17,9 @@ struct ShapesTutorial: ParsableCommand {
   @Option(help: ArgumentHelp("The output folder.", valueName: "folder"), completion: .directory)
   var out: String
 
-  func validate() throws { try requireNew("--out", folder: out, Tutorial.entries.contains) }
+  func validate() throws {
+    try validating { try requireNew("--out", folder: out, Tutorial.entries.contains) }
+  }
 
   func run() throws {
     try Tutorial.write(to: out)
