@@ -65,7 +65,9 @@ class Student:
 
     def __init__(self, arguments: list[str]) -> None:
         self._arguments, self._folder = arguments, os.getcwd()
-        self._lock = threading.Lock()
+        # By process: a lock that another thread held during a fork is never released.
+        self._locks: dict[int, threading.RLock] = {}
+        self._caller = 0  # the process that is in a call
         self._server = Server(arguments, self._folder)
         self.prompt: str = self._server.task["prompt"]
         self.choices: list[str] | None = self._server.task["choices"]
@@ -93,10 +95,16 @@ class Student:
         is_single = is_image(images)
         if getattr(images, "ndim", 0) > 1:
             raise TypeError("an array is not an image: convert it with PIL.Image.fromarray")
-        with self._lock:
+        with self._locks.setdefault(os.getpid(), threading.RLock()):
+            if self._caller == os.getpid():
+                raise RuntimeError("the iterable of images calls the same student: pass a list")
             if not self._server.is_usable():
                 self._server = Server(self._arguments, self._folder)
-            predictions = self._server.predict([images] if is_single else images)
+            try:
+                self._caller = os.getpid()
+                predictions = self._server.predict([images] if is_single else images)
+            finally:
+                self._caller = 0
         return predictions[0] if is_single else predictions
 
     def close(self) -> None:
@@ -122,6 +130,7 @@ class Server:
             arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder, is_detached=True
         )
         self.owner, self.next_id = os.getpid(), 0
+        self.unread = 0  # replies, also those of calls that have raised an error
         self.errors: collections.deque[str] = collections.deque(maxlen=20)
         self.log = threading.Thread(target=relay_log, args=(self.process, self.errors), daemon=True)
         self.log.start()
@@ -140,6 +149,7 @@ class Server:
         def receive() -> None:
             with self.closing_on_error():
                 reply = self.receive()
+                self.unread -= 1
             # Earlier ones are left over from a call that has raised an error.
             if (index := int(reply["image"]) - first) >= 0:
                 if "error" in reply:
@@ -148,11 +158,13 @@ class Server:
                 replies[index] = reply
 
         for index, image in enumerate(images):
-            header, content = request(image)
+            try:
+                header, content = request(image)
+            except (OSError, ValueError) as error:
+                raise ImageError(f"image {index}: {error}", index) from error
             names.append(os.fspath(image) if "path" in header else str(index))
-            self.send({"id": str(self.next_id)} | header, content)
-            self.next_id += 1
-            while len(names) - len(replies) >= WINDOW:
+            self.send(header, content)
+            while self.unread >= WINDOW:
                 receive()
         while len(replies) < len(names):
             receive()
@@ -161,6 +173,9 @@ class Server:
     def send(self, header: dict[str, Any], content: bytes | memoryview) -> None:
         pipe = cast(IO[bytes], self.process.stdin)
         with self.closing_on_error():
+            header = {"id": str(self.next_id)} | header
+            self.next_id += 1
+            self.unread += 1
             try:
                 pipe.write(json.dumps(header).encode() + b"\n")
                 pipe.write(content)
@@ -235,8 +250,10 @@ def encoded(image: Image) -> memoryview:
     if image.mode in ("I", "F"):
         raise ValueError(f"the range of an image of mode {image.mode} is unknown: convert it to L")
     file = io.BytesIO()
-    if image.mode in ("CMYK", "YCbCr", "HSV", "RGBX"):
+    if image.mode in ("CMYK", "YCbCr", "HSV", "RGBX", "LAB"):
         image = image.convert("RGB")
+    elif image.mode in ("PA", "La", "RGBa"):
+        image = image.convert("LA" if image.mode == "La" else "RGBA")
     if image.mode == "RGB" and "transparency" not in image.info:
         image.save(file, "BMP")  # the fastest to write and to read
     else:

@@ -75,6 +75,17 @@ class StudentTests(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "got int"):
             self.student([1])
 
+    def test_many_failed_calls_do_not_fill_the_pipes(self):
+        for _ in range(100):
+            with self.assertRaises(TypeError):
+                self.student([*self.paths[:20], 1])
+        self.assertLessEqual(self.student._server.unread, comd._student.WINDOW)
+        self.assert_same(self.student(self.paths[5:8]), self.expected[5:8])
+
+    def test_a_call_from_within_a_call_is_refused(self):
+        with self.assertRaisesRegex(RuntimeError, "pass a list"):
+            self.student(path for path in self.paths if self.student(path))
+
     def test_threads_get_their_own_answers(self):
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             self.assert_same(list(pool.map(self.student, self.paths)), self.expected)
