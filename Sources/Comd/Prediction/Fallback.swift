@@ -45,7 +45,7 @@ actor FallbackTeacher {
     var client: ChatClient?
   }
 
-  /// Images whose confidence, before calibration, is below this go to the teacher.
+  /// Images whose confidence, before Platt scaling, is below this go to the teacher.
   nonisolated let threshold: Double
   private let connect: () throws -> Connection
   private var connection: Connection?

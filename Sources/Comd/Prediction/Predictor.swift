@@ -25,7 +25,7 @@ public struct Prediction: Hashable, Sendable {
   public var confidence: Double?
   /// `student` for a student that answers its own task; otherwise `teacher`.
   public var source: Source
-  /// Of each choice, before the confidence is calibrated; empty if they are unknown.
+  /// Of each choice, before Platt scaling; empty if they are unknown.
   public var probabilities: [String: Double]
   /// Whether the answer reached the token limit.
   public var isTruncated: Bool
@@ -62,7 +62,7 @@ package final class Predictor: Sendable {
   let fallback: FallbackTeacher?
   let reporter: Reporter
   /// Both are nil unless the model is a student.
-  private let calibration: ConfidenceCalibration?
+  private let scaling: PlattScaling?
   private let drift: Mutex<ConfidenceDrift?>
 
   package var task: ImageTask { model.task }
@@ -70,7 +70,7 @@ package final class Predictor: Sendable {
 
   init(_ model: TaskModel, card: TaskCard?, fallback: FallbackTeacher?, _ reporter: Reporter) {
     (self.model, self.fallback, self.reporter) = (model, fallback, reporter)
-    calibration = card.map { ConfidenceCalibration($0.validation) }
+    scaling = card.map { PlattScaling($0.validation) }
     drift = Mutex(card.map { ConfidenceDrift(expecting: $0.validation) })
   }
 
@@ -98,7 +98,7 @@ package final class Predictor: Sendable {
 
   private func prediction(for image: InputImage) async throws -> Prediction {
     let (answer, reply) = try await model.answer(image)
-    guard let confidence = calibration?(answer.confidence ?? 0) else {
+    guard let confidence = scaling?(answer.confidence ?? 0) else {
       var prediction = Prediction(answer, reply, from: .teacher, to: task)
       prediction.confidence = task.zeroShotConfidence(of: answer)
       return prediction
@@ -126,16 +126,16 @@ struct ConfidenceDrift {
   private static let span = (most: 200, fewest: 30)
   private static let dropMax = 0.15
 
-  /// The mean calibrated confidence on the validation set; nil once there has been a warning.
+  /// The mean scaled confidence on the validation set; nil once there has been a warning.
   private var expected: Double?
   private var recent: [Double] = []
 
   init(expecting record: ConfidenceRecord) {
-    let (calibration, all) = (ConfidenceCalibration(record), record.agreed + record.disagreed)
-    expected = all.isEmpty ? nil : all.reduce(0) { $0 + calibration($1) } / Double(all.count)
+    let (scaling, all) = (PlattScaling(record), record.agreed + record.disagreed)
+    expected = all.isEmpty ? nil : all.reduce(0) { $0 + scaling($1) } / Double(all.count)
   }
 
-  /// - Returns: a warning, if this calibrated confidence has led to one.
+  /// - Returns: a warning, if this scaled confidence has led to one.
   mutating func add(_ confidence: Double) -> String? {
     recent.append(confidence)
     return recent.count == Self.span.most ? check() : nil

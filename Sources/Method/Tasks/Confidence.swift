@@ -49,7 +49,7 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
 ///
 /// - Source: logistic regression on the logit, Platt 1999. A weak prior toward the identity keeps
 ///   it finite for a validation set without disagreements.
-public struct ConfidenceCalibration: Hashable, Sendable {
+public struct PlattScaling: Hashable, Sendable {
   private var slope = 1.0
   private var offset = 0.0
 

@@ -58,7 +58,7 @@ public struct Verdict: Codable, Equatable, Sendable {
     public var digest: Digest
     public var teacher: String
     public var student: String
-    /// The student's own, not calibrated.
+    /// The student's own, before Platt scaling.
     public var confidence: Double
     public var label: String?
   }

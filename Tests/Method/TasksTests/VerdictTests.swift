@@ -204,10 +204,10 @@ struct ConfidenceTests {
     func repeated(_ high: Int, _ low: Int) -> [Double] {
       Array(repeating: 0.999, count: high) + Array(repeating: 0.9, count: low)
     }
-    let calibrated = ConfidenceCalibration(
+    let calibrated = PlattScaling(
       ConfidenceRecord(agreed: repeated(160, 60), disagreed: repeated(40, 140)))
     #expect(abs(calibrated(0.999) - 0.8) < 0.01 && abs(calibrated(0.9) - 0.3) < 0.01)
-    let certain = ConfidenceCalibration(ConfidenceRecord(agreed: [0, 1, 1], disagreed: []))
+    let certain = PlattScaling(ConfidenceRecord(agreed: [0, 1, 1], disagreed: []))
     #expect((0...1).contains(certain(0)) && certain(0) <= certain(1))
   }
 }
