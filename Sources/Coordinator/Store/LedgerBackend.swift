@@ -25,7 +25,8 @@ public actor LedgerBackend: Backend {
   /// - Parameters:
   ///   - role: to whose total the costs are added.
   ///   - keeps: whether a result is worth reusing. Of another, only the cost is stored.
-  ///   - onFailure: if given, it gets the ledger's first error, and requests go on without a ledger.
+  ///   - onFailure: if given, it gets the ledger's first error, and requests go on without a
+  ///     ledger.
   public init(
     _ backend: any Backend, as role: ModelRole, ledger: Ledger,
     keeps: @escaping @Sendable (GenerationResult) -> Bool = { _ in true },
