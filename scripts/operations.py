@@ -171,10 +171,11 @@ def partitioned(site):
 def revoked(site):
     """A key is revoked while the coordinator is down."""
     site.comd_call("revoke", "w2", "--keys", str(site.folder / "keys"))
-    site.worker(1, "w1")
     coordinator = site.coordinator()
     site.refused(site.worker(2, "w2"))
     site.wait_for_log("coordinator", "w2 was refused: its key is revoked")
+    # Only now: a refused worker retries for longer than this run may take.
+    site.worker(1, "w1")
     return coordinator
 
 
