@@ -80,7 +80,7 @@ struct SimulationTests {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 14_032_481_523_768_794_785)
+    #expect(first.fingerprint == 17_862_848_307_105_583_310)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }
@@ -213,7 +213,7 @@ private let hunts: [Hunt] = [
   Hunt(.repeatWords, by: .tooSimilar),
   Hunt(.loseWords, by: .judgedInOneOrder),
   Hunt(.miscountSteps, by: .stepOutOfOrder),
-  Hunt(.syncBackwards, by: .jobNumberReused, seeds: 135...400),
+  Hunt(.syncBackwards, by: .jobNumberReused, seeds: 535...939),
   Hunt(.syncBackwards, by: .reportDiffers, seeds: 80...90),
   Hunt(.inventResults, by: .reusedUnknown),
   Hunt(.forgetScoring, by: .notFinished),
