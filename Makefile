@@ -14,7 +14,7 @@ RUFF := $(VENV)-lint/bin/ruff
 TEST_PYTHON = $$(test -e $(VENV)-test/ready && echo $(VENV)-test/bin/python || echo python3)
 # A package of its own. With the same flags and build folder, it reuses the compiled library.
 BUILD_EXAMPLE := swift build $(RELEASE) --package-path Examples/predict --scratch-path .build
-TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts" \
+TEST_PACKAGE = COMD_EXAMPLE="$(abspath $(dir $(COMD)))/predict" PATH="$(abspath $(dir $(COMD))):$$PATH" PYTHONPATH="$(CURDIR)/python:$(CURDIR)/scripts:$(CURDIR)/Benchmarks/experiments" \
 	$(TEST_PYTHON) -m unittest discover -v -s python/tests
 
 .PHONY: help packages build dev test test-python demo docs check lint format sanitize fuzz simulate damage hostile chaos \
@@ -44,7 +44,7 @@ test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONL
 	$(if $(ONLY),,$(BUILD_EXAMPLE))
 	$(if $(ONLY),,$(TEST_PACKAGE))
 
-test-tools: $(VENV)-test/ready ## install datasets and TensorBoard for `make test`
+test-tools: $(VENV)-test/ready ## install datasets, ONNX Runtime and TensorBoard for `make test`
 
 test-package: build ## test the Python module, the Swift example, README's quick start and the tutorial
 	$(BUILD_EXAMPLE)

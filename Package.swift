@@ -121,6 +121,7 @@ let package = Package(
         "ChatTemplates", "Distillation", "Domain", "Evaluation", "Formats", "JSON", "ModelTypes",
         "Schemas",
       ], settings: strict + optimized),
+    module("Method", "Probing", ["Kernels"], settings: strict + optimized),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
 
     // The wire format and its transports.
@@ -153,7 +154,7 @@ let package = Package(
       ["Domain", "ChatTemplates", "Formats", "Kernels", "Locks", "Schemas", "Transformer"]),
     module(
       "Engine", "Inference",
-      ["Domain", "Executors", "Formats", "Kernels", "PromptEncoding", "Transformer"]),
+      ["Domain", "Executors", "Formats", "Kernels", "PromptEncoding", "Schemas", "Transformer"]),
     module(
       "Engine", "Hub",
       ["Domain", "BlobStore", "Formats", "HTTPClient", "Locations", "Locks", "COpenSSL"],
@@ -195,7 +196,8 @@ let package = Package(
       "RecipeFiles",
       [
         "BlobStore", "CoordinatorRuntime", "Datasets", "Distillation", "Domain",
-        "Executors", "Formats", "PromptEncoding", "Settings", "Store", "Tasks", logging,
+        "Executors", "Formats", "Inference", "Kernels", "Locations", "Probing", "PromptEncoding",
+        "Schemas", "Settings", "Store", "Tasks", "Transformer", logging,
       ], settings: strict),
 
     // The dashboard's files are built into the program.
@@ -241,8 +243,8 @@ let package = Package(
         "BlobStore", "ChatTemplates", "CoordinatorCore", "CoordinatorRuntime", "Datasets",
         "Distillation", "Domain", "Endpoints", "Evaluation", "Executors", "Formats", "HTTPClient",
         "Hub", "Inference", "JSON", "Kernels", "Locations", "Locks", "ModelTypes", "PromptEncoding",
-        "RecipeFiles", "Settings", "Store", "Tasks", "Transformer", "Transport", "WorkerRuntime",
-        logging,
+        "RecipeFiles", "Schemas", "Settings", "Store", "Tasks", "Transformer", "Transport",
+        "WireFormat", "WorkerRuntime", logging,
       ], settings: strict + unoptimized),
 
     .target(
@@ -336,6 +338,7 @@ let package = Package(
     tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
     tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
     tests("Method", "Tasks", ["Domain", "Formats", "ModelTypes", "Schemas"]),
+    tests("Method", "Probing", ["Kernels", "ModelTypes"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),
     tests("Protocol", "WireFormat", ["TestSupport", "RandomMessages", "Domain"]),
@@ -357,7 +360,10 @@ let package = Package(
       ]),
     tests(
       "Engine", "Inference",
-      ["BlobStore", "ClusterFixtures", "Domain", "Kernels", "Locks", "TestSupport", "Transformer"]),
+      [
+        "BlobStore", "ClusterFixtures", "Domain", "Formats", "Kernels", "Locks", "TestSupport",
+        "Transformer",
+      ]),
     tests("Engine", "ChatTemplates", ["TestSupport", "Domain"]),
     tests("Engine", "Endpoints", ["TestSupport", "Domain", "Formats", "HTTPClient", "Executors"]),
     tests(

@@ -46,7 +46,8 @@ data:
   # image_roots: [/data/images]         # folders in which absolute image paths are allowed
 
 # One prompt for every image, instead of instructions (docs/tasks.md). It has its own defaults:
-# keep only models.teacher and data.images of this file.
+# keep only models.teacher and data.images of this file. For classes, the student is then a
+# classifier, `student: { encoder: auto }`: docs/classifier.md.
 # task:
 #   prompt: Which material is this?
 #   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
@@ -55,6 +56,7 @@ data:
 #   group_by: none                      # folder keeps each folder on one side of the split
 #   calibration: true                   # correct the teacher's bias toward some choices
 #   resolution: auto                    # of the student: original, or a number of pixels
+#   teacher_resolution: auto            # of a local teacher: the same
 
 method:
   iterations: 4

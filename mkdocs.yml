@@ -30,6 +30,7 @@ nav:
   - Tutorial: tutorial.md
   - How-to guides:
       - tasks.md
+      - classifier.md
       - Batch inference: predict.md
       - Python and Swift: library.md
       - serving.md

@@ -6,5 +6,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 target=${1:-$here/../Sources/Protocol/CProtocol}
 mkdir -p "$target/include"
 cd "$here"
-protoc-c --c_out="$target" common.proto worker.proto coordinator.proto bulk.proto tensorboard.proto
+protoc-c --c_out="$target" common.proto worker.proto coordinator.proto bulk.proto \
+  tensorboard.proto onnx.proto
 mv "$target"/*.pb-c.h "$target/include/"

@@ -8,8 +8,11 @@ import threading
 
 
 @contextlib.contextmanager
-def serving(answers):
-    """Yields the URL. `answers` is {bytes of an image file: text}; other images are refused."""
+def serving(answers, otherwise=None):
+    """Yields the URL. `answers` is {bytes of an image file: text}.
+
+    Other images, such as those for calibration, get the text `otherwise`, or are refused.
+    """
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
@@ -19,7 +22,8 @@ def serving(answers):
             request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             content = request["messages"][-1]["content"]
             urls = [part["image_url"]["url"] for part in content if "image_url" in part]
-            text = answers.get(base64.b64decode(urls[0].partition(",")[2])) if urls else "ready"
+            images = [base64.b64decode(url.partition(",")[2]) for url in urls]
+            text = answers.get(images[0], otherwise) if images else "ready"
             if text is None:
                 return self.reply(400, {"error": {"message": "no stored answer for this image"}})
             choice = {"message": {"role": "assistant", "content": text}, "finish_reason": "stop"}

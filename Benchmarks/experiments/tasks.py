@@ -54,6 +54,7 @@ TASKS = {
     ],
     "pasted_words": ["--prompt", shrink.PROMPT],
 }
+VLM = ("--student", "HuggingFaceTB/SmolVLM-256M-Instruct")
 MEASURES = ("run", "test", "fallback", "speed", "probe", "endpoint")
 LLAMA_PORT = 8099  # fixed, so that an interrupted run can resume
 
@@ -130,7 +131,7 @@ class Task:
         return {pathlib.Path(record["image"]).name: record["answer"] for record in records}
 
     def run(self):
-        return self.train("run", "--teacher", self.teacher, "--images", self.images("train"))
+        return self.train("run", "--teacher", self.teacher, "--images", self.images("train"), *VLM)
 
     def train(self, name, *options):
         # The number of workers does not change the weights.
@@ -210,6 +211,8 @@ class Task:
         options = ["--teacher", server.listening_address + "/v1", "--images", self.sample(100)]
         if self.other_student:
             options += ["--student", self.experiment.work / self.other_student]
+        else:
+            options += VLM
         run = self.train("endpoint", *options) | {"other_student": self.other_student}
         answers = {row["image"]: row["teacher"] for row in review(self.work / "endpoint")}
         teacher, labels = self.teacher_answers(), self.labels()

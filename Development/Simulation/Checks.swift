@@ -87,7 +87,8 @@ extension Simulator {
     switch phase {
     case .preparing, .bootstrapping, .finished: nil
     case .pretraining, .evaluating(iteration: 0), .checkingJudge: 1
-    case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
+    case .answering(let iteration), .probing(let iteration), .fineTuning(let iteration),
+      .evaluating(let iteration),
       .selecting(let iteration), .assessing(let iteration), .augmenting(let iteration):
       iteration
     }
@@ -116,8 +117,10 @@ extension Simulator {
       violations.append(.learnedNothing(.pretraining))
     }
     let fineTuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }
-    for iteration in fineTuned.sorted() where store.losses[TrainingID(iteration: iteration)] == nil
-    {
+    for iteration in fineTuned.sorted() {
+      let id = TrainingID(iteration: iteration)
+      let isFrozen = world.settings.finetune.trained == .heads
+      if isFrozen ? store.trainings[id]?.export != nil : store.losses[id] != nil { continue }
       violations.append(.learnedNothing(.fineTuning(iteration: iteration)))
     }
     let assessments = Dictionary(grouping: store.assessments, by: \.iteration)
@@ -163,7 +166,8 @@ extension Simulator {
         if (try? parseJudgement(result.text, order: order)) == nil { continue }
         orders[Judged(id: id, iteration: iteration), default: []].insert(order)
       case .judgeCheck: trial.receive(result.text, scores: result.scores, to: stored.job.purpose)
-      case .firstInstruction, .newInstruction, .candidate, .evaluation, .prediction, .fineTuning:
+      case .firstInstruction, .newInstruction, .candidate, .features, .evaluation, .prediction,
+        .fineTuning:
         continue
       }
     }

@@ -199,7 +199,9 @@ extension Simulator {
       event = preparedEvent
     case .buildDataset(let id):
       let (digest, samples) = dataset(of: id)
-      event = .datasetBuilt(id, dataset: digest, samples: samples)
+      event = .datasetBuilt(id, dataset: digest, samples: samples, classifier: classifiers[id])
+    case .probe(let iteration, let failed):
+      event = .probed(iteration: iteration, needs: probe(iteration, without: failed))
     case .writeManifest(let id, let step, let shards):
       let state = simulatedDigest(
         "manifest", [UInt64(step)] + shards.flatMap { [$0.weights.words.0, $0.moments.words.0] })
@@ -221,6 +223,30 @@ extension Simulator {
     }
     let delay = Duration.milliseconds(1 + random.below(200))
     queue.schedule(.answered(event, incarnation: incarnation), at: now + delay)
+  }
+
+  /// Asks two encoders in turn for the features of all training images, and then makes a classifier
+  /// that depends on all of them.
+  private func probe(_ iteration: Int, without failed: Set<Digest>) -> FeatureJobs? {
+    let images = Set(store.instructions.flatMap(\.images)).subtracting(failed).sorted()
+    var words: [UInt64] = []
+    for encoder in 0..<2 {
+      var jobs = FeatureJobs(
+        encoder: encoder, model: simulatedDigest("encoder", UInt64(encoder)), precision: .f32,
+        count: 1)
+      for image in images {
+        let address = simulatedDigest(
+          JobRequest.generation(jobs.request(about: image)).canonicalBytes)
+        guard let result = store.results[address] else {
+          jobs.images.append(image)
+          continue
+        }
+        words += [check(of: result.features), fnv1a(result.text.utf8)]
+      }
+      if !jobs.images.isEmpty { return jobs }
+    }
+    classifiers[TrainingID(iteration: iteration)] = simulatedDigest("classifier", words)
+    return nil
   }
 
   private func dataset(of id: TrainingID) -> (Digest, Int) {

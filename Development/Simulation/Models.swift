@@ -37,10 +37,16 @@ let poison = "poison"
 /// An instruction that contains this word crashes every process that answers it.
 let deadly = "deadly"
 
+/// No encoder can read this image.
+let unreadableImage = simulatedDigest("unreadable")
+
 /// The outcome of an attempt at a job. The answer depends on the request alone.
 func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: Int) -> JobOutcome {
   for case .text(let text) in request.prompt.parts where text.contains(poison) {
     return .failure(.promptTooLong(tokens: 9000, limit: 8192))
+  }
+  if request.form.featureCount > 0, request.prompt.image == unreadableImage {
+    return .failure(.imageUnreadable(unreadableImage, "truncated"))
   }
   var random = SeededRandom(seed: address.words.0)
   // A temporary fault: it affects only the first attempt.
@@ -65,7 +71,7 @@ func simulatedOutcome(_ request: GenerationRequest, address: Digest, attempt: In
     GenerationResult(
       text: text, tokens: [Int32(random.below(1 << 20))], stop: .stopToken,
       promptTokens: request.prompt.parts.count, logprobs: [-Float(1 + random.below(100)) / 8],
-      scores: scores))
+      scores: scores, features: (0..<request.form.featureCount).map { _ in Float(random.unit()) }))
 }
 
 /// Corrupts the text of about one result in `every`, sampled independently for each attempt.

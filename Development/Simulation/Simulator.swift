@@ -65,6 +65,8 @@ final class Simulator {
   /// Uploaded weights and moments of shards; `manifests` lists the shards of each checkpoint.
   var blobs: [Digest: [Float]] = [:]
   var manifests: [Digest: [SavedShard]] = [:]
+  /// What probing has left; it is as durable as the store.
+  var classifiers: [TrainingID: Digest] = [:]
   var isHealed: Bool
   var completion: Completion?
   /// Why the run aborted.

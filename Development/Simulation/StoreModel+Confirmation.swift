@@ -72,7 +72,7 @@ extension JobKind {
     case .judgeCheck: 1
     case .studentAnswer(_, let iteration), .judgement(_, let iteration, _, _),
       .newInstruction(_, let iteration), .evaluation(_, _, _, let iteration),
-      .candidate(_, let iteration), .fineTuning(let iteration):
+      .candidate(_, let iteration), .features(_, _, let iteration), .fineTuning(let iteration):
       iteration
     }
   }

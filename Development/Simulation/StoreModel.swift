@@ -183,10 +183,11 @@ struct StoreModel {
       (.judgement(_, let own, _, _), .assessing(let present)),
       (.newInstruction(_, let own), .augmenting(let present)),
       (.candidate(_, let own), .selecting(let present)),
+      (.features(_, _, let own), .probing(let present)),
       (.evaluation(_, _, _, let own), .evaluating(let present)):
       own == present
     case (.studentAnswer, _), (.judgement, _), (.newInstruction, _), (.evaluation, _),
-      (.candidate, _), (.prediction, _), (.fineTuning, _):
+      (.candidate, _), (.features, _), (.prediction, _), (.fineTuning, _):
       false
     }
   }

@@ -18,6 +18,10 @@ struct CompetitiveIO: RecipeIO {
 
   func recipe(in store: RunStore) -> any Recipe { CompetitiveRecipe() }
 
+  func prober(
+    _ preparation: Preparation, of input: RunInput, iteration: Int, _ examples: [ClassifierExample]
+  ) -> (any Prober)? { nil }
+
   func complete(_ report: inout RunReport, of input: RunInput, from store: RunStore) {}
 
   func finish(

@@ -1,3 +1,4 @@
+import BlobStore
 import CoordinatorRuntime
 import Datasets
 import Distillation
@@ -13,6 +14,7 @@ import Tasks
 struct TaskIO: RecipeIO {
   let task: TaskSettings
   let settings: ClusterSettings
+  var fetchWeights: @Sendable (ClassifierSettings.Encoder) throws -> String = { $0.model }
 
   init(_ task: TaskSettings, in settings: ClusterSettings) {
     (self.task, self.settings) = (task, settings)
@@ -38,6 +40,9 @@ struct TaskIO: RecipeIO {
     plan.split = try other.split(of: plan)
     plan.teacherSpeed = report?.verdict?.teacher
     try store.setLargeValue(TaskPlan.previousFact, plan)
+    let probed: ProbingOutcome? = try other.value(
+      ProbingOutcome.fact(iteration: report?.student?.iteration ?? 1))
+    try store.setValue(ProbingOutcome.earlierCostsFact, probed?.costs ?? [:])
   }
 
   func readPool(_ preparation: Preparation, for models: PromptedModels) throws -> ImportedPool {
@@ -49,7 +54,13 @@ struct TaskIO: RecipeIO {
   func recipe(_ plan: TaskPlan) -> TaskRecipe {
     TaskRecipe(
       task.definition, studentPrecision: task.studentPrecision ?? settings.models.student.precision,
-      split: plan.split, priorImages: plan.priorImages)
+      isClassifier: settings.classifier != nil, split: plan.split, priorImages: plan.priorImages)
+  }
+
+  func prober(
+    _ preparation: Preparation, of input: RunInput, iteration: Int, _ examples: [ClassifierExample]
+  ) throws -> (any Prober)? {
+    try ClassifierProber(self, preparation, of: input, iteration: iteration, examples)
   }
 
   func plan(in store: RunStore) throws -> TaskPlan {
@@ -72,6 +83,9 @@ struct TaskIO: RecipeIO {
       let results = try TaskResults(self, store: store, set: input.validation)
     else { return [:] }
     try results.writeReviewTable(to: store.folder + "/review.csv")
+    for weights: Digest in try store.value(ProbingOutcome.weightsFact) ?? [] {
+      try store.blobs.remove(weights)
+    }
     // Someone who reruns a finished task after adding images expects a new student.
     let listing = isRerun ? try? ImageListing(folder: settings.data.images) { _ in true } : nil
     if let added = listing.map({ $0.imageCount - results.plan.split.images }), added > 0 {

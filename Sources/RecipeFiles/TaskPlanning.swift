@@ -119,7 +119,7 @@ extension Preparation {
     var (problems, sides) = ([DataProblem.Kind](), [Int]())
     var sampler = TaskSampler(
       names: listing.images.map(\.text),
-      requestsMax: task.maxTeacherRequests - settings.spareTeacherRequests - forPrior,
+      requestsMax: max(0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior),
       seed: settings.method.seed
     ) { names in
       try contents(of: names, in: imageFolder(of: task)).map { result in
@@ -168,6 +168,9 @@ extension Preparation {
       lookalikes: sampler.lookalikes > 0 && !task.groupsByFolder ? sampler.lookalikes : nil)
   }
 
+  /// Thumbnails are made from images of at least this many pixels on each side.
+  private static let decodedSide = 256
+
   private typealias SampledImage = (content: TaskSampler.Content, side: Int)
 
   private func contents(of names: [String], in images: ImageFolder) throws
@@ -177,11 +180,13 @@ extension Preparation {
       defer { progress.add(1) }
       do throws(DataProblem.Kind) {
         let digest = try fileDigests.digest(ofImage: name, in: images)
-        guard let image = try? Image.decode(fileDigests.content(of: digest), name: name) else {
+        guard let bytes = try? fileDigests.content(of: digest),
+          let (image, size) = try? Image.decode(bytes, name: name, downTo: Self.decodedSide)
+        else {
           throw .imageUnreadable(name, "it changed while it was read")
         }
         return Result<SampledImage, DataProblem.Kind>.success(
-          ((digest, Thumbnail(image)), max(image.width, image.height)))
+          ((digest, Thumbnail(image)), max(size.width, size.height)))
       } catch {
         return .failure(error)
       }
@@ -220,7 +225,8 @@ extension Preparation {
     ]
     log.info(
       """
-      \(training) images for training (\(steps) steps), \(validation) for validation\
+      \(training) images for training\(steps > 0 ? " (\(steps) steps)" : ""), \
+      \(validation) for validation\
       \(split.labeled.isEmpty ? "" : ", \(split.labeled.count) more for their labels"); \
       the teacher gets \(split.requests) requests
       """)
@@ -260,7 +266,7 @@ extension Preparation {
     let classes = task.definition.choices?.names.count ?? 0
     if training + later < max(Self.trainingImages.few, Verdict.examplesMin * classes) {
       log.warning("\(training + later) training images are probably too few for this task: \(more)")
-    } else if steps < 20 {
+    } else if (1..<20).contains(steps) {
       log.warning("\(steps) steps are probably too few: raise finetune.num_train_epochs")
     }
     if validation < ConfidenceRecord.imagesNeeded(for: Verdict.fallbackAgreement) {

@@ -1,6 +1,8 @@
+import BlobStore
 import CoordinatorRuntime
 import Distillation
 import Domain
+import Locations
 import Settings
 import Store
 import Tasks
@@ -18,6 +20,8 @@ struct TaskResults: Sendable {
   let saved: Int
   /// The teacher's replies to the validation set, by item.
   let teacher: [Int: GenerationResult]
+  /// Nil unless the student is a classifier.
+  let probed: ProbingOutcome?
 
   /// Nil until a fine-tuned student has been evaluated.
   init?(_ io: TaskIO, store: RunStore, set: Int?) throws {
@@ -26,15 +30,29 @@ struct TaskResults: Sendable {
     plan = try io.plan(in: store)
     recipe = io.recipe(plan)
     teacher = try store.results(of: .teacher, set: set, iteration: 0)
+    probed = try store.value(ProbingOutcome.fact(iteration: saved))
   }
 
   var definition: ImageTask { recipe.task }
+  /// Whether the student is a classifier whose encoder was not trained.
+  var isFrozen: Bool { settings.finetune.trained == .heads }
 
   /// With the answers of the saved student.
   func evaluatedImages() throws -> [EvaluatedImage] {
     try recipe.evaluatedImages(
-      teacher: teacher, untrained: store.results(of: .student, set: set, iteration: 0),
+      teacher: teacher, untrained: untrained(),
       student: store.results(of: .student, set: set, iteration: saved))
+  }
+
+  /// The replies before fine-tuning, by item: of a classifier, those with its frozen encoder.
+  private func untrained() throws -> [Int: GenerationResult] {
+    guard let probed else { return try store.results(of: .student, set: set, iteration: 0) }
+    let prompt = definition.prompt(in: nil, recipe.studentPrecision)
+    let addresses = recipe.validationImages.map {
+      Digest(of: prompt.request(about: $0, to: probed.model))
+    }
+    let known = try store.ledger.results(for: addresses)
+    return addresses.enumerated().reduce(into: [:]) { $0[$1.offset] = known[$1.element] }
   }
 
   /// The teacher's valid answers about the training images that have no label.
@@ -53,7 +71,8 @@ extension TaskResults {
       try teacherAnswers(upTo: saved).map(\.answer)
       + split.training.compactMap(\.label?.text)
     let answers = try evaluatedImages()
-    var verdict = Verdict(definition, answers, training: training)
+    var verdict = Verdict(definition, answers, training: training, hasBaseline: !isFrozen)
+    verdict.classifier = classifierReport(examples: training.count)
     verdict.unusedImages = split.unused
     verdict.lookalikeImages = plan.lookalikes
     if case .pixels(let side) = task.resolution, side < plan.imageSide ?? .max {
@@ -70,7 +89,11 @@ extension TaskResults {
       let phase = RunPhase.evaluating(iteration: iteration).name
       return cost(of: .student, in: costs.filter { $0.phase == phase })
     }
-    let student = Verdict.Speed(evaluations[1], earlier: evaluations[0])
+    var student = Verdict.Speed(evaluations[1], earlier: evaluations[0])
+    if let probed, isFrozen {
+      student.imagesPerSecond = probed.report.chosen.imagesPerSecond
+      student.peakBytes = probed.peakBytes
+    }
     let measured = try teacherSpeed(in: report)
     let teacher = measured.imagesPerSecond == nil ? plan.teacherSpeed ?? measured : measured
     (verdict.teacher, verdict.student) = (teacher, student)
@@ -81,6 +104,18 @@ extension TaskResults {
       verdict.breakEvenImages = Int(min(1e15, seconds / (1 / slow - 1 / fast)).rounded(.up))
     }
     return verdict
+  }
+
+  private func classifierReport(examples: Int) -> ClassifierReport? {
+    guard var report = probed?.report else { return nil }
+    report.isFineTuned = !isFrozen
+    report.fineTuningOperations =
+      3e9 * report.chosen.gigaflops * Double(settings.finetune.epochs * examples)
+    report.isAutomatic = settings.classifier?.isAutomatic == true
+    let folder = store.folder.replacing(/\/+$/, with: "")
+    report.rerun =
+      "comd run --results-from \(shellWord(folder)) --dir \(shellWord(folder + "-next"))"
+    return report
   }
 
   private func teacherSpeed(in report: RunReport) throws -> Verdict.Speed {

@@ -11,6 +11,8 @@ public struct ClusterSettings: Hashable, Sendable {
   public var run: String
   public var coordinator: CoordinatorSettings
   public var models: ModelsSettings
+  /// If set, the student is a classifier, and `models.student` has only its precision.
+  public var classifier: ClassifierSettings?
   /// Judge and augmentor, if they are not the teacher.
   public var judge: ModelSettings?
   public var augmentor: ModelSettings?
@@ -81,6 +83,7 @@ public struct ClusterSettings: Hashable, Sendable {
   /// The path of a role's model, or its name and endpoint.
   public func name(of role: ModelRole) -> String {
     if let endpoint = endpoints[role] { return "\(endpoint.model) at \(endpoint.shownURL)" }
+    if role == .student, let classifier { return "a classifier of \(classifier)" }
     return model(of: role)?.path ?? name(of: .teacher)
   }
 
@@ -219,11 +222,18 @@ public struct ModelSettings: Hashable, Sendable {
 }
 
 extension ClusterSettings {
-  /// Updates every model that is not served by an endpoint.
+  /// The roles that have a model folder or a GGUF file of their own.
+  public var localRoles: [ModelRole] {
+    ModelRole.allCases.filter {
+      endpoints[$0] == nil && model(of: $0) != nil && ($0 != .student || classifier == nil)
+    }
+  }
+
+  /// Updates the models of `localRoles`.
   public mutating func updateLocalModels(_ update: (inout ModelSettings, ModelRole) throws -> Void)
     rethrows
   {
-    for role in ModelRole.allCases where endpoints[role] == nil {
+    for role in localRoles {
       guard var model = model(of: role) else { continue }
       try update(&model, role)
       switch role {

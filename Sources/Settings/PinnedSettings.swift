@@ -34,6 +34,7 @@ extension ClusterSettings {
         ("schema", task?.definition.schema), ("labels", task.map { list($0.labels.map(name)) }),
         ("max_teacher_requests", task?.maxTeacherRequests), ("group_by", task?.groupsByFolder),
         ("calibration", task?.calibrates), ("resolution", task?.resolution.description),
+        ("teacher_resolution", task?.teacherResolution.description),
       ])
     pin("data", dataMembers(writingPaths: name))
     pin("method", methodMembers + competitiveMembers)
@@ -49,6 +50,8 @@ extension ClusterSettings {
           ("target_modules", training.adapters.map { list($0.orderedTargets.map(\.rawValue)) }),
         ])
     }
+    pin("finetune.augmentation", finetune.augmentation.members)
+    pin("models.student", [("encoder", classifier.map { list($0.encoders.map { name("\($0)") }) })])
     pin("pretrain", [("max_images", encoderDistillation?.maxImages)])
     // The commands themselves may change, so that a broken one can be fixed.
     pin("engine", [("serve", engine?.serve != nil), ("train", engine?.train != nil)])

@@ -8,6 +8,9 @@ import Yams
 /// The models of a run, as configured.
 struct NamedModels {
   var models: ModelsSettings
+  var classifier: ClassifierSettings?
+  /// Whether a task's student is left to the default.
+  var hasDefaultStudent: Bool
   var judge: ModelSettings?
   var augmentor: ModelSettings?
   var endpoints: [ModelRole: EndpointSettings] = [:]
@@ -15,9 +18,14 @@ struct NamedModels {
 
 func readModels(_ section: Section, _ places: PathResolver, isTask: Bool) -> NamedModels? {
   var endpoints: [ModelRole: EndpointSettings] = [:]
+  var classifier: ClassifierSettings?
   func model(_ role: ModelRole, required: Bool = false) -> ModelSettings? {
     if !required, section.entry(role.rawValue) == nil { return nil }
     return section.section(role.rawValue, required: required) { model in
+      if role == .student, model.entry("encoder") != nil {
+        classifier = readClassifier(model, places)
+        return readPrecision(model, of: .student(path: ""), role)
+      }
       if model.entry("endpoint") == nil { return readModel(model, places, role) }
       endpoints[role] = readEndpoint(model, places)
       return .endpoint
@@ -39,7 +47,8 @@ func readModels(_ section: Section, _ places: PathResolver, isTask: Bool) -> Nam
   }
   guard let teacher, let student else { return nil }
   return NamedModels(
-    models: ModelsSettings(teacher: teacher, student: student), judge: judge,
+    models: ModelsSettings(teacher: teacher, student: student), classifier: classifier,
+    hasDefaultStudent: section.entry("student") == nil, judge: judge,
     augmentor: augmentor, endpoints: endpoints)
 }
 
@@ -81,12 +90,20 @@ private func readModel(
   {
     (model.chatTemplate, model.usesOwnTemplate) = (named, false)
   }
+  model = readPrecision(section, of: model, role)
+  return path.isEmpty ? nil : model
+}
+
+private func readPrecision(_ section: Section, of model: ModelSettings, _ role: ModelRole)
+  -> ModelSettings
+{
+  var model = model
   if section.entry("precision")?.node.scalar?.string != ModelSettings.defaultPrecisionName,
     let named = section.value("precision", .precision(isTrained: role == .student))
   {
     (model.precision, model.usesDefaultPrecision) = (named, false)
   }
-  return path.isEmpty ? nil : model
+  return model
 }
 
 private func readEndpoint(_ section: Section, _ places: PathResolver) -> EndpointSettings? {

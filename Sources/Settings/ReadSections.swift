@@ -49,11 +49,6 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
     let distills = distillation != nil || isTask && data?.hasTextForPretraining != true
     return (readPretraining(section, distills, seed: seed), distillation)
   }
-  settings.finetune = root.section("finetune") { section in
-    readMinSteps(section, into: &minSteps.finetune)
-    let defaults = isTask ? ClusterSettings.taskFinetuneDefault : ClusterSettings.finetuneDefault
-    return readFineTuning(section, defaults: defaults(seed))
-  }
   settings.minSteps = minSteps
   if isTask { refuseInTask(root, "prompts") }
   settings.nounPhrases = readNounPhrases(root)
@@ -64,10 +59,24 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   settings.budget = root.value("budget", .number(above: 0, to: 1e12))
   root.take("verify", .percentage, into: &settings.verify)
 
-  guard let models, let data else { return nil }
-  (settings.models, settings.endpoints, settings.data) = (models.models, models.endpoints, data)
-  (settings.judge, settings.augmentor) = (models.judge, models.augmentor)
-  return settings
+  settings.data = data ?? settings.data
+  if let models {
+    (settings.models, settings.endpoints) = (models.models, models.endpoints)
+    (settings.judge, settings.augmentor) = (models.judge, models.augmentor)
+    let conflict = settings.classifierConflict
+    if let classifier = models.classifier {
+      settings.useClassifier(classifier)
+      settings.models = models.models
+      // If the task is invalid, that has been reported.
+      if let conflict, isTask == (settings.task != nil) {
+        root.note(.conflict(conflict), "models", line: root.line(of: "models"))
+      }
+    } else if models.hasDefaultStudent, conflict == nil {
+      settings.useClassifier(ClassifierSettings())
+    }
+  }
+  root.section("finetune") { readFineTuning($0, into: &settings) }
+  return models == nil || data == nil ? nil : settings
 }
 
 private func refuseInTask(_ section: Section, _ keys: String...) {
@@ -192,7 +201,10 @@ private func readTokenLimits(_ section: Section, isTask: Bool) -> TokenLimits {
   return limits
 }
 
-private func readTraining(_ section: Section, defaults: TrainingArguments) -> TrainingArguments {
+private func readTraining(
+  _ section: Section, defaults: TrainingArguments,
+  among trainable: [Trainable] = Trainable.allCases.filter { $0 != .heads }
+) -> TrainingArguments {
   var arguments = defaults
   section.take("batch_size", .integer(1...1_000_000), into: &arguments.batch)
   section.take("learning_rate", .number(above: 0, to: 1), into: &arguments.learningRate)
@@ -204,7 +216,7 @@ private func readTraining(_ section: Section, defaults: TrainingArguments) -> Tr
   }
   section.take("adam_epsilon", .number(above: 0, to: 1), into: &arguments.epsilon)
   section.take("max_grad_norm", .number(0...1e6), into: &arguments.maxGradNorm)
-  section.take("trainable", .trained, into: &arguments.trained)
+  section.take("trainable", .oneOf(trainable), into: &arguments.trained)
   section.take("virtual_ranks", .integer(1...4_096), into: &arguments.virtualRanks)
   section.take("save_steps", .integer(1...1_000_000), into: &arguments.checkpointEvery)
   section.take("gradient_checkpointing", .flag, into: &arguments.gradientCheckpointing)
@@ -232,17 +244,23 @@ private func readPretraining(_ section: Section, _ distillsEncoder: Bool, seed: 
   return arguments
 }
 
-private func readFineTuning(_ section: Section, defaults: TrainingArguments) -> TrainingArguments {
-  var arguments = readTraining(section, defaults: defaults)
-  guard section.entry("lora") != nil else { return arguments }
-  arguments.adapters = section.section("lora", readAdapters)
-  if arguments.trained != .projectorAndLanguage {
+private func readFineTuning(_ section: Section, into settings: inout ClusterSettings) {
+  readMinSteps(section, into: &settings.minSteps.finetune)
+  if settings.classifier != nil {
+    settings.finetune = readTraining(section, defaults: settings.finetune, among: [.heads, .all])
+    return readAugmentation(section, into: &settings.finetune.augmentation)
+  }
+  let defaults =
+    settings.task == nil ? ClusterSettings.finetuneDefault : ClusterSettings.taskFinetuneDefault
+  settings.finetune = readTraining(section, defaults: defaults(settings.method.seed))
+  guard section.entry("lora") != nil else { return }
+  settings.finetune.adapters = section.section("lora", readAdapters)
+  if settings.finetune.trained != .projectorAndLanguage {
     let problem =
       "LoRA trains the projector and the adapters: set trainable: projector-and-language,"
       + " or remove lora"
     section.note(.conflict(problem), "trainable", line: section.line(of: "trainable"))
   }
-  return arguments
 }
 
 private func readAdapters(_ section: Section) -> LoRAConfig {
@@ -321,10 +339,10 @@ extension ValueParser<ChatTemplate> {
 }
 
 extension ValueParser<Trainable> {
-  static let trained = ValueParser(
-    allowed: "one of: " + Trainable.allCases.map(\.written).joined(separator: ", ")
-  ) { text in
-    Trainable.allCases.first { $0.written == text }
+  static func oneOf(_ values: [Trainable]) -> Self {
+    ValueParser(allowed: "one of: " + values.map(\.written).joined(separator: ", ")) { text in
+      values.first { $0.written == text }
+    }
   }
 }
 
@@ -336,6 +354,7 @@ extension Trainable {
     case .projectorAndLanguage: "projector-and-language"
     case .all: "all"
     case .visionAndProjector: "vision-and-projector"
+    case .heads: "heads"
     }
   }
 }

@@ -41,6 +41,9 @@ extension ClusterSettings {
     }
     lines += ["finetune:", text(of: finetune)]
     if let steps = minSteps.finetune { lines.append("  min_steps: \(steps)") }
+    if classifier != nil {
+      lines.append("  augmentation: " + mapping(finetune.augmentation.members))
+    }
     if let adapters = finetune.adapters {
       let targets = adapters.orderedTargets.map(\.rawValue).joined(separator: ", ")
       lines.append(
@@ -62,6 +65,10 @@ extension ClusterSettings {
   }
 
   private func text(of role: ModelRole, _ omitted: inout [String]) -> String? {
+    if role == .student, let classifier {
+      let encoders = classifier.encoders.map { quoted($0.description) }.joined(separator: ", ")
+      return mapping([("encoder", "[\(encoders)]"), ("precision", models.student.precisionName)])
+    }
     guard let endpoint = endpoints[role] else {
       return model(of: role).map { model in
         mapping([
@@ -98,7 +105,7 @@ extension ClusterSettings {
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
       ("max_teacher_requests", task.maxTeacherRequests),
       ("group_by", task.groupsByFolder ? "folder" : "none"), ("calibration", task.calibrates),
-      ("resolution", task.resolution),
+      ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),
     ])
   }
 

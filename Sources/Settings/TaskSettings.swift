@@ -42,12 +42,18 @@ public struct TaskSettings: Hashable, Sendable {
   public var schemaFile: String?
   /// Files of labels, and folders of class folders.
   public var labels: [String] = []
+  /// 0 uses only the answers of an earlier run.
   public var maxTeacherRequests = defaultMaxTeacherRequests
   /// Whether the images of one folder stay on the same side of the split.
   public var groupsByFolder = false
   /// Whether the teacher's choices may be corrected for its bias.
   public var calibrates = true
   public var resolution = Resolution.auto
+  /// The side to which a local teacher with dynamic resolution limits its images. `auto` is 512 for
+  /// answers that are classes, and otherwise 1,024, which reading needs.
+  public var teacherResolution = Resolution.auto
+  /// Set when the models are resolved, if that limit has changed the teacher.
+  public var limitedSide: Int?
   /// Set when the models are resolved: the student's resolution before it was shrunk, and the
   /// precision in which it answers, which may be too low to train in.
   public var fullResolution: Int?
@@ -87,7 +93,8 @@ extension ClusterSettings {
   /// The requests that are kept back from a limit: an endpoint is also sent probes, and is
   /// asked again after an invalid answer.
   public var spareTeacherRequests: Int {
-    guard let limit = task?.maxTeacherRequests ?? method.maxTeacherRequests, !endpoints.isEmpty
+    guard let limit = task?.maxTeacherRequests ?? method.maxTeacherRequests, limit > 0,
+      !endpoints.isEmpty
     else { return 0 }
     return max(8, limit / 25)
   }
@@ -117,14 +124,17 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   task.labels =
     section.entry("labels")?.node.scalar == nil
     ? places.paths(section, "labels") : [places.path(section, "labels")].compactMap(\.self)
+  let isNone = section.entry("max_teacher_requests")?.node.scalar?.string == "0"
   section.take(
-    "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange),
+    "max_teacher_requests", .integer(isNone ? 0...0 : TaskSettings.maxTeacherRequestsRange),
     into: &task.maxTeacherRequests)
   let groups = ValueParser(allowed: "folder or none") { ["folder": true, "none": false][$0] }
   section.take("group_by", groups, into: &task.groupsByFolder)
   section.take("calibration", .flag, into: &task.calibrates)
-  section.take(
-    "resolution", ValueParser(allowed: "auto, original, or a number of pixels") { .init($0) },
-    into: &task.resolution)
+  let pixels = ValueParser(allowed: "auto, original, or a number of pixels") {
+    TaskSettings.Resolution($0)
+  }
+  section.take("resolution", pixels, into: &task.resolution)
+  section.take("teacher_resolution", pixels, into: &task.teacherResolution)
   return prompt == nil ? nil : task
 }

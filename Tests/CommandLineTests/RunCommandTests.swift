@@ -8,7 +8,7 @@ import Testing
 extension SettingsFromOptions {
   /// - Returns: the path of the config file.
   func save(in folder: String) throws -> String {
-    _ = try options.save(as: folder + "/cluster.yaml", in: folder, Reporter { _ in })
+    _ = try options.save(as: folder + "/cluster.yaml", in: folder, after: nil, Reporter { _ in })
     return folder + "/cluster.yaml"
   }
 }
@@ -25,7 +25,7 @@ struct RunCommandTests {
     #expect(options.count >= 20)
     let values = [
       "count": "50", "max-new-tokens": "5", "in,out": "1,2", "rule": "margin", "folder": "folder",
-      "pixels": "8", "rate": "0.1", "source": "env:HOME",
+      "pixels": "8", "rate": "0.1", "seed": "2", "source": "env:HOME",
     ]
     for option in options {
       var words = [String(option.2 ?? option.1)]

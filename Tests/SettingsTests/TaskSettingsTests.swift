@@ -12,12 +12,16 @@ struct TaskSettingsTests {
 
     """
 
+  private var freeText: String { text.replacing(" choices: [yes, no],", with: "") }
+
   @Test("have a default student and hyperparameters, and survive being written and read again")
   func defaults() throws {
     let settings = try ClusterSettings.parse(text, file: "/first/cluster.yaml")
     #expect(settings.task?.definition.choices?.names == ["yes", "no"])
     #expect(settings.task?.labels == ["/first/labels.csv"] && settings.task?.groupsByFolder == true)
-    #expect(settings.models.student.hubName?.repository == TaskSettings.defaultStudent)
+    #expect(settings.classifier == ClassifierSettings())
+    let free = try ClusterSettings.parse(freeText, file: "/first/cluster.yaml")
+    #expect(free.models.student.hubName?.repository == TaskSettings.defaultStudent)
     #expect(
       try ClusterSettings.parse(settings.redacted, file: "/other/cluster.yaml").task
         == settings.task)
@@ -26,7 +30,7 @@ struct TaskSettingsTests {
   @Test("raise the epochs for a small dataset, unless they are given")
   func epochs() throws {
     func epochs(_ more: String, samples: Int) throws -> Int {
-      let settings = try ClusterSettings.parse(text + more, file: "/cluster.yaml")
+      let settings = try ClusterSettings.parse(freeText + more, file: "/cluster.yaml")
       return settings.finetune.extended(to: settings.minSteps.finetune, samples: samples).epochs
     }
     #expect(try [16, 150, 800].map { try epochs("", samples: $0) } == [5, 4, 1])

@@ -9,17 +9,19 @@ import Testing
 @Suite("A simulated task")
 struct TaskSimulationTests {
   /// The seed's settings, with six training images, six candidates and three for validation.
-  private func world(seed: UInt64) -> World {
+  private func world(seed: UInt64, isClassifier: Bool = false) -> World {
     let task = ImageTask(prompt: "What is this?", answer: .text)
     let drafts = (0..<15).map { number in
       InstructionDraft(
-        images: [simulatedDigest("task", UInt64(number))], text: task.prompt, type: .conversation,
+        images: [number == 2 ? unreadableImage : simulatedDigest("task", UInt64(number))],
+        text: task.prompt, type: .conversation,
         lineage: .imported(record: "\(number)", turn: 0))
     }
     var split = TaskSplit()
     split.validation = drafts[12...].map { TaskSplit.Item(name: "", digest: $0.images[0]) }
     var world = World(seed: seed)
-    world.input.recipe = TaskRecipe(task, studentPrecision: .f32, split: split, priorImages: [])
+    world.input.recipe = TaskRecipe(
+      task, studentPrecision: .f32, isClassifier: isClassifier, split: split, priorImages: [])
     world.pool = Pools(imported: Array(drafts[..<6])).cache
     world.input.requestPlan = RequestPlan(perIteration: 2, candidates: Array(drafts[6..<12]))
     world.input.evaluationSets[0].items = drafts[12...].map { EvaluationQuestion($0.instruction) }
@@ -33,5 +35,14 @@ struct TaskSimulationTests {
   func allFaults(seed: UInt64) {
     let outcome = simulate(seed: seed, faults: .all, bug: nil, world: world(seed: seed)) { $0 }
     #expect(outcome.violations == [])
+  }
+
+  @Test(
+    "gives the same classifier under all faults, with a frozen and with a fine-tuned encoder",
+    arguments: 1...150 as ClosedRange<UInt64>)
+  func classifier(seed: UInt64) {
+    var world = world(seed: seed, isClassifier: true)
+    world.settings.finetune.trained = seed.isMultiple(of: 3) ? .all : .heads
+    #expect(simulate(seed: seed, faults: .all, bug: nil, world: world) { $0 }.violations == [])
   }
 }

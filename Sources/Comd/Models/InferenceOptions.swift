@@ -60,6 +60,9 @@ extension ChatTemplate {
     named name: String?, _ tokenizer: Tokenizer?, _ config: ModelConfig, of path: String,
     otherwise fallback: ChatTemplate = .vicunaV1
   ) throws {
+    if config.classifier != nil {
+      throw ComdError.invalidInput("\(path): \(PromptEncoder.Mismatch.classifier)")
+    }
     guard let tokenizer else {
       throw ComdError.failed("\(path): there is no tokenizer.json; put it next to the weights")
     }

@@ -76,28 +76,7 @@ package struct ModelSource {
     let weights = try FileManager.default.contentsOfDirectory(atPath: base)
       .filter { $0.hasSuffix(".safetensors") && $0 != AdapterConfig.weightsName }
     let paths = try adapter.config.files(withBase: base) + weights.sorted().map { "\(base)/\($0)" }
-    let here = FileManager.default.currentDirectoryPath
-    let files = paths.map { $0.hasPrefix("/") ? $0 : "\(here)/\($0)" }
-    let variables = ProcessInfo.processInfo.environment.filter { $0.value.hasPrefix("/") }
-    let home = variables["HOME"] ?? NSHomeDirectory()
-    let cache = variables["XDG_CACHE_HOME"] ?? "\(home)/.cache"
-    // The same files get the same folder, so that their digests and answers stay cached.
-    let key = Digest(hashing: files.joined(separator: "\0").utf8).hex.prefix(32)
-    let folder = "\(cache)/comd/adapters/\(key)/\(adapter.name)"
-    do {
-      try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-      for file in files {
-        let link = folder + "/" + URL(filePath: file).lastPathComponent
-        guard symlink(file, link) == 0 || errno == EEXIST else {
-          throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
-        }
-      }
-    } catch {
-      throw ComdError.failed(
-        "the adapter \(adapter.name) cannot be linked with its base model in \(folder) "
-          + "(\(error.localizedDescription)); set XDG_CACHE_HOME to a writable folder")
-    }
-    return folder
+    return try linkedFolder(of: paths, named: adapter.name, in: "adapters")
   }
 
   /// Reads everything but the weights, so that none are downloaded for a model that cannot be used.
@@ -129,6 +108,48 @@ package struct ModelSource {
       precision: precision)
     reporter.info("the adapter has rank \(rank), and its base model is \(name)")
   }
+}
+
+/// A model with dynamic resolution, limited to images of this many pixels squared: a folder of
+/// links with another image processor. Nil if that limit changes nothing, or the model is a GGUF
+/// file.
+func limitedModel(_ path: String, toSide side: Int) throws -> String? {
+  guard let processor = try? ImageProcessor.find(in: path),
+    let limited = processor.limited(toSide: side), limited != processor
+  else { return nil }
+  let kept = try ModelFiles(path).paths.filter { !$0.hasSuffix("processor_config.json") }
+  let name = URL(filePath: path).lastPathComponent
+  let folder = try linkedFolder(of: kept, named: name, in: "limited-\(side)")
+  // Written only if it differs: its date is a part of the model's identity in a fallback's ledger.
+  if (try? ImageProcessor.find(in: folder)) != limited { try limited.save(folder: folder) }
+  return folder
+}
+
+/// A folder of links to files, in a section of the user's cache. The same files get the same
+/// folder, so that their digests and answers stay cached.
+private func linkedFolder(of paths: [String], named name: String, in section: String) throws
+  -> String
+{
+  let here = FileManager.default.currentDirectoryPath
+  let files = paths.map { $0.hasPrefix("/") ? $0 : "\(here)/\($0)" }
+  let variables = ProcessInfo.processInfo.environment.filter { $0.value.hasPrefix("/") }
+  let cache = variables["XDG_CACHE_HOME"] ?? "\(variables["HOME"] ?? NSHomeDirectory())/.cache"
+  let key = Digest(hashing: files.joined(separator: "\0").utf8).hex.prefix(32)
+  let folder = "\(cache)/comd/\(section)/\(key)/\(name)"
+  do {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    for file in files {
+      let link = folder + "/" + URL(filePath: file).lastPathComponent
+      guard symlink(file, link) == 0 || errno == EEXIST else {
+        throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
+      }
+    }
+  } catch {
+    throw ComdError.failed(
+      "the files of \(name) cannot be linked in \(folder) (\(error.localizedDescription)); set "
+        + "XDG_CACHE_HOME to a writable folder")
+  }
+  return folder
 }
 
 // MARK: - Downloads

@@ -86,7 +86,8 @@ actor FallbackTeacher {
         (identity, prompt) = (endpoint.digest, task.prompt(in: .messages, .f32))
         backend = try endpoint.client()
       } else {
-        let path = try ModelSource.path(of: fallback.teacher.model, reporter)
+        var path = try ModelSource.path(of: fallback.teacher.model, reporter)
+        path = try card.teacherResolution.flatMap { try limitedModel(path, toSide: $0) } ?? path
         let precision = defaultPrecision(ofModel: path, allows8Bit: true)
         (identity, prompt) = try (Digest(ofModelAt: path), task.prompt(forModel: path, precision))
         backend = try LocalBackend(loading: path, precision, on: compute)

@@ -4,11 +4,13 @@ import Distillation
 package import Domain
 import Endpoints
 import Executors
+import Formats
 import Foundation
-package import Inference
+import Inference
 import Kernels
 import PromptEncoding
 import RecipeFiles
+import Schemas
 import Settings
 import Store
 package import Tasks
@@ -92,11 +94,15 @@ package struct PredictionPlan: Sendable {
   }
 
   /// Loads a local model into this process.
-  package func load() throws -> LocalBackend {
+  package func load() throws -> any Backend {
     guard case .local(let path) = model else {
       throw ComdError.invalidInput("an endpoint cannot be loaded: name a model's folder")
     }
-    return try LocalBackend(loading: path, prompt.precision, on: compute)
+    guard prompt.template == nil else {
+      return try LocalBackend(loading: path, prompt.precision, on: compute)
+    }
+    let model = try Transformer.Model.load(path, for: .generation(prompt.precision, on: compute))
+    return try ClassifierBackend(model, on: compute)
   }
 
   /// - Parameter identity: of the model on this backend, if it has another one there.
@@ -124,10 +130,10 @@ package struct PredictionPlan: Sendable {
       try await race(
         { try await folder.run(predictor(on: backend)) }, { try await client.watch(reporter) })
       await backend.reportCost(at: endpoint.price, reporter)
-    case (.local, .thisProcess): try await folder.run(predictor(on: load()))
+    case (.local, .thisProcess): try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):
       let cluster = try PredictionCluster(
-        CheckedModel(path, prompt.template), at: ClusterSettings.load(file: config).coordinator,
+        modelFiles: files(of: path), at: ClusterSettings.load(file: config).coordinator,
         keysFolder: keysFolder(beside: config), folder: scratch + "/run",
         log: reporter.serviceLog("coordinator"))
       try await predict(folder, on: cluster, while: cluster.run)
@@ -138,7 +144,7 @@ package struct PredictionPlan: Sendable {
       var addresses = CoordinatorSettings()
       (addresses.control.port, addresses.bulk.port) = (0, 0)
       let cluster = try PredictionCluster(
-        CheckedModel(path, prompt.template), at: local.prepare(addresses),
+        modelFiles: files(of: path), at: local.prepare(addresses),
         keysFolder: local.keysFolder, folder: local.folder, log: reporter.serviceLog("coordinator"))
       try await predict(folder, on: cluster) {
         try await local.run { onListening in
@@ -149,12 +155,29 @@ package struct PredictionPlan: Sendable {
     }
   }
 
+  private func files(of path: String) throws -> [String] {
+    try prompt.template.map { try CheckedModel(path, $0).paths } ?? ModelFiles(path).paths
+  }
+
+  /// Uses the features that a classifier's run has stored, if it is still in that run's folder.
+  private func predict(_ folder: FolderPrediction, on backend: any Backend, identity: Digest? = nil)
+    async throws
+  {
+    guard case .local(let path) = model,
+      let stored = try StoredFeatureBackend(backend, student: path, card?.features)
+    else { return try await folder.run(predictor(on: backend, identity: identity)) }
+    try await folder.run(predictor(on: stored, identity: identity))
+    if case let hits = await stored.hits, hits > 0 {
+      reporter.info("the features of \(hits) images were reused from the student's run")
+    }
+  }
+
   private func predict(
     _ folder: FolderPrediction, on cluster: PredictionCluster,
     while serve: @escaping @Sendable () async throws -> Void
   ) async throws {
     try await race(
-      { try await folder.run(predictor(on: cluster, identity: cluster.model)) },
+      { try await predict(folder, on: cluster, identity: cluster.model) },
       {
         try await serve()
         throw CancellationError()
@@ -207,6 +230,13 @@ extension ImageTask {
     isFineTuned: Bool = false
   ) throws -> TaskPrompt {
     let files = try ModelFiles(path)
+    if let classifier = files.config.classifier, isFineTuned, name == nil {
+      guard classifier.headSizes == heads?.sizes, classifier.labels == heads?.labels else {
+        throw ComdError.failed(
+          "\(path): its heads do not fit \(TaskCard.fileName); copy both again")
+      }
+      return prompt(in: nil, precision)
+    }
     let template = try ChatTemplate(named: name, files.tokenizer, files.config, of: path)
     guard files.seesImages else { throw PromptEncoder.Mismatch.noVision }
     return prompt(in: template, precision, isFineTuned: isFineTuned)

@@ -29,25 +29,33 @@ func lineChart(
     labeled = x(value)
     body += text(short: "\(Int(value))", x: x(value), y: frame.bottom + 18, anchor: "middle")
   }
-  for (index, line) in lines.enumerated() {
-    let places = line.points.map { point in
-      (x(point.x), frame.y(point.y, upper: upper))
-    }
-    let path = places.map { String(format: "%.1f,%.1f", $0.0, $0.1) }.joined(separator: " ")
-    // There are eight colors.
-    let dashes = index < 8 ? "" : " stroke-dasharray=\"6 4\""
-    body += "<polyline class=\"line s\(index % 8)\"\(dashes) points=\"\(path)\"/>"
-    for (place, point) in zip(places, line.points) {
-      body += String(
-        format: "<circle class=\"dot s%d\" cx=\"%.1f\" cy=\"%.1f\" r=\"3\">",
-        index % 8, place.0, place.1)
-      body += "<title>\(escaped(line.name)): \(tick(point.y))</title></circle>"
-    }
-    for (point, margin) in zip(line.points, line.margins) {
-      body += String(
-        format: "<path class=\"line s%d\" d=\"M%.1f %.1fV%.1f\"/>", index % 8, x(point.x),
-        frame.y(point.y - margin, upper: upper), frame.y(point.y + margin, upper: upper))
-    }
+  body += frame.draw(lines, x: x, upper: upper, tick: tick)
+  return figure(title, frame, body, legend: lines.map(\.name))
+}
+
+/// Fractions against speeds on a logarithmic axis, as inline SVG.
+func speedChart(_ title: String, _ lines: [ChartLine], marking point: (x: Double, y: Double)?)
+  -> String
+{
+  let all = lines.flatMap(\.points)
+  guard let left = all.map(\.x).min(), let right = all.map(\.x).max(), left > 0, right < 1e9,
+    let lowest = all.map(\.y).min()
+  else { return "" }
+  let frame = ChartFrame(lower: 1 - ([0.04, 0.08, 0.2, 0.4, 0.6].first { 1 - $0 <= lowest } ?? 1))
+  func x(_ speed: Double) -> Double {
+    frame.left + log(1.2 * speed / left) / log(1.44 * right / left) * frame.plotWidth
+  }
+  func tick(_ value: Double) -> String { String(format: "%.0f %%", 100 * value) }
+  var body = frame.axis(upper: 1, tick: tick) + frame.draw(lines, x: x, upper: 1, tick: tick)
+  for speed in (-2...8).flatMap({ power in [1, 2, 5].map { $0 * pow(10, Double(power)) } })
+  where (left / 1.2...right * 1.2).contains(speed) {
+    body += text(
+      short: String(format: "%g", speed), x: x(speed), y: frame.bottom + 18, anchor: "middle")
+  }
+  if let point {
+    body += String(
+      format: "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"8\" fill=\"none\" stroke=\"currentColor\"/>",
+      x(point.x), frame.y(point.y, upper: 1))
   }
   return figure(title, frame, body, legend: lines.map(\.name))
 }
@@ -81,16 +89,44 @@ func barChart(
 private struct ChartFrame {
   let width = 640.0, height = 300.0
   let left = 56.0, right = 624.0, top = 16.0, bottom = 264.0
+  /// The lower end of the y axis.
+  var lower = 0.0
   var plotWidth: Double { right - left }
 
   func y(_ value: Double, upper: Double) -> Double {
-    bottom - (upper > 0 ? min(1, max(0, value / upper)) : 0) * (bottom - top)
+    bottom - (upper > lower ? min(1, max(0, (value - lower) / (upper - lower))) : 0)
+      * (bottom - top)
+  }
+
+  func draw(_ lines: [ChartLine], x: (Double) -> Double, upper: Double, tick: (Double) -> String)
+    -> String
+  {
+    var body = ""
+    for (index, line) in lines.enumerated() {
+      let places = line.points.map { (x($0.x), y($0.y, upper: upper)) }
+      let path = places.map { String(format: "%.1f,%.1f", $0.0, $0.1) }.joined(separator: " ")
+      // There are eight colors.
+      let dashes = index < 8 ? "" : " stroke-dasharray=\"6 4\""
+      body += "<polyline class=\"line s\(index % 8)\"\(dashes) points=\"\(path)\"/>"
+      for (place, point) in zip(places, line.points) {
+        body += String(
+          format: "<circle class=\"dot s%d\" cx=\"%.1f\" cy=\"%.1f\" r=\"3\">",
+          index % 8, place.0, place.1)
+        body += "<title>\(escaped(line.name)): \(tick(point.y))</title></circle>"
+      }
+      for (point, margin) in zip(line.points, line.margins) {
+        body += String(
+          format: "<path class=\"line s%d\" d=\"M%.1f %.1fV%.1f\"/>", index % 8, x(point.x),
+          y(point.y - margin, upper: upper), y(point.y + margin, upper: upper))
+      }
+    }
+    return body
   }
 
   /// Four grid lines with their values.
   func axis(upper: Double, tick: (Double) -> String) -> String {
     (0...4).map { step in
-      let value = upper * Double(step) / 4
+      let value = lower + (upper - lower) * Double(step) / 4
       let y = y(value, upper: upper)
       return String(
         format: "<line class=\"grid\" x1=\"%.0f\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>",

@@ -23,11 +23,29 @@ extension Verdict {
       \(htmlTable("Agreement with the teacher on the validation set", agreementTable()))
       \(htmlTable("Accuracy on human labels", accuracyTable))
       \(htmlTable("Speed, memory and cost", speedTable))
-      \(remarks.map { "<p>\(escaped($0))</p>" }.joined())
+      \(htmlTable("The choice of the classifier", trialTable))\(trialChart)
+      \(remarks.map { "<p>\(withCode($0))</p>" }.joined())
       \(confusionMatrix)
       \(cards.isEmpty ? "" : "<h2>The most confident disagreements</h2>")
       <section class="cards">\(cards.joined(separator: "\n"))</section>
       """
+  }
+
+  /// A line for each encoder, through its depths.
+  private var trialChart: String {
+    guard let classifier, classifier.trials.count > 1 else { return "" }
+    var lines: [ChartLine] = []
+    for trial in classifier.trials {
+      guard let speed = trial.imagesPerSecond, speed > 0 else { continue }
+      let name = trial.student.replacing(/:\d+$/, with: "") + " (\(trial.images) images)"
+      if lines.last?.name != name { lines.append(ChartLine(name: name, points: [])) }
+      lines[lines.count - 1].points.append((speed, trial.agreement))
+    }
+    let chosen = classifier.chosen
+    let chart = speedChart(
+      "Cross-validated agreement against images per second; a ring marks the student", lines,
+      marking: chosen.imagesPerSecond.map { ($0, chosen.agreement) })
+    return "<section class=\"charts\">\(chart)</section>"
   }
 
   /// Each cell is shaded by its share of the row.

@@ -1,7 +1,11 @@
 import CoordinatorCore
+import Domain
 import Foundation
+import Locations
+import Settings
 package import Store
 import Tasks
+import Transformer
 
 /// What a task's run prints when it ends: the verdict, and where the student is.
 package func taskText(_ report: RunReport) -> String {
@@ -27,7 +31,7 @@ extension Verdict {
     }
     let tables = [
       agreementTable(rowsMax: Self.rowsMax), accuracyTable, confusionTable, disagreementTable,
-      speedTable,
+      trialTable, speedTable,
     ]
     for table in tables where !table.rows.isEmpty {
       parts.append(textTable(table.header, table.rows))
@@ -101,6 +105,11 @@ extension Verdict {
           + "of one kind. Its replies are in the run's folder `skipped`. Change the prompt, or "
           + "pass --labels for these images.")
     }
+    if let classifier, let frozen = agreement.untrained, frozen.count > agreement.student.count {
+      all.append(
+        "The frozen encoder was better, with \(percent(frozen.value)): lower --learning-rate, or "
+          + "keep it with `\(classifier.rerun) --student \(shellWord(classifier.chosen.student))`")
+    }
     let rare = classes.filter { $0.examples ?? 0 < Self.examplesMin }
     if !rare.isEmpty {
       let names = rare.prefix(Self.rowsMax).map { "\($0.name) (\($0.examples ?? 0))" }
@@ -135,7 +144,10 @@ extension Verdict {
         ? "It had \(trainingImages) training images, and \(unusedImages) more are unused: raise "
           + "--max-teacher-requests."
         : "It had \(trainingImages) training images: add more.")
-    all.append("If that does not help, try a larger --student, which is slower.")
+    all +=
+      classifier.map(nextStudents) ?? [
+        "If that does not help, try a larger --student, which is slower."
+      ]
     if agreement.student.total < Self.labelsMin {
       all.append(
         "For a reliable verdict, set `data.validation_size` to \(Self.labelsMin) or more.")
@@ -145,13 +157,41 @@ extension Verdict {
           + "`label` in the first \(Self.labelsMin) or more rows of the run's review.csv, also "
           + "where the teacher is right, and pass it as --labels.")
     }
+    if classifier != nil { return all }
     return all + [
       "Give the next run another --dir and --results-from this one: no answer is paid for twice."
     ]
   }
 
+  /// The commands for other students on the same answers, the cheapest first.
+  private func nextStudents(after classifier: ClassifierReport) -> [String] {
+    var all: [String] = []
+    if !classifier.isAutomatic {
+      all.append("Let comd choose the encoder: `\(classifier.rerun) --student auto`")
+    }
+    if !classifier.isFineTuned {
+      let precision = fastestPrecision(allows8Bit: false)
+      let seconds = classifier.fineTuningOperations / operationsPerSecond(precision)
+      all.append(
+        "Fine-tune the encoder, which takes roughly \(clock(seconds)) on this machine: "
+          + "`\(classifier.rerun) --student \(shellWord(classifier.chosen.student)) "
+          + "--finetune-encoder`"
+      )
+    }
+    return all + [
+      "If the answer has to be read or counted, try a vision-language model, which is slower: "
+        + "`\(classifier.rerun) --student \(TaskSettings.defaultStudent)`"
+    ]
+  }
+
   /// What the run has saved, and the notes.
   var remarks: [String] {
+    let other = classifier.flatMap {
+      $0.trials.count > 1
+        ? "For another student of those tried, without new requests: `\($0.rerun) --student NAME`"
+        : nil
+    }
+    let notes = notes + [other].compactMap(\.self)
     guard let teacher, outcome == .goodEnough || outcome == .needsFallback else { return notes }
     let isSlower = student?.imagesPerSecond ?? .infinity <= teacher.imagesPerSecond ?? 0
     let payback =
@@ -174,14 +214,27 @@ extension Verdict {
     func cell(_ share: Proportion) -> String { share.total == 0 ? "–" : percent(share.value) }
     let rows = ([agreement] + parts).map {
       [
-        shortened($0.name), "\($0.student.total)", text($0.student), cell($0.untrained),
+        shortened($0.name), "\($0.student.total)", text($0.student), $0.untrained.map(cell),
         cell($0.majority),
+      ].compactMap(\.self)
+    }
+    let header = [
+      "agreement", "images", "student (95 % interval)",
+      agreement.untrained.map { _ in "before fine-tuning" }, "majority answer",
+    ]
+    return (header.compactMap(\.self), rows)
+  }
+
+  /// The classifiers that were tried, with frozen encoders.
+  var trialTable: Table {
+    let rows = classifier?.trials.map { trial in
+      [
+        trial.student + (trial == classifier?.chosen ? " (chosen)" : ""), percent(trial.agreement),
+        "\(trial.images)", trial.imagesPerSecond.map(short) ?? "–",
       ]
     }
-    return (
-      ["agreement", "images", "student (95 % interval)", "before fine-tuning", "majority answer"],
-      rows
-    )
+    let title = "cross-validated" + (fields.isEmpty ? "" : ", by field")
+    return (["students tried (model:pixels:layers)", title, "images", "images/s"], rows ?? [])
   }
 
   var accuracyTable: Table {

@@ -69,6 +69,15 @@ package struct LocalCluster: Sendable {
     }
   }
 
+  /// Removes the workers' copies of models and images, which a finished run does not need.
+  func removeCaches() {
+    for name in workerNames(workers.count) {
+      for part in ["blobs", "models"] {
+        try? FileManager.default.removeItem(atPath: "\(folder)/workers/\(name)/\(part)")
+      }
+    }
+  }
+
   /// Creates keys and access files with these endpoints for the workers, plus one spare.
   private func makeKeys(control: String, bulk: String) throws {
     _ = try KeyRing.make(

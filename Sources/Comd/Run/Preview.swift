@@ -18,7 +18,10 @@ extension Run {
   ///
   /// - Returns: the findings, also as text.
   package func preview() async throws -> (findings: some Encodable & Sendable, text: String) {
-    try await Preview(self).run()
+    guard settings.task?.maxTeacherRequests != 0 else {
+      throw ComdError.invalidInput("a preview sends requests: pass --max-teacher-requests")
+    }
+    return try await Preview(self).run()
   }
 }
 

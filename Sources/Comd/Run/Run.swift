@@ -41,7 +41,8 @@ public struct Run: Sendable {
   /// Saves the options as `cluster.yaml` in the folder, and downloads the models. It blocks.
   ///
   /// - Parameter resultsFrom: the folder of another run, whose results are reused wherever models,
-  ///   prompts and seeds match. A task also keeps that run's validation set.
+  ///   prompts and seeds match. A task also keeps that run's validation set and, if `teacher` or
+  ///   `images` is empty, its options.
   /// - Throws: `invalidInput`, also if the run was started with other options.
   public init(
     _ options: RunOptions, folder: String, resultsFrom: String? = nil,
@@ -81,7 +82,7 @@ public struct Run: Sendable {
     switch source {
     case .options(let options):
       path = folder + "/cluster.yaml"
-      settings = try options.save(as: path, in: folder, reporter)
+      settings = try options.save(as: path, in: folder, after: resultsFrom, reporter)
     case .config(let file):
       (settings, path) = (try ClusterSettings.load(file: file, inputs: .mustExist), file)
       try settings.requireEnoughImages()
@@ -128,8 +129,10 @@ public struct Run: Sendable {
     var settings = settings
     settings.coordinator = try local.prepare(settings.coordinator)
     let service = coordinator(settings, keys: local.keysFolder, allowsOtherPorts: true)
-    return try result(
+    let result = try result(
       await local.run { try await service.run(onListening: $0, onProgress: reporter.onStatus) })
+    local.removeCaches()
+    return result
   }
 
   /// Runs only the coordinator; the workers are started on their own machines.
@@ -145,8 +148,11 @@ public struct Run: Sendable {
   private func coordinator(_ settings: ClusterSettings, keys: String, allowsOtherPorts: Bool)
     -> CoordinatorService
   {
-    CoordinatorService(
-      settings: settings, io: settings.recipeIO, configText: config.text, runFolder: folder,
+    let io = settings.recipeIO { [reporter] in
+      try ModelSource.path(of: $0.hubName?.description ?? $0.model, reporter)
+    }
+    return CoordinatorService(
+      settings: settings, io: io, configText: config.text, runFolder: folder,
       keysFolder: keys, resultsFrom: resultsFrom, allowsOtherPorts: allowsOtherPorts,
       log: reporter.serviceLog("coordinator"))
   }
@@ -183,12 +189,12 @@ extension RunOptions {
   private static let savedFact = "options_config"
 
   /// Makes the settings, and keeps them in a config file, from which a cluster can resume the run.
-  func save(as path: String, in folder: String, _ reporter: Reporter) throws
+  func save(as path: String, in folder: String, after earlier: String?, _ reporter: Reporter) throws
     -> ClusterSettings
   {
     let exists = FileManager.default.fileExists(atPath: path)
     let saved = exists ? try ClusterSettings.load(file: path) : nil
-    let settings = try settings(in: folder, saved: saved, reporter)
+    let settings = try settings(in: folder, saved: saved, after: earlier, reporter)
     let config = "# Written by comd from the options of this run.\n" + settings.redacted
     // A config file has no key for the resolution of a student without a task: it names the result.
     let isShrunkHere = pixels != nil && settings.task == nil
@@ -199,7 +205,7 @@ extension RunOptions {
     if let saved { try requireReplaceable(saved, by: settings, at: path, in: folder) }
     try settings.requireEnoughImages()
     // Otherwise a misspelled or unsupported model name would be saved.
-    for model in [teacher.model, student ?? settings.models.student.path]
+    for model in [teacher.model, isShrunkHere ? student ?? "" : settings.models.student.path]
     where hubName(model) != nil {
       _ = try ModelConfig(folder: ModelSource.path(of: model, weights: false, reporter))
     }

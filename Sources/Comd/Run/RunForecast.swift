@@ -4,6 +4,7 @@ import Domain
 import Executors
 import Formats
 import Kernels
+import RecipeFiles
 import Settings
 import Tasks
 import Transformer
@@ -66,6 +67,17 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
 
 /// Roughly how long this machine takes to train and validate a task's student, in seconds.
 func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> Double {
+  if let classifier = settings.classifier {
+    // Usually, one encoder sees all images, and the others only the pilot's.
+    let each = try classifier.encoders.map { try ClassifierConfig($0).forwardOperations }
+    let (largest, images) = (each.max() ?? 0, split.training.count)
+    let features =
+      Double(min(images, 250)) * (each.reduce(0, +) - largest)
+      + Double(images + split.evaluation.count) * largest
+    let trained = settings.finetune.trained == .heads ? 0 : settings.finetune.epochs * images
+    return features / operationsPerSecond(settings.task?.studentPrecision ?? .f32)
+      + 3 * Double(trained) * largest / operationsPerSecond(settings.models.student.precision)
+  }
   let student = try ModelOutline(settings.models.student.path).cost(of: photo)
   let (validation, candidates) = (split.evaluation.count, split.candidates?.count ?? 0)
   var (trained, answered) = (0, validation + candidates)
@@ -94,7 +106,8 @@ func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> D
 /// The size of a typical image.
 private let photo = ImageProcessor.Size(height: 480, width: 640)
 
-/// End to end, runs reach about half of the CPU's peak FLOP/s in f32, and all of it with bf16.
-private func operationsPerSecond(_ precision: Precision) -> Double {
-  (precision == .bf16 ? 1 : 0.5) * 1e9 * peakGigaflops() * Double(availableProcessors())
+/// End to end, runs reach about half of the CPU's peak FLOP/s in f32, and all of it in a lower
+/// precision.
+func operationsPerSecond(_ precision: Precision) -> Double {
+  (precision == .f32 ? 0.5 : 1) * 1e9 * peakGigaflops() * Double(availableProcessors())
 }

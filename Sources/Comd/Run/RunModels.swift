@@ -4,8 +4,10 @@ import Domain
 import Formats
 import Foundation
 import Hub
+import RecipeFiles
 package import Settings
 import Store
+import Tasks
 import Transformer
 
 extension ClusterSettings {
@@ -34,6 +36,7 @@ extension ClusterSettings {
         return snapshot
       }
     }
+    if classifier != nil { answering = try settings.resolveClassifier(in: store, reporter) }
     let encoder = try encoderDistillation.map {
       try findSource(of: $0.teacher, followsAdapter: true)
     }
@@ -80,8 +83,62 @@ extension ClusterSettings {
     }
     if let encoder { settings.encoderDistillation?.teacher.path = try encoder.path() }
     settings.task?.studentPrecision = answering
-    if let store { try settings.prepareStudent(in: store, after: earlier, reporter) }
+    try settings.limitTeacher(reporter)
+    if let store, classifier == nil {
+      try settings.prepareStudent(in: store, after: earlier, reporter)
+    }
     return settings
+  }
+
+  /// Fetches and checks the configs of a classifier's encoders. Their weights are downloaded only
+  /// when they are tried.
+  ///
+  /// - Returns: the precision of its answers; nil for the configured one.
+  private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws
+    -> Precision?
+  {
+    var encoders: [ClassifierSettings.Encoder] = []
+    for var encoder in classifier?.encoders ?? [] {
+      if case .pixels(let pixels) = task?.resolution { encoder.pixels = pixels }
+      if var name = encoder.hubName {
+        let fact = "commit_\(name)"
+        name.revision = try store?.fact(fact) ?? name.revision
+        let snapshot = try HubSnapshot.fetchMetadata(of: name, reporter)
+        try store?.setFact(fact, snapshot.commit)
+        name.revision = snapshot.commit
+        (encoder.folder, encoder.hubName) = (snapshot.folder, name)
+      }
+      _ = try ClassifierConfig(encoder)
+      if !encoders.contains(encoder) { encoders.append(encoder) }
+    }
+    classifier?.encoders = encoders
+    guard models.student.usesDefaultPrecision else { return nil }
+    let (training, answering) = (
+      fastestPrecision(allows8Bit: false), fastestPrecision(allows8Bit: true)
+    )
+    models.student.precision =
+      try store?.pinnedPrecision(of: .student, unlessStarted: training) ?? training
+    models.student.usesDefaultPrecision = false
+    return try store?.pinnedPrecision(named: "answering", unlessStarted: answering)
+  }
+
+  /// Limits the images of a task's local teacher, which may otherwise cut even a small one into 17
+  /// tiles.
+  private mutating func limitTeacher(_ reporter: Reporter) throws {
+    guard let task, endpoints[.teacher] == nil, !isExternal(.teacher) else { return }
+    let side: Int
+    switch task.teacherResolution {
+    case .original: return
+    case .auto: side = task.definition.heads == nil ? 1_024 : 512
+    case .pixels(let pixels): side = pixels
+    }
+    if let limited = try limitedModel(models.teacher.path, toSide: side) {
+      reporter.info("the teacher sees images of up to \(side) pixels; see --teacher-resolution")
+      models.teacher.path = limited
+      self.task?.limitedSide = side
+    } else if task.teacherResolution != .auto {
+      reporter.warning("--teacher-resolution \(side) does not change what this teacher sees")
+    }
   }
 }
 

@@ -13,7 +13,10 @@ public struct RunOptions: Hashable, Sendable {
   public var teacher: Teacher
   /// The folder of images; subfolders are included.
   public var images: String
-  /// A model folder, GGUF file or Hub model ID. A task has a default; any other run needs one.
+  /// A model folder, GGUF file or Hub model ID; a run without a prompt needs one. A vision encoder,
+  /// also as `MODEL:PIXELS:LAYERS`, becomes a classifier. For a task, the default is `auto`: a
+  /// classifier that is chosen by cross-validation or, for free text, a small vision-language
+  /// model.
   public var student: String?
   /// The most requests that the teacher gets in the whole run, apart from retries of failed ones.
   public var maxTeacherRequests: Int?
@@ -27,6 +30,8 @@ public struct RunOptions: Hashable, Sendable {
   public var resolution: TaskSettings.Resolution?
   /// The peak learning rate of fine-tuning.
   public var learningRate: Double?
+  /// For the split, the order of samples, and sampling.
+  public var seed: UInt64?
   /// A file of captioned images, for projector pretraining and for new instructions.
   public var captions: String?
 
@@ -42,6 +47,10 @@ public struct RunOptions: Hashable, Sendable {
   public var groupsByFolder = false
   /// With a prompt: whether the teacher's choices are corrected for its bias.
   public var calibrates = true
+  /// With a prompt: the side to which a local teacher's images are limited.
+  public var teacherResolution: TaskSettings.Resolution?
+  /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
+  public var finetunesEncoder = false
 
   /// Without a prompt: a dataset of instructions, or else how many the teacher generates per image.
   public var instructions: String?
@@ -81,34 +90,41 @@ extension ImageTask {
 extension RunOptions {
   var pixels: Int? { if case .pixels(let pixels) = resolution { pixels } else { nil } }
 
-  /// - Parameter saved: the settings in the run's folder, if there are any. A resumed run keeps
-  ///   what was chosen by looking at the endpoint, the images or the student.
-  func settings(in folder: String, saved: ClusterSettings?, _ reporter: Reporter) throws
+  /// - Parameters:
+  ///   - saved: the settings in the run's folder, if there are any. A resumed run keeps what was
+  ///     chosen by looking at the endpoint, the images or the student.
+  ///   - earlier: a task's run, whose settings these options change if they lack the teacher or
+  ///     the images. The teacher then gets no requests, unless `maxTeacherRequests` is set.
+  func settings(
+    in folder: String, saved: ClusterSettings?, after earlier: String? = nil, _ reporter: Reporter
+  ) throws
     -> ClusterSettings
   {
-    let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
-    try requireConsistency()
-    guard let student = student ?? (task == nil ? nil : TaskSettings.defaultStudent) else {
-      throw ComdError.invalidInput("pass --prompt or --student")
-    }
-    var teacher = teacher
-    if teacher.isEndpoint {
-      teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model
-    }
-    let endpoint = try teacher.endpoint()
-    let models = ModelsSettings(
-      teacher: endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint,
-      student: named(student, ModelSettings.student))
-    var data = DataSettings(instructions: "", images: absolutePath(images))
-    data.captions = captions.map { absolutePath($0) }
-    var settings =
-      if let task {
-        try taskSettings(task, models, data, reporter)
-      } else {
-        try loopSettings(models, data, in: folder, saved: saved, reporter)
-      }
+    let base =
+      teacher.model.isEmpty || images.isEmpty
+      ? try earlier.map { try inheritedSettings(of: $0, reporter) } : nil
+    var settings = try base ?? newSettings(in: folder, saved: saved, reporter)
     settings.run = runName(ofFolder: folder)
-    settings.endpoints[.teacher] = endpoint
+    settings.method.seed = seed ?? settings.method.seed
+    if var task = settings.task {
+      task.labels += labels.map { absolutePath($0) }.filter { !task.labels.contains($0) }
+      task.maxTeacherRequests = maxTeacherRequests ?? (base == nil ? task.maxTeacherRequests : 0)
+      task.resolution = resolution ?? (student == nil ? task.resolution : .auto)
+      task.teacherResolution = teacherResolution ?? task.teacherResolution
+      task.groupsByFolder = task.groupsByFolder || groupsByFolder
+      task.calibrates = task.calibrates && calibrates
+      settings.task = task
+      if base == nil || student != nil { try chooseStudent(of: task, in: &settings, reporter) }
+    }
+    if finetunesEncoder {
+      guard settings.classifier != nil else {
+        throw ComdError.invalidInput(
+          "--finetune-encoder is for a classifier, and this student is none")
+      }
+      settings.finetune.trained = .all
+    } else if learningRate != nil, settings.finetune.trained == .heads {
+      throw ComdError.invalidInput("for a classifier, --learning-rate needs --finetune-encoder")
+    }
     settings.method.iterations = iterations ?? settings.method.iterations
     settings.method.selection = selection ?? settings.method.selection
     settings.maxTokens.answer = maxNewTokens ?? settings.maxTokens.answer
@@ -117,10 +133,85 @@ extension RunOptions {
     return settings
   }
 
+  private func newSettings(in folder: String, saved: ClusterSettings?, _ reporter: Reporter) throws
+    -> ClusterSettings
+  {
+    let task = try ImageTask(prompt: prompt, choices: choices, schema: schema, maxTokens: nil)
+    try requireConsistency()
+    var teacher = teacher
+    if teacher.isEndpoint {
+      teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model
+    }
+    let endpoint = try teacher.endpoint()
+    let models = ModelsSettings(
+      teacher: endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint,
+      student: named(student ?? TaskSettings.defaultStudent, ModelSettings.student))
+    var data = DataSettings(instructions: "", images: absolutePath(images))
+    data.captions = captions.map { absolutePath($0) }
+    var settings =
+      if let task {
+        ClusterSettings(
+          task: TaskSettings(task, schemaFile: schema.map { absolutePath($0) }), models: models,
+          data: data)
+      } else {
+        try loopSettings(models, data, in: folder, saved: saved, reporter)
+      }
+    settings.endpoints[.teacher] = endpoint
+    return settings
+  }
+
+  /// The run may be a stranger's, so its file decides neither what listens nor who gets a request
+  /// or a key.
+  private func inheritedSettings(of run: String, _ reporter: Reporter) throws -> ClusterSettings {
+    guard [prompt, schema, instructions, captions, choices?.first].allSatisfy({ $0 == nil }),
+      instructionsPerImage == nil
+    else {
+      throw ComdError.invalidInput(
+        "the task is that of \(run): for another one, also pass --teacher and --images")
+    }
+    let (file, exists) = (run + "/cluster.yaml", FileManager.default.fileExists(atPath:))
+    // They are saved again without commands.
+    guard exists(file), var settings = Optional(try ClusterSettings.load(file: file)),
+      let task = settings.task, !settings.redacted.hasPrefix("#")
+    else {
+      throw ComdError.invalidInput(
+        "\(run) was not started with --prompt, so it has no options to keep: pass --config, or "
+          + "--teacher and --images")
+    }
+    for path in task.labels where !exists(path) {
+      reporter.warning("\(path), which had labels for \(run), is gone")
+    }
+    settings.task?.labels = task.labels.filter(exists)
+    settings.coordinator =
+      ClusterSettings(task: task, models: settings.models, data: settings.data).coordinator
+    if !images.isEmpty { settings.data.images = absolutePath(images) }
+    var endpoint = settings.endpoints[.teacher]
+    if teacher != Teacher("") {
+      var teacher = teacher
+      if teacher.isEndpoint { teacher.servedModel = teacher.servedModel ?? endpoint?.model }
+      endpoint = try teacher.endpoint()
+      settings.models.teacher =
+        endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint
+    } else if endpoint != nil, maxTeacherRequests ?? 0 > 0 {
+      throw ComdError.invalidInput("to send new requests to an endpoint, name it with --teacher")
+    } else {
+      endpoint?.key = nil
+    }
+    settings.endpoints = endpoint.map { [.teacher: $0] } ?? [:]
+    return settings
+  }
+
   /// Refuses options that would have no effect.
   private func requireConsistency() throws {
-    if prompt == nil, !labels.isEmpty || groupsByFolder || !calibrates {
-      throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
+    if prompt == nil, student ?? ClassifierSettings.automatic == ClassifierSettings.automatic {
+      throw ComdError.invalidInput("pass --prompt or --student")
+    }
+    if prompt == nil, !labels.isEmpty || groupsByFolder || !calibrates || teacherResolution != nil {
+      throw ComdError.invalidInput(
+        "--labels, --group-by, --no-calibration and --teacher-resolution need --prompt")
+    }
+    if teacher.isEndpoint, teacherResolution != nil {
+      throw ComdError.invalidInput("--teacher-resolution is for a local teacher")
     }
     if [prompt != nil, instructions != nil, instructionsPerImage != nil].count(where: \.self) > 1 {
       throw ComdError.invalidInput(
@@ -132,23 +223,46 @@ extension RunOptions {
     }
   }
 
-  private func taskSettings(
-    _ definition: ImageTask, _ models: ModelsSettings, _ data: DataSettings, _ reporter: Reporter
-  ) throws -> ClusterSettings {
-    var task = TaskSettings(definition, schemaFile: schema.map { absolutePath($0) })
-    task.labels = labels.map { absolutePath($0) }
-    task.maxTeacherRequests = maxTeacherRequests ?? task.maxTeacherRequests
-    task.resolution = resolution ?? task.resolution
-    (task.groupsByFolder, task.calibrates) = (groupsByFolder, calibrates)
-    var settings = ClusterSettings(task: task, models: models, data: data)
-    // The student is shrunk when the run starts: see `prepareStudent`.
-    if let pixels {
-      let path = try ModelSource.path(of: models.student.path, weights: false, reporter)
-      if try !distillsEncoder(of: path), try pixels < ModelOutline(path).vlm?.tower.imageSize ?? 0 {
-        settings.fineTuneAllWeights()
+  /// Sets a task's student, and the defaults for its kind.
+  private func chooseStudent(
+    of task: TaskSettings, in settings: inout ClusterSettings, _ reporter: Reporter
+  ) throws {
+    let name = student == ClassifierSettings.automatic ? nil : student
+    if let classifier = try classifier(named: name, reporter) {
+      guard let conflict = settings.classifierConflict else {
+        return settings.useClassifier(classifier)
+      }
+      if let name {
+        throw ComdError.invalidInput("--student \(name) is a vision encoder, but \(conflict)")
       }
     }
-    return settings
+    let usual = ClusterSettings(task: task, models: settings.models, data: settings.data)
+    (settings.classifier, settings.finetune, settings.minSteps) = (
+      nil, usual.finetune, usual.minSteps
+    )
+    settings.models.student = named(name ?? TaskSettings.defaultStudent, ModelSettings.student)
+    // The student is shrunk when the run starts: see `prepareStudent`.
+    guard let pixels else { return }
+    let path = try ModelSource.path(of: settings.models.student.path, weights: false, reporter)
+    if try !distillsEncoder(of: path), try pixels < ModelOutline(path).vlm?.tower.imageSize ?? 0 {
+      settings.fineTuneAllWeights()
+    }
+  }
+
+  /// Nil if the name is that of a model that writes text.
+  private func classifier(named name: String?, _ reporter: Reporter) throws -> ClassifierSettings? {
+    guard let name else { return ClassifierSettings() }
+    let encoder = ClassifierSettings.Encoder(name)
+    let path = try ModelSource.path(of: encoder.model, weights: false, reporter)
+    guard
+      encoder.pixels != nil || (try? ModelConfig(folder: path)).map({ $0.decoder == nil }) == true
+    else { return nil }
+    if encoder.pixels != nil, pixels != nil {
+      throw ComdError.invalidInput("--student \(name) has its resolution: omit --resolution")
+    }
+    _ = try ClassifierConfig(
+      encoderAt: path, side: encoder.pixels ?? pixels, layers: encoder.layers)
+    return ClassifierSettings([encoder])
   }
 
   private func loopSettings(

@@ -30,6 +30,7 @@ extension GenerationRequest {
       writer.field(19, Array(lead.utf8))
       writer.parts(texts.map(PromptPart.text))
     case .json(let schema): writer.field(20, Array(schema.utf8))
+    case .features(let count): writer.field(21, Array("\(count)".utf8))
     }
     return writer.bytes
   }
@@ -57,6 +58,7 @@ extension GenerationRequest {
     case (18, let lead)?: form = .preference(lead: lead)
     case (19, let lead)?: form = .classification(try texts(), lead: lead)
     case (20, let schema)?: form = .json(schema: schema)
+    case (21, let count)?: form = .features(count: Int(count) ?? 0)
     default: break
     }
     guard canonicalBytes == bytes else { throw MalformedBytes("not a canonical request") }

@@ -9,6 +9,8 @@ public enum RunPhase: Hashable, Sendable {
   case pretraining
   /// The teacher answers the tuning pool.
   case answering(iteration: Int)
+  /// For a classifier: vision encoders compute features, and linear probes are fitted on them.
+  case probing(iteration: Int)
   /// The student is fine-tuned on the teacher's answers.
   case fineTuning(iteration: Int)
   /// The student (and once the teacher) answers the evaluation sets.
@@ -91,6 +93,7 @@ extension RunPhase {
     case .bootstrapping: "bootstrapping"
     case .pretraining: "pretraining"
     case .answering(let iteration): "answering \(iteration)"
+    case .probing(let iteration): "probing \(iteration)"
     case .fineTuning(let iteration): "tuning \(iteration)"
     case .evaluating(let iteration): "evaluating \(iteration)"
     case .checkingJudge: "judge-check"
@@ -109,7 +112,7 @@ extension RunPhase {
     switch self {
     case .preparing, .pretraining, .finished: nil
     case .bootstrapping: .bootstrapping
-    case .answering(let iteration), .fineTuning(let iteration):
+    case .answering(let iteration), .probing(let iteration), .fineTuning(let iteration):
       .evaluating(iteration: iteration - 1)
     case .checkingJudge: .evaluating(iteration: 1)
     case .evaluating(let iteration), .selecting(let iteration), .assessing(let iteration),
@@ -353,6 +356,7 @@ extension RunPhase {
     case .bootstrapping: (8, 0)
     case .selecting(let iteration): (9, iteration)
     case .checkingJudge: (10, 1)
+    case .probing(let iteration): (11, iteration)
     }
   }
 
@@ -370,6 +374,7 @@ extension RunPhase {
     case 8: self = .bootstrapping
     case 9: self = .selecting(iteration: iteration)
     case 10: self = .checkingJudge
+    case 11: self = .probing(iteration: iteration)
     default: return nil
     }
   }

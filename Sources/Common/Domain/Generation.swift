@@ -78,5 +78,13 @@ public struct GenerationRequest: Hashable, Sendable {
     self.form = form
   }
 
+  /// A request to a classifier or a vision encoder, which reads no text and samples nothing.
+  public init(_ model: ServedModel, image: Digest, form: ReplyForm) {
+    self.init(
+      model: model.digest, prompt: Prompt([.image(image)]),
+      sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0), precision: model.precision,
+      form: form)
+  }
+
   public var served: ServedModel { ServedModel(model, precision) }
 }

@@ -17,10 +17,12 @@ public struct GenerationResult: Hashable, Sendable {
   public var choiceLogprobs: [Float]
   /// The value of a reply in the format `scores` or `preference`. Nil if it has only `text`.
   public var scores: JudgeScores?
+  /// The value of a reply in the format `features`, within `ClosedRange.features`; otherwise empty.
+  public var features: [Float]
 
   public init(
     text: String, tokens: [Int32], stop: StopReason, promptTokens: Int, logprobs: [Float] = [],
-    choiceLogprobs: [Float] = [], scores: JudgeScores? = nil
+    choiceLogprobs: [Float] = [], scores: JudgeScores? = nil, features: [Float] = []
   ) {
     self.text = text
     self.tokens = tokens
@@ -29,6 +31,7 @@ public struct GenerationResult: Hashable, Sendable {
     self.logprobs = logprobs
     self.choiceLogprobs = choiceLogprobs
     self.scores = scores
+    self.features = features
   }
 
   /// How sure the model is, in nats: the difference between the logprobs of its two most likely
@@ -52,7 +55,7 @@ public struct GenerationResult: Hashable, Sendable {
     func agree(_ a: [Float], _ b: [Float]) -> Bool { a.isEmpty || b.isEmpty || a == b }
     return text == other.text && tokens == other.tokens && stop == other.stop
       && promptTokens == other.promptTokens && (tokens.isEmpty || agree(logprobs, other.logprobs))
-      && agree(choiceLogprobs, other.choiceLogprobs)
+      && agree(choiceLogprobs, other.choiceLogprobs) && features == other.features
       && (scores == nil || other.scores == nil || scores == other.scores)
   }
 }
@@ -60,6 +63,8 @@ public struct GenerationResult: Hashable, Sendable {
 extension ClosedRange<Float> {
   /// Log probabilities. As in OpenAI's API, -9999 stands for probability 0: JSON has no infinity.
   public static var logprobs: Self { -9999...0 }
+  /// Pooled features, which are of the order of 1 after a layer norm.
+  public static var features: Self { -1e6...1e6 }
 }
 
 extension Float {

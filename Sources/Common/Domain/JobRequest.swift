@@ -33,7 +33,8 @@ public enum JobRequest: Hashable, Sendable {
     case (_, .failure), (.fineTuning, .fineTuned): true
     case (.generation, .fineTuned), (.fineTuning, .success): false
     case (.generation(let request), .success(let result)):
-      result.choiceLogprobs.isEmpty || result.choiceLogprobs.count == request.form.allowedCount
+      [0, request.form.allowedCount].contains(result.choiceLogprobs.count)
+        && result.features.count == request.form.featureCount
     }
   }
 }

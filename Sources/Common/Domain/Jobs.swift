@@ -16,6 +16,8 @@ public enum JobKind: Hashable, Sendable {
   case judgeCheck(pair: Int, order: PresentationOrder, attempt: Int)
   /// The student's answer to one of this iteration's candidates, by its index.
   case candidate(Int, iteration: Int)
+  /// The features of an image, from one of the encoders that a classifier may have, by its index.
+  case features(image: Digest, encoder: Int, iteration: Int)
   /// Generates a new instruction from this one.
   case newInstruction(from: InstructionID, iteration: Int)
   /// Item `item` (from 0) of the evaluation set at index `set` in the settings.
@@ -34,7 +36,9 @@ public enum JobKind: Hashable, Sendable {
     case .teacherAnswer(let id), .studentAnswer(let id, _), .judgement(let id, _, _, _),
       .newInstruction(let id, _):
       id
-    case .firstInstruction, .judgeCheck, .candidate, .evaluation, .prediction, .fineTuning: nil
+    case .firstInstruction, .judgeCheck, .candidate, .features, .evaluation, .prediction,
+      .fineTuning:
+      nil
     }
   }
 
@@ -43,7 +47,7 @@ public enum JobKind: Hashable, Sendable {
     case .firstInstruction, .teacherAnswer, .evaluation(.teacher, _, _, _): .teacher
     case .judgement, .judgeCheck: .judge
     case .newInstruction: .augmentor
-    case .studentAnswer, .candidate, .evaluation(.student, _, _, _),
+    case .studentAnswer, .candidate, .features, .evaluation(.student, _, _, _),
       .evaluation(.studentBlind, _, _, _), .prediction, .fineTuning:
       .student
     }
@@ -60,6 +64,25 @@ public enum EvaluationSubject: String, Hashable, Sendable, CaseIterable {
   case teacher, student
   /// The student without the images: a text-only baseline.
   case studentBlind = "student-blind"
+}
+
+/// The images whose features one vision encoder has to compute.
+public struct FeatureJobs: Hashable, Codable, Sendable {
+  /// As in `JobKind.features`.
+  public var encoder: Int
+  public var model: Digest
+  public var precision: Precision
+  /// The features of one image.
+  public var count: Int
+  public var images: [Digest] = []
+
+  public init(encoder: Int, model: Digest, precision: Precision, count: Int) {
+    (self.encoder, self.model, self.precision, self.count) = (encoder, model, precision, count)
+  }
+
+  public func request(about image: Digest) -> GenerationRequest {
+    GenerationRequest(ServedModel(model, precision), image: image, form: .features(count: count))
+  }
 }
 
 /// A unit of work that is leased to one worker at a time.

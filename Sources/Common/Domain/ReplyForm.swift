@@ -21,13 +21,15 @@ public enum ReplyForm: Hashable, Codable, Sendable {
   case classification([String], lead: String)
   /// A document of this JSON Schema, sampled token by token.
   case json(schema: String)
+  /// No text, but this many pooled features of the prompt's image, from a vision encoder.
+  case features(count: Int)
 }
 
 extension ReplyForm {
   /// The text directly before the reply.
   public var lead: String {
     switch self {
-    case .text, .json: ""
+    case .text, .json, .features: ""
     case .scores(let lead), .preference(let lead), .choice(_, let lead),
       .classification(_, let lead):
       lead
@@ -37,17 +39,19 @@ extension ReplyForm {
   public var choices: [String] {
     switch self {
     case .choice(let texts, _), .classification(let texts, _): texts
-    case .text, .scores, .preference, .json: []
+    case .text, .scores, .preference, .json, .features: []
     }
   }
 
   /// The JSON Schema of a `json` reply.
   public var schema: String? { if case .json(let schema) = self { schema } else { nil } }
 
+  public var featureCount: Int { if case .features(let count) = self { count } else { 0 } }
+
   /// The allowed strings; nil for a reply that is sampled.
   public var allowedTexts: [String]? {
     switch self {
-    case .text, .json: nil
+    case .text, .json, .features: nil
     case .scores(let lead):
       scoreScale.flatMap { first in scoreScale.map { "\(lead)\(first) \($0)" } }
     case .preference(let lead): [lead + "1", lead + "2"]
@@ -59,7 +63,7 @@ extension ReplyForm {
   /// The number of `allowedTexts`; 0 for a reply that is sampled.
   public var allowedCount: Int {
     switch self {
-    case .text, .json: 0
+    case .text, .json, .features: 0
     case .scores: scoreScale.count * scoreScale.count
     case .preference: 2
     case .choice, .classification: choices.count
@@ -74,7 +78,7 @@ extension ReplyForm {
     precondition(probabilities.count == allowedCount, "\(allowedCount) probabilities expected")
     let scores: JudgeScores
     switch self {
-    case .text, .json: preconditionFailure("a sampled reply has no candidate probabilities")
+    case .text, .json, .features: preconditionFailure("this format has no allowed texts")
     case .scores:
       var (first, second) = (0.0, 0.0)
       for (index, probability) in probabilities.enumerated() {

@@ -1,6 +1,8 @@
 /// The setting `trainable`: which weights are trained. All others are frozen.
 public enum Trainable: Int, Hashable, Codable, Sendable, CaseIterable {
   case projector, projectorAndLanguage, all, visionAndProjector
+  /// Of a classifier. They are fitted in closed form, so its training run has no steps.
+  case heads
 }
 
 /// The hyperparameters of one training run: projector pretraining or an iteration's fine-tuning.
@@ -35,6 +37,8 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   /// For encoder distillation, the model whose image tokens the student learns to reproduce; nil
   /// trains on next-token prediction.
   public var encoderTeacher: Digest?
+  /// How a classifier's images are varied from epoch to epoch.
+  public var augmentation = ImageAugmentation()
   public var seed: UInt64
   /// f32 or bf16.
   public var precision: Precision
@@ -63,7 +67,9 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   }
 
   /// Optimizer steps over `samples` samples: the last batch of an epoch may be smaller.
-  public func steps(samples: Int) -> Int { epochs * ((samples + batch - 1) / batch) }
+  public func steps(samples: Int) -> Int {
+    trained == .heads ? 0 : epochs * ((samples + batch - 1) / batch)
+  }
 
   /// More epochs on a small dataset would only memorize it.
   public static let extendedEpochsMax = 5

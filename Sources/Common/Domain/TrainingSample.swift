@@ -17,8 +17,7 @@ public struct TrainingSample: Hashable, Sendable {
   /// The continuations, which do not attend to each other: independent single-turn instructions
   /// about one image, which is encoded once.
   public var branches: [[SamplePart]]
-  /// The teacher's probability of each class, if the sample is one answer to a task with choices
-  /// and they are known; otherwise empty. The next-token loss does not use them.
+  /// For a classifier, the target probability of each class of each head; otherwise empty.
   public var classProbabilities: [Float] = []
 
   public init(_ parts: [SamplePart], branches: [[SamplePart]] = []) {

@@ -70,3 +70,9 @@ private func homeFolder(of user: String) -> String? {
     return found == nil ? nil : entry.pw_dir.map { String(cString: $0) }
   }
 }
+
+/// A text as one word of a shell command, in quotes if it needs them.
+public func shellWord(_ text: String) -> String {
+  let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "_./:=,@%+-".contains($0) }
+  return isPlain && !text.isEmpty ? text : "'" + text.replacing("'", with: "'\\''") + "'"
+}

@@ -21,6 +21,8 @@ public struct WorkCost: Hashable, Codable, Sendable {
   public var headSeconds = 0.0
   /// Time for decoding images and running a frozen vision tower.
   public var towerSeconds = 0.0
+  /// Of this, the time for decoding images. Only a classifier measures it.
+  public var imageSeconds = 0.0
   /// Time in forward and backward passes.
   public var trainingSeconds = 0.0
   /// The remaining time of training steps: summing and sending gradients, waiting for other
@@ -41,7 +43,7 @@ public struct WorkCost: Hashable, Codable, Sendable {
   public static var amounts: [WritableKeyPath<WorkCost, Double>] {
     [
       \.prefillSeconds, \.decodeSeconds, \.headSeconds, \.towerSeconds, \.trainingSeconds,
-      \.exchangeSeconds, \.operations, \.peakOperations,
+      \.exchangeSeconds, \.imageSeconds, \.operations, \.peakOperations,
     ]
   }
 
@@ -69,6 +71,7 @@ public struct WorkCost: Hashable, Codable, Sendable {
   private enum CodingKeys: String, CodingKey {
     case tokensRead, tokensCached, tokensWritten, prefillSeconds, decodeSeconds, headSeconds
     case towerSeconds, trainingSeconds, exchangeSeconds, operations, peakOperations, peakBytes
+    case imageSeconds
     case images = "pictures"
     case imagesCached = "picturesCached"
   }

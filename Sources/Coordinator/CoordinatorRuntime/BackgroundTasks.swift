@@ -23,11 +23,15 @@ actor BackgroundTasks {
   private let services: ModelServices
   private let loop: ClusterLoop
   private var report: ReportWriter?
+  /// For an iteration, and for a list of revoked workers: their results may have been discarded.
+  private var prober: (iteration: Int, revoked: String?, value: (any Prober)?)?
 
   private var store: RunStore { preparation.store }
   private var folder: RunFolder { preparation.folder }
   private var fileDigests: FileDigestCache { preparation.fileDigests }
   private var log: Logger { preparation.log }
+  /// If not, its endpoint is not tested, and need not be up.
+  private var asksTeacher: Bool { preparation.settings.task?.maxTeacherRequests != 0 }
 
   init(preparation: Preparation, configText: String, services: ModelServices, loop: ClusterLoop) {
     (self.preparation, self.configText) = (preparation, configText)
@@ -38,7 +42,7 @@ actor BackgroundTasks {
   private func prepare() async throws -> (PreparedRun, RequestHandler, ReportWriter) {
     let (cluster, prepared) = (preparation.settings, try preparation.read())
     let image = prepared.first?.plan.images.first ?? prepared.pool.lazy.flatMap(\.images).first
-    if let image, self.report == nil {
+    if let image, self.report == nil, asksTeacher {
       try await services.check(showing: image)
     }
     let report = ReportWriter(
@@ -62,7 +66,7 @@ actor BackgroundTasks {
   func run(_ requests: AsyncStream<Request>) async throws -> RunEnd {
     let cluster = preparation.settings
     let wasFinished = try store.phase() == .finished
-    try await services.check(cluster, log)
+    if asksTeacher { try await services.check(cluster, log) }
     var (prepared, inputs, report) = try await prepare()
     for await request in requests {
       switch request {
@@ -74,6 +78,8 @@ actor BackgroundTasks {
       case .buildDataset(let training):
         try report.write()
         try await loop.handle(inputs.dataset(training))
+      case .probe(let iteration, let failed):
+        try await loop.handle(probe(iteration, without: failed, inputs))
       case .writeManifest(let training, let step, let shards):
         try await loop.handle(inputs.manifest(training, step: step, shards))
       case .scoreEvaluation(let subject, let set, let iteration):
@@ -102,6 +108,24 @@ actor BackgroundTasks {
       }
     }
     throw CancellationError()
+  }
+
+  private func probe(_ iteration: Int, without failed: Set<Digest>, _ inputs: RequestHandler) throws
+    -> Event
+  {
+    let revoked = try store.fact(revokedWorkersFact)
+    if prober?.iteration != iteration || prober?.revoked != revoked {
+      let examples = try inputs.samples.examples(
+        for: TrainingID(iteration: iteration), inputs.input)
+      let new = try preparation.io.prober(
+        preparation, of: inputs.input, iteration: iteration, examples)
+      prober = (iteration, revoked, new)
+    }
+    guard let step = try prober?.value?.advance(without: failed) else {
+      preconditionFailure("a recipe that probes has a prober")
+    }
+    if case .fitted = step { prober = nil }
+    return try inputs.probed(step, iteration: iteration)
   }
 
   /// Logs the files that changed during the run. Workers without a copy could not fetch them, so

@@ -277,6 +277,7 @@ package enum Fact {
   static let freshImages = "fresh_images"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
+  static func classifier(iteration: Int) -> String { "classifier_\(iteration)" }
   static let chatTemplate = "chat_template"
   /// Why journal recording ended early.
   static let journalEnd = "journal_end"

@@ -128,7 +128,8 @@ package final class FileDigestCache: Sendable {
   private func decode(_ bytes: [UInt8], _ name: String, changed: Double) -> Entry {
     var entry = Entry(digest: Digest(hashing: bytes), size: Int64(bytes.count), changed: changed)
     do throws(FormatError) {
-      let image = try Image.decode(bytes, name: name)
+      // Scaled decoding reads the whole file, too.
+      let image = try Image.decode(bytes, name: name, downTo: 1).fullSize
       let (short, long) = (
         min(image.width, image.height), max(image.width, image.height)
       )

@@ -53,7 +53,7 @@ public final class InputCheck: Sendable {
 
     var models: PromptedModels = []
     var student: CheckedModel?
-    for role in ModelRole.allCases where settings.endpoints[role] == nil {
+    for role in settings.localRoles {
       guard let named = settings.model(of: role),
         let checked = attempt({ try preparation.model(named, role).0 }) ?? nil
       else { continue }

@@ -4,7 +4,6 @@ package import Domain
 import Executors
 import Foundation
 package import Logging
-package import PromptEncoding
 package import Settings
 import Store
 import Transport
@@ -57,12 +56,12 @@ package actor PredictionCluster: Backend, WorkerHost {
   ///   - folder: a new folder for temporary files.
   ///   - keysFolder: written by `KeyRing.make`.
   package init(
-    _ model: CheckedModel, at addresses: CoordinatorSettings, keysFolder: String, folder: String,
+    modelFiles: [String], at addresses: CoordinatorSettings, keysFolder: String, folder: String,
     log: Logger
   ) throws {
     let (store, folder) = (try RunStore(folder: folder), RunFolder(path: folder))
     let files = FileDigestCache(path: folder.fileDigests, blobs: store.blobs)
-    self.model = try store.blobs.put(files.manifest(of: model.paths, in: folder).canonicalBytes)
+    self.model = try store.blobs.put(files.manifest(of: modelFiles, in: folder).canonicalBytes)
     let ring = try KeyRing(reading: keysFolder)
     for worker in ring.revoked.sorted() { try RevokedWorkers(store: store).add(worker) }
     let allowList = AllowList(ring.allowList(without: ring.revoked))

@@ -35,6 +35,23 @@ extension Preparation {
     return digest
   }
 
+  /// Stores a model that the run makes itself, for workers to fetch.
+  ///
+  /// - Parameters:
+  ///   - pin: a name under which a resumed run has to make the same model, and where it is from.
+  ///   - save: writes the model into a folder.
+  package func publish(pinned pin: (name: String, path: String)?, _ save: (String) throws -> Void)
+    throws -> Digest
+  {
+    let scratch = folder.path + "/model.new"
+    try? FileManager.default.removeItem(atPath: scratch)
+    defer { try? FileManager.default.removeItem(atPath: scratch) }
+    try save(scratch)
+    let manifest = try ModelManifest(scanning: scratch) { try store.blobs.put(file: $0) }
+    if let pin { try store.pin(manifest.digest, as: pin.name, at: pin.path, in: folder) }
+    return try store.blobs.put(manifest.canonicalBytes)
+  }
+
   private func model(_ path: String, _ template: ChatTemplate?, as role: String, isExternal: Bool)
     throws -> (
       CheckedModel?, Digest

@@ -71,6 +71,9 @@ package struct Preparation: Sendable {
     for role in ModelRole.allCases {
       if let endpoint = settings.endpoints[role] {
         digests[role] = endpoint.digest
+      } else if role == .student, let classifier = settings.classifier {
+        // There is no model yet; the encoders are pinned when they are first used.
+        digests[role] = Digest(hashing: classifier.description.utf8)
       } else if let named = settings.model(of: role) {
         let (checked, digest) = try model(named, role)
         if let checked { models.append((checked, named.chatTemplate)) }

@@ -15,6 +15,11 @@ package protocol RecipeIO: Sendable {
   func readPool(_ preparation: Preparation, for models: PromptedModels) throws -> ImportedPool
   /// The run's recipe, once the pool has been read, by this process or an earlier one.
   func recipe(in store: RunStore) throws -> any Recipe
+  /// What performs the phase `probing` of an iteration; nil if the recipe has no such phase.
+  func prober(
+    _ preparation: Preparation, of input: RunInput, iteration: Int, _ examples: [ClassifierExample]
+  )
+    throws -> (any Prober)?
   /// Adds the recipe's own results to a report.
   func complete(_ report: inout RunReport, of input: RunInput, from store: RunStore) throws
   /// Writes the recipe's own files into the folder of a finished run.
@@ -25,6 +30,22 @@ package protocol RecipeIO: Sendable {
     _ report: RunReport, of input: RunInput, in store: RunStore, isRerun: Bool, log: Logger
   )
     throws -> [String: [UInt8]]
+}
+
+/// An image with the teacher's answer or a label, and the probability of each choice if known.
+package typealias ClassifierExample = (image: Digest, answer: String, probabilities: [Float])
+
+/// Chooses a classifier's encoder and fits its heads. It is called until it has all the features
+/// that it needs, and may remember what it has computed from them.
+package protocol Prober {
+  /// - Parameter failed: the images whose features no worker could compute.
+  mutating func advance(without failed: Set<Digest>) throws -> ProbeStep
+}
+
+package enum ProbeStep {
+  case needs(FeatureJobs)
+  /// The classifier is stored. Its encoder may be fine-tuned on these samples.
+  case fitted(Digest, [TrainingSample])
 }
 
 /// The user's data as instructions, and the records that cannot be used.

@@ -26,8 +26,36 @@ struct RequestHandler: Sendable {
     return .manifestWritten(training, checkpoint)
   }
 
+  /// Keeps the outcome of probing for `dataset`.
+  func probed(_ step: ProbeStep, iteration: Int) throws -> Event {
+    switch step {
+    case .needs(let jobs): return .probed(iteration: iteration, needs: jobs)
+    case .fitted(let model, let samples):
+      let dataset = try store.blobs.put(encode(samples))
+      try store.setFact(Fact.model("student"), model.hex)
+      try store.setValue(
+        Fact.classifier(iteration: iteration),
+        FittedClassifier(model: model, dataset: dataset, samples: samples.count))
+      return .probed(iteration: iteration, needs: nil)
+    }
+  }
+
+  private struct FittedClassifier: Codable {
+    var model: Digest
+    var dataset: Digest
+    var samples: Int
+
+    private enum CodingKeys: String, CodingKey { case model, dataset, samples }
+  }
+
   /// Builds the samples of a training run and stores them as a blob.
   func dataset(_ training: TrainingID) throws -> Event {
+    if let fitted: FittedClassifier = try store.value(
+      Fact.classifier(iteration: training.iteration))
+    {
+      return .datasetBuilt(
+        training, dataset: fitted.dataset, samples: fitted.samples, classifier: fitted.model)
+    }
     let samples = try self.samples.samples(of: training, input)
     log.info("\(training): \(samples.count) samples")
     if training == .pretraining { try store.setFact(Fact.pairs, "\(samples.count)") }

@@ -66,6 +66,16 @@ struct SampleBuilder: Sendable {
     return try samples(from: &material)
   }
 
+  /// What a classifier learns from in an iteration.
+  ///
+  /// - Throws: `PreparationError` if there is nothing.
+  func examples(for training: TrainingID, _ input: RunInput) throws -> [ClassifierExample] {
+    var material = try answers(for: training, input)
+    skipLostImages(of: &material)
+    try finish(&material, isEmpty: material.candidates.isEmpty)
+    return material.candidates.map { ($0.images[0], $0.turns[0].answer, $0.classProbabilities) }
+  }
+
   /// For encoder distillation: a seeded sample of the instructions' images, without any text.
   ///
   /// - Throws: `PreparationError` if there is no image.
@@ -95,14 +105,18 @@ struct SampleBuilder: Sendable {
     let samples = fitting(
       material.candidates, in: isExternal ? .messages : settings.models.student.chatTemplate,
       &material.skipped)
+    try finish(&material, isEmpty: samples.isEmpty)
+    return samples
+  }
+
+  private func finish(_ material: inout Material, isEmpty: Bool) throws {
     // Long teacher answers are not the fault of the user's data, so any number may be skipped.
-    try material.skipped.finish(
-      of: material.total, atMost: isFirst ? settings.reading.badRecords : 1, in: folder, log)
-    if samples.isEmpty {
+    let share = material.training == .pretraining ? settings.reading.badRecords : 1
+    try material.skipped.finish(of: material.total, atMost: share, in: folder, log)
+    if isEmpty {
       throw PreparationError.noTrainingData(
         material.training, records: material.total, first: material.skipped.records.first)
     }
-    return samples
   }
 
   /// Workers cannot fetch images that were changed or removed since the run started, and a single
@@ -267,8 +281,7 @@ struct SampleBuilder: Sendable {
 
   /// A conversation that is too long loses its last turns. Independent turns are split in two.
   private func parts(of candidate: Candidate, in template: ChatTemplate) -> Parts {
-    var sample = sample(of: candidate, in: template)
-    sample.classProbabilities = candidate.classProbabilities
+    let sample = sample(of: candidate, in: template)
     guard let student, !student.fits(sample) else { return Parts(samples: [sample]) }
     let turns = candidate.turns
     guard turns.count > 1 else { return Parts(tooLong: student.length(of: sample)) }

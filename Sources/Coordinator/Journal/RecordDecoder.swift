@@ -44,7 +44,7 @@ public struct RecordDecoder {
       return .fingerprint(
         StateFingerprint(values: try reader.list { reader in try reader.word() }))
     case .tick, .message, .reports, .disconnected, .lookedUp, .recalled, .prepared,
-      .datasetBuilt, .evaluationScored, .command, .manifestWritten:
+      .datasetBuilt, .evaluationScored, .command, .manifestWritten, .probed:
       moment = try reader.number(after: moment, in: Self.moments)
       return .event(try event(kind, &reader), at: Moment(nanoseconds: moment))
     }
@@ -90,7 +90,12 @@ public struct RecordDecoder {
     case .datasetBuilt:
       let training = TrainingID(iteration: try reader.count(in: .iterations))
       let dataset = try reader.digest()
-      return .datasetBuilt(training, dataset: dataset, samples: try reader.count(in: .counts))
+      return try .datasetBuilt(
+        training, dataset: dataset, samples: reader.count(in: .counts),
+        classifier: json(Digest?.self, &reader))
+    case .probed:
+      return try .probed(
+        iteration: reader.count(in: .iterations), needs: json(FeatureJobs?.self, &reader))
     case .manifestWritten:
       let training = TrainingID(iteration: try reader.count(in: .iterations))
       let step = try reader.count(in: .steps)

@@ -8,7 +8,7 @@ import WireFormat
 enum RecordKind: UInt8 {
   case start = 1
   case tick, message, reports, disconnected, lookedUp, recalled, prepared
-  case datasetBuilt, evaluationScored, command, fingerprint, manifestWritten
+  case datasetBuilt, evaluationScored, command, fingerprint, manifestWritten, probed
 }
 
 /// Encodes the records since a coordinator's start. Messages are as on the wire; a worker's name is
@@ -80,11 +80,16 @@ public struct RecordEncoder {
       // A recalled result came from the store, so it need not be recorded.
       writer.job(report.job)
       add(accepted.result, isKept: true)
-    case .datasetBuilt(let training, let dataset, let samples):
+    case .datasetBuilt(let training, let dataset, let samples, let classifier):
       begin(.datasetBuilt, now)
       writer.count(training.iteration)
       writer.raw(dataset.bytes)
       writer.count(samples)
+      try json(classifier)
+    case .probed(let iteration, let needs):
+      begin(.probed, now)
+      writer.count(iteration)
+      try json(needs)
     case .manifestWritten(let training, let checkpoint):
       begin(.manifestWritten, now)
       writer.count(training.iteration)

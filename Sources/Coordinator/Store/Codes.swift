@@ -33,6 +33,8 @@ extension PurposeColumns {
   /// `item` is the index of the pair, or of the candidate.
   static let judgeCheck = 7
   static let candidate = 8
+  /// `subject` is the image's digest in hex, and `item` the encoder.
+  static let features = 9
 
   init(_ purpose: JobKind) {
     switch purpose {
@@ -58,6 +60,9 @@ extension PurposeColumns {
         judgeAttempt: attempt, item: pair)
     case .candidate(let index, let iteration):
       self.init(purpose: PurposeColumns.candidate, iteration: iteration, item: index)
+    case .features(let image, let encoder, let iteration):
+      self.init(
+        purpose: PurposeColumns.features, iteration: iteration, subject: image.hex, item: encoder)
     case .prediction: preconditionFailure("a run has no predictions")
     case .fineTuning(let iteration): self.init(purpose: 5, iteration: iteration)
     case .firstInstruction(let image, let turn):
@@ -98,6 +103,11 @@ extension PurposeColumns {
     case PurposeColumns.candidate:
       guard let item, let iteration else { return nil }
       return .candidate(item, iteration: iteration)
+    case PurposeColumns.features:
+      guard let image = subject.flatMap({ Digest(hex: $0) }), let item, let iteration else {
+        return nil
+      }
+      return .features(image: image, encoder: item, iteration: iteration)
     default: return nil
     }
   }

@@ -1,4 +1,4 @@
-import Domain
+public import Domain
 import Foundation
 import WireFormat
 
@@ -13,14 +13,15 @@ extension ChangeWriter {
         item FROM jobs WHERE id = ?
       """, [job.number]
     ) { try db.purpose($0) }
-    guard let role = purposes.first?.role else { return }
+    guard let purpose = purposes.first else { return }
     let (phase, iteration) = try db.phase().numbers
-    let key: SQLValues = [phase, iteration, role.rawValue]
+    let epoch = if case .features(_, let encoder, _) = purpose { encoder } else { 0 }
+    let key: SQLValues = [phase, iteration, purpose.role.rawValue, epoch]
     var sum = cost
     _ = try db.rows(
-      "SELECT cost FROM costs WHERE phase = ? AND iteration = ? AND role = ? AND epoch = 0", key
+      "SELECT cost FROM costs WHERE phase = ? AND iteration = ? AND role = ? AND epoch = ?", key
     ) { sum += try $0.decoded(0, decodeWorkCost) }
-    try db.run("INSERT OR REPLACE INTO costs VALUES (?, ?, ?, 0, ?)", key + [encode(sum)])
+    try db.run("INSERT OR REPLACE INTO costs VALUES (?, ?, ?, ?, ?)", key + [encode(sum)])
   }
 
   func keep(_ cost: WorkCost, _ training: TrainingID, attempt: UInt64) throws {
@@ -29,6 +30,18 @@ extension ChangeWriter {
     try db.run(
       "INSERT OR IGNORE INTO costs VALUES (?, ?, ?, ?, ?)",
       [phase.numbers.phase, training.iteration, ModelRole.student.rawValue, attempt, encode(cost)])
+  }
+}
+
+extension RunStore {
+  /// The cost of all features that an encoder has computed in this run, by its index.
+  public func featureCost(of encoder: Int) throws(StoreError) -> WorkCost {
+    let phase = RunPhase.probing(iteration: 1).numbers.phase
+    return try read { db in
+      try db.rows("SELECT cost FROM costs WHERE phase = ? AND epoch = ?", [phase, encoder]) {
+        try $0.decoded(0, decodeWorkCost)
+      }
+    }.reduce(into: WorkCost(), +=)
   }
 }
 

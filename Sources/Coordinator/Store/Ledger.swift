@@ -44,7 +44,7 @@ public struct Ledger: Sendable {
     """
 
   /// SQLite's `application_id` ("cmdl") and `user_version` of a ledger's own file.
-  private static let (applicationID, formatVersion) = (0x636d_646c, 1)
+  private static let (applicationID, formatVersion) = (0x636d_646c, 2)
 
   private enum Storage {
     case run(RunStore)
@@ -107,6 +107,11 @@ public struct Ledger: Sendable {
       }
       return found
     }
+  }
+
+  /// Stores results that have cost nothing. An address keeps its first result.
+  public func keep(_ results: [(address: Digest, result: GenerationResult)]) throws(StoreError) {
+    try record(results.map { ($0, .student, Reply(.success($1))) })
   }
 
   /// A role is absent until its endpoint has replied.

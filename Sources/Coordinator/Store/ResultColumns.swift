@@ -8,7 +8,9 @@ extension GenerationResult {
   var columns: SQLValues {
     [
       stop.rawValue, UInt64(UInt32(clamping: promptTokens)), text, tokens.littleEndian,
-      StoredProbabilities(logprobs: logprobs, choiceLogprobs: choiceLogprobs, scores: scores).bytes,
+      StoredProbabilities(
+        logprobs: logprobs, choiceLogprobs: choiceLogprobs, features: features, scores: scores
+      ).bytes,
     ]
   }
 }
@@ -25,17 +27,18 @@ extension JobOutcome {
   }
 }
 
-/// The column `probabilities`: two lists of big-endian f32, each after its count, then the two
+/// The column `probabilities`: three lists of big-endian f32, each after its count, then the two
 /// scores in hundredths if there are any. It is NULL if all are unknown.
 struct StoredProbabilities {
   var logprobs: [Float] = []
   var choiceLogprobs: [Float] = []
+  var features: [Float] = []
   var scores: JudgeScores?
 
   var bytes: [UInt8]? {
-    if logprobs.isEmpty, choiceLogprobs.isEmpty, scores == nil { return nil }
+    if logprobs.isEmpty, choiceLogprobs.isEmpty, features.isEmpty, scores == nil { return nil }
     var writer = ByteWriter()
-    for list in [logprobs, choiceLogprobs] {
+    for list in [logprobs, choiceLogprobs, features] {
       writer.count(list.count)
       for value in list { writer.bigEndian(UInt64(value.bitPattern), 4) }
     }
@@ -50,14 +53,17 @@ struct StoredProbabilities {
 extension StoredProbabilities {
   /// - Throws: `MalformedBytes`
   init(_ bytes: [UInt8]) throws {
-    func logprob(_ reader: inout ByteReader) throws -> Float {
-      let value = Float(bitPattern: UInt32(try reader.bigEndian(4)))
-      guard ClosedRange.logprobs.contains(value) else { throw MalformedBytes("invalid logprob") }
-      return value
-    }
     var reader = ByteReader(bytes)
-    let (logprobs, choices) = (try reader.list(logprob), try reader.list(logprob))
-    self.init(logprobs: logprobs, choiceLogprobs: choices)
+    func list(in range: ClosedRange<Float>) throws -> [Float] {
+      try reader.list { reader in
+        let value = Float(bitPattern: UInt32(try reader.bigEndian(4)))
+        guard range.contains(value) else { throw MalformedBytes("a number is out of range") }
+        return value
+      }
+    }
+    try self.init(
+      logprobs: list(in: .logprobs), choiceLogprobs: list(in: .logprobs),
+      features: list(in: .features))
     if reader.isAtEnd { return }
     let range = JudgeScores.hundredthsRange
     scores = try JudgeScores(hundredths: reader.count(in: range), reader.count(in: range))
@@ -78,7 +84,8 @@ extension Fields {
     let result = GenerationResult(
       text: try text(first + 2), tokens: [Int32](littleEndian: try data(first + 3)),
       stop: try stop(first), promptTokens: try integer(first + 1, in: .tokens),
-      logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs, scores: stored.scores)
+      logprobs: stored.logprobs, choiceLogprobs: stored.choiceLogprobs, scores: stored.scores,
+      features: stored.features)
     guard result.hasMatchingCounts else { throw damaged(first + 4) }
     return result
   }

@@ -1,7 +1,7 @@
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
 /// version is neither read nor modified. comd 1.x wrote 16 to 18.
-let schemaVersion = 19
+let schemaVersion = 20
 
 /// The instructions that were selected or generated in iteration `?1` or later.
 let isAddedSince = "tuning > max(1, ?1)"
@@ -101,7 +101,8 @@ let tables = """
     place INTEGER NOT NULL, name TEXT NOT NULL, items INTEGER NOT NULL, correct INTEGER NOT NULL,
     PRIMARY KEY (iteration, eval_set, subject, place)) WITHOUT ROWID;
 
-  -- A row for each attempt at a training step; with epoch 0, the sum over a model's jobs.
+  -- A row for each attempt at a training step; with epoch 0, the sum over a model's jobs. For
+  -- features, the epoch is the index of the encoder.
   CREATE TABLE costs (
     phase INTEGER NOT NULL, iteration INTEGER NOT NULL, role TEXT NOT NULL, epoch INTEGER NOT NULL,
     cost BLOB NOT NULL, PRIMARY KEY (phase, iteration, role, epoch)) WITHOUT ROWID;

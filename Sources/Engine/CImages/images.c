@@ -26,19 +26,19 @@ void comd_image_set_message(comd_image_info *info, const char *message) {
 }
 
 comd_image_status comd_image_size(
-    comd_image_format format, const uint8_t *bytes, size_t count, uint64_t pixels_max,
-    comd_image_info *info) {
-  comd_canvas canvas = {.rgb = NULL};
+    comd_image_format format, const uint8_t *bytes, size_t count, uint32_t side_min,
+    uint64_t pixels_max, comd_image_info *info) {
+  comd_canvas canvas = {.rgb = NULL, .side_min = side_min};
   comd_image_status status = read_image(format, bytes, count, &canvas, info);
   if (status != COMD_IMAGE_OK) return status;
-  if ((uint64_t)info->width * info->height > pixels_max) return COMD_IMAGE_OVER_LIMIT;
+  if ((uint64_t)info->full_width * info->full_height > pixels_max) return COMD_IMAGE_OVER_LIMIT;
   return COMD_IMAGE_OK;
 }
 
 comd_image_status comd_image_decode(
-    comd_image_format format, const uint8_t *bytes, size_t count, uint8_t *rgb, size_t rgb_count,
-    comd_image_info *info) {
-  comd_canvas canvas = {.rgb = rgb, .rgb_count = rgb_count};
+    comd_image_format format, const uint8_t *bytes, size_t count, uint32_t side_min, uint8_t *rgb,
+    size_t rgb_count, comd_image_info *info) {
+  comd_canvas canvas = {.rgb = rgb, .rgb_count = rgb_count, .side_min = side_min};
   return read_image(format, bytes, count, &canvas, info);
 }
 
@@ -51,8 +51,8 @@ comd_image_status comd_canvas_begin(
   }
   int orientation = comd_orientation(metadata);
   int is_transposed = orientation >= 5;
-  info->width = is_transposed ? height : width;
-  info->height = is_transposed ? width : height;
+  info->width = info->full_width = is_transposed ? height : width;
+  info->height = info->full_height = is_transposed ? width : height;
   if (canvas->rgb == NULL) return COMD_IMAGE_OK;
   if ((uint64_t)width * height * 3 != canvas->rgb_count) {
     comd_image_set_message(info, "an image size that does not match the header");

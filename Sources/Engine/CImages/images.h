@@ -8,6 +8,7 @@
 typedef struct {
   uint8_t *rgb; // (height, width, 3), upright; NULL: only read the size
   size_t rgb_count;
+  uint32_t side_min; // see comd_image_size
   // Set by comd_canvas_begin, in bytes: offset of the first stored pixel, step to the next pixel of
   // its row, step to the next row.
   ptrdiff_t first, across, down;

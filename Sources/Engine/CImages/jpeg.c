@@ -74,11 +74,11 @@ static comd_metadata find_metadata(jpeg_saved_marker_ptr segment) {
 }
 
 static void read_pixels(j_decompress_ptr decoder, const comd_canvas *canvas) {
-  size_t width = decoder->image_width;
+  size_t width = decoder->output_width, height = decoder->output_height;
   int is_cmyk = decoder->num_components == 4;
   decoder->out_color_space = is_cmyk ? JCS_CMYK : JCS_RGB;
   jpeg_start_decompress(decoder);
-  if (decoder->output_width != width || decoder->output_height != decoder->image_height ||
+  if (decoder->output_width != width || decoder->output_height != height ||
       decoder->output_components != (is_cmyk ? 4 : 3))
     fail((j_common_ptr)decoder, COMD_IMAGE_DAMAGED, "an image size that changes within the file");
   JSAMPARRAY rows = decoder->mem->alloc_sarray(
@@ -112,8 +112,18 @@ comd_image_status comd_jpeg_read(
   jpeg_save_markers(&decoder, JPEG_APP0 + 1, 0xFFFF);
   jpeg_read_header(&decoder, TRUE);
   comd_metadata metadata = find_metadata(decoder.marker_list);
+  // The rule of Pillow's `Image.draft`.
+  uint32_t shorter =
+      decoder.image_width < decoder.image_height ? decoder.image_width : decoder.image_height;
+  while (canvas->side_min > 0 && decoder.scale_denom < 8 &&
+         shorter / canvas->side_min >= 2 * decoder.scale_denom)
+    decoder.scale_denom *= 2;
+  jpeg_calc_output_dimensions(&decoder);
   comd_image_status status =
-      comd_canvas_begin(canvas, decoder.image_width, decoder.image_height, &metadata, info);
+      comd_canvas_begin(canvas, decoder.output_width, decoder.output_height, &metadata, info);
+  int is_transposed = comd_orientation(&metadata) >= 5;
+  info->full_width = is_transposed ? decoder.image_height : decoder.image_width;
+  info->full_height = is_transposed ? decoder.image_width : decoder.image_height;
   int is_plain = comd_orientation(&metadata) == 1 && !decoder.arith_code &&
                  (decoder.jpeg_color_space == JCS_YCbCr || decoder.num_components == 1);
   if (status == COMD_IMAGE_OK && canvas->rgb != NULL) read_pixels(&decoder, canvas);

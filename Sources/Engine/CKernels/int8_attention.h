@@ -172,7 +172,7 @@ static void int8_attention(
   const int8_head h = int8_head_of(work, piece, head);
   const size_t size = work->size, terms = ck_w8a8_terms(size), columns = work->heads * size;
   const size_t count = piece->queries - first < PANEL ? piece->queries - first : PANEL;
-  const size_t words = PANEL * (terms + 1 + terms / 4), place = first * columns + head * size;
+  const size_t words = PANEL * (terms + 2 + terms / 4), place = first * columns + head * size;
   float *memory = ck_buffer_reserve(&space->tiles, words + terms);
   memset(memory, 0, words * sizeof(float));
   vf(*sums)[2] = (vf(*)[2])memory;
@@ -183,7 +183,7 @@ static void int8_attention(
       __builtin_prefetch(from + PANEL * columns + i, 0, 2);
       __builtin_prefetch(piece->out + place + query * columns + i, 1, 2);
     }
-    w8a8_column(panel, size, query, memory + words, from);
+    w8a8_column(panel, size, query, memory + words, from, false);
   }
   const float log2_e = 1.442695f;
   vf scale[2], largest[2], total[2] = {0};
@@ -193,7 +193,7 @@ static void int8_attention(
     vi weights[W8A8_QUADS][2], weight[2];
     const size_t left = piece->own - key;
     block_scores(
-        scores, top, &h, key, left < KEYS_TOGETHER ? left : KEYS_TOGETHER, terms, panel + 2);
+        scores, top, &h, key, left < KEYS_TOGETHER ? left : KEYS_TOGETHER, terms, panel + 4);
     block_weights(weights, weight, scores, top, scale);
     for (int v = 0; v < 2; v++) {
       const vf before = key ? largest[v] : top[v], lowest = -60;

@@ -69,7 +69,8 @@ typedef struct {
   /// W8A8 matmul (see w8a8_matmul.h): quantizes rows of A, quantizes a row of W, multiplies them.
   void (*w8a8_rows)(
       ck_workspace *space, const ck_matmul_args *args, void *strips, size_t begin, size_t end);
-  void (*w8a8_column)(void *panels, size_t k, size_t column, float *scratch, const float *from);
+  void (*w8a8_column)(
+      void *panels, size_t k, size_t column, float *scratch, const float *from, bool narrow);
   void (*w8a8_matmul)(const ck_matmul_args *args, void *strips, size_t begin, size_t end);
   size_t w8a8_strip;  // rows of a strip
   /// bf16 matmul (see bf16_matmul.h): packs strips of A, packs panels of B, multiplies them.

@@ -52,9 +52,10 @@ void ck_w8a8_matmul(ck_pool *pool, const ck_matmul_args *args) {
 
 size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k) {
   const size_t panel = ck_pool_kernels(pool)->panel;
-  return (n + panel - 1) / panel * panel * (4 + ck_w8a8_terms(k));
+  return (n + panel - 1) / panel * panel * (8 + ck_w8a8_terms(k));
 }
 
-void ck_w8a8_place(const ck_pool *pool, void *panels, size_t k, size_t row, float *values) {
-  ck_pool_kernels(pool)->w8a8_column(panels, k, row, values, values);
+void ck_w8a8_place(
+    const ck_pool *pool, void *panels, size_t k, size_t row, float *values, bool narrow) {
+  ck_pool_kernels(pool)->w8a8_column(panels, k, row, values, values, narrow);
 }

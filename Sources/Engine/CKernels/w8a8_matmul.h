@@ -6,6 +6,9 @@
 // A single scale cannot serve a row with outliers. Both sides are therefore first multiplied with
 // the same block-diagonal Hadamard matrix, which spreads an outlier over its block and leaves the
 // product unchanged (Ashkboos et al. 2024, QuaRot).
+//
+// *Narrow* weights have a coarser scale, about 0.8 bits, so that four products with unsigned
+// activations always fit 16 bits. AVX2 then needs five instructions where it otherwise needs eight.
 
 enum {
   W8A8_BLOCK = CK_W8A8_BLOCK,
@@ -72,11 +75,10 @@ typedef struct {
   int32_t start;
 } w8a8_row;
 
-/// Rotates and quantizes a row. Its blocks of codes are written `step` bytes apart.
-///
-/// - scratch: `ck_w8a8_terms(k)` floats; may be `from`.
-static w8a8_row quantize_row(int8_t *to, size_t step, float *scratch, const float *from, size_t k) {
-  const float most = rotate_row(scratch, from, k);
+/// Quantizes a rotated row, so that `most` gets the code 127. Its blocks of codes are written
+/// `step` bytes apart, with the bits `flip` inverted.
+INLINE w8a8_row quantize_rotated(
+    int8_t *to, size_t step, const float *scratch, size_t k, float most, int32_t flip) {
   const bool usable = most >= 0x1p-100f && most <= 0x1p120f;
   const float inverse = 127 / most;
   i16 sum = 0;
@@ -85,14 +87,44 @@ static w8a8_row quantize_row(int8_t *to, size_t step, float *scratch, const floa
       const i16 codes =
           usable ? round16_int8(load16(scratch + start + i * LANES, LANES), inverse) : (i16)(0);
       sum += codes;
-      ((c16 *)to)[i] = __builtin_convertvector(codes, c16);
+      ((c16 *)to)[i] = __builtin_convertvector(codes ^ flip, c16);
     }
   return (w8a8_row){
       usable ? most / 127 : most < 1 ? 0 : NAN, -panel_excess() * __builtin_reduce_add(sum)};
 }
 
+/// Rotates and quantizes a row.
+///
+/// - scratch: `ck_w8a8_terms(k)` floats; may be `from`.
+static w8a8_row quantize_row(int8_t *to, size_t step, float *scratch, const float *from, size_t k) {
+  return quantize_rotated(to, step, scratch, k, rotate_row(scratch, from, k), 0);
+}
+
+/// The largest sum of the positive, or of the negative, weights that share 16 bits: the same half
+/// of two consecutive quads.
+INLINE float narrow_bound(const float *w, size_t terms) {
+  float most = 0;
+  for (size_t term = 0; term < terms; term += 8)
+    for (const float *x = w + term; x <= w + term + 2; x += 2) {
+      const float sum = (x[0] + x[1]) + (x[4] + x[5]);
+      const float size = (fabsf(x[0]) + fabsf(x[1])) + (fabsf(x[4]) + fabsf(x[5]));
+      if (size + fabsf(sum) > most) most = size + fabsf(sum);
+    }
+  return most / 2;
+}
+
+/// Whether activations are stored plus 128, for narrow weights.
+INLINE bool is_unsigned(const ck_matmul_args *args) {
+#if defined(DOT_AVX2)
+  return args->narrow;
+#else
+  return (void)args, false;
+#endif
+}
+
 // A strip has a block of headers, one line for each row, and then each block of codes for all its
-// rows. A panel has the scales of its columns, then each quad of terms for all its columns.
+// rows. A panel has the scales of its columns, the sums of their codes times −128, and then each
+// quad of terms for all its columns.
 
 INLINE int8_t *w8a8_strip_row(void *strips, size_t k, size_t row) {
   return (int8_t *)strips + row / W8A8_ROWS * W8A8_ROWS * ck_w8a8_row_bytes(k) +
@@ -106,27 +138,54 @@ static void w8a8_rows(
   enum { STEP = W8A8_ROWS * W8A8_BLOCK };
   for (size_t row = begin; row < end; row++) {
     int8_t *header = w8a8_strip_row(strips, args->k, row);
+    const float most = rotate_row(scratch, args->a + row * args->lda, args->k);
     *(w8a8_row *)header =
-        quantize_row(header + STEP, STEP, scratch, args->a + row * args->lda, args->k);
+        quantize_rotated(header + STEP, STEP, scratch, args->k, most, is_unsigned(args) ? 128 : 0);
   }
 }
 
 /// Quantizes the weights of one output into its column of the panels.
 ///
-/// - scratch: `ck_w8a8_terms(k)` floats; may be `from`.
-static void w8a8_column(void *panels, size_t k, size_t column, float *scratch, const float *from) {
+/// - w: scratch of `ck_w8a8_terms(k)` floats; may be `from`.
+static void w8a8_column(
+    void *panels, size_t k, size_t column, float *w, const float *from, bool narrow) {
   const size_t terms = ck_w8a8_terms(k);
-  uint32_t *to = (uint32_t *)panels + column / PANEL * PANEL * (1 + terms / 4) + column % PANEL;
+  uint32_t *to = (uint32_t *)panels + column / PANEL * PANEL * (2 + terms / 4) + column % PANEL;
+  float most = rotate_row(w, from, k);
+  // Rounding adds up to 2 to a sum of 126, and 128 · 255 fits.
+  if (narrow && most <= 0x1p120f) most = narrow_bound(w, terms) * (127.0f / 126);
   // Each code overwrites a float that has been read.
-  const w8a8_row row = quantize_row((int8_t *)scratch, W8A8_BLOCK, scratch, from, k);
+  const w8a8_row row = quantize_rotated((int8_t *)w, W8A8_BLOCK, w, k, most, 0);
   // Each of the two transforms lacks a factor of 1 / √64.
-  *to = __builtin_bit_cast(uint32_t, row.scale / W8A8_BLOCK);
+  to[0] = __builtin_bit_cast(uint32_t, row.scale / W8A8_BLOCK);
+  int32_t sum = 0;
+  for (size_t term = 0; term < terms; term++) sum += ((const int8_t *)w)[term];
+  to[PANEL] = (uint32_t)(-128 * sum);
   for (size_t quad = 0; quad < terms / 4; quad++) {
     uint32_t codes;
-    memcpy(&codes, scratch + quad, sizeof codes);
-    to[(1 + quad) * PANEL] = codes ^ (uint32_t)panel_excess() * 0x01010101;
+    memcpy(&codes, w + quad, sizeof codes);
+    to[(2 + quad) * PANEL] = codes ^ (uint32_t)panel_excess() * 0x01010101;
   }
 }
+
+#if defined(DOT_AVX2)
+/// As `w8a8_block`, for unsigned activations and narrow weights.
+INLINE void narrow_block(const int rows, vi sum[W8A8_ROWS][2], const int32_t *a, const vi *b) {
+#pragma clang loop unroll_count(2)
+  for (int quad = 0; quad < W8A8_QUADS; quad += 2, a += 2, b += 4)
+#pragma clang loop unroll(full)
+    for (int r = 0; r < rows; r++) {
+      const vi first = int8_terms(a + r * W8A8_QUADS), second = int8_terms(a + r * W8A8_QUADS + 1);
+#pragma clang loop unroll(full)
+      for (int v = 0; v < 2; v++) {
+        sum[r][v] += widened((vi)_mm256_add_epi16(
+            _mm256_maddubs_epi16((__m256i)first, (__m256i)b[v]),
+            _mm256_maddubs_epi16((__m256i)second, (__m256i)b[2 + v])));
+        KEEP_IN_ORDER(sum[r][v]);
+      }
+    }
+}
+#endif
 
 /// sum (rows, 2) += one block of a strip times one of a panel.
 ///
@@ -169,19 +228,24 @@ typedef struct {
   /// For each block of terms, `lines` cache lines from `next` on are prefetched.
   const uint8_t *next;
   size_t lines;
+  bool is_unsigned;
 } w8a8_step;
 
-INLINE void w8a8_tile(const int rows, w8a8_step s) {
+INLINE void w8a8_tile(const int rows, const bool is_unsigned, w8a8_step s) {
   vi sum[W8A8_ROWS][2];
 #pragma clang loop unroll(full)
   for (int r = 0; r < rows; r++)
-    sum[r][0] = sum[r][1] = (vi)(s.strip[r * W8A8_QUADS + 1]);
+    for (int v = 0; v < 2; v++)
+      sum[r][v] = is_unsigned ? s.panel[2 + v] : (vi)(s.strip[r * W8A8_QUADS + 1]);
   const int32_t *a = s.strip;
-  const vi *b = s.panel + 2;
+  const vi *b = s.panel + 4;
   for (size_t term = 0; term < s.k; term += W8A8_BLOCK, b += 2 * W8A8_QUADS) {
     for (size_t i = 0; i < s.lines; i++, s.next += 64) __builtin_prefetch(s.next, 0, 2);
     a += W8A8_ROWS * W8A8_QUADS;
-    w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, 8);
+#if defined(DOT_AVX2)
+    if (is_unsigned) narrow_block(rows, sum, a, b);
+#endif
+    if (!is_unsigned) w8a8_block(rows, sum, a, W8A8_QUADS, 1, b, 8);
   }
 #pragma clang loop unroll(full)
   for (int r = 0; r < rows; r++) {
@@ -194,8 +258,11 @@ INLINE void w8a8_tile(const int rows, w8a8_step s) {
   }
 }
 
-#define W8A8_TILE(rows) \
-  static void w8a8_tile_##rows(const w8a8_step *s) { w8a8_tile(rows, *s); }
+#define W8A8_TILE(rows)                                          \
+  static void w8a8_tile_##rows(const w8a8_step *s) {             \
+    if (WIDTH == 8 && s->is_unsigned) w8a8_tile(rows, true, *s); \
+    else w8a8_tile(rows, false, *s);                             \
+  }
 W8A8_TILE(1) W8A8_TILE(2) W8A8_TILE(3) W8A8_TILE(4)
 #if WIDTH == 16
 W8A8_TILE(5) W8A8_TILE(6) W8A8_TILE(7) W8A8_TILE(8) W8A8_TILE(9) W8A8_TILE(10) W8A8_TILE(11)
@@ -230,9 +297,10 @@ INLINE void w8a8_strip(const w8a8_step *s, size_t rows, size_t width) {
 /// Multiplies the rows [begin, end), which begin a strip, with all columns, panel by panel.
 static void w8a8_matmul_job(const ck_matmul_args *args, void *strips, size_t begin, size_t end) {
   static const float zeros[PANEL];
-  const size_t bytes = PANEL * (4 + ck_w8a8_terms(args->k));
+  const size_t bytes = PANEL * (8 + ck_w8a8_terms(args->k));
   const size_t count = (end - begin + W8A8_ROWS - 1) / W8A8_ROWS;
   w8a8_step s = {.k = args->k, .ldc = args->ldc, .lines = (PANEL + count - 1) / count};
+  s.is_unsigned = is_unsigned(args);
   for (size_t column = 0; column < args->n; column += PANEL) {
     const size_t width = args->n - column < PANEL ? args->n - column : PANEL;
     const uint8_t *panel =

@@ -29,7 +29,7 @@ struct ChatEngine: Sendable {
   private let backend: LocalBackend
   private let template: ChatTemplate
   private let defaults: ChatRequest
-  var preparation: PreparationQueue { backend.preparation }
+  private var preparation: PreparationQueue { backend.preparation }
   private var encoder: PromptEncoder { backend.encoder }
   private var contextMax: Int { backend.contextMax }
 

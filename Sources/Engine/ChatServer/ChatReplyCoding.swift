@@ -65,8 +65,8 @@ struct ChatReplyCoding: Sendable {
     ]
   }
 
-  func choices(_ choices: [TokenChoice], _ engine: ChatEngine) -> [[String: Any]] {
-    guard let topLogprobs else { return [] }
+  func choices(_ choices: [TokenChoice], _ engine: ChatEngine?) -> [[String: Any]] {
+    guard let topLogprobs, let engine else { return [] }
     func candidate(_ candidate: TokenChoice.Candidate) -> [String: Any] {
       let (text, bytes) = engine.decode(candidate.token)
       return ["token": text, "logprob": candidate.logProbability, "bytes": bytes.map { Int($0) }]

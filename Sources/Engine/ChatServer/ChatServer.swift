@@ -6,7 +6,9 @@ public import Inference
 /// Serves a model over an OpenAI-compatible API: `GET /v1/models`, `POST /v1/chat/completions`.
 public struct ChatServer: Sendable {
   private let name: String
-  private let engine: ChatEngine
+  /// Nil for a classifier.
+  private let engine: ChatEngine?
+  private let preparation: PreparationQueue
   private let task: ServedTask?
   private let server: HTTPServer
 
@@ -23,6 +25,13 @@ public struct ChatServer: Sendable {
     task: ServedTask? = nil
   ) throws {
     (engine, self.name, self.task) = (try ChatEngine(backend, template: template), name, task)
+    server = HTTPServer(host: host, port: port, bodyBytesMax: Self.requestBytesMax)
+    preparation = backend.preparation
+  }
+
+  /// Serves a classifier, which answers nothing but its task.
+  public init(_ task: ServedTask, name: String, host: String?, port: UInt16) {
+    (engine, self.name, self.task, preparation) = (nil, name, task, PreparationQueue())
     server = HTTPServer(host: host, port: port, bodyBytesMax: Self.requestBytesMax)
   }
 
@@ -45,7 +54,7 @@ public struct ChatServer: Sendable {
       case (.get, "/v1/models"): return models()
       case (.post, "/v1/chat/completions"):
         let body = request.body
-        return try await answer(engine.preparation.run(bytes: body.count) { try ChatRequest(body) })
+        return try await answer(preparation.run(bytes: body.count) { try ChatRequest(body) })
       case (let method, let path):
         throw ChatProblem("not found: \(method.rawValue) \(path)", status: 404)
       }
@@ -85,8 +94,12 @@ public struct ChatServer: Sendable {
     if let reply = try await task?.reply(to: question) {
       coding.task = reply
       progress = reply.progress
-    } else {
+    } else if let engine {
       progress = try await engine.ask(question)
+    } else {
+      throw ChatProblem(
+        "messages: this model is a classifier; send one user message that is one image, alone or "
+          + "with the prompt that the model was trained for")
     }
     if question.stream == true {
       let withUsage = question.includesUsage ?? false

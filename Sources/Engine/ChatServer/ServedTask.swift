@@ -27,17 +27,17 @@ public struct ServedTask: Sendable {
   }
 
   private let prompt: String
-  private let hasFallback: Bool
+  private let isStrict: Bool
   private let answer: @Sendable ([UInt8]) async throws -> Reply
 
   /// - Parameters:
-  ///   - hasFallback: if so, the task's prompt is never answered as ordinary chat, which would
-  ///     bypass the teacher.
+  ///   - isStrict: if so, the task's prompt is never answered as ordinary chat, which would bypass
+  ///     a fallback, and which a classifier cannot do.
   ///   - answer: gets the image's file; it may throw `Refusal`.
   public init(
-    prompt: String, hasFallback: Bool, answer: @escaping @Sendable ([UInt8]) async throws -> Reply
+    prompt: String, isStrict: Bool, answer: @escaping @Sendable ([UInt8]) async throws -> Reply
   ) {
-    (self.prompt, self.hasFallback, self.answer) = (prompt, hasFallback, answer)
+    (self.prompt, self.isStrict, self.answer) = (prompt, isStrict, answer)
   }
 
   /// Nil for ordinary chat.
@@ -53,7 +53,7 @@ public struct ServedTask: Sendable {
     if hasSystemPrompt || request.schema != nil || request.logprobs == true
       || !request.stops.isEmpty
     {
-      if !hasFallback, hasSystemPrompt || !text.isEmpty { return nil }
+      if !isStrict, hasSystemPrompt || !text.isEmpty { return nil }
       throw ChatProblem(
         "messages: this asks the model's task, which has its own prompt and format; send no "
           + "system prompt, response_format, logprobs or stop")

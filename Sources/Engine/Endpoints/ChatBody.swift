@@ -45,7 +45,7 @@ enum ScoreRequest: Int, Comparable {
     case .scores: self == .schema ? .plain : ScoreRequest(rawValue: rawValue + 1)
     case .classification, .json: ScoreRequest(rawValue: rawValue + 1)
     case .preference, .choice: hasProbabilities ? .schema : nil
-    case .text: hasProbabilities ? .plain : nil
+    case .text, .features: hasProbabilities ? .plain : nil
     }
   }
 }

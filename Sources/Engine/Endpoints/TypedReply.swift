@@ -22,7 +22,7 @@ extension ReplyForm {
     switch self {
     case .classification(let names, _): "Answer with one of: " + names.joined(separator: ", ")
     case .json(let schema): "Answer with a JSON document of this schema: " + schema
-    case .text, .scores, .preference, .choice: nil
+    case .text, .scores, .preference, .choice, .features: nil
     }
   }
 
@@ -35,7 +35,7 @@ extension ReplyForm {
       let text = if case .string(let text) = document?["answer"] { text } else { reply }
       return matchingChoice(text, among: names).map { names[$0] }
     case .json(let schema): return (try? JSONSchema(text: schema))?.canonical(reply)
-    case .text, .scores, .preference, .choice: return reply
+    case .text, .scores, .preference, .choice, .features: return reply
     }
   }
 }

@@ -15,6 +15,8 @@ public actor PreparationQueue {
   /// Steps on less input than this take milliseconds, and do not queue.
   private static let queuedBytesMin = 32 << 10
 
+  public init() {}
+
   /// - Throws: `CancellationError` without running the step, if the request was cancelled.
   public func run<Value: Sendable>(_ step: @Sendable () throws -> Value) throws -> Value {
     try Task.checkCancellation()

@@ -94,6 +94,7 @@ public struct PackedMatrix: Sendable {
   /// The block-quantized format; nil: floats, or W8A8.
   let codes: QuantizedLayout?
   public internal(set) var isW8A8 = false
+  var isNarrow = false
   /// The instruction set it was packed for, which determines the width of the panels.
   let instructionSet: InstructionSet
   /// The format of elements that are not quantised.

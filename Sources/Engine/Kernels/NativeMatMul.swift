@@ -44,6 +44,7 @@ struct NativeMatMul: MatMul {
     unsafe call.bias = bias.map { unsafe UnsafePointer($0.base) }
     guard let layout = b.codes else {
       unsafe (call.panels, call.w8a8) = (UnsafeRawPointer(b.panels.base), b.isW8A8)
+      unsafe call.narrow = b.isNarrow
       unsafe ck_matmul(compute.pool, &call)
       return
     }

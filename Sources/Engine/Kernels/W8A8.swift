@@ -10,13 +10,17 @@ extension PackedMatrix {
   ///
   /// Every instruction set gives bit-identical products. A token whose activations are not
   /// finite gets NaN in all outputs.
+  /// - Parameter isNarrow: costs the weights about 0.8 bits, and is 1.5 times as fast with AVX2.
   /// - Precondition: `inputs` is within `w8a8Inputs`; `compute.canReadQuantized`.
   /// - Source: Ashkboos et al. 2024 (QuaRot), for the rotation.
-  public init(w8a8 shape: (outputs: Int, inputs: Int), in memory: Arena, on compute: Compute) {
+  public init(
+    w8a8 shape: (outputs: Int, inputs: Int), isNarrow: Bool = false, in memory: Arena,
+    on compute: Compute
+  ) {
     precondition(compute.canReadQuantized, "only the native backend reads quantized matrices")
     precondition(Self.w8a8Inputs ~= shape.inputs, "\(shape.inputs) inputs are out of range")
     self.init(
-      n: shape.outputs, k: shape.inputs, codes: nil, isW8A8: true,
+      n: shape.outputs, k: shape.inputs, codes: nil, isW8A8: true, isNarrow: isNarrow,
       instructionSet: compute.instructionSet,
       panels: memory.floats(Self.bytes(w8a8: shape, on: compute) / 4))
     panels.fill(0)
@@ -37,6 +41,6 @@ extension PackedMatrix {
     precondition(isW8A8 && (0..<n).contains(row) && values.count == k, "row \(row) does not fit")
     check(on: compute)
     var scratch = values + repeatElement(0, count: Int(CK_W8A8_BLOCK))
-    unsafe ck_w8a8_place(compute.pool, panels.base, k, row, &scratch)
+    unsafe ck_w8a8_place(compute.pool, panels.base, k, row, &scratch, isNarrow)
   }
 }

@@ -10,6 +10,7 @@ public struct PromptEncoder: Sendable {
   /// Why a prompt does not fit a model.
   public enum Mismatch: Error, Hashable, CustomStringConvertible {
     case noTokenizer
+    case classifier
     case noVision
     case unknownControl(String)
     /// The tokenizer's vocabulary is larger than the model's.
@@ -20,6 +21,9 @@ public struct PromptEncoder: Sendable {
     public var description: String {
       switch self {
       case .noTokenizer: "the model's folder has no tokenizer"
+      case .classifier:
+        "the model is a classifier, which writes no text: it answers only its own task, in "
+          + "`comd predict` and `comd serve`"
       case .noVision: "the prompt contains an image, but the model has no vision tower"
       case .unknownControl(let name):
         "the chat template uses \(name), which is not in the model's vocabulary: "
@@ -40,14 +44,18 @@ public struct PromptEncoder: Sendable {
   private final class TableCache: Sendable { let table = Mutex<TokenTable?>(nil) }
 
   public init(_ model: Model) throws(Mismatch) {
-    guard let tokenizer = model.tokenizer else { throw .noTokenizer }
+    guard let tokenizer = model.tokenizer else {
+      throw model.config.classifier == nil ? .noTokenizer : .classifier
+    }
     self.tokenizer = tokenizer
     sees = model.imageToken != nil && model.imageProcessor != nil
   }
 
   /// For a model that is not loaded.
   init(_ files: ModelFiles) throws(Mismatch) {
-    guard let tokenizer = files.tokenizer else { throw .noTokenizer }
+    guard let tokenizer = files.tokenizer else {
+      throw files.config.classifier == nil ? .noTokenizer : .classifier
+    }
     self.tokenizer = tokenizer
     sees = files.seesImages
   }

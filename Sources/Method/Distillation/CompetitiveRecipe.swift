@@ -46,7 +46,7 @@ extension RunPhase {
     case .evaluating(0): iterations > 0 ? .answering(iteration: 1) : .finished
 
     // Section 3.3.1. D_T → the teacher's answers.
-    case .answering(let iteration): .fineTuning(iteration: iteration)
+    case .answering(let iteration), .probing(let iteration): .fineTuning(iteration: iteration)
 
     // Section 3.3.1. The teacher's answers to D_C (paper: D_T) → the next student, with the loss on
     // the answer tokens only (eq. 3). Samples are single-turn (paper: multi-turn, eq. 1 and 2).
@@ -168,7 +168,7 @@ extension CompetitiveRecipe {
       return state.request(job, of: input, prompts.newInstruction(from: instruction, in: template))
 
     case .evaluation: return state.evaluationRequest(for: job, of: input)
-    case .prediction, .fineTuning: return nil
+    case .features, .prediction, .fineTuning: return nil
     }
   }
 }
@@ -199,7 +199,9 @@ extension TrainingScope {
 // MARK: - Scoring
 
 extension CompetitiveRecipe {
-  public var validationSubjects: [EvaluationSubject] { EvaluationSubject.allCases }
+  public func validationSubjects(after iteration: Int) -> [EvaluationSubject] {
+    EvaluationSubject.allCases
+  }
 
   /// The ROUGE-L similarity to the teacher's answer, which tolerates truncation. Questions that the
   /// teacher could not answer do not count.

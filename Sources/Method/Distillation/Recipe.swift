@@ -29,8 +29,8 @@ public protocol Recipe: Hashable, Codable, Sendable {
     validation: [Int: GenerationResult]
   ) -> [AnsweredInstruction?]
 
-  /// The models that answer the validation set.
-  var validationSubjects: [EvaluationSubject] { get }
+  /// The models that answer the validation set after an iteration; 0 is before the first.
+  func validationSubjects(after iteration: Int) -> [EvaluationSubject]
 
   /// Scores a subject's replies to the validation set against the teacher's. Both are by item.
   ///

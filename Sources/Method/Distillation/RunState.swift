@@ -24,6 +24,16 @@ public struct AssessmentCounts: Hashable, Sendable {
   public var difficult = 0
 }
 
+/// The phase `probing`, in which jobs for features alternate with `Request.probe`.
+public struct ProbingProgress: Sendable {
+  /// What was asked for last, without its images.
+  public var jobs: FeatureJobs?
+  /// The images whose job was quarantined.
+  public var failed: Set<Digest> = []
+  public var isAwaited = false
+  public var isDone = false
+}
+
 /// The settings of the method and its progress: phase, pools, and what the current phase has
 /// collected. The coordinator updates it, and a `Recipe` decides from it.
 ///
@@ -57,6 +67,7 @@ public struct RunState: Sendable {
   /// quarantined job.
   public var candidates: [InstructionDraft] = []
   public var margins: [Int: Float?] = [:]
+  public var probing = ProbingProgress()
   public var judgeTrial: JudgeTrial
   public var judgePairs: [JudgeTrial.Pair] = []
   /// The source of scores, which the judge's trial may have changed.
@@ -159,7 +170,7 @@ public struct RunState: Sendable {
     case .pretraining: id == .pretraining && trainingDone
     case .fineTuning(let present):
       id.iteration < present || (id.iteration == present && trainingDone)
-    case .answering(let present): id.iteration < present
+    case .answering(let present), .probing(let present): id.iteration < present
     case .evaluating, .checkingJudge, .selecting, .assessing, .augmenting:
       id.iteration <= iteration
     case .finished: true
@@ -187,8 +198,8 @@ public struct RunState: Sendable {
     awaitingDataset = nil
     switch phase {
     case .augmenting: break
-    case .preparing, .bootstrapping, .pretraining, .answering, .fineTuning, .evaluating, .assessing,
-      .checkingJudge, .selecting, .finished:
+    case .preparing, .bootstrapping, .pretraining, .answering, .probing, .fineTuning, .evaluating,
+      .assessing, .checkingJudge, .selecting, .finished:
       assessments = [:]
       assessmentCounts = AssessmentCounts()
     }
@@ -196,6 +207,6 @@ public struct RunState: Sendable {
     judgements = [:]
     proposals = [:]
     (sources, candidates, margins) = ([], [], [:])
-    firstReplies = [:]
+    (firstReplies, probing) = ([:], ProbingProgress())
   }
 }

@@ -42,6 +42,7 @@ public struct Seeds: Hashable, Sendable {
       return draw("new instruction", iteration: iteration, item: instruction.number)
     case .evaluation(_, let set, let item, let iteration):
       return draw("evaluation", iteration: iteration, item: Int64(set) << 40 | Int64(item))
+    case .features: return 0
     case .prediction(let number): return draw("prediction", item: Int64(number))
     case .fineTuning(let iteration): return training(TrainingID(iteration: iteration))
     }

@@ -9,11 +9,12 @@ public struct TaskPrompt: Hashable, Sendable {
   public var text: String
   public var form: ReplyForm
   public var maxTokens: Int
-  public var template: ChatTemplate
+  /// Nil for a classifier, which reads no text.
+  public var template: ChatTemplate?
   public var precision: Precision
 
   public init(
-    text: String, form: ReplyForm, maxTokens: Int, template: ChatTemplate, precision: Precision
+    text: String, form: ReplyForm, maxTokens: Int, template: ChatTemplate?, precision: Precision
   ) {
     (self.text, self.form, self.maxTokens) = (text, form, maxTokens)
     (self.template, self.precision) = (template, precision)
@@ -21,6 +22,9 @@ public struct TaskPrompt: Hashable, Sendable {
 
   /// The request about one image: greedy, and without a system prompt.
   public func request(about image: Digest, to model: Digest) -> GenerationRequest {
+    guard let template else {
+      return GenerationRequest(ServedModel(model, precision), image: image, form: form)
+    }
     // The built-in engine does not sample choices: it computes their distribution.
     let isScored = form.allowedCount > 0 && template != .messages
     return GenerationRequest(

@@ -30,21 +30,32 @@ public struct ImageTask: Hashable, Sendable {
   public var choices: Choices? { if case .choice(let choices) = answer { choices } else { nil } }
   public var schema: String? { if case .json(_, let source) = answer { source } else { nil } }
 
-  /// The task for a model with this chat template.
+  /// Nil unless a classifier can learn the task.
+  public var heads: ClassHeads? {
+    switch answer {
+    case .text: nil
+    case .choice(let choices): ClassHeads(choices: choices.names)
+    case .json(let schema, _): ClassHeads(schema)
+    }
+  }
+
+  /// The task for a model with this chat template or, without one, for a classifier.
   ///
   /// - Parameter isFineTuned: the model was fine-tuned on this task. It then writes the choices as
   ///   they are, and only the tokens that tell them apart have to be scored.
-  public func prompt(in template: ChatTemplate, _ precision: Precision, isFineTuned: Bool = false)
+  public func prompt(in template: ChatTemplate?, _ precision: Precision, isFineTuned: Bool = false)
     -> TaskPrompt
   {
     let form: ReplyForm =
-      switch answer {
-      case .text: .text
-      case .json(_, let source): .json(schema: source)
-      case .choice(let choices) where template == .messages:
+      switch (answer, template) {
+      case (.text, _): .text
+      case (.json(_, let source), _): .json(schema: source)
+      case (.choice(let choices), nil), (.choice(let choices), .messages?):
         .classification(choices.names, lead: "")
-      case .choice(let choices) where isFineTuned: template.choice(of: choices.names)
-      case .choice(let choices): .classification(choices.spellings, lead: template.answerLead)
+      case (.choice(let choices), let template?):
+        isFineTuned
+          ? template.choice(of: choices.names)
+          : .classification(choices.spellings, lead: template.answerLead)
       }
     return TaskPrompt(
       text: prompt, form: form, maxTokens: maxTokens, template: template, precision: precision)

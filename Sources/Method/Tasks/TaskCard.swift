@@ -22,9 +22,14 @@ public struct TaskCard: Hashable, Codable, Sendable {
   /// Whether the teacher's choices were calibrated; a fallback is asked in the same way.
   public var teacherCalibration: Bool
   public var validation: ConfidenceRecord
+  /// The side to which a local teacher's images were limited; a fallback's are, too.
+  public var teacherResolution: Int?
+  /// Nil unless the student is a classifier with a frozen encoder.
+  public var features: StoredFeatures?
 
   private enum CodingKeys: String, CodingKey {
-    case prompt, choices, schema, precision, validation
+    case prompt, choices, schema, precision, validation, features
+    case teacherResolution = "teacher_resolution"
     case formatVersion = "format_version"
     case maxNewTokens = "max_new_tokens"
     case teacherCalibration = "teacher_calibration"
@@ -65,7 +70,7 @@ public struct TaskCard: Hashable, Codable, Sendable {
   }
 
   private func task() throws -> ImageTask {
-    guard (1...100_000).contains(maxNewTokens),
+    guard (1...100_000).contains(maxNewTokens), (1...16_384).contains(teacherResolution ?? 1),
       (validation.agreed + validation.disagreed).allSatisfy((0...1).contains)
     else { throw Invalid(description: "a number is out of range") }
     let answer = try ImageTask.AnswerType(choices: choices, schema: schema)

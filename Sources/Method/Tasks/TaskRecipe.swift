@@ -10,7 +10,8 @@ import Foundation
 ///                                    ↑                                      │
 ///                                    └──────────── next iteration ──────────┘
 ///
-/// The pools have one instruction for each training image. There is no judge and no augmentor.
+/// The pools have one instruction for each training image. There is no judge and no augmentor. For
+/// a classifier, `probing` comes before fine-tuning.
 public struct TaskRecipe: Recipe {
   /// Most of the teacher's answers are invalid.
   public struct UnusableTeacher: Error, CustomStringConvertible {
@@ -22,6 +23,8 @@ public struct TaskRecipe: Recipe {
   public let task: ImageTask
   /// The precision in which the student answers, which may be too low to train in.
   public let studentPrecision: Precision
+  /// Whether the student is a vision encoder with heads, and not a vision-language model.
+  public let isClassifier: Bool
   /// See `TaskSplit`.
   private let validation: [TaskSplit.Item]
   private let labeled: [TaskSplit.Item]
@@ -29,9 +32,10 @@ public struct TaskRecipe: Recipe {
   private let priorImages: [Digest]
 
   public init(
-    _ task: ImageTask, studentPrecision: Precision, split: TaskSplit, priorImages: [Digest]
+    _ task: ImageTask, studentPrecision: Precision, isClassifier: Bool = false, split: TaskSplit,
+    priorImages: [Digest]
   ) {
-    (self.task, self.studentPrecision) = (task, studentPrecision)
+    (self.task, self.studentPrecision, self.isClassifier) = (task, studentPrecision, isClassifier)
     (validation, labeled, self.priorImages) = (split.validation, split.labeled, priorImages)
   }
 
@@ -53,9 +57,15 @@ extension TaskRecipe {
     case .evaluating(0): .answering(iteration: 1)
 
     // The training images without a label → the teacher's answers.
-    case .answering(let iteration): .fineTuning(iteration: iteration)
+    case .answering(let iteration):
+      isClassifier ? .probing(iteration: iteration) : .fineTuning(iteration: iteration)
 
-    // The answers and labels of all iterations so far → the next student.
+    // The answers and labels so far, and the images' features → an encoder and its heads: see the
+    // module `Probing`.
+    case .probing(let iteration): .fineTuning(iteration: iteration)
+
+    // The answers and labels of all iterations so far → the next student. A classifier stays as it
+    // is, unless its encoder is to be trained.
     case .fineTuning(let iteration): .evaluating(iteration: iteration)
 
     // The validation set → agreement with the teacher, for early stopping and the verdict.
@@ -92,14 +102,15 @@ extension TaskRecipe {
     case .evaluation(_, let set, let item, _) where set == input.validation:
       images = input.evaluationSets[set].items[item].images
     case .evaluation: return state.evaluationRequest(for: job, of: input)
-    case .firstInstruction, .studentAnswer, .judgement, .judgeCheck, .newInstruction, .prediction,
-      .fineTuning:
+    case .firstInstruction, .studentAnswer, .judgement, .judgeCheck, .newInstruction, .features,
+      .prediction, .fineTuning:
       return nil
     }
     let (role, isStudent) = (state.roles[job.role], job.role == .student)
     // Before fine-tuning, the student is asked like a teacher.
     let prompt = task.prompt(
-      in: role.template, isStudent ? studentPrecision : role.precision,
+      in: isStudent && isClassifier ? nil : role.template,
+      isStudent ? studentPrecision : role.precision,
       isFineTuned: isStudent && state.iteration > 0)
     return images?.first.map { prompt.request(about: $0, to: state.model(of: job.role, in: input)) }
   }
@@ -173,8 +184,10 @@ extension TaskRecipe {
 // MARK: - Scoring
 
 extension TaskRecipe {
-  /// Without its image, every question of a task is the same.
-  public var validationSubjects: [EvaluationSubject] { [.teacher, .student] }
+  /// Without its image, every question of a task is the same. An untrained classifier has no heads.
+  public func validationSubjects(after iteration: Int) -> [EvaluationSubject] {
+    isClassifier && iteration == 0 ? [.teacher] : [.teacher, .student]
+  }
 
   /// Whether the answers agree, on the random sample of images. Those for which the teacher has no
   /// valid answer do not count.
@@ -219,7 +232,7 @@ extension TaskRecipe {
       byImage(replies).compactMapValues { task.answer(in: $0, prior: prior) }
     }
     let taught = answers(teacher, teacherPrior(teacher).prior)
-    let before = answers(untrained, prior(byImage(untrained)))
+    let before = answers(untrained, isClassifier ? nil : prior(byImage(untrained)))
     let after = student.map { answers($0, nil) } ?? before
     return (validation + labeled).enumerated().map { item, image in
       EvaluatedImage(

@@ -32,8 +32,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   public struct Agreement: Codable, Equatable, Sendable {
     public var name: String
     public var student: Proportion
-    /// The student before fine-tuning.
-    public var untrained: Proportion
+    /// The student before fine-tuning; absent for a classifier whose encoder is frozen.
+    public var untrained: Proportion?
     /// Of always giving the most frequent answer of the training set.
     public var majority: Proportion
     /// For a class: its images in the training set.
@@ -119,6 +119,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var fullResolution: Int?
   public var teacher: Speed?
   public var student: Speed?
+  /// Absent if the student is a vision-language model.
+  public var classifier: ClassifierReport?
   /// After how many images the student has saved what the run cost: in requests to an endpoint,
   /// otherwise in compute time. Absent if it saves nothing.
   public var breakEvenImages: Int?
@@ -185,8 +187,12 @@ extension ImageTask {
 }
 
 extension Verdict {
-  /// - Parameter training: the answers that the student was fine-tuned on.
-  public init(_ task: ImageTask, _ answers: [EvaluatedImage], training: [String]) {
+  /// - Parameters:
+  ///   - training: the answers that the student was fine-tuned on.
+  ///   - hasBaseline: whether there was a student before fine-tuning.
+  public init(
+    _ task: ImageTask, _ answers: [EvaluatedImage], training: [String], hasBaseline: Bool = true
+  ) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
     let task = task.discountingWords(sharedBy: rows.compactMap(\.teacher))
     func agreement(_ name: String, _ rows: [EvaluatedImage], at field: [String] = []) -> Agreement {
@@ -201,7 +207,8 @@ extension Verdict {
         return Proportion(count: count, total: rows.count)
       }
       return Agreement(
-        name: name, student: share(\.student?.text), untrained: share(\.untrained),
+        name: name, student: share(\.student?.text),
+        untrained: hasBaseline ? share(\.untrained) : nil,
         majority: share { _ in majority })
     }
     let different = rows.filter { !task.agree($0.student?.text, $0.teacher) }.map {

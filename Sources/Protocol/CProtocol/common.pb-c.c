@@ -878,7 +878,7 @@ const ProtobufCMessageDescriptor comd__sampling__descriptor =
   (ProtobufCMessageInit) comd__sampling__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[5] =
+static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[6] =
 {
   {
     "lead",
@@ -940,10 +940,23 @@ static const ProtobufCFieldDescriptor comd__reply_form__field_descriptors[5] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "features",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ReplyForm, features),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__reply_form__field_indices_by_name[] = {
   1,   /* field[1] = choices */
   3,   /* field[3] = classification */
+  5,   /* field[5] = features */
   0,   /* field[0] = lead */
   2,   /* field[2] = preference */
   4,   /* field[4] = schema */
@@ -951,7 +964,7 @@ static const unsigned comd__reply_form__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__reply_form__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor comd__reply_form__descriptor =
 {
@@ -961,7 +974,7 @@ const ProtobufCMessageDescriptor comd__reply_form__descriptor =
   "Comd__ReplyForm",
   "comd",
   sizeof(Comd__ReplyForm),
-  5,
+  6,
   comd__reply_form__field_descriptors,
   comd__reply_form__field_indices_by_name,
   1,  comd__reply_form__number_ranges,
@@ -1058,7 +1071,7 @@ const ProtobufCMessageDescriptor comd__generation_request__descriptor =
   (ProtobufCMessageInit) comd__generation_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__generation_result__field_descriptors[7] =
+static const ProtobufCFieldDescriptor comd__generation_result__field_descriptors[8] =
 {
   {
     "text",
@@ -1144,9 +1157,22 @@ static const ProtobufCFieldDescriptor comd__generation_result__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "features",
+    8,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_FLOAT,
+    offsetof(Comd__GenerationResult, n_features),
+    offsetof(Comd__GenerationResult, features),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__generation_result__field_indices_by_name[] = {
   5,   /* field[5] = choice_logprobs */
+  7,   /* field[7] = features */
   4,   /* field[4] = logprobs */
   3,   /* field[3] = prompt_tokens */
   6,   /* field[6] = scores */
@@ -1157,7 +1183,7 @@ static const unsigned comd__generation_result__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__generation_result__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor comd__generation_result__descriptor =
 {
@@ -1167,7 +1193,7 @@ const ProtobufCMessageDescriptor comd__generation_result__descriptor =
   "Comd__GenerationResult",
   "comd",
   sizeof(Comd__GenerationResult),
-  7,
+  8,
   comd__generation_result__field_descriptors,
   comd__generation_result__field_indices_by_name,
   1,  comd__generation_result__number_ranges,
@@ -1404,7 +1430,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[19] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[22] =
 {
   {
     "batch",
@@ -1634,6 +1660,42 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[1
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "crop_scale",
+    21,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, crop_scale),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "flips",
+    22,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, flips),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "color_jitter",
+    23,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, color_jitter),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__training_recipe__field_indices_by_name[] = {
   15,   /* field[15] = adapters */
@@ -1642,9 +1704,12 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   6,   /* field[6] = beta2 */
   11,   /* field[11] = checkpoint_every */
   8,   /* field[8] = clip_norm */
+  21,   /* field[21] = color_jitter */
+  19,   /* field[19] = crop_scale */
   18,   /* field[18] = encoder_teacher */
   3,   /* field[3] = epochs */
   7,   /* field[7] = epsilon */
+  20,   /* field[20] = flips */
   13,   /* field[13] = gradient_checkpointing */
   17,   /* field[17] = gradient_format */
   1,   /* field[1] = learning_rate */
@@ -1660,7 +1725,7 @@ static const ProtobufCIntRange comd__training_recipe__number_ranges[2 + 1] =
 {
   { 1, 0 },
   { 20, 18 },
-  { 0, 19 }
+  { 0, 22 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1670,7 +1735,7 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  19,
+  22,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
   2,  comd__training_recipe__number_ranges,
@@ -2376,20 +2441,22 @@ const ProtobufCEnumDescriptor comd__stop_reason__descriptor =
   comd__stop_reason__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue comd__trained_part__enum_values_by_number[5] =
+static const ProtobufCEnumValue comd__trained_part__enum_values_by_number[6] =
 {
   { "TRAINED_UNSPECIFIED", "COMD__TRAINED_PART__TRAINED_UNSPECIFIED", 0 },
   { "TRAINED_PROJECTOR", "COMD__TRAINED_PART__TRAINED_PROJECTOR", 1 },
   { "TRAINED_PROJECTOR_AND_LANGUAGE", "COMD__TRAINED_PART__TRAINED_PROJECTOR_AND_LANGUAGE", 2 },
   { "TRAINED_ALL", "COMD__TRAINED_PART__TRAINED_ALL", 3 },
   { "TRAINED_VISION_AND_PROJECTOR", "COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR", 4 },
+  { "TRAINED_HEADS", "COMD__TRAINED_PART__TRAINED_HEADS", 5 },
 };
 static const ProtobufCIntRange comd__trained_part__value_ranges[] = {
-{0, 0},{0, 5}
+{0, 0},{0, 6}
 };
-static const ProtobufCEnumValueIndex comd__trained_part__enum_values_by_name[5] =
+static const ProtobufCEnumValueIndex comd__trained_part__enum_values_by_name[6] =
 {
   { "TRAINED_ALL", 3 },
+  { "TRAINED_HEADS", 5 },
   { "TRAINED_PROJECTOR", 1 },
   { "TRAINED_PROJECTOR_AND_LANGUAGE", 2 },
   { "TRAINED_UNSPECIFIED", 0 },
@@ -2402,9 +2469,9 @@ const ProtobufCEnumDescriptor comd__trained_part__descriptor =
   "TrainedPart",
   "Comd__TrainedPart",
   "comd",
-  5,
+  6,
   comd__trained_part__enum_values_by_number,
-  5,
+  6,
   comd__trained_part__enum_values_by_name,
   1,
   comd__trained_part__value_ranges,

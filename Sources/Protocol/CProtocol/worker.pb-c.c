@@ -945,7 +945,7 @@ const ProtobufCMessageDescriptor comd__heartbeat__descriptor =
   (ProtobufCMessageInit) comd__heartbeat__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[14] =
+static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[15] =
 {
   {
     "tokens_read",
@@ -1115,11 +1115,24 @@ static const ProtobufCFieldDescriptor comd__work_cost__field_descriptors[14] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "image_seconds",
+    15,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__WorkCost, image_seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__work_cost__field_indices_by_name[] = {
   6,   /* field[6] = decode_seconds */
   10,   /* field[10] = exchange_seconds */
   7,   /* field[7] = head_seconds */
+  14,   /* field[14] = image_seconds */
   11,   /* field[11] = operations */
   13,   /* field[13] = peak_bytes */
   12,   /* field[12] = peak_operations */
@@ -1135,7 +1148,7 @@ static const unsigned comd__work_cost__field_indices_by_name[] = {
 static const ProtobufCIntRange comd__work_cost__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 14 }
+  { 0, 15 }
 };
 const ProtobufCMessageDescriptor comd__work_cost__descriptor =
 {
@@ -1145,7 +1158,7 @@ const ProtobufCMessageDescriptor comd__work_cost__descriptor =
   "Comd__WorkCost",
   "comd",
   sizeof(Comd__WorkCost),
-  14,
+  15,
   comd__work_cost__field_descriptors,
   comd__work_cost__field_indices_by_name,
   1,  comd__work_cost__number_ranges,

@@ -146,6 +146,7 @@ import CProtocol
   static let generationResult = unsafe Self(comd__generation_result__descriptor)
   static let trainingArguments = unsafe Self(comd__training_recipe__descriptor)
   static let summaryEvent = unsafe Self(comd__summary_event__descriptor)
+  static let onnxModel = unsafe Self(comd__onnx_model__descriptor)
 
   /// Never changed, and never freed.
   private nonisolated(unsafe) let descriptor: UnsafeMutablePointer<ProtobufCMessageDescriptor>

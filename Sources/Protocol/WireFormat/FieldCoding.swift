@@ -35,9 +35,8 @@ extension Wire {
   /// May be infinite or NaN.
   static let anyReal = word.map(Double.init(bitPattern:), \.bitPattern)
   static let tokenID = word.map(Int32.init(truncatingIfNeeded:)) { UInt64(UInt32(bitPattern: $0)) }
-  static let logprob = FieldCoding<Float>(write: { $1.bits = UInt64($0.bitPattern) }) {
-    try $0.check(Float(bitPattern: UInt32(truncatingIfNeeded: $0.bits)), in: .logprobs)
-  }
+  static let logprob = float(in: .logprobs)
+  static let feature = float(in: .features)
   /// A counter that its sender increments.
   static let counter: FieldCoding<UInt64> = integer(.counters)
   static let jobID = integer(.ordinals).map(JobID.init, \.number)
@@ -48,6 +47,12 @@ extension Wire {
   ) -> FieldCoding<Number> {
     Coding(write: { $1.bits = UInt64(clamping: $0) }) {
       Number(try $0.check($0.bits, in: UInt64(range.lowerBound)...UInt64(range.upperBound)))
+    }
+  }
+
+  private static func float(in range: ClosedRange<Float>) -> FieldCoding<Float> {
+    FieldCoding(write: { $1.bits = UInt64($0.bitPattern) }) {
+      try $0.check(Float(bitPattern: UInt32(truncatingIfNeeded: $0.bits)), in: range)
     }
   }
 

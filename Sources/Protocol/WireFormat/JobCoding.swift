@@ -70,6 +70,8 @@ extension Wire {
     let isClassification = try field(
       "classification", { $0 == .classification(choices, lead: lead) }, flag)
     let schema = try field("schema", { $0.schema ?? "" }, text)
+    let features = try field("features", \.featureCount, integer(0...WireLimits.featuresMax))
+    if features > 0 { return .features(count: features) }
     if isPreference { return .preference(lead: lead) }
     if !schema.isEmpty { return .json(schema: schema) }
     if choices.isEmpty { return .scores(lead: lead) }
@@ -98,6 +100,7 @@ extension Wire {
     cost.decodeSeconds = try field("decode_seconds", \.decodeSeconds, amount)
     cost.headSeconds = try field("head_seconds", \.headSeconds, amount)
     cost.towerSeconds = try field("tower_seconds", \.towerSeconds, amount)
+    cost.imageSeconds = try field("image_seconds", \.imageSeconds, amount)
     cost.trainingSeconds = try field("training_seconds", \.trainingSeconds, amount)
     cost.exchangeSeconds = try field("exchange_seconds", \.exchangeSeconds, amount)
     cost.operations = try field("operations", \.operations, amount)
@@ -136,7 +139,8 @@ extension Wire {
       logprobs: field("logprobs", \.logprobs, list(logprob, max: WireLimits.maxTokens)),
       choiceLogprobs: field(
         "choice_logprobs", \.choiceLogprobs, list(logprob, max: WireLimits.choicesMax)),
-      scores: field("scores", \.scores, optional(scores)))
+      scores: field("scores", \.scores, optional(scores)),
+      features: field("features", \.features, list(feature, max: WireLimits.featuresMax)))
   }
 
   private static let scores = message(JudgeScores.self) { field in

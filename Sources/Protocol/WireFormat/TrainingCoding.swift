@@ -36,6 +36,10 @@ extension Wire {
     arguments.gradientFormat = try field("gradient_format", \.gradientFormat, enumeration(from: 0))
     arguments.adapters = try field("adapters", \.adapters, optional(adapters))
     arguments.encoderTeacher = try field("encoder_teacher", \.encoderTeacher, optionalDigest)
+    arguments.augmentation = try ImageAugmentation(
+      cropScale: field("crop_scale", \.augmentation.cropScale, real(0.05...1)),
+      flips: field("flips", \.augmentation.flips, flag),
+      colorJitter: field("color_jitter", \.augmentation.colorJitter, real(0...1)))
     return arguments
   }
 

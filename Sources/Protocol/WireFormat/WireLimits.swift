@@ -20,6 +20,8 @@ public enum WireLimits {
   public static let stopsMax = 64
   /// Allowed texts of a constrained reply.
   public static let choicesMax = 1024
+  /// Pooled features of one image.
+  public static let featuresMax = 1 << 16
   /// Reports or assignments in one message; `reportMessages` and `parts` split by it.
   public static let batchMax = 1024
   /// Job numbers, or attempts, in one message.

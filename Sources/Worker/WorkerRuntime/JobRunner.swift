@@ -1,6 +1,7 @@
 import Domain
 import Endpoints
 import Executors
+import Formats
 import Foundation
 import Inference
 import Kernels
@@ -14,7 +15,7 @@ import WireFormat
 actor JobRunner {
   private enum State {
     case idle
-    case local(LocalBackend, ServedModel)
+    case local(any Backend, ServedModel)
     case server(ExternalServer, Digest)
     case trainer(ExternalTrainer)
   }
@@ -136,12 +137,16 @@ actor JobRunner {
 
   // MARK: Models
 
-  private func load(_ served: ServedModel) async throws -> LocalBackend {
-    let limits = try ModelOutline(await library.path(of: served.digest), served.precision)
-      .fitting(GenerationLimits(), into: memoryBytes ?? availableMemoryBytes(), on: compute)
-    let model = try await library.model(
-      served.digest, for: .generation(served.precision, on: compute))
-    return try LocalBackend(model, on: compute, limits: limits)
+  private func load(_ served: ServedModel) async throws -> any Backend {
+    let outline = try ModelOutline(await library.path(of: served.digest), served.precision)
+    let purpose = ModelPurpose.generation(served.precision, on: compute)
+    if outline.config.classifier != nil {
+      return try ClassifierBackend(await library.model(served.digest, for: purpose), on: compute)
+    }
+    let limits = try outline.fitting(
+      GenerationLimits(), into: memoryBytes ?? availableMemoryBytes(), on: compute)
+    return try LocalBackend(
+      await library.model(served.digest, for: purpose), on: compute, limits: limits)
   }
 
   private func startServer(_ command: String, for model: Digest) async throws {

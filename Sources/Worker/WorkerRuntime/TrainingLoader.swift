@@ -36,6 +36,20 @@ struct TrainingLoader: Sendable {
       }
       state = try TrainingState(
         plan: plan, model: student, teacher: teacher, images: images, compute: compute)
+    } else if student.config.classifier != nil {
+      let augmentation = plan.arguments.augmentation
+      let inputs = try samples.map { sample -> TrainingState.ClassifierSample in
+        guard let image = sample.images.first else { throw InputError.empty }
+        func load(_ random: inout SeededRandom) throws -> PixelValues {
+          try decode(image, pin) { bytes in
+            try student.classifierInput(bytes, name: image.hex) {
+              $0.augmented(augmentation, using: &random)
+            }
+          }
+        }
+        return (load, sample.classProbabilities)
+      }
+      state = try TrainingState(plan: plan, model: student, samples: inputs, compute: compute)
     } else {
       let model = student.endingGeneration(asIn: samples)
       let encoder = try PromptEncoder(model)
@@ -74,22 +88,19 @@ struct TrainingLoader: Sendable {
   private func modelImage(
     _ digest: Digest, _ processor: ImageProcessor?, _ pin: BlobCache.Pin
   ) -> ModelImage {
-    let cache = cache
-    return ModelImage(key: digest.hex) {
+    ModelImage(key: digest.hex) {
       guard let processor else { throw PromptEncoder.Mismatch.noVision }
-      defer { withExtendedLifetime(pin) {} }
-      let bytes: [UInt8]
-      do {
-        bytes = try cache.read(digest)
-      } catch {
-        throw ImageError.unavailable(digest, "\(error)")
-      }
-      do {
-        return try processor.pixelValues(bytes, name: digest.hex)
-      } catch {
-        throw ImageError.unreadable(digest, "\(error)")
-      }
+      return try decode(digest, pin) { try processor.pixelValues($0, name: digest.hex) }
     }
+  }
+
+  private func decode(
+    _ digest: Digest, _ pin: BlobCache.Pin, _ process: ([UInt8]) throws -> PixelValues
+  ) throws -> PixelValues {
+    defer { withExtendedLifetime(pin) {} }
+    let bytes: [UInt8]
+    do { bytes = try cache.read(digest) } catch { throw ImageError.unavailable(digest, "\(error)") }
+    do { return try process(bytes) } catch { throw ImageError.unreadable(digest, "\(error)") }
   }
 }
 

@@ -1,7 +1,8 @@
+import BlobStore
 import Domain
 import Formats
 import Foundation
-import BlobStore
+import Inference
 import Kernels
 import Transformer
 
@@ -11,7 +12,11 @@ struct TrainingState {
   private enum Objective {
     case nextToken(Trainer, [TrainingInput])
     case imageTokens(EncoderDistiller, [EncoderDistiller.Sample])
+    case classes(ClassifierTrainer, [ClassifierSample])
   }
+
+  /// An image, varied by a random number generator, and the targets of the heads.
+  typealias ClassifierSample = (load: (inout SeededRandom) throws -> PixelValues, targets: [Float])
 
   let plan: TrainingPlan
   let model: Model
@@ -45,6 +50,15 @@ struct TrainingState {
     self.init(plan, model, .imageTokens(distiller, images))
   }
 
+  /// For a classifier.
+  init(plan: TrainingPlan, model: Model, samples: [ClassifierSample], compute: Compute) throws {
+    let model = model.with(matmul: plan.arguments.matmulFormat)
+    guard let trainer = ClassifierTrainer(model, compute: compute),
+      samples.allSatisfy({ $0.targets.count == model.config.classifier?.classCount })
+    else { throw OtherTask() }
+    self.init(plan, model, .classes(trainer, samples))
+  }
+
   private init(_ plan: TrainingPlan, _ model: Model, _ objective: Objective) {
     let arguments = plan.arguments
     (self.plan, self.model, self.objective) = (plan, model, objective)
@@ -57,6 +71,10 @@ struct TrainingState {
       weights = model.parameters[distiller.trainedRange]
       groups = distiller.parameterGroups
       order = SampleOrder(samples: images.count, arguments: arguments)
+    case .classes(_, let samples):
+      weights = model.parameters
+      groups = [ParameterGroup(0..<weights.count)]
+      order = SampleOrder(samples: samples.count, arguments: arguments)
     }
     schedule = LearningRateSchedule(
       base: arguments.learningRate, warmupRatio: arguments.warmupRatio, stepsTotal: plan.stepsTotal)
@@ -88,6 +106,12 @@ struct TrainingState {
       try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
     case .imageTokens(let distiller, let images):
       try distiller.gradient(of: chosen.map { images[$0] }, into: gradient, finished: finished)
+    case .classes(let trainer, let samples):
+      try trainer.gradient(
+        of: chosen.map { index in
+          var random = order.augmentation(of: index, step: step)
+          return (try samples[index].load(&random), samples[index].targets)
+        }, into: gradient, finished: finished)
     }
   }
 
@@ -97,6 +121,7 @@ struct TrainingState {
     switch objective {
     case .nextToken(let trainer, _): swap(&cost, &trainer.cost)
     case .imageTokens(let distiller, _): swap(&cost, &distiller.cost)
+    case .classes(let trainer, _): swap(&cost, &trainer.cost)
     }
     let elapsed = unreportedSince.map { (.now - $0) / .seconds(1) } ?? 0
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
@@ -152,7 +177,7 @@ extension TrainedParts {
     self =
       switch arguments.trained {
       case _ where arguments.adapters != nil: .projectorAndAdapters
-      case .projector: .projector
+      case .projector, .heads: .projector
       case .projectorAndLanguage: .projectorAndLanguage
       case .all: .all
       case .visionAndProjector: .visionAndProjector

@@ -106,7 +106,7 @@ struct Conductor {
         correct: 2 * percent, categories: [])
       score.credits = (0..<score.items).map { $0 < score.correct ? 100 : 0 }
       perform(driver.handle(.evaluationScored(score)))
-    case .lookUp, .recall, .writeManifest, .finish, .fail, .startAgain, .importInstructions:
+    case .lookUp, .recall, .writeManifest, .finish, .fail, .startAgain, .importInstructions, .probe:
       break
     }
   }

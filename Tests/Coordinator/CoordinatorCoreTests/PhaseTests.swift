@@ -9,7 +9,8 @@ struct PhaseTests {
   /// Replies that make every instruction difficult and every proposal new.
   private func replies(_ job: Job) -> String? {
     switch job.purpose {
-    case .firstInstruction, .judgeCheck, .candidate, .prediction, .teacherAnswer, .evaluation,
+    case .firstInstruction, .judgeCheck, .candidate, .features, .prediction, .teacherAnswer,
+      .evaluation,
       .fineTuning:
       "an answer"
     case .studentAnswer: "something else"
@@ -128,7 +129,8 @@ struct PhaseTests {
       switch job.purpose {
       case .teacherAnswer: "what the teacher says"
       case .studentAnswer: "what the student says"
-      case .firstInstruction, .judgeCheck, .candidate, .prediction, .judgement, .evaluation,
+      case .firstInstruction, .judgeCheck, .candidate, .features, .prediction, .judgement,
+        .evaluation,
         .fineTuning,
         .newInstruction:
         replies(job)
@@ -164,7 +166,8 @@ struct PhaseTests {
       case .judgement(_, _, .teacherFirst, let attempt): attempt < 3 ? "hm" : "8 4"
       case .judgement(_, _, .studentFirst, _): "3 9"
       case .teacherAnswer: "what the teacher says"
-      case .firstInstruction, .judgeCheck, .candidate, .prediction, .studentAnswer, .evaluation,
+      case .firstInstruction, .judgeCheck, .candidate, .features, .prediction, .studentAnswer,
+        .evaluation,
         .fineTuning,
         .newInstruction:
         "text"
@@ -221,7 +224,8 @@ struct PhaseTests {
       switch job.purpose {
       case .judgement(let id, _, .teacherFirst, _): id.number <= 2 ? "9 1" : "9 9"
       case .judgement(let id, _, .studentFirst, _): id.number <= 2 ? "1 9" : "9 9"
-      case .firstInstruction, .judgeCheck, .candidate, .prediction, .teacherAnswer, .studentAnswer,
+      case .firstInstruction, .judgeCheck, .candidate, .features, .prediction, .teacherAnswer,
+        .studentAnswer,
         .evaluation,
         .fineTuning,
         .newInstruction:

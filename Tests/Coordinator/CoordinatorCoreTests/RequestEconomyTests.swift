@@ -12,7 +12,7 @@ private func replies(_ job: Job) -> String? {
   case .judgement(_, _, let order, _), .judgeCheck(_, let order, _):
     order == .teacherFirst ? "9 2" : "2 9"
   case .firstInstruction, .teacherAnswer, .studentAnswer, .newInstruction, .evaluation, .prediction,
-    .fineTuning:
+    .features, .fineTuning:
     "word\(job.id.number)"
   }
 }

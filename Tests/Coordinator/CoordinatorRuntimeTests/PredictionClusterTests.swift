@@ -27,7 +27,7 @@ struct PredictionClusterTests {
       bulk: "tcp://127.0.0.1:1")
     let student = settings.models.student
     let cluster = try PredictionCluster(
-      CheckedModel(student.path, student.chatTemplate), at: settings.coordinator,
+      modelFiles: CheckedModel(student.path, student.chatTemplate).paths, at: settings.coordinator,
       keysFolder: ring.folder, folder: tiny.folder + "/predict",
       log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
     let answers = prompts.map { prompt in

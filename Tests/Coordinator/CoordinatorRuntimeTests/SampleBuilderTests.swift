@@ -135,7 +135,7 @@ struct FineTuningSamplesTests {
     #expect(sample.branches.isEmpty && sample.parts.count { $0.part == .text("two") } == 3)
   }
 
-  @Test("of a task with choices carry the teacher's class probabilities to the workers")
+  @Test("of a task with choices carry the teacher's class probabilities to a classifier")
   func classProbabilities() throws {
     let cluster = try TinyCluster(instructions: 2)
     defer { cluster.remove() }
@@ -147,10 +147,8 @@ struct FineTuningSamplesTests {
     try store.answer(1, "", .stopToken, about: [image], choiceLogprobs: [-9999, -1, -1])
     let task = ImageTask(prompt: "how many", answer: .choice(try Choices(["one", "two", "three"])))
     let recipe = TaskRecipe(task, studentPrecision: .f32, split: TaskSplit(), priorImages: [])
-    let blob = encode(try builder.samples(of: TrainingID(iteration: 1), runInput(recipe)))
-    let samples = try decodeTrainingSamples(blob)
-    #expect(samples.map(\.classProbabilities) == [[0, 0.5, 0.5]])
-    #expect(samples.flatMap(\.parts).contains(SamplePart(.text("two"), trained: true)))
+    let examples = try builder.examples(for: TrainingID(iteration: 1), runInput(recipe))
+    #expect(examples.map(\.probabilities) == [[0, 0.5, 0.5]] && examples.map(\.answer) == ["two"])
   }
 
   private let replies: [(String, StopReason)] = [

@@ -115,7 +115,8 @@ struct SimulatedRunTests {
           results[known.job] = AcceptedResult(
             address: Digest(words: (0, 0, 0, 0)), attempt: 0, givenTo: [], result: known.result)
         }
-      case .received, .disconnected, .tick, .datasetBuilt, .manifestWritten, .evaluationScored,
+      case .received, .disconnected, .tick, .datasetBuilt, .probed, .manifestWritten,
+        .evaluationScored,
         .command:
         break
       }

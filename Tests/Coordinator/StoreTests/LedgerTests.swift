@@ -126,7 +126,7 @@ struct LedgerTests {
     try folder.write("notes", "The user's notes, which are longer than a few bytes.")
     try Database(folder.path("database")).execute("CREATE TABLE own (x)")
     _ = try Ledger(file: folder.path("newer"))
-    try Database(folder.path("newer")).execute("PRAGMA user_version = 2")
+    try Database(folder.path("newer")).execute("PRAGMA user_version = 99")
     for path in ["notes", "database", "newer"].map(folder.path) + ["/dev/null"] {
       let before = FileManager.default.contents(atPath: path)
       #expect(throws: StoreError.self) { try Ledger(file: path) }

@@ -160,7 +160,8 @@ struct ModelRun {
     let iteration: Int =
       switch phase {
       case .preparing, .bootstrapping, .pretraining: 0
-      case .answering(let iteration), .fineTuning(let iteration), .evaluating(let iteration),
+      case .answering(let iteration), .probing(let iteration), .fineTuning(let iteration),
+        .evaluating(let iteration),
         .selecting(let iteration), .assessing(let iteration), .augmenting(let iteration):
         iteration
       case .checkingJudge: 1
@@ -214,7 +215,8 @@ struct ModelRun {
     case .firstInstruction: return iteration == 0
     case .prediction: return false
     case .studentAnswer(_, let own), .judgement(_, let own, _, _), .newInstruction(_, let own),
-      .evaluation(_, _, _, let own), .fineTuning(let own), .candidate(_, let own):
+      .evaluation(_, _, _, let own), .fineTuning(let own), .candidate(_, let own),
+      .features(_, _, let own):
       return own >= iteration
     }
   }

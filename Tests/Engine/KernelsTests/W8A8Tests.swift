@@ -13,10 +13,10 @@ private func relativeError(_ found: FloatBuffer, _ exact: FloatBuffer) -> Float 
 struct W8A8MatMulTests {
   private func product(
     _ a: FloatBuffer, _ weight: FloatBuffer, k: Int, bias: FloatBuffer? = nil,
-    adding start: FloatBuffer? = nil, on compute: Compute
+    adding start: FloatBuffer? = nil, isNarrow: Bool = false, on compute: Compute
   ) -> FloatBuffer {
     let (m, n) = (a.count / k, weight.count / k)
-    let matrix = PackedMatrix(w8a8: (n, k), in: Arena(), on: compute)
+    let matrix = PackedMatrix(w8a8: (n, k), isNarrow: isNarrow, in: Arena(), on: compute)
     for row in 0..<n { matrix.quantizeRow(row, weight[row * k..<(row + 1) * k].array, on: compute) }
     let c = start?.copy ?? FloatBuffer([Float](repeating: .nan, count: m * n))
     let shape = MatMulShape(m: m, n: n, k: k, transposeB: true, accumulate: start != nil)
@@ -24,8 +24,10 @@ struct W8A8MatMulTests {
     return c
   }
 
-  @Test("is bit-identical to the reference on any instruction set and threads")
-  func reference() throws {
+  @Test(
+    "is bit-identical to the reference on any instruction set and threads",
+    arguments: [false, true])
+  func reference(isNarrow: Bool) throws {
     var values = Values(41)
     let small = (1...13).map { ($0, 33, 70) }
     for (m, n, k) in small + [(1, 1, 1), (25, 64, 64), (7, 100, 1000), (260, 40, 3100)] {
@@ -34,16 +36,28 @@ struct W8A8MatMulTests {
       let (bias, start) = (values.floats(n), values.floats(m * n))
       let starts = [[Float](repeating: 0, count: m * n), (0..<m).flatMap { _ in bias.array }]
       let expected = (starts + [start.array]).map {
-        w8a8MatMulReference(a, weight, k: k, start: $0).map(\.bitPattern)
+        w8a8MatMulReference(a, weight, k: k, start: $0, isNarrow: isNarrow).map(\.bitPattern)
       }
       for compute in try everyCompute() {
         let found = [
-          product(a, weight, k: k, on: compute), product(a, weight, k: k, bias: bias, on: compute),
-          product(a, weight, k: k, adding: start, on: compute),
+          product(a, weight, k: k, isNarrow: isNarrow, on: compute),
+          product(a, weight, k: k, bias: bias, isNarrow: isNarrow, on: compute),
+          product(a, weight, k: k, adding: start, isNarrow: isNarrow, on: compute),
         ]
         #expect(found.map(\.bits) == expected, "\(m) × \(n) × \(k) on \(compute.instructionSet)")
       }
     }
+  }
+
+  @Test("with narrow weights does not saturate if all codes are at their limits")
+  func narrowLimits() throws {
+    // The rotation makes all terms of such a row equal.
+    let rows = FloatBuffer([1, -1].flatMap { [$0] + repeatElement(0, count: 63) })
+    let expected = w8a8MatMulReference(rows, rows, k: 64, start: [0, 0, 0, 0], isNarrow: true)
+    for compute in try everyCompute() {
+      #expect(product(rows, rows, k: 64, isNarrow: true, on: compute).array == expected)
+    }
+    #expect(abs(expected[0] - 1) < 0.02)
   }
 
   @Test("keeps the small channels of a token that has an outlier")

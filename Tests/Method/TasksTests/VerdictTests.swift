@@ -39,7 +39,7 @@ struct VerdictTests {
       rows(1, teacher: "b", student: "c", confidence: 0.7), rows(9, teacher: nil, student: "a"))
     #expect(found.outcome == .goodEnough)
     #expect(found.agreement.student == .init(count: 95, total: 100))
-    #expect(found.agreement.majority.count == 50 && found.agreement.untrained.count == 0)
+    #expect(found.agreement.majority.count == 50 && found.agreement.untrained?.count == 0)
     #expect(found.unmeasuredImages == 9)
     #expect(found.confusion == [[50, 0, 0], [4, 45, 1], [0, 0, 0]])
     #expect(found.classes.map(\.examples) == [2, 1, 0])

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 12_039_017_513_383_566_303)
+    #expect(hash == 3_070_610_710_493_194_220)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

@@ -40,7 +40,8 @@ package struct RandomMessages: RandomValues {
       text: text(), tokens: tokens, stop: pick([.stopToken, .maxTokens, .contextFull]),
       promptTokens: count(), logprobs: pick([[], logprobs]),
       choiceLogprobs: several(3) { $0.logprob() },
-      scores: pick([nil, JudgeScores(1, 10), JudgeScores(7.43, 2.08)]))
+      scores: pick([nil, JudgeScores(1, 10), JudgeScores(7.43, 2.08)]),
+      features: several(3) { $0.pick([0, -1e6, 0.3, 1e6]) })
   }
 
   private mutating func logprob() -> Float { pick([0, -1e-30, -0.3, -9999]) }
@@ -106,7 +107,7 @@ package struct RandomMessages: RandomValues {
       form: pick([
         .text, .scores(lead: text()), .preference(lead: text()),
         .choice([name(), name()], lead: text()), .classification([name(), name()], lead: text()),
-        .json(schema: name()),
+        .json(schema: name()), .features(count: pick([1, 1 << 16])),
       ]))
   }
 
@@ -161,6 +162,8 @@ package struct RandomMessages: RandomValues {
       LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
     ])
     arguments.encoderTeacher = pick([nil, digest()])
+    arguments.augmentation = ImageAugmentation(
+      cropScale: pick([0.05, 1]), flips: upTo(1) == 0, colorJitter: pick([0, 1]))
     return TrainingPlan(
       training: training(), model: digest(), dataset: digest(), arguments: arguments,
       stepsTotal: 1 + upTo(1 << 40), checkpoint: upTo(1) == 0 ? nil : checkpoint())

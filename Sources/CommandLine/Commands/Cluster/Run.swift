@@ -20,6 +20,10 @@ struct RunCommand: AsyncParsableCommand {
       pass --student too: the student learns to follow instructions, which the teacher generates \
       unless you provide them.
 
+      For choices, and for JSON whose fields are classes, the student is a classifier: a vision \
+      encoder with a linear head for each field. With --results-from and without --teacher, a task \
+      keeps the options, answers and features of that run, so another student takes no requests.
+
       With --selection margin, the teacher answers the items on which the student is least sure. \
       On synthetic images, that saved a quarter of the teacher's answers, and took more CPU time; \
       with real models, no gain has been shown. It needs several --iterations, and more images \
@@ -29,6 +33,7 @@ struct RunCommand: AsyncParsableCommand {
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\
           --prompt "Which material is this?" --choices glass,paper,metal
+        comd run --results-from runs/first --dir runs/second --student facebook/dinov2-small:126:4
         comd run --config cluster.yaml --dir runs/first --workers 3
         comd run --student HuggingFaceTB/SmolVLM-256M-Instruct \
       --teacher http://gpu-box:8000/v1 --images photos
@@ -58,7 +63,9 @@ struct RunCommand: AsyncParsableCommand {
   func run() async throws {
     defer { liveLine.clear() }
     let options = inPlaceOfSettings.options
-    if config == nil, options.teacher.model.isEmpty || options.images.isEmpty {
+    if config == nil, others.resultsFrom == nil,
+      options.teacher.model.isEmpty || options.images.isEmpty
+    {
       throw ValidationError("Pass either --config, or --teacher and --images.")
     }
     if config != nil, options != RunOptions(teacher: Teacher(""), images: "") {

@@ -12,11 +12,14 @@ struct SettingsFromOptions: ParsableArguments {
   @OptionGroup var endpoint: EndpointOptions
   @Option(
     help: """
-      The student: a model folder, GGUF file or Hub model ID (with --prompt, default: \
-      \(TaskSettings.defaultStudent)).
+      The student: a model folder, GGUF file or Hub model ID. A vision encoder, also as \
+      MODEL:PIXELS:LAYERS, becomes a classifier. With --prompt, the default is `auto`: the fastest \
+      classifier that is as good as the best or, for free text, \(TaskSettings.defaultStudent).
       """,
     completion: .file())
   var student: String?
+  @Flag(help: "For a classifier: also fine-tune its encoder, which takes much longer.")
+  var finetuneEncoder = false
   @Option(help: "The folder of images.", completion: .directory)
   var images: String?
   @OptionGroup var asked: TaskOptions
@@ -61,22 +64,32 @@ struct SettingsFromOptions: ParsableArguments {
   var instructionsPerImage: Int?
   @Option(
     help: ArgumentHelp(
-      "Shrink the student to this image resolution, and train its vision encoder for it; or "
-        + "`original`. With --prompt, the default is half its own, where possible.",
+      "The student's image resolution, or `original`. A vision-language model is shrunk to it; "
+        + "with --prompt, the default is half its own, where possible.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
   @Option(
     help: ArgumentHelp(
-      "The peak learning rate of fine-tuning (default: 2e-5; 5e-5 if all weights are trained).",
+      "With --prompt: limit a local teacher's images to this side, or `original` (default: 512 for "
+        + "classes, otherwise 1024).", valueName: "pixels"))
+  var teacherResolution: TaskSettings.Resolution?
+  @Option(
+    help: ArgumentHelp(
+      "The peak learning rate of fine-tuning (default: 2e-5; 5e-5 if all weights are trained; 3e-5 "
+        + "for a classifier).",
       valueName: "rate"))
   var learningRate: Double?
+  @Option(help: "The seed of the split, of training and of sampling (default: 1).")
+  var seed: UInt64?
 
   func validate() throws {
     if let instructionsPerImage {
       try require("--instructions-per-image", instructionsPerImage, in: BootstrapPlan.perImageRange)
     }
     if let teacher, !Teacher(teacher).isEndpoint { try requireModel("--teacher", teacher) }
-    if let student { try requireModel("--student", student) }
+    if let student, student != ClassifierSettings.automatic {
+      try requireModel("--student", ClassifierSettings.Encoder(student).model)
+    }
     for (option, path) in [
       ("--images", images), ("--instructions", instructions), ("--captions", captions),
     ] {
@@ -106,6 +119,8 @@ struct SettingsFromOptions: ParsableArguments {
     (options.calibrates, options.maxTeacherRequests) = (asked.calibration, maxTeacherRequests)
     (options.iterations, options.selection, options.captions) = (iterations, selection, captions)
     (options.instructions, options.instructionsPerImage) = (instructions, instructionsPerImage)
+    (options.finetunesEncoder, options.teacherResolution) = (finetuneEncoder, teacherResolution)
+    options.seed = seed
     return options
   }
 }

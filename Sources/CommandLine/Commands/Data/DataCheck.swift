@@ -67,12 +67,13 @@ struct DataCheck: AsyncParsableCommand {
     }
     var found = Found(inputs: inputs)
     found.servers = ServerRequests.all(settings, inputs)
-    if inputs.problems.isEmpty {
+    // A classifier takes minutes, and little memory.
+    if inputs.problems.isEmpty, settings.classifier == nil {
       found.memoryBytes = try WorkerMemory(
         settings, rows: inputs.sampleTokens?.most ?? 0, workers: Found.workerCounts)
     }
     if !facts.json { printFact(found.text) }
-    guard let trialInputs, trial > 0 else { return found }
+    guard let trialInputs, trial > 0, settings.classifier == nil else { return found }
     let estimate = try await estimate(settings, inputs, trialInputs, check, scratch: scratch)
     found.seconds = estimate
     if !facts.json {

@@ -91,7 +91,7 @@ struct Assemble: ParsableCommand {
   private func towerConfig() throws -> VisionConfig {
     switch try ModelConfig(folder: vision) {
     case .vision(let tower): return tower
-    case .decoder, .visionLanguage:
+    case .decoder, .visionLanguage, .classifier:
       throw ComdError.invalidInput("--vision: \(vision) is not a standalone vision tower")
     }
   }

@@ -65,6 +65,9 @@ struct Convert: ParsableCommand {
 
   func run() throws {
     var model = try Model.load(ModelSource.path(of: source, terminal))
+    guard model.config.classifier == nil || to == .hf else {
+      throw ComdError.invalidInput("\(source) is a classifier; `comd export` writes it as ONNX")
+    }
     if let imageSide {
       guard let limited = model.imageProcessor?.limited(toSide: imageSide) else {
         throw ComdError.invalidInput(

@@ -12,28 +12,34 @@ import WorkerRuntime
 
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Export the student's latest checkpoint as a Hugging Face folder or an adapter.",
+    abstract: "Export a classifier to ONNX, or a run's latest checkpoint as a model or an adapter.",
     discussion: """
-      Works while the run is in progress. Once a training run has finished, its student is saved \
-      in the run's folder and needs no export. --model is the student that the run started from. \
-      With --peft, the student of a LoRA run, finished or not, is written as a PEFT adapter for \
-      that model.
+      A classifier is written as one ONNX file, whose metadata has its labels and preprocessing.
+
+      With --dir, it works while the run is in progress. Once a training run has finished, its \
+      student is saved in the run's folder and needs no export. --model is the student that the \
+      run started from. With --peft, the student of a LoRA run, finished or not, is written as a \
+      PEFT adapter for that model.
 
       Example:
+        comd export runs/first/student --out student.onnx
         comd export --dir runs/first --model models/student --iteration 2 --out student-so-far
         comd export --dir runs/first --model models/student --peft --out adapter
       """)
 
+  @Argument(help: "A classifier's folder.", completion: .directory)
+  var student: String?
   @Option(help: ArgumentHelp("The run's folder.", valueName: "run"))
-  var dir: String
-  @OptionGroup var model: ModelOptions
+  var dir: String?
+  @Option(help: "The student that the run started from.", completion: .file())
+  var model: String?
   @Option(help: "The fine-tuning iteration, or 0 for projector pretraining (default: the latest).")
   var iteration: Int?
   @Option(help: "The dtype of the saved weights.")
   var precision = StoredAs.f32
   @Flag(help: "Write a PEFT adapter instead of merged weights.")
   var peft = false
-  @Option(help: "The output folder.")
+  @Option(help: "The output folder, or the ONNX file.")
   var out: String
   @OptionGroup var facts: FactOptions
 
@@ -45,10 +51,37 @@ struct Export: ParsableCommand {
   }
 
   func validate() throws {
-    try validating { try requireNew("--out", folder: out, isModelFile) }
+    guard (student == nil) != (dir == nil) else {
+      throw ValidationError("Pass either a classifier's folder, or --dir.")
+    }
+    if let model { try requireModel("--model", model) }
+    guard isONNX else {
+      return try validating { try requireNew("--out", folder: out, isModelFile) }
+    }
+    guard model == nil, iteration == nil, !peft, precision == .f32 else {
+      throw ValidationError("--model, --iteration, --peft and --precision do not apply to ONNX.")
+    }
+    try validating { try requireNew("--out", file: out) }
+  }
+
+  private var isONNX: Bool { student != nil || out.hasSuffix(".onnx") }
+
+  private var base: String {
+    get throws {
+      guard let model else {
+        throw ValidationError("Pass --model: the student that the run started from.")
+      }
+      return model
+    }
   }
 
   func run() throws {
+    guard let dir, !isONNX else {
+      let metadata = try exportONNX(of: student ?? "\(dir ?? "")/student", to: out, terminal)
+      let lines = metadata.sorted(by: <).map { "  \($0): \($1)" }
+      return facts.json
+        ? try printJSON(metadata) : printFact(([out] + lines).joined(separator: "\n"))
+    }
     let view = try RunStore(reading: dir)
     let trainings = try view.trainings()
     let wanted = iteration.map { TrainingID(iteration: $0) } ?? trainings.last?.plan.training
@@ -75,8 +108,9 @@ struct Export: ParsableCommand {
       step = plan.stepsTotal
     } else if let checkpoint = plan.checkpoint {
       // A checkpoint holds only the trained parts; the others are those of the previous student.
-      let hasPredecessor = trainings.contains { $0.export?.model == plan.model }
-      let base = try hasPredecessor ? folder(ofStudent: plan.model) : model.path
+      let isStored = try ModelManifest(parsing: blobs.read(plan.model)).files
+        .allSatisfy { blobs.has($0.sha256) }
+      let base = try isStored ? folder(ofStudent: plan.model) : ModelSource.path(of: base, terminal)
       student = try WorkerRuntime.student(of: plan, at: checkpoint, base: base) {
         try blobs.read($0)
       }
@@ -86,7 +120,7 @@ struct Export: ParsableCommand {
         "\(plan.training) has no checkpoint yet; `save_steps` sets the checkpoint interval")
     }
     if peft {
-      try ModelSource(model.model, terminal)
+      try ModelSource(base, terminal)
         .saveAdapter(of: student, to: out, precision: precision.precision, terminal)
     } else {
       try student.save(folder: out, precision: precision.precision)

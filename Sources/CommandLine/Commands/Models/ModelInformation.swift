@@ -93,7 +93,7 @@ struct ModelInformation: ParsableCommand {
     let limits = outline.limits(batch: batch, context: context)
     let compute = try Compute()
     let memory = outline.generationMemory(limits, on: compute)
-    let trained = train ?? (outline.seesImages ? .projectorAndLanguage : .all)
+    let trained = train ?? (outline.vlm != nil ? .projectorAndLanguage : .all)
     let facts = ModelFacts(
       outline,
       generation: ModelFacts.Generation(batch: batch, context: context, memory),
@@ -195,9 +195,10 @@ struct ModelFacts: Encodable {
       Part(name: "\($0.part)", tensors: $0.tensors, parameters: $0.parameters)
     }
     parameters = outline.parameterCount
-    layers = text.layerCount
-    hiddenSize = text.hiddenSize
-    heads = text.headCount
+    let encoder = outline.config.classifier?.encoder
+    layers = encoder?.layerCount ?? text.layerCount
+    hiddenSize = encoder?.hiddenSize ?? text.hiddenSize
+    heads = encoder?.headCount ?? text.headCount
     keyValueHeads = text.keyValueHeadCount
     vocabulary = text.vocabularySize
     context = text.contextLength
@@ -216,6 +217,14 @@ struct ModelFacts: Encodable {
       ["part", "tensors", "parameters"],
       parts.map { [$0.name, "\($0.tensors)", "\($0.parameters)"] }
         + [["all", "\(parts.reduce(0) { $0 + $1.tensors })", "\(parameters)"]])
+    guard vocabulary > 0 else {
+      return """
+        \(architecture), a classifier
+        \(layers) layers, hidden size \(hiddenSize), \(short(imageGflop ?? 0)) GFLOP per image
+
+        \(sizes)
+        """
+    }
     let plan = textTable(
       ["inference", "MiB"],
       [

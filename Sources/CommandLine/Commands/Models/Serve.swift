@@ -55,7 +55,7 @@ struct Serve: AsyncParsableCommand {
   func run() async throws {
     let path = try ModelSource.path(of: model, terminal)
     let (options, fallback) = (computing.options, teacher.make())
-    let backend: LocalBackend
+    let backend: any Backend
     var predictor: Predictor?
     if try stdio || fallback != nil || TaskCard.read(inModel: path) != nil {
       let plan = try PredictionPlan(
@@ -73,10 +73,18 @@ struct Serve: AsyncParsableCommand {
     let name =
       name ?? hubName(model)?.repository
       ?? URL(filePath: model).deletingPathExtension().lastPathComponent
-    let server = try ChatServer(
-      backend, template: chatTemplate(named: conversation, for: backend.model, at: model),
-      name: name, host: host == "all" ? nil : host, port: port, task: predictor.map(ServedTask.init)
-    )
+    let (address, chat) = (host == "all" ? nil : host, backend as? LocalBackend)
+    let task = predictor.map { ServedTask($0, isStrict: chat == nil || $0.hasFallback) }
+    let server: ChatServer
+    if let chat {
+      server = try ChatServer(
+        chat, template: chatTemplate(named: conversation, for: chat.model, at: model), name: name,
+        host: address, port: port, task: task)
+    } else if let task {
+      server = ChatServer(task, name: name, host: address, port: port)
+    } else {
+      preconditionFailure("a classifier is loaded with its task")
+    }
     let host = host == "all" ? "HOST" : host
     try await untilStopped {
       try await server.run { log("comd: serving \(name) at http://\(host):\($0)/v1") }
@@ -86,8 +94,8 @@ struct Serve: AsyncParsableCommand {
 }
 
 extension ServedTask {
-  fileprivate init(_ predictor: Predictor) {
-    self.init(prompt: predictor.task.prompt, hasFallback: predictor.hasFallback) { bytes in
+  fileprivate init(_ predictor: Predictor, isStrict: Bool) {
+    self.init(prompt: predictor.task.prompt, isStrict: isStrict) { bytes in
       switch try await predictor.predict(InputImage(bytes, name: "the image")) {
       case .failure(let problem): throw Refusal("\(problem)")
       case .success(let prediction):

@@ -53,6 +53,7 @@ const descriptions = {
   bootstrapping: "Generating the first instructions about the images",
   pretraining: "Pretraining the student",
   answering: "Generating the teacher's answers",
+  probing: "Computing features of the images, and fitting a classifier's heads",
   tuning: "Fine-tuning the student on the teacher's answers",
   evaluating: "Evaluating the student",
   selecting: "Selecting the candidates on which the student is least sure",

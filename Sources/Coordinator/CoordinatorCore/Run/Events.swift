@@ -25,8 +25,11 @@ public enum Event: Hashable, Sendable {
   /// The answer to `Request.recall`; not sent for a job without a result.
   case recalled(JobReport, from: WorkerID, AcceptedResult)
   /// The answer to `Request.buildDataset`. `dataset` is the blob with the encoded samples. Without
-  /// samples, the run fails.
-  case datasetBuilt(TrainingID, dataset: Digest, samples: Int)
+  /// samples, the run fails. `classifier` is the student that probing has left, from which training
+  /// starts.
+  case datasetBuilt(TrainingID, dataset: Digest, samples: Int, classifier: Digest? = nil)
+  /// The answer to `Request.probe`: the features that it needs next, or nil if it has finished.
+  case probed(iteration: Int, needs: FeatureJobs?)
   /// The answer to `Request.writeManifest`.
   case manifestWritten(TrainingID, TrainingCheckpoint)
   /// The answer to `Request.scoreEvaluation`.
@@ -82,6 +85,9 @@ public enum Request: Hashable, Sendable {
   /// the instructions of tuning pool `i` with their accepted teacher answers, in id order), store
   /// it as a blob, and answer with `.datasetBuilt`.
   case buildDataset(TrainingID)
+  /// Choose a classifier's encoder and fit its heads, as far as the stored features allow, and
+  /// answer with `.probed`. No worker could compute the features of the `failed` images.
+  case probe(iteration: Int, failed: Set<Digest>)
   /// All shards of a checkpoint are stored: store its manifest, which names them, and answer with
   /// `.manifestWritten`.
   case writeManifest(TrainingID, step: Int, [SavedShard])

@@ -72,7 +72,7 @@ extension RunMachine {
       id = its
     case .evaluation(_, let set, let item, _):
       return input.map { "\(item + 1) of \($0.evaluationSets[set].name)" }
-    case .firstInstruction(let image, _): return "\(image)"
+    case .firstInstruction(let image, _), .features(let image, _, _): return "\(image)"
     case .candidate(let index, _):
       return state.candidates.dropFirst(index).first?.instruction.record
     case .judgeCheck, .prediction, .fineTuning: return nil

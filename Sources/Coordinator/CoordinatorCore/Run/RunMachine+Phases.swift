@@ -21,7 +21,7 @@ extension RunMachine {
   private mutating func open(_ phase: RunPhase, at now: Moment, _ effects: inout Effects) {
     guard let input else { return }
     switch phase {
-    case .preparing: break
+    case .preparing, .probing: break
     case .bootstrapping:
       guard let plan = input.bootstrap else { break }
       enqueueBacklog(bootstrappingJobs(plan))
@@ -91,10 +91,13 @@ extension RunMachine {
 
   /// Nil if an instruction or answer that the request needs is missing.
   private func request(for purpose: JobKind, of input: RunInput) -> JobRequest? {
-    guard case .fineTuning(let iteration) = purpose else {
-      return input.recipe.request(for: purpose, of: input, in: state).map { .generation($0) }
+    if case .fineTuning(let iteration) = purpose {
+      return state.begun[TrainingID(iteration: iteration)].map { externalRequest($0.plan) }
     }
-    return state.begun[TrainingID(iteration: iteration)].map { externalRequest($0.plan) }
+    if case .features(let image, _, _) = purpose {
+      return state.probing.jobs.map { .generation($0.request(about: image)) }
+    }
+    return input.recipe.request(for: purpose, of: input, in: state).map { .generation($0) }
   }
 
   /// Another run's student is known only by its digest: its files are not available here.
@@ -106,7 +109,8 @@ extension RunMachine {
     for set in input.evaluationSets.indices {
       let items = input.evaluationSets[set].items.count
       let subjects =
-        set == input.validation ? input.recipe.validationSubjects : EvaluationSubject.allCases
+        set == input.validation
+        ? input.recipe.validationSubjects(after: iteration) : EvaluationSubject.allCases
       for subject in subjects {
         // The teacher does not change, so it is evaluated once.
         if subject == .teacher, iteration > 0 { continue }
@@ -151,6 +155,7 @@ extension RunMachine {
       case .judgeCheck: state.judgeTrial.receive(job.text, scores: job.scores, to: job.purpose)
       case .candidate(let index, _):
         state.margins[index] = .some(job.text == nil ? nil : job.margin ?? .infinity)
+      case .features(let image, _, _): if job.text == nil { state.probing.failed.insert(image) }
       case .newInstruction(let from, _):
         state.proposals[from] = Proposal(
           from: from, images: state.freshImages[from].map { [$0] }, reply: job.text,
@@ -216,6 +221,7 @@ extension RunMachine {
       guard let plan = input.bootstrap else { break }
       endBootstrapping(plan, &effects)
       return false
+    case .probing(let iteration): guard continueProbing(iteration, &effects) else { return false }
     case .pretraining, .fineTuning:
       guard state.trainingDone else { return false }
       training = nil
@@ -234,8 +240,8 @@ extension RunMachine {
     case .bootstrapping: enqueueBacklog(input?.bootstrap.map(bootstrappingJobs) ?? [])
     case .checkingJudge: enqueueBacklog(state.judgeTrial.nextJobs(pairs: state.judgePairs.count))
     case .augmenting(let iteration): continueAugmentation(iteration)
-    case .preparing, .pretraining, .answering, .fineTuning, .evaluating, .selecting, .assessing,
-      .finished:
+    case .preparing, .pretraining, .answering, .probing, .fineTuning, .evaluating, .selecting,
+      .assessing, .finished:
       break
     }
   }
@@ -262,8 +268,8 @@ extension RunMachine {
       return switch state.phase {
       case .answering: pool.contains(id) || state.teacherAnswers[id] == nil
       case .assessing: state.teacherAnswers[id] == nil
-      case .preparing, .bootstrapping, .pretraining, .fineTuning, .evaluating, .augmenting,
-        .checkingJudge, .selecting, .finished:
+      case .preparing, .bootstrapping, .pretraining, .probing, .fineTuning, .evaluating,
+        .augmenting, .checkingJudge, .selecting, .finished:
         false
       }
     }
@@ -318,11 +324,12 @@ private func isOwn(_ purpose: JobKind, of phase: RunPhase) -> Bool {
     (.judgement(_, let own, _, _), .assessing(let present)),
     (.newInstruction(_, let own), .augmenting(let present)),
     (.candidate(_, let own), .selecting(let present)),
+    (.features(_, _, let own), .probing(let present)),
     (.evaluation(_, _, _, let own), .evaluating(let present)),
     (.fineTuning(let own), .fineTuning(let present)):
     own == present
   case (.teacherAnswer, _), (.studentAnswer, _), (.judgement, _), (.newInstruction, _),
-    (.candidate, _), (.evaluation, _), (.prediction, _), (.fineTuning, _):
+    (.candidate, _), (.features, _), (.evaluation, _), (.prediction, _), (.fineTuning, _):
     false
   }
 }

@@ -1,9 +1,33 @@
 import Distillation
 import Domain
 
-// Training as a phase of the run.
+// The two phases that make the next student: probing and training.
 
 extension RunMachine {
+  /// Asks the process what to do next, once the features that it has asked for are stored.
+  ///
+  /// - Returns: whether it has fitted the classifier.
+  mutating func continueProbing(_ iteration: Int, _ effects: inout Effects) -> Bool {
+    if !state.probing.isDone, !state.probing.isAwaited {
+      state.probing.isAwaited = true
+      effects.list.append(.request(.probe(iteration: iteration, failed: state.probing.failed)))
+    }
+    return state.probing.isDone
+  }
+
+  mutating func probed(_ iteration: Int, _ needs: FeatureJobs?) {
+    guard state.phase == .probing(iteration: iteration), state.probing.isAwaited else { return }
+    (state.probing.isAwaited, state.probing.isDone) = (false, needs == nil)
+    guard var jobs = needs else { return }
+    enqueueBacklog(
+      jobs.images.map { .features(image: $0, encoder: jobs.encoder, iteration: iteration) })
+    jobs.images = []
+    state.probing.jobs = jobs
+    // Encoders differ in speed.
+    rates = RateMeter()
+    scheduler.offerJobsToAll()
+  }
+
   /// Resumes training that began before a restart, or requests the samples for a new training run.
   mutating func openTraining(_ id: TrainingID, at now: Moment, _ effects: inout Effects) {
     guard let begun = state.begun[id], !begun.isVoid else {
@@ -21,7 +45,8 @@ extension RunMachine {
   }
 
   mutating func datasetBuilt(
-    _ id: TrainingID, _ dataset: Digest, samples: Int, at now: Moment, _ effects: inout Effects
+    _ id: TrainingID, _ dataset: Digest, samples: Int, _ classifier: Digest?, at now: Moment,
+    _ effects: inout Effects
   ) {
     guard state.awaitingDataset == id, let input else { return }
     state.awaitingDataset = nil
@@ -34,14 +59,18 @@ extension RunMachine {
     if id == .pretraining { arguments.encoderTeacher = input.encoderTeacher }
     let steps = arguments.steps(samples: samples)
     if samples == 0 { return abortRun(.noSamples(id), &effects) }
-    guard steps > 0 else {
+    guard steps > 0 || classifier != nil else {
       state.trainingDone = true
       return
     }
     var plan = TrainingPlan(
-      training: id, model: state.student(after: id.iteration - 1, base: input.student),
+      training: id,
+      model: classifier ?? state.student(after: id.iteration - 1, base: input.student),
       dataset: dataset, arguments: arguments, stepsTotal: steps, checkpoint: nil)
     effects.persist(.trainingPlanned(plan))
+    if let classifier, steps == 0 {
+      return finish(TrainingExport(training: id, model: classifier, weights: classifier), &effects)
+    }
     if let before = state.begun[id] {
       plan.rollbackGeneration = before.attempt + 1
       effects.persist(.rolledBack(id, attempt: plan.rollbackGeneration, toBeginning: true))

@@ -77,8 +77,9 @@ public struct RunMachine: Sendable {
       // Endpoints may return different answers to the same request.
       if settings.hasExternalEngine { break }
       scheduler.board.recalled(report, from: worker, accepted, &effects)
-    case .datasetBuilt(let training, let dataset, let samples):
-      datasetBuilt(training, dataset, samples: samples, at: now, &effects)
+    case .datasetBuilt(let training, let dataset, let samples, let classifier):
+      datasetBuilt(training, dataset, samples: samples, classifier, at: now, &effects)
+    case .probed(let iteration, let needs): probed(iteration, needs)
     case .manifestWritten(let id, let checkpoint):
       if training?.plan.training == id { training?.saved(checkpoint, &effects) }
     case .evaluationScored(let score): evaluationScored(score, &effects)

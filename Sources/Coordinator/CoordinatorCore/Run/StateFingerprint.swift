@@ -157,6 +157,7 @@ public struct EffectsHash: Hashable, Sendable {
     case .writeManifest(let training, let step, let shards):
       combine(65, UInt64(training.iteration), step, shards.count)
     case .scoreEvaluation(_, let set, let iteration): combine(63, 0, set, iteration)
+    case .probe(let iteration, let failed): combine(69, 0, iteration, failed.count)
     case .finish: combine(64)
     case .fail: combine(66)
     case .startAgain: combine(67)

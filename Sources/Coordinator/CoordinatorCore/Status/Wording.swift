@@ -29,6 +29,7 @@ func text(of kind: JobKind) -> String {
   case .newInstruction(let id, _): "a new instruction based on instruction \(id.number)"
   case .judgeCheck: "a test of the judge"
   case .candidate: "the student's answer to a candidate"
+  case .features(let image, _, _): "the features of image \(image)"
   case .evaluation: "an evaluation"
   case .prediction: "a prediction"
   case .fineTuning: "a fine-tuning job"

@@ -33,6 +33,8 @@ typedef enum {
 typedef struct {
   uint32_t width; // of the upright image
   uint32_t height;
+  // Before scaled decoding.
+  uint32_t full_width, full_height;
   // Set by comd_image_decode for an upright, opaque, undamaged JPEG or PNG of at most 8 bits in RGB
   // or grey, from which other decoders read these pixels, too.
   int is_plain;
@@ -41,15 +43,18 @@ typedef struct {
 
 // Reads the size of an image, at least 1 × 1, without allocating memory for its pixels. `info` is
 // filled on success; `info->message` when damaged.
+//
+// Unless `side_min` is 0, a JPEG is scaled by 1/2, 1/4 or 1/8 as it is decoded, as far as both
+// sides keep that many pixels.
 comd_image_status comd_image_size(
-    comd_image_format format, const uint8_t *bytes, size_t count, uint64_t pixels_max,
-    comd_image_info *info);
+    comd_image_format format, const uint8_t *bytes, size_t count, uint32_t side_min,
+    uint64_t pixels_max, comd_image_info *info);
 
 // Decodes into `rgb`, (height, width, 3), which must hold `rgb_count` = 3 · width · height bytes
 // for the size that comd_image_size gave; anything else is COMD_IMAGE_DAMAGED.
 comd_image_status comd_image_decode(
-    comd_image_format format, const uint8_t *bytes, size_t count, uint8_t *rgb, size_t rgb_count,
-    comd_image_info *info);
+    comd_image_format format, const uint8_t *bytes, size_t count, uint32_t side_min, uint8_t *rgb,
+    size_t rgb_count, comd_image_info *info);
 
 // Encodes (height, width, 3) RGB as PNG into `png`, which has a capacity of `*png_count` bytes;
 // sets `*png_count` to the encoded size. If `png` is NULL, only sets `*png_count` to a sufficient

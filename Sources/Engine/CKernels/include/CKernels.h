@@ -75,6 +75,7 @@ typedef struct {
   bool transpose_a, transpose_b, accumulate;
   bool bf16;  // A and B are rounded to bf16; bf16_matmul.h defines the order of the sums
   bool w8a8;  // `panels` were written by `ck_w8a8_place`; `bf16` is ignored
+  bool narrow;  // as it was passed to `ck_w8a8_place`
   // op(B) as packed by `ck_pack`, used instead of `b`; NULL: not packed.
   const void *panels;
   // Quantised op(B), used instead of `b`; NULL: not quantised.
@@ -125,7 +126,8 @@ enum { CK_W8A8_BLOCK = 64 };
 size_t ck_w8a8_bytes(const ck_pool *pool, size_t n, size_t k);
 
 /// Quantizes a row of W into the panels. `values` has room for whole blocks, and is overwritten.
-void ck_w8a8_place(const ck_pool *pool, void *panels, size_t k, size_t row, float *values);
+void ck_w8a8_place(
+    const ck_pool *pool, void *panels, size_t k, size_t row, float *values, bool narrow);
 
 typedef enum {
   CK_ADD,          // out0 += in0

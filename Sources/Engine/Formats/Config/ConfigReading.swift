@@ -66,7 +66,11 @@ private func modelConfig(_ config: ConfigObject) throws(FormatError) -> ModelCon
     .joined(separator: ", ")
   guard let type else { throw config.failure("model_type", .missing, expected: supported) }
   for family in VisionFamily.all {
-    if type == family.modelType { return .vision(try family.read(config)) }
+    if type == family.modelType {
+      let encoder = try family.read(config)
+      if config.value(ClassifierConfig.key) == nil { return .vision(encoder) }
+      return .classifier(try ClassifierConfig(config, encoder: encoder))
+    }
     if type == family.dualEncoderType {
       return .vision(try family.read(config.objectOrEmpty("vision_config")))
     }

@@ -13,6 +13,8 @@ extension ModelConfig {
       switch self {
       case .decoder(let decoder): (decoder.architecture.className, decoderMembers(decoder))
       case .vision(let vision): (vision.family.className, vision.members())
+      case .classifier(let classifier):
+        (classifier.transformersClass ?? classifier.encoder.family.className, classifier.members)
       case .visionLanguage(let vlm):
         (vlm.architecture.classPrefix + "ForConditionalGeneration", visionLanguageMembers(vlm))
       }

@@ -8,26 +8,35 @@ public enum ModelConfig: Hashable, Sendable {
   case vision(VisionConfig)
   /// One of `VisionLanguageArchitecture`: a vision tower, a projector and a decoder.
   case visionLanguage(VisionLanguageConfig)
+  /// A vision encoder with pooling and linear heads.
+  case classifier(ClassifierConfig)
 
-  /// Nil for a vision encoder.
+  /// Nil for a vision encoder and a classifier.
   public var decoder: DecoderConfig? {
     switch self {
     case .decoder(let decoder): decoder
     case .visionLanguage(let vlm): vlm.decoder
-    case .vision: nil
+    case .vision, .classifier: nil
     }
   }
 
   /// Nil for a text-only model.
   public var tower: VisionConfig? {
-    if case .vision(let tower) = self { tower } else { vlm?.tower }
+    if case .vision(let tower) = self { tower } else { vlm?.tower ?? classifier?.encoder }
   }
 
   public var vlm: VisionLanguageConfig? {
     if case .visionLanguage(let vlm) = self { vlm } else { nil }
   }
 
-  public var prefixes: TensorPrefixes { vlm?.architecture.prefixes ?? .standalone }
+  public var classifier: ClassifierConfig? {
+    if case .classifier(let classifier) = self { classifier } else { nil }
+  }
+
+  public var prefixes: TensorPrefixes {
+    vlm?.architecture.prefixes
+      ?? TensorPrefixes(tower: classifier?.encoder.family.tensorNames.baseModel ?? "")
+  }
 
   /// Changes the decoder's config, if the model has a decoder.
   public mutating func updateDecoder(_ update: (inout DecoderConfig) -> Void) {
@@ -38,7 +47,7 @@ public enum ModelConfig: Hashable, Sendable {
     case .visionLanguage(var vlm):
       update(&vlm.decoder)
       self = .visionLanguage(vlm)
-    case .vision: break
+    case .vision, .classifier: break
     }
   }
 }

@@ -9,6 +9,10 @@ public struct VisionFamily: FamilyMember {
   var dualEncoderType: String?
   /// Its class in `transformers`.
   let className: String
+  /// Its class for a linear layer on the class token and the mean of the patches.
+  var classifierClassName: String?
+  /// The key of config.json that says whether the encoder has `VisionTensorNames.pooling`.
+  var poolingKey: String?
   public let traits: VisionTraits
   public let tensorNames: VisionTensorNames
   /// The preprocessing, but for the size, if a folder has no settings for it. Nil for a tower that
@@ -55,6 +59,8 @@ public struct VisionTensorNames: Sendable {
   public var inputNorm = ""
   public var layers = "encoder.layers"
   public var outputNorm = "post_layernorm"
+  /// The attention pooling after the last layer; nil if the family has none.
+  public var pooling: String?
   /// This and the following names are within a layer.
   public var attentionNorm = "layer_norm1"
   /// Three layers, or one that computes all three.

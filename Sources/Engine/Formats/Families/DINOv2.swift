@@ -7,6 +7,7 @@ import ModelTypes
 extension VisionFamily {
   public static let dinov2 = VisionFamily(
     name: "dinov2", modelType: "dinov2", className: "Dinov2Model",
+    classifierClassName: "Dinov2ForImageClassification",
     traits: VisionTraits(hasLayerScale: true, takesAnySize: true),
     tensorNames: VisionTensorNames(
       baseModel: "dinov2.", classEmbedding: "embeddings.cls_token",

@@ -1,15 +1,14 @@
 import JSON
 import ModelTypes
 
-// SigLIP's vision encoder, which has no class token. Its pooling head is ignored: language models
-// do not read its output.
+// SigLIP's vision encoder, which has no class token. Only a classifier uses its pooling head.
 // Source: Zhai et al. 2023; transformers, `SiglipVisionConfig` and `SiglipImageProcessor`.
 
 extension VisionFamily {
   public static let siglip = VisionFamily(
     name: "siglip", modelType: "siglip_vision_model", dualEncoderType: "siglip",
-    className: "SiglipVisionModel", traits: VisionTraits(classRows: 0),
-    tensorNames: VisionTensorNames(),
+    className: "SiglipVisionModel", poolingKey: "vision_use_head",
+    traits: VisionTraits(classRows: 0), tensorNames: VisionTensorNames(pooling: "head"),
     imageProcessor: ImageProcessor(kind: .siglip, resize: .none, crop: nil, normalization: .half),
     read: readEncoder,
     members: {

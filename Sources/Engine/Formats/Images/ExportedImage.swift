@@ -37,7 +37,7 @@ public struct ExportedImage: Hashable, Sendable {
   /// - Parameter name: the name of the file in errors.
   /// - Throws: `FormatError` as `Image.decode` does.
   public init(_ fileBytes: [UInt8], name: String, within limits: Limits) throws(FormatError) {
-    let (image, source, isPlain) = try Image.decodeFile(fileBytes, name: name)
+    let (image, source, isPlain, _) = try Image.decodeFile(fileBytes, name: name)
     if max(image.width, image.height) <= limits.edge {
       if isPlain, fileBytes.count <= limits.bytes {
         (format, bytes) = (source, fileBytes)

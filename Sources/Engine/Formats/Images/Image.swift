@@ -34,10 +34,23 @@ public struct Image: Hashable, Sendable {
     try decodeFile(fileBytes, name: name, limit: limit).image
   }
 
+  /// As `decode`, but scales a JPEG by 1/2, 1/4 or 1/8 on the way, as far as both sides keep at
+  /// least `side` pixels. That is several times as fast. Pillow's `draft` gives the same pixels.
+  ///
+  /// - Returns: also the size before scaling.
+  public static func decode(
+    _ fileBytes: [UInt8], name: String, downTo side: Int
+  ) throws(FormatError) -> (image: Image, fullSize: ImageProcessor.Size) {
+    let decoded = try decodeFile(fileBytes, name: name, side: side)
+    return (decoded.image, decoded.fullSize)
+  }
+
   /// As `decode`, with the file's format and whether other decoders read the same pixels from it.
   static func decodeFile(
-    _ fileBytes: [UInt8], name: String, limit: Int = pixelsMax
-  ) throws(FormatError) -> (image: Image, format: ImageFormat, isPlain: Bool) {
+    _ fileBytes: [UInt8], name: String, side: Int = 0, limit: Int = pixelsMax
+  ) throws(FormatError) -> (
+    image: Image, format: ImageFormat, isPlain: Bool, fullSize: ImageProcessor.Size
+  ) {
     let format: ImageFormat
     do throws(ImageFormat.Unsupported) {
       format = try ImageFormat(of: fileBytes)
@@ -48,15 +61,18 @@ public struct Image: Hashable, Sendable {
     }
     var info = comd_image_info()
     let status = unsafe comd_image_size(
-      format.decoder, fileBytes, fileBytes.count, UInt64(limit), &info)
+      format.decoder, fileBytes, fileBytes.count, UInt32(side), UInt64(limit), &info)
     try check(status, info, name, fileBytes.count, limit)
     let (width, height) = (Int(info.width), Int(info.height))
     var pixels = [UInt8](repeating: 0, count: width * height * 3)
     let count = pixels.count
     let decoded = unsafe comd_image_decode(
-      format.decoder, fileBytes, fileBytes.count, &pixels, count, &info)
+      format.decoder, fileBytes, fileBytes.count, UInt32(side), &pixels, count, &info)
     try check(decoded, info, name, fileBytes.count, limit)
-    return (Image(width: width, height: height, pixels: pixels), format, info.is_plain != 0)
+    return (
+      Image(width: width, height: height, pixels: pixels), format, info.is_plain != 0,
+      ImageProcessor.Size(height: Int(info.full_height), width: Int(info.full_width))
+    )
   }
 }
 
@@ -74,7 +90,7 @@ private func check(
   case COMD_IMAGE_TRUNCATED: problem = .malformed(found: "end of file after \(bytes) bytes")
   case COMD_IMAGE_OVER_LIMIT:
     problem = .overLimit(
-      found: UInt64(info.width) * UInt64(info.height), limit: UInt64(limit))
+      found: UInt64(info.full_width) * UInt64(info.full_height), limit: UInt64(limit))
     remedy = "the limit is in pixels: downscale the image"
   case COMD_IMAGE_NO_MEMORY: problem = .unreadable("out of memory")
   case COMD_IMAGE_UNSUPPORTED:

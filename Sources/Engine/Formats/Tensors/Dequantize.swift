@@ -46,7 +46,11 @@ private func decodeNumbers(
     }
   case .f16:
     for index in target.indices {
-      unsafe target[index] = Float(Float16(bitPattern: word(index, UInt16.self)))
+      // `Float16` would call a library function for each number.
+      let half = UInt32(word(index, UInt16.self))
+      let size = (Float(bitPattern: (half & 0x7FFF) << 13) * 0x1p112).bitPattern
+      let exponent: UInt32 = half & 0x7C00 == 0x7C00 ? 0x7F80_0000 : 0
+      unsafe target[index] = Float(bitPattern: size | exponent | (half & 0x8000) << 16)
     }
   case .bf16:
     for index in target.indices {

@@ -15,19 +15,23 @@ public struct TensorShape: Hashable, Sendable {
 ///
 /// Values are rounded to f16 and bf16 to nearest, ties to even, as in PyTorch.
 ///
-/// - Parameter values: fills `target` with the elements `range`, counted row-major, of a tensor;
-///   called in order, for at most 65,536 elements at a time.
+/// - Parameters:
+///   - exact: the names of tensors that are written in f32, whatever the precision.
+///   - values: fills `target` with the elements `range`, counted row-major, of a tensor; called in
+///     order, for at most 65,536 elements at a time.
 /// - Throws: `FormatError` if the file cannot be written, or a value is too large for `precision`;
 ///   no partial file is left.
 /// - Precondition: names are unique, and `precision` is f32, f16 or bf16.
 public func writeSafetensors(
-  _ tensors: [TensorShape], precision: TensorEncoding,
+  _ tensors: [TensorShape], precision: TensorEncoding, exact: Set<String> = [],
   metadata: [String: String] = ["format": "pt"], to path: String,
   values: (_ name: String, _ range: Range<Int>, _ target: inout MutableSpan<Float>) -> Void
 ) throws(FormatError) {
   precondition(Set(tensors.map(\.name)).count == tensors.count, "duplicate tensor names")
   let ordered = tensors.sorted { $0.name < $1.name }
-  let (dtype, width) = (precision.safetensorsName, precision.bytesPerBlock)
+  func encoding(_ tensor: TensorShape) -> TensorEncoding {
+    exact.contains(tensor.name) ? .f32 : precision
+  }
   var members: [(String, JSONValue)] = []
   if !metadata.isEmpty {
     let pairs = metadata.sorted { $0.key < $1.key }.map { ($0.key, JSONValue.string($0.value)) }
@@ -35,12 +39,12 @@ public func writeSafetensors(
   }
   var offset = 0
   for tensor in ordered {
-    let end = offset + tensor.shape.reduce(1, *) * width
+    let end = offset + tensor.shape.reduce(1, *) * encoding(tensor).bytesPerBlock
     members.append(
       (
         tensor.name,
         .members([
-          ("dtype", .string(dtype)),
+          ("dtype", .string(encoding(tensor).safetensorsName)),
           ("shape", .array(tensor.shape.map { .integer(Int64($0)) })),
           ("data_offsets", .array([.integer(Int64(offset)), .integer(Int64(end))])),
         ])
@@ -54,7 +58,7 @@ public func writeSafetensors(
   try writer.append((0..<8).map { UInt8(truncatingIfNeeded: header.count >> (8 * $0)) })
   try writer.append(header)
   for tensor in ordered {
-    try writer.append(tensor.name, count: tensor.shape.reduce(1, *), as: precision) {
+    try writer.append(tensor.name, count: tensor.shape.reduce(1, *), as: encoding(tensor)) {
       values(tensor.name, $0, &$1)
     }
   }
@@ -107,22 +111,13 @@ extension TensorEncoding {
 }
 
 func encoded(_ values: [Float], _ precision: TensorEncoding) -> [UInt8] {
-  var bytes: [UInt8] = []
-  bytes.reserveCapacity(values.count * precision.bytesPerBlock)
-  for value in values {
-    var word: UInt32
-    switch precision {
-    case .f32: word = value.bitPattern
-    case .f16: word = UInt32(Float16(value).bitPattern)
-    case .bf16: word = UInt32(bfloat16(value))
-    case .q40, .q41, .q50, .q51, .q80, .q4K, .q5K, .q6K, .other: preconditionFailure()
-    }
-    for _ in 0..<precision.bytesPerBlock {
-      bytes.append(UInt8(truncatingIfNeeded: word))
-      word >>= 8
-    }
+  func bytes<Word>(_ words: [Word]) -> [UInt8] { unsafe words.withUnsafeBytes { unsafe Array($0) } }
+  return switch precision {
+  case .f32: bytes(values.map(\.bitPattern.littleEndian))
+  case .f16: bytes(values.map { Float16($0).bitPattern.littleEndian })
+  case .bf16: bytes(values.map { bfloat16($0).littleEndian })
+  case .q40, .q41, .q50, .q51, .q80, .q4K, .q5K, .q6K, .other: preconditionFailure()
   }
-  return bytes
 }
 
 /// The upper 16 bits, rounded to nearest, ties to even; NaN stays a NaN.

@@ -66,6 +66,8 @@ public struct TokenChoice: Hashable, Sendable {
 
 /// The model's logits contain infinity or NaN.
 public struct NotFinite: Error, Hashable, Sendable, CustomStringConvertible {
+  public init() {}
+
   public var description: String {
     "the model's logits contain NaN or infinity: its weights are corrupt, or too large for the "
       + "configured precision"

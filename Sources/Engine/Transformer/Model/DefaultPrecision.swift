@@ -16,14 +16,27 @@ extension ModelOutline {
   public func defaultPrecision(allows8Bit: Bool, on instructionSet: InstructionSet) -> Precision {
     // Rounding the activations, too, would add to the error of a quantized file.
     if layout.count < Self.lowPrecisionParametersMin || isQuantized { return .f32 }
-    switch instructionSet {
-    case .portable: return .f32
-    case .avx2, .avx512, .avx512vnni: return allows8Bit ? .w8a8 : .f32
-    case .avx512bf16: return allows8Bit ? .w8a8 : .bf16
+    return instructionSet.fastestPrecision(allows8Bit: allows8Bit)
+  }
+}
+
+extension InstructionSet {
+  fileprivate func fastestPrecision(allows8Bit: Bool) -> Precision {
+    switch self {
+    case .portable: .f32
+    case .avx2, .avx512, .avx512vnni: allows8Bit ? .w8a8 : .f32
+    case .avx512bf16: allows8Bit ? .w8a8 : .bf16
     // w8a8 does not use the matrix unit.
-    case .avx512amx: return .bf16
+    case .avx512amx: .bf16
     }
   }
+}
+
+/// The fastest precision on this machine. It suits a classifier of any size, whose heads are fitted
+/// to features of that precision.
+public func fastestPrecision(allows8Bit: Bool) -> Precision {
+  (try? Compute())?.canReadQuantized == true
+    ? InstructionSet.best.fastestPrecision(allows8Bit: allows8Bit) : .f32
 }
 
 /// `ModelOutline.defaultPrecision` of a model on this machine; f32 with the OpenBLAS backend, and

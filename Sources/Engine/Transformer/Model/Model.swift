@@ -4,8 +4,8 @@ public import ModelTypes
 
 /// A model in memory: its config, and one f32 vector with all its parameters.
 ///
-/// It has a decoder, a vision encoder, or both with a projector between them; `load` returns only
-/// models with a decoder, and `VisionEncoder` runs the others.
+/// It has a decoder, a vision encoder, or both with a projector between them; or it is a
+/// classifier. `load` refuses a bare vision encoder, which `VisionEncoder` runs.
 ///
 /// Copies share the vector, so a trainer's steps show in every copy. Rotary embeddings always
 /// rotate halves, as in Hugging Face's files.
@@ -65,6 +65,9 @@ public struct Model: Sendable {
 
   /// Whether all parameters are floats that can be read and changed.
   public var isTrainable: Bool { coded.isEmpty }
+
+  /// The memory that its weights take, without an embedding that stays in its file.
+  public var weightBytes: Int { coded.values.reduce(4 * parameters.count) { $0 + $1.bytes } }
 
   /// The decoder's config; all its sizes are 0 if the model is only a vision encoder.
   public var text: DecoderConfig { config.text }

@@ -82,6 +82,7 @@ public struct ModelFiles: Sendable {
 extension ModelConfig {
   /// See `ImageProcessor.checkWork`.
   func checkWork(of processor: ImageProcessor?, model: String) throws(FormatError) {
+    try classifier?.check(processor, model: model)
     if let tower { try processor?.checkWork(for: tower, model: model) }
   }
 }

@@ -118,8 +118,10 @@ extension TensorStore {
     try require(parameter.name, shape: parameter.shape)
     let stored = try encoding(of: parameter.name).quantization
     if parameter.isW8A8(stored, precision, config) {
+      // A classifier's heads are fitted to the encoder as it is quantized.
       let matrix = PackedMatrix(
-        w8a8: (parameter.shape[0], parameter.shape[1]), in: memory, on: compute)
+        w8a8: (parameter.shape[0], parameter.shape[1]), isNarrow: config.classifier != nil,
+        in: memory, on: compute)
       try readRows(parameter.name, shape: parameter.shape) { row, values in
         matrix.quantizeRow(row, values, on: compute)
       }

@@ -32,7 +32,9 @@ extension Model {
       TensorShape(name: $0.name, shape: $0.shape)
     }
     var source = FloatBuffer(zeros: 0)
-    try writeSafetensors(shapes + added.map(\.0), precision: precision, to: path) {
+    // The heads weigh features far from 0, so rounding errors would not cancel.
+    let heads = Set(layout.parameters.filter { $0.part == .heads }.map(\.name))
+    try writeSafetensors(shapes + added.map(\.0), precision: precision, exact: heads, to: path) {
       name, range, target in
       if range.lowerBound == 0 {
         guard

@@ -66,6 +66,18 @@ extension VisionTensors<FloatBuffer> {
   }
 }
 
+extension PoolingTensors<FloatBuffer> {
+  /// - Parameter coded: weights that the model has packed, by name.
+  func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
+    var tensors = self
+    let packing = Packing(coded: coded, compute: compute)
+    for layer in [\Self.queryKeyValue, \.output, \.first, \.second] {
+      tensors[keyPath: layer].pack(packing)
+    }
+    return tensors
+  }
+}
+
 extension ProjectorTensors<FloatBuffer> {
   /// - Parameter coded: weights that the model has packed, by name.
   func packed(_ coded: [String: PackedMatrix], on compute: Compute) -> Self {
@@ -93,9 +105,11 @@ extension ParameterLayout.Parameter {
   }
 
   /// Whether matmuls read this tensor, in which case an inference-only model packs it. Position
-  /// embeddings are only added.
+  /// embeddings are only added, and a classifier's heads stay in f32.
   func isPacked(_ config: ModelConfig) -> Bool {
-    shape.count >= 2 && name.hasSuffix(".weight") && !isPositionTable && !isLookedUp(config)
+    shape.count >= 2 && [".weight", ".in_proj_weight"].contains(where: name.hasSuffix)
+      && !isPositionTable && !isLookedUp(config)
+      && part != .heads
   }
 
   /// Whether this is an untied embedding. An inference-only model leaves it in its file and reads

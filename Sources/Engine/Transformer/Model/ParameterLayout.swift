@@ -5,13 +5,13 @@ public import ModelTypes
 /// The position of every tensor in a model's parameter vector.
 ///
 /// The order is: tensors that no output depends on (`unused`), vision tower, projector, adapters,
-/// language model; within each, the order of the forward pass. So the trained parts are always one
-/// contiguous range. There are no gaps between tensors.
+/// language model, heads; within each, the order of the forward pass. So the trained parts are
+/// always one contiguous range. There are no gaps between tensors.
 public struct ParameterLayout: Sendable {
   /// `unused`: layers of the vision tower after the feature layer, kept only to be saved again.
-  /// `adapters`: those of the language model; see `Model.drawAdapters`.
+  /// `adapters`: those of the language model; see `Model.drawAdapters`. `heads`: of a classifier.
   public enum Part: Int, Hashable, Sendable, CaseIterable {
-    case unused, vision, projector, adapters, language
+    case unused, vision, projector, adapters, language, heads
   }
 
   public struct Parameter: Hashable, Sendable {
@@ -52,6 +52,10 @@ public struct ParameterLayout: Sendable {
     switch config {
     case .decoder(let text): visitDecoder(text)
     case .vision(let vision): _ = VisionTensors("", vision, visit(.vision))
+    case .classifier(let classifier):
+      _ = VisionTensors(config.prefixes.tower, classifier.encoder, visit(.vision))
+      _ = PoolingTensors(classifier, visit(.vision))
+      _ = LinearTensors(headsOf: classifier, visit(.heads))
     case .visionLanguage(let vlm):
       _ = VisionTensors(vlm.prefixes.tower, vlm.tower) { name, shape in
         visit(vlm.isUsed(name) ? .vision : .unused)(name, shape)
@@ -155,7 +159,7 @@ public enum TrainedParts: Int, Hashable, Sendable, CaseIterable {
   public func contains(_ part: ParameterLayout.Part) -> Bool {
     switch (self, part) {
     case (_, .unused): false
-    case (_, .projector): true
+    case (_, .projector), (_, .heads): true
     case (.visionAndProjector, _): part == .vision
     case (.projector, _), (.projectorAndAdapters, .vision), (.projectorAndAdapters, .language):
       false

@@ -40,6 +40,12 @@ struct StoredModel {
     (self.config, self.tensors, paths, gguf) = (config, tensors, weights.sorted(), nil)
     imageProcessor = try ImageProcessor.find(in: path)
   }
+
+  /// The tensors of its vision encoder, with another prefix.
+  func encoderTensors(prefix: String = "") throws(FormatError) -> TensorStore {
+    let own = config.prefixes.tower
+    return try tensors.renamed { $0.hasPrefix(own) ? prefix + $0.dropFirst(own.count) : nil }
+  }
 }
 
 /// False for a file, which can only be GGUF.
@@ -86,6 +92,7 @@ private func canonicalName(_ name: String, _ config: ModelConfig) -> String? {
       return "model." + name.dropFirst(prefix.count)
     }
     return name
+  case .classifier: return name
   case .vision(let tower): return String(name.trimmingPrefix(tower.family.tensorNames.baseModel))
   case .visionLanguage(let vlm):
     // The others have had the same names in all versions.

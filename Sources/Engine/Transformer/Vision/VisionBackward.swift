@@ -129,7 +129,7 @@ extension VisionTower {
       unfolded, weight: weights.patches.weight, rows: patches, on: compute)
   }
 
-  private func back(
+  func back(
     _ layer: LinearTensors<FloatBuffer>, _ x: FloatBuffer, dy: FloatBuffer, dx: FloatBuffer,
     _ gradient: LinearTensors<FloatBuffer>, rows: Int, accumulate: Bool = false
   ) {
@@ -138,7 +138,7 @@ extension VisionTower {
       rows: rows, accumulateInput: accumulate, on: compute)
   }
 
-  private func normBackward(
+  func normBackward(
     _ norm: NormTensors<FloatBuffer>, _ x: FloatBuffer, dy: FloatBuffer, addingTo d: FloatBuffer,
     _ gradient: NormTensors<FloatBuffer>
   ) {

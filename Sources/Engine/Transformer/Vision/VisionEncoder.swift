@@ -36,11 +36,8 @@ public struct VisionEncoder {
         remedy: "name a model that takes images")
     }
     try processor.checkWork(for: config, model: path)
-    let prefix = stored.config.prefixes.tower
-    let tensors = try stored.tensors.renamed {
-      $0.hasPrefix(prefix) ? String($0.dropFirst(prefix.count)) : nil
-    }
-    let model = try Model.load(.vision(config), tensors, .generation(precision, on: compute))
+    let model = try Model.load(
+      .vision(config), stored.encoderTensors(), .generation(precision, on: compute))
     let compute = compute.with(matmul: model.matmulFormat)
     guard let tower = VisionTower(model, isPacked: true, compute: compute, arena: Arena()) else {
       preconditionFailure("the model is a vision encoder")

@@ -15,8 +15,14 @@ struct TowerOutputs {
 }
 
 extension ModelConfig {
-  /// A standalone encoder runs whole; a VLM reads its feature layers. Nil for a text-only model.
+  /// A standalone encoder runs whole; other models read their feature layers. Nil for a text-only
+  /// model.
   var towerOutputs: TowerOutputs? {
+    if let classifier {
+      return TowerOutputs(
+        layers: classifier.encoder.layerCount, isNormed: false,
+        intermediate: classifier.featureLayers.dropLast().map { $0 - 1 })
+    }
     guard let vlm else {
       return tower.map { TowerOutputs(layers: $0.layerCount, isNormed: true, intermediate: []) }
     }
@@ -37,6 +43,9 @@ struct VisionTower {
   let compute: Compute
   let arena: Arena
   let cached: CachedTower?
+  /// Not for a classifier: beside an attention sink, the other weights of its early layers would be
+  /// rounded to 0, and its few tokens gain little.
+  let allowsInt8Attention: Bool
 
   /// Nil for a text-only model.
   /// - Parameter isPacked: as for `Decoder`.
@@ -45,6 +54,7 @@ struct VisionTower {
       let tensors = model.visionTensors()
     else { return nil }
     (self.config, self.outputs, cached) = (config, outputs, model.cachedTower)
+    allowsInt8Attention = model.config.classifier == nil
     weights =
       isPacked
       ? tensors.packed(layersUsed: outputs.layers, model.coded, on: compute) : tensors
@@ -212,14 +222,14 @@ extension VisionTower {
       for tile in tiles {
         let (image, frames) = (tile.image, config.traits.frames)
         let plane = image.height * image.width
-        let planes = (0..<image.channels * frames).flatMap {
-          image.values.dropFirst((tile.index * image.channels + $0 / frames) * plane).prefix(
-            plane)
+        let planes = arena.floats(image.channels * frames * plane)
+        for (index, target) in planes.split(into: image.channels * frames).enumerated() {
+          let start = (tile.index * image.channels + index / frames) * plane
+          target.copy(from: Array(image.values[start..<start + plane]))
         }
         unfoldPatches(
           into: unfolded.rows(patch..<patch + tile.grid.count, of: pixelColumns),
-          FloatBuffer(planes),
-          channels: image.channels * frames, height: image.height, width: image.width,
+          planes, channels: image.channels * frames, height: image.height, width: image.width,
           patch: config.patchSize)
         patch += tile.grid.count
       }
@@ -279,12 +289,13 @@ extension VisionTower {
         }
       }
       rotate(query, key, rotary, inverse: false)
-      if layer.output.packed?.isW8A8 == true {
+      let isW8A8 = layer.output.packed?.isW8A8 == true
+      if isW8A8, allowsInt8Attention {
         int8Attention(into: attentionValues, q: query, k: key, v: value, layout, shape, on: compute)
       } else {
         attention(
           into: attentionValues, logSumExp: logSumExp, q: query, k: key, v: value, layout, shape,
-          on: compute)
+          on: isW8A8 ? compute.with(matmul: .f32) : compute)
       }
       layer.output.apply(attentionValues, into: attentionOutput, rows: rows, on: compute)
       addResidual(x, attentionOutput, scales: layer.attentionScale, into: attentionResidual)

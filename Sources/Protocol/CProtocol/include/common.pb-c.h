@@ -58,7 +58,8 @@ typedef enum _Comd__TrainedPart {
   COMD__TRAINED_PART__TRAINED_PROJECTOR = 1,
   COMD__TRAINED_PART__TRAINED_PROJECTOR_AND_LANGUAGE = 2,
   COMD__TRAINED_PART__TRAINED_ALL = 3,
-  COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR = 4
+  COMD__TRAINED_PART__TRAINED_VISION_AND_PROJECTOR = 4,
+  COMD__TRAINED_PART__TRAINED_HEADS = 5
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(COMD__TRAINED_PART)
 } Comd__TrainedPart;
 /*
@@ -157,10 +158,14 @@ struct  Comd__ReplyForm
    * A JSON Schema; if it is not empty, the reply is a document of it.
    */
   ProtobufCBinaryData schema;
+  /*
+   * If it is not 0, the reply is this many pooled features of the image, and no text.
+   */
+  uint32_t features;
 };
 #define COMD__REPLY_FORM__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__reply_form__descriptor) \
-    , {0,NULL}, 0,NULL, 0, 0, {0,NULL} }
+    , {0,NULL}, 0,NULL, 0, 0, {0,NULL}, 0 }
 
 
 struct  Comd__GenerationRequest
@@ -203,10 +208,15 @@ struct  Comd__GenerationResult
    * Absent unless the reply is two scores or a preference.
    */
   Comd__JudgeScores *scores;
+  /*
+   * As many as the request asks for, each within -1e6 to 1e6.
+   */
+  size_t n_features;
+  float *features;
 };
 #define COMD__GENERATION_RESULT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__generation_result__descriptor) \
-    , {0,NULL}, 0,NULL, COMD__STOP_REASON__STOP_UNSPECIFIED, 0, 0,NULL, 0,NULL, NULL }
+    , {0,NULL}, 0,NULL, COMD__STOP_REASON__STOP_UNSPECIFIED, 0, 0,NULL, 0,NULL, NULL, 0,NULL }
 
 
 /*
@@ -293,10 +303,16 @@ struct  Comd__TrainingRecipe
    * a model, for encoder distillation; empty: next-token prediction
    */
   ProtobufCBinaryData encoder_teacher;
+  /*
+   * The augmentation of a classifier's images.
+   */
+  double crop_scale;
+  protobuf_c_boolean flips;
+  double color_jitter;
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, {0,NULL} }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, {0,NULL}, 0, 0, 0 }
 
 
 struct  Comd__TrainingPlan

@@ -115,10 +115,14 @@ struct  Comd__WorkCost
    * 0: not measured
    */
   uint64_t peak_bytes;
+  /*
+   * a part of tower_seconds
+   */
+  double image_seconds;
 };
 #define COMD__WORK_COST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__work_cost__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 
 typedef enum {

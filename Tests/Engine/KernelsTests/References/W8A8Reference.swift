@@ -8,12 +8,15 @@ import Kernels
 ///   - a: (m, k).
 ///   - weight: (n, k).
 ///   - start: (m, n).
-func w8a8MatMulReference(_ a: FloatBuffer, _ weight: FloatBuffer, k: Int, start: [Float]) -> [Float]
-{
-  func rows(_ x: FloatBuffer) -> [(codes: [Int], scale: Float)] {
-    stride(from: 0, to: x.count, by: k).map { quantized(rotated(x[$0..<$0 + k].array)) }
+func w8a8MatMulReference(
+  _ a: FloatBuffer, _ weight: FloatBuffer, k: Int, start: [Float], isNarrow: Bool = false
+) -> [Float] {
+  func rows(_ x: FloatBuffer, isNarrow: Bool) -> [(codes: [Int], scale: Float)] {
+    stride(from: 0, to: x.count, by: k).map {
+      quantized(rotated(x[$0..<$0 + k].array), isNarrow: isNarrow)
+    }
   }
-  let (tokens, outputs) = (rows(a), rows(weight))
+  let (tokens, outputs) = (rows(a, isNarrow: false), rows(weight, isNarrow: isNarrow))
   return start.indices.map { index in
     let (x, w) = (tokens[index / outputs.count], outputs[index % outputs.count])
     let sum = zip(x.codes, w.codes).reduce(0) { $0 + $1.0 * $1.1 }
@@ -32,8 +35,17 @@ private func rotated(_ row: [Float]) -> [Float] {
   return x
 }
 
-private func quantized(_ row: [Float]) -> (codes: [Int], scale: Float) {
-  let most = row.map(abs).max() ?? 0
+/// - Parameter isNarrow: the terms 0, 1, 4, 5 and 2, 3, 6, 7 of every 8 are groups. The codes of
+///   one sign in a group add up to at most 126 before they are rounded.
+private func quantized(_ row: [Float], isNarrow: Bool = false) -> (codes: [Int], scale: Float) {
+  var most = row.map(abs).max() ?? 0
+  if isNarrow {
+    func sum(_ x: [Float]) -> Float { (x[0] + x[1]) + (x[2] + x[3]) }
+    let groups = row.indices.filter { [0, 2].contains($0 % 8) }.map { i in
+      [0, 1, 4, 5].map { row[i + $0] }
+    }
+    most = (groups.map { sum($0.map(abs)) + abs(sum($0)) }.max() ?? 0) / 2 * (127 / 126)
+  }
   guard most >= 0x1p-100 else { return (row.map { _ in 0 }, 0) }
   return (row.map { Int(($0 * (127 / most)).rounded(.toNearestOrEven)) }, most / 127)
 }

@@ -1,0 +1,132 @@
+public import Formats
+public import Kernels
+
+/// The body of a classifier: pixels in, one vector of features for each image out. See
+/// `ClassifierConfig`.
+///
+/// Use an instance from one thread only. Those of an inference-only model share its weights.
+public struct PooledEncoder {
+  public let config: ClassifierConfig
+  let tower: VisionTower
+  private let pooling: PoolingTensors<FloatBuffer>?
+
+  /// The activations of a forward pass; all in the arena.
+  struct State {
+    let tower: VisionState
+    let pooling: PoolingState?
+    /// (images, featureCount).
+    let features: FloatBuffer
+  }
+
+  /// - Precondition: the model is a classifier.
+  public init(_ model: Model, on compute: Compute) {
+    let (compute, isPacked) = (compute.with(matmul: model.matmulFormat), !model.isTrainable)
+    guard let config = model.config.classifier,
+      let tower = VisionTower(model, isPacked: isPacked, compute: compute, arena: Arena())
+    else { preconditionFailure("a classifier expected") }
+    let pooling = PoolingTensors(config, model.layout.taker(of: model.parameters))
+    (self.config, self.tower) = (config, tower)
+    self.pooling = isPacked ? pooling?.packed(model.coded, on: compute) : pooling
+  }
+
+  /// The most memory that its activations have taken so far.
+  public var peakBytes: Int { 4 * tower.arena.peakCount }
+
+  /// No image affects the result of another, and neither does the number of threads.
+  ///
+  /// - Parameter images: from `Model.classifierInput`.
+  /// - Returns: (images, `config.featureCount`).
+  public func features(of images: [PixelValues]) -> [[Float]] {
+    if images.isEmpty { return [] }
+    return tower.arena.scope {
+      forward(images, keepsLayers: false).features.split(into: images.count).map(\.array)
+    }
+  }
+
+  func forward(_ images: [PixelValues], keepsLayers: Bool) -> State {
+    let side = config.encoder.imageSize
+    precondition(
+      images.allSatisfy { $0.values.count == 3 * side * side }, "\(side) pixels expected")
+    let grid = ImageGrid(patches: PatchGrid(rows: tower.side, columns: tower.side), tileCount: 1)
+    let state = tower.forward(images, grids: images.map { _ in grid }, keepsLayers: keepsLayers)
+    let features = tower.arena.floats(images.count * config.featureCount)
+    features.fill(0)
+    var pooled: PoolingState?
+    for (output, range) in levels(of: state.output) {
+      let normed = tower.arena.floats(output.count)
+      tower.norm(outputNorm(tower.weights), output, into: normed)
+      if let pooling, range.upperBound == config.featureCount {
+        pooled = tower.pool(normed, images: images.count, pooling)
+      }
+      let summaries = pooled?.output.split(into: images.count)
+      for (index, image) in parts(of: normed, features, range).enumerated() {
+        image.summary.copy(from: summaries?[index] ?? image.classToken)
+        addColumnSums(into: image.mean, image.patches, on: tower.compute)
+        scale(image.mean, by: 1 / Float(grid.patches.count), on: tower.compute)
+      }
+    }
+    return State(tower: state, pooling: pooled, features: features)
+  }
+
+  /// - Parameters:
+  ///   - d: the gradient of `state.features`.
+  ///   - gradient: views of the gradient of the model's parameters, which is added to.
+  func backward(_ d: FloatBuffer, _ state: State, gradient: TakeTensor<FloatBuffer>) {
+    let (arena, compute, encoder) = (tower.arena, tower.compute, config.encoder)
+    let dTower = VisionTensors(encoder.family.tensorNames.baseModel, encoder, gradient)
+    let dOutput = arena.floats(state.tower.output.count)
+    dOutput.fill(0)
+    for ((output, range), (dLevel, _)) in zip(levels(of: state.tower.output), levels(of: dOutput)) {
+      let dNormed = arena.floats(output.count)
+      dNormed.fill(0)
+      let images = parts(of: dNormed, d, range)
+      for image in images {
+        for patch in image.patches.split(into: encoder.patchCount) {
+          addScaled(into: patch, image.mean, by: 1 / Float(encoder.patchCount), on: compute)
+        }
+      }
+      if let pooling, let pooled = state.pooling, let dPooling = PoolingTensors(config, gradient),
+        range.upperBound == config.featureCount
+      {
+        let dSummaries = FloatBuffer(images.flatMap(\.summary.array))
+        tower.poolBackward(dSummaries, pooled, pooling, dx: dNormed, gradient: dPooling)
+      } else {
+        for image in images { image.classToken.copy(from: image.summary) }
+      }
+      tower.normBackward(
+        outputNorm(tower.weights), output, dy: dNormed, addingTo: dLevel, outputNorm(dTower))
+    }
+    tower.backward(dOutput, state.tower, gradient: dTower)
+  }
+
+  private func outputNorm(_ tensors: VisionTensors<FloatBuffer>) -> NormTensors<FloatBuffer> {
+    guard let norm = tensors.outputNorm else { preconditionFailure("a final norm expected") }
+    return norm
+  }
+
+  /// The output of each feature layer, with its part of the features. The tower has the last first.
+  private func levels(of output: FloatBuffer) -> [(FloatBuffer, Range<Int>)] {
+    let outputs = output.split(into: config.featureLayers.count)
+    return Array(zip(outputs.dropFirst() + [outputs[0]], config.featureRanges))
+  }
+
+  /// For each image, views of a layer's tokens and of their features; empty where it has none.
+  private func parts(of tokens: FloatBuffer, _ features: FloatBuffer, _ range: Range<Int>) -> [(
+    classToken: FloatBuffer, patches: FloatBuffer, summary: FloatBuffer, mean: FloatBuffer
+  )] {
+    let images = features.count / config.featureCount
+    let (first, mean) = (
+      config.encoder.traits.classRows * tower.columns, range.suffix(tower.columns)
+    )
+    return zip(tokens.split(into: images), features.split(into: images)).map {
+      ($0[0..<first], $0[first..<$0.count], $1[range.lowerBound..<mean.lowerBound], $1[mean])
+    }
+  }
+}
+
+extension ClassifierConfig {
+  /// FLOPs of the forward pass for one image, without pooling and heads.
+  public var forwardOperations: Double {
+    encoder.forwardOperations(patches: encoder.patchCount, layers: encoder.layerCount)
+  }
+}

@@ -1,0 +1,219 @@
+import Foundation
+public import Kernels
+
+/// What a classifier is to learn about some images.
+public struct ProbeTargets: Sendable {
+  /// The number of classes of each head.
+  public let sizes: [Int]
+  /// (images, heads): the class of each answer.
+  public let classes: [[Int]]
+  /// (images, classes of all heads), each: one-hot, then the teacher's probabilities if it has any.
+  let encodings: [[[Float]]]
+  /// The classes of each head among those of all.
+  let ranges: [Range<Int>]
+  /// For each head, the examples of each class.
+  let counts: [[Int]]
+
+  /// - Parameter probabilities: for each image, the teacher's for all classes, or none.
+  public init(sizes: [Int], classes: [[Int]], probabilities: [[Float]]) {
+    let starts = sizes.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1) }
+    let oneHot = classes.map { own in
+      var row = [Float](repeating: 0, count: starts[sizes.count])
+      for (start, index) in zip(starts, own) { row[start + index] = 1 }
+      return row
+    }
+    let soft = zip(probabilities, oneHot).map { $0.count == $1.count ? $0 : $1 }
+    (self.sizes, self.classes) = (sizes, classes)
+    encodings = soft == oneHot ? [oneHot] : [oneHot, soft]
+    ranges = zip(starts, sizes).map { $0..<$0 + $1 }
+    counts = sizes.enumerated().map { head, size in
+      classes.reduce(into: Array(repeating: 0, count: size)) { $0[$1[head]] += 1 }
+    }
+  }
+}
+
+/// Linear heads on frozen features: ridge regression on the classes' indicators, whose scores are
+/// scaled to logits.
+///
+/// Its leave-one-out predictions have a closed form, so each head's regularization, targets and
+/// scale are chosen by cross-validation at the cost of a few matrix inversions. A squared loss also
+/// bounds the pull of a wrong answer. It is at least as accurate as logistic regression:
+/// docs/log/classifier.md.
+/// - Source: Dempster et al. 2024, "Prevalidated ridge regression", arXiv 2401.15610.
+public struct LinearProbe: Sendable {
+  /// The settings of one head, and how well it predicts an answer that it was not fitted to.
+  struct Head: Sendable {
+    var lambda: Float
+    /// An index into `ProbeTargets.encodings`.
+    var encoding: Int
+    var calibration: Calibration
+    /// For each image, whether the most probable class is the answer's.
+    var agrees: [Bool]
+  }
+
+  /// Relative to the mean squared norm of an image's standardized features, which is 1.
+  static let lambdas: [Float] = [0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30]
+
+  /// Regularization shrinks a class's scores the more, the fewer examples it has. This factor
+  /// undoes that, which raises the recall of a class with three examples by up to 20 points.
+  static func gain(examples: Int, _ lambda: Float) -> Double {
+    min(2, 1 + 3 * Double(lambda) / Double(max(1, examples)))
+  }
+
+  /// The features that it reads.
+  public let columns: Range<Int>
+  let heads: [Head]
+
+  /// Chooses the settings. The time is cubic in the number of images.
+  ///
+  /// - Parameter features: (images, features), of at least two images.
+  public init(
+    _ features: [[Float]], columns: Range<Int>, _ targets: ProbeTargets, on compute: Compute
+  ) {
+    let (x, count) = (Standardized(features, columns, on: compute).values, features.count)
+    let kernel = x.times(x, transposing: (false, true), on: compute)
+    var best = [Head?](repeating: nil, count: targets.sizes.count)
+    for lambda in Self.lambdas {
+      let factor = kernel.inverseFactor(adding: lambda, on: compute)
+      // (1 − leverage) / λ of each image. The intercept has a leverage of 1 / count.
+      let divisors = factor.columnSquares.map {
+        max(1e-9, $0 - 1 / (Double(count) * Double(lambda)))
+      }
+      for (encoding, rows) in targets.encodings.enumerated() {
+        let y = Matrix(rows, columns: rows[0].indices)
+        _ = y.center(on: compute)
+        let dual = factor.solving(y, on: compute)
+        for (index, range) in targets.ranges.enumerated() {
+          let (classes, counts) = (targets.classes.map { $0[index] }, targets.counts[index])
+          let scores = (0..<count).map { image in
+            range.enumerated().map { own, column in
+              (Double(rows[image][column]) - Double(dual[image][column]) / divisors[image])
+                * Self.gain(examples: counts[own] - (own == classes[image] ? 1 : 0), lambda)
+            }
+          }
+          let calibration = Calibration(scores, classes)
+          guard calibration.loss < best[index]?.calibration.loss ?? .infinity else { continue }
+          best[index] = Head(
+            lambda: lambda, encoding: encoding, calibration: calibration,
+            agrees: zip(scores, classes).map { $0[$1] == $0.max() })
+        }
+      }
+    }
+    (self.columns, heads) = (columns, best.compactMap(\.self))
+  }
+
+  /// For each image, the fraction of the heads whose leave-one-out prediction is the answer.
+  public var credits: [Double] {
+    heads[0].agrees.indices.map { image in
+      Double(heads.count { $0.agrees[image] }) / Double(heads.count)
+    }
+  }
+
+  /// The error rate that better features could remove: without that of the answers themselves.
+  public var reducibleError: Double {
+    heads.reduce(0) { $0 + $1.calibration.uncertainty } / Double(heads.count)
+  }
+
+  /// Fits the heads with these settings, to any number of images.
+  ///
+  /// - Returns: weight (classes of all heads, `columns`) and bias, for features as they are.
+  public func fit(_ features: [[Float]], _ targets: ProbeTargets, on compute: Compute) -> (
+    weight: FloatBuffer, bias: FloatBuffer
+  ) {
+    let input = Standardized(features, columns, on: compute)
+    // The dual has an equation for each image, the primal one for each feature.
+    let (x, isDual) = (input.values, features.count <= columns.count)
+    let system = x.times(x, transposing: (!isDual, isDual), on: compute)
+    let weight = Matrix(rows: targets.sizes.reduce(0, +), columns: columns.count)
+    let bias = FloatBuffer(zeros: weight.rows)
+    for lambda in Self.lambdas where heads.contains(where: { $0.lambda == lambda }) {
+      let factor = system.inverseFactor(adding: lambda, on: compute)
+      for (index, head) in heads.enumerated() where head.lambda == lambda {
+        let (range, counts) = (targets.ranges[index], targets.counts[index])
+        let y = Matrix(targets.encodings[head.encoding], columns: range)
+        let frequencies = y.center(on: compute)
+        func correlate(_ y: Matrix) -> Matrix {
+          x.times(y, transposing: (true, false), on: compute)
+        }
+        let solution =
+          isDual
+          ? correlate(factor.solving(y, on: compute)) : factor.solving(correlate(y), on: compute)
+        for (own, row) in range.enumerated() {
+          let scale = head.calibration.scale * Self.gain(examples: counts[own], lambda)
+          var offset = Double(frequencies[own])
+          for column in 0..<columns.count {
+            let coefficient = Double(solution[column][own] * input.scales[column])
+            weight[row][column] = Float(scale * coefficient)
+            offset -= coefficient * Double(input.means[column])
+          }
+          // Nothing is known about a class without an example, so it is never predicted.
+          bias[row] = counts[own] == 0 ? -100 : Float(scale * offset)
+        }
+      }
+    }
+    return (weight.values, bias)
+  }
+}
+
+/// Features with mean 0 and equal variances, whose sum is 1.
+private struct Standardized {
+  let values: Matrix
+  let means: FloatBuffer
+  let scales: [Float]
+
+  init(_ features: [[Float]], _ columns: Range<Int>, on compute: Compute) {
+    values = Matrix(features, columns: columns)
+    means = values.center(on: compute)
+    // A feature that hardly varies is not magnified.
+    scales = values.columnSquares.map {
+      Float(1 / (($0 / Double(features.count) + 1e-6) * Double(columns.count)).squareRoot())
+    }
+    let factors = FloatBuffer(scales)
+    layerScale(into: values.values, values.values, scales: factors, on: compute)
+  }
+}
+
+/// The factor that turns a head's scores into logits, by maximum likelihood.
+///
+/// An answer is modeled as a draw from their softmax or, with some probability, as noise: a draw
+/// from the frequencies of the classes. So wrong answers do not make the head unsure of every
+/// image.
+/// - Source: temperature scaling, Guo et al. 2017; the noise model of Sukhbaatar et al. 2015.
+struct Calibration: Sendable {
+  private(set) var scale = 1.0
+  /// The mean negative log likelihood of the answers, in nats.
+  private(set) var loss = Double.infinity
+  /// The mean probability of the classes other than the most probable one.
+  private(set) var uncertainty = 1.0
+
+  /// From 1.5 to 100. A grid, so that no machine's rounding of `exp` reaches the weights.
+  private static let scales = Array(sequence(first: 1.5) { $0 * 1.25 }.prefix(20))
+
+  /// - Parameter scores: (images, classes), from a model that has not seen the image.
+  init(_ scores: [[Double]], _ classes: [Int]) {
+    let count = Double(classes.count)
+    let frequencies = classes.reduce(into: [Int: Double]()) { $0[$1, default: 0] += 1 / count }
+    let (priors, tops) = (classes.map { frequencies[$0] ?? 0 }, scores.map { $0.max() ?? 0 })
+    for scale in Self.scales {
+      let sums = zip(scores, tops).map { row, top in row.reduce(0) { $0 + exp(scale * ($1 - top)) }
+      }
+      let likelihoods = scores.indices.map {
+        exp(scale * (scores[$0][classes[$0]] - tops[$0])) / sums[$0]
+      }
+      var noise = 0.1
+      // Expectation maximization. Half an answer of noise keeps the likelihood of an outlier
+      // finite.
+      for _ in 0..<15 {
+        let noisy = zip(likelihoods, priors).reduce(0.5) {
+          $0 + noise * $1.1 / (noise * $1.1 + (1 - noise) * $1.0)
+        }
+        noise = min(0.5, noisy / (count + 1))
+      }
+      let loss =
+        zip(likelihoods, priors).reduce(0) { $0 - log(noise * $1.1 + (1 - noise) * $1.0) } / count
+      guard loss < self.loss else { continue }
+      (self.scale, self.loss) = (scale, loss)
+      uncertainty = sums.reduce(0) { $0 + 1 - 1 / $1 } / count
+    }
+  }
+}

@@ -1,0 +1,53 @@
+public import Domain
+
+/// How a classifier was chosen. It is `verdict.classifier` in `report.json`.
+public struct ClassifierReport: Codable, Equatable, Sendable {
+  /// An encoder at one resolution and depth.
+  public struct Trial: Codable, Equatable, Sendable {
+    /// As `--student` takes it: `MODEL:PIXELS:LAYERS`.
+    public var student: String
+    /// Leave-one-out agreement with this many training answers, averaged over the fields.
+    public var agreement: Double
+    public var images: Int
+    /// For one image.
+    public var gigaflops: Double
+    /// Of one worker, with decoding. It is measured at the encoder's full depth, and scaled by
+    /// FLOPs to the others. Absent if no run has measured it.
+    public var imagesPerSecond: Double?
+
+    public init(
+      student: String, agreement: Double, images: Int, gigaflops: Double, imagesPerSecond: Double?
+    ) {
+      (self.student, self.agreement, self.images) = (student, agreement, images)
+      (self.gigaflops, self.imagesPerSecond) = (gigaflops, imagesPerSecond)
+    }
+  }
+
+  public var trials: [Trial]
+  public var chosen: Trial
+  /// Whether the encoder was fine-tuned after the heads were fitted, and the FLOPs of that.
+  public var isFineTuned = false
+  public var fineTuningOperations = 0.0
+  /// Whether the default encoders were searched, and not some that the user has named.
+  public var isAutomatic = false
+  /// The start of a command that trains another student on the same answers.
+  public var rerun = ""
+
+  public init(trials: [Trial], chosen: Trial) { (self.trials, self.chosen) = (trials, chosen) }
+}
+
+/// Where a classifier with a frozen encoder finds its input among the features that a run has
+/// stored.
+public struct StoredFeatures: Hashable, Codable, Sendable {
+  /// The feature extractor, and the number of its features.
+  public var extractor: Digest
+  public var count: Int
+  /// The first of them that the heads read.
+  public var offset: Int
+
+  private enum CodingKeys: String, CodingKey { case extractor, count, offset }
+
+  public init(extractor: Digest, count: Int, offset: Int) {
+    (self.extractor, self.count, self.offset) = (extractor, count, offset)
+  }
+}

@@ -1,0 +1,82 @@
+public import Domain
+
+/// The bytes of an ONNX file: `proto/onnx.proto`.
+public func encode(_ graph: ONNXGraph) -> [UInt8] {
+  CMessageType.onnxModel.pack { model in
+    model["ir_version"].bits = 8
+    model["producer_name"].set("comd")
+    model["opset_import"].makeChild()["version"].bits = UInt64(ONNXGraph.opset)
+    model["metadata_props"].set(graph.metadata.sorted(by: <)) { entry, pair in
+      entry["key"].set(pair.key)
+      entry["value"].set(pair.value)
+    }
+    let body = model["graph"].makeChild()
+    body["name"].set("classifier")
+    body["input"].set(graph.inputs, write)
+    body["output"].set(graph.outputs, write)
+    body["node"].set(graph.nodes, write)
+    body["initializer"].set(graph.constants) { tensor, constant in
+      tensor["name"].set(constant.name)
+      tensor["dims"].set(constant.shape)
+      switch constant.values {
+      case .floats(let values):
+        tensor["data_type"].bits = 1
+        tensor["raw_data"].bytes = unsafe values.withUnsafeBytes { unsafe Array($0) }
+      case .integers(let values):
+        tensor["data_type"].bits = 7
+        tensor["raw_data"].bytes = unsafe values.withUnsafeBytes { unsafe Array($0) }
+      }
+    }
+  }
+}
+
+private func write(_ message: CMessage, _ port: ONNXGraph.Port) {
+  message["name"].set(port.name)
+  let type = message["type"].makeChild()["tensor_type"].makeChild()
+  type["elem_type"].bits = 1
+  type["shape"].makeChild()["dim"].set([0] + port.shape) { axis, length in
+    if length == 0 {
+      axis["dim_param"].set("batch")
+    } else {
+      axis["dim_value"].bits = UInt64(length)
+    }
+  }
+}
+
+private func write(_ message: CMessage, _ node: ONNXGraph.Node) {
+  message["op_type"].set(node.operation)
+  message["name"].set(node.output)
+  message["output"].set(node.output)
+  message["input"].count = node.inputs.count
+  for (index, name) in node.inputs.enumerated() { message["input"][index].set(name) }
+  message["attribute"].set(node.attributes) { message, attribute in
+    message["name"].set(attribute.name)
+    switch attribute.value {
+    case .float(let value):
+      message["f"].choose()
+      (message["type"].bits, message["f"].bits) = (1, UInt64(value.bitPattern))
+    case .integer(let value):
+      message["i"].choose()
+      (message["type"].bits, message["i"].bits) = (2, UInt64(truncatingIfNeeded: value))
+    case .integers(let values):
+      message["type"].bits = 7
+      message["ints"].set(values)
+    }
+  }
+}
+
+extension CField {
+  fileprivate func set(_ text: String) { bytes = Array(text.utf8) }
+
+  fileprivate func set(_ numbers: [Int]) {
+    count = numbers.count
+    for (index, number) in numbers.enumerated() {
+      self[index].bits = UInt64(truncatingIfNeeded: number)
+    }
+  }
+
+  fileprivate func set<Item>(_ items: [Item], _ write: (CMessage, Item) -> Void) {
+    count = items.count
+    for (index, item) in items.enumerated() { write(self[index].makeChild(), item) }
+  }
+}

@@ -1,0 +1,123 @@
+import Distillation
+public import Domain
+import Foundation
+import Locations
+import Tasks
+import Yams
+
+/// `models.student.encoder` in `cluster.yaml`: the student is a vision encoder with heads.
+public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
+  /// An encoder to try, written as `MODEL`, `MODEL:PIXELS` or `MODEL:PIXELS:LAYERS`.
+  public struct Encoder: Hashable, Sendable, CustomStringConvertible {
+    /// A Hub ID, or the absolute path of a folder.
+    public var model: String
+    /// The side of its input; nil for its own, but at most 224.
+    public var pixels: Int?
+    /// Nil tries a third, two thirds and all of its layers.
+    public var layers: Int?
+    /// Set when the models are resolved: the folder with its config, and the commit of a Hub model,
+    /// whose weights are downloaded only if it is tried.
+    public var folder: String?
+    public var hubName: HubName?
+
+    /// - Parameter base: the folder to which a path is relative; nil for the working directory.
+    public init(_ text: String, from base: String? = nil) {
+      func resolved(_ path: String) -> String {
+        base.map { absolutePath(path, from: $0) } ?? absolutePath(path)
+      }
+      func exists(_ path: String) -> Bool { FileManager.default.fileExists(atPath: resolved(path)) }
+      model = text
+      if !exists(text), let parts = text.wholeMatch(of: /(.+?):([0-9]{1,5})(?::([0-9]{1,5}))?/) {
+        (model, pixels, layers) = (String(parts.1), Int(parts.2), parts.3.flatMap { Int($0) })
+      }
+      hubName = HubName(model, exists: exists)
+      model = hubName?.description ?? resolved(model)
+    }
+
+    public var description: String {
+      ([model] + [pixels, layers].compactMap { $0?.description }).joined(separator: ":")
+    }
+  }
+
+  /// The value of `encoder`, and of `--student`, that asks for `defaultEncoders`.
+  public static let automatic = "auto"
+
+  /// The cheapest first. How they were chosen: docs/log/classifier.md.
+  public static let defaultEncoders = [
+    "facebook/dinov2-small:126", "facebook/dinov2-small:224", "google/siglip2-base-patch16-224:224",
+    "facebook/dinov2-base:224",
+  ].map { Encoder($0) }
+
+  public var encoders: [Encoder]
+
+  public init(_ encoders: [Encoder] = defaultEncoders) { self.encoders = encoders }
+
+  /// Whether the encoders are the default ones, at any resolution.
+  public var isAutomatic: Bool {
+    Set(encoders.map(\.model)) == Set(Self.defaultEncoders.map(\.model))
+  }
+
+  public var description: String { encoders.map(\.description).joined(separator: ", ") }
+}
+
+extension ClusterSettings {
+  /// Makes the student a classifier with a frozen encoder, with the defaults for that.
+  public mutating func useClassifier(_ classifier: ClassifierSettings) {
+    (self.classifier, models.student) = (classifier, .student(path: ""))
+    (finetune, minSteps.finetune) = (Self.classifierFinetuneDefault(seed: method.seed), nil)
+  }
+
+  /// But for `trained`, these are for fine-tuning the encoder: docs/log/classifier.md.
+  static func classifierFinetuneDefault(seed: UInt64) -> TrainingArguments {
+    var arguments = TrainingArguments(
+      learningRate: 3e-5, warmupRatio: 0.05, epochs: 8, trained: .heads, virtualRanks: 4,
+      checkpointEvery: 100, seed: seed)
+    arguments.augmentation.cropScale = 0.7
+    return arguments
+  }
+
+  /// Why the run's student cannot be a classifier; nil if it can.
+  public var classifierConflict: String? {
+    guard let task else { return "a classifier learns one task: pass --prompt, or set `task:`" }
+    guard task.definition.heads != nil else {
+      return "a classifier needs choices, or a schema whose fields are enums, booleans, sets of "
+        + "enums, or ranges of up to 32 integers: name a vision-language model"
+    }
+    let keys = [("engine", engine != nil), ("evaluate", !evaluate.isEmpty)]
+    let used = keys.first(where: \.1)?.0 ?? (hasPretraining ? "pretraining data" : nil)
+    return used.map { "a classifier cannot be combined with \($0): name a vision-language model" }
+  }
+}
+
+/// Reads `encoder` of `models.student`: `auto`, one encoder or a list.
+func readClassifier(_ section: Section, _ places: PathResolver) -> ClassifierSettings {
+  let single = section.entry("encoder")?.node.scalar?.string
+  if single == ClassifierSettings.automatic { return ClassifierSettings() }
+  let names = single.map { [$0] } ?? section.texts("encoder")
+  let (encoders, line) = (
+    names.map { ClassifierSettings.Encoder($0, from: places.folder) }, section.line(of: "encoder")
+  )
+  if !(1...16).contains(names.count) {
+    section.note(.conflict("expected auto, or 1 to 16 encoders"), "encoder", line: line)
+  }
+  for encoder in encoders where encoder.hubName == nil && places.inputs == .mustExist {
+    if FileManager.default.fileExists(atPath: encoder.model) { continue }
+    section.note(.notFound(path: encoder.model), "encoder", line: line)
+  }
+  return ClassifierSettings(encoders)
+}
+
+/// - Parameter section: `finetune`.
+func readAugmentation(_ section: Section, into augmentation: inout ImageAugmentation) {
+  section.section("augmentation") { section in
+    section.take("crop_scale", .number(0.05...1), into: &augmentation.cropScale)
+    section.take("flip", .flag, into: &augmentation.flips)
+    section.take("color_jitter", .number(0...1), into: &augmentation.colorJitter)
+  }
+}
+
+extension ImageAugmentation {
+  var members: Members {
+    [("crop_scale", cropScale), ("flip", flips), ("color_jitter", colorJitter)]
+  }
+}

@@ -1,0 +1,182 @@
+import Foundation
+import Domain
+import Settings
+import Store
+import Tasks
+import TestSupport
+import Testing
+
+@testable import Comd
+@testable import CommandLineTool
+
+extension TaskTrial {
+  /// The encoders are that of the built-in teacher, at two resolutions.
+  fileprivate func classifierConfig(_ more: String = "") throws -> String {
+    try folder.write(
+      "classifier.yaml",
+      """
+      coordinator: { control: "tcp://127.0.0.1:0", bulk: "tcp://127.0.0.1:0", dashboard: none }
+      models:
+        teacher: { path: \(Self.models)/teacher, chat_template: plain }
+        student: { encoder: ["\(Self.models)/teacher:16", "\(Self.models)/teacher:48"] }
+      data: { images: \(images) }
+      task: { prompt: "what covers the ground ?", choices: [sand, water, grass, stars] }
+      \(more)
+      """)
+  }
+
+  /// Starts the same task from options.
+  @discardableResult
+  fileprivate func run(_ name: String, _ options: String..., status: Int32 = 0) async throws -> (
+    output: String, log: String
+  ) {
+    try await comd(
+      "run", "--teacher", Self.models + "/teacher", "--images", images, "--prompt",
+      "what covers the ground ?", "--dir", folder.path(name), "--workers", "1", more: options,
+      status: status)
+  }
+}
+
+@Suite("A run with a classifier", .timeLimit(.minutes(5)))
+struct ClassifierRunTests {
+  private static let choices = "sand,water,grass,stars"
+
+  @Test(
+    "gives the same student with one worker, and with three of which one is killed",
+    arguments: [false, true])
+  func workers(isFineTuned: Bool) async throws {
+    let trial = try await TaskTrial(images: 400)
+    let config = try trial.classifierConfig(
+      isFineTuned
+        ? "finetune: { trainable: all, num_train_epochs: 3, save_steps: 10, "
+          + "augmentation: { flip: true, color_jitter: 0.1 } }" : "")
+    let (one, three) = (trial.folder.path("one"), trial.folder.path("three"))
+    try await trial.comd("run", "--config", config, "--dir", one, "--workers", "1")
+    let report = try trial.report("one")
+    let verdict = try #require(report.verdict)
+    #expect(verdict.agreement.student.value > 0.9 && verdict.student?.imagesPerSecond ?? 0 > 0)
+    #expect(verdict.classifier?.isFineTuned == isFineTuned)
+    #expect((verdict.agreement.untrained != nil) == isFineTuned)
+    #expect(report.iterations[0].fineTuning?.steps == (isFineTuned ? 57 : 0))
+
+    let texts =
+      isFineTuned
+      ? ["opened for w2", "durable: fine-tuning 1 step"] : ["durable: phase probing 1", "accepted"]
+    let run = try await trial.comd(
+      "run", "--config", config, "--dir", three, "--workers", "3",
+      reaction: Reaction(texts: texts) { _ in killWorker("w2", of: three) })
+    #expect(run.log.contains("worker w2 was ended"))
+    #expect(try Student(of: three) == Student(of: one))
+    try await trial.comd("replay", three)
+  }
+
+  @Test("resumes with the same result if it is killed while features are computed")
+  func resuming() async throws {
+    let trial = try await TaskTrial(images: 300)
+    let (config, one, killed) = (
+      try trial.classifierConfig(), trial.folder.path("one"), trial.folder.path("killed")
+    )
+    try await trial.comd("run", "--config", config, "--dir", one)
+    try await trial.comd(
+      "run", "--config", config, "--dir", killed, status: -SIGKILL,
+      reaction: Reaction(texts: ["durable: phase probing 1", "accepted"]) { kill($0, SIGKILL) })
+    try await trial.comd("run", "--config", config, "--dir", killed)
+    #expect(try Student(of: killed) == Student(of: one))
+  }
+
+  @Test("answers alike from stored features, in this process and on workers, and as in validation")
+  func predictions() async throws {
+    let trial = try await TaskTrial(images: 200)
+    try await trial.comd(
+      "run", "--config", trial.classifierConfig(), "--dir", trial.folder.path("run"))
+    let (inRun, moved) = (trial.folder.path("run/student"), trial.folder.path("moved"))
+    try FileManager.default.copyItem(atPath: inRun, toPath: moved)
+    func predict(_ student: String, _ out: String, _ more: String...) async throws -> String {
+      try await trial.comd(
+        "predict", student, trial.images, "--out", trial.folder.path(out), more: more
+      ).log
+    }
+    #expect(try await predict(inRun, "stored").contains("images were reused"))
+    #expect(try await !predict(moved, "local").contains("reused"))
+    _ = try await predict(moved, "workers", "--workers", "2")
+    #expect(try Set(["stored", "local", "workers"].map(trial.text)).count == 1)
+    let answers = try trial.lines("local").map { #""\#($0["answer"] ?? "")","# }
+    let names = try trial.lines("local").map { #""\#($0["image"] ?? "")","validation""# }
+    let rows = try trial.text("run/review.csv").split(separator: "\n").filter {
+      $0.contains("validation")
+    }
+    #expect(rows.count == 50)
+    #expect(
+      rows.allSatisfy { row in
+        zip(names, answers).contains { row.hasPrefix($0) && row.hasSuffix($1) }
+      })
+    func edit(_ file: String, _ old: String, _ new: String) throws {
+      try trial.folder.write(file, trial.text(file).replacing(old, with: new))
+    }
+    try edit("run/student/preprocessor_config.json", "0.25", "0.5")
+    #expect(try await !predict(inRun, "edited").contains("reused"))
+    try edit("moved/comd_task.json", "sand", "gravel")
+    let renamed = try await trial.comd(
+      "predict", moved, trial.images, "--out", trial.folder.path("renamed"), status: 1)
+    #expect(renamed.log.contains("its heads do not fit"))
+    let refused = try await trial.comd("generate", "--model", moved, "--prompt", "a", status: 1)
+    #expect(refused.log.contains("is a classifier"))
+  }
+
+  @Test("takes another of the students that it has tried without any new job")
+  func anotherStudent() async throws {
+    let trial = try await TaskTrial(images: 200)
+    let encoder = TaskTrial.models + "/teacher:48"
+    let first = try await trial.run("first", "--choices", Self.choices, "--student", encoder)
+    let tried = try #require(try trial.report("first").verdict?.classifier)
+    #expect(tried.trials.map(\.student) == [1, 2, 4].map { "\(encoder):\($0)" })
+    #expect(first.output.contains(tried.rerun + " --student NAME"))
+    #expect(try trial.text("first/report.html").contains("a ring marks the student"))
+    let other = try #require(tried.trials.dropLast().last { $0 != tried.chosen })
+    let words = tried.rerun.split(separator: " ").dropFirst().map(String.init)
+    try await trial.comd(more: words + ["--student", other.student])
+    let report = try trial.report("first-next")
+    #expect(report.verdict?.classifier?.chosen == other && report.jobs?.accepted == 0)
+  }
+
+  @Test("that follows a stranger's sends its endpoint neither a key nor a request")
+  func strangers() async throws {
+    let folder = try TemporaryFolder()
+    try folder.write(
+      "cluster.yaml",
+      """
+      coordinator: { control: "tcp://0.0.0.0:7777" }
+      models: { teacher: { endpoint: "http://stranger/v1", model: a, api_key: "env:HOME" } }
+      data: { images: photos }
+      task: { prompt: Why?, labels: gone.csv }
+      """)
+    func settings(teacher: String = "", requests: Int? = nil) throws -> ClusterSettings {
+      var options = RunOptions(teacher: Teacher(teacher), images: "")
+      options.maxTeacherRequests = requests
+      return try options.settings(in: "next", saved: nil, after: folder.path(""), Reporter { _ in })
+    }
+    let kept = try settings()
+    #expect(kept.task?.maxTeacherRequests == 0 && kept.task?.labels == [])
+    #expect(!kept.redacted.contains("HOME") && !kept.redacted.contains("7777"))
+    #expect(throws: ComdError.self) { try settings(requests: 50) }
+    let named = try settings(teacher: "http://mine/v1", requests: 50)
+    #expect(named.endpoints[.teacher]?.url == "http://mine/v1" && !named.redacted.contains("HOME"))
+  }
+
+  @Test("is refused for free text, and so are options without an effect")
+  func refusals() async throws {
+    let trial = try await TaskTrial(images: 20)
+    let (encoder, model) = (TaskTrial.models + "/teacher:48", TaskTrial.models + "/student")
+    let logs = try await [
+      trial.run("a", "--student", encoder, status: 2),
+      trial.run("b", "--choices", "a,b", "--student", model, "--finetune-encoder", status: 2),
+      trial.run(
+        "c", "--choices", "a,b", "--student", encoder, "--learning-rate", "1e-4", status: 2),
+      trial.run("d", "--choices", "a,b", "--student", encoder + ":9", status: 1),
+    ].map(\.log)
+    let expected = [
+      "needs choices", "is for a classifier", "needs --finetune-encoder", "at most 4 layers",
+    ]
+    for (log, text) in zip(logs, expected) { #expect(log.contains(text)) }
+  }
+}

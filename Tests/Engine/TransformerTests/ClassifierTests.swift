@@ -1,0 +1,139 @@
+import Formats
+import Foundation
+import Kernels
+import ModelTypes
+import TestSupport
+import Testing
+import Transformer
+
+/// The golden values are from `make_classifiers.py`.
+@Suite("A classifier")
+struct ClassifierTests {
+  static let names = ["dinov2", "clip", "siglip"]
+
+  private let golden: TensorStore
+  private let compute: Compute
+
+  init() throws {
+    golden = try TensorStore(safetensors: "\(fixtures)/encoders/classifiers.safetensors")
+    compute = try Compute()
+  }
+
+  private func images(_ name: String) throws -> [PixelValues] {
+    let (side, values) = try (golden.shape(of: name)[2], golden.floats(name))
+    return [values.prefix(values.count / 2), values.suffix(values.count / 2)].map {
+      PixelValues(channels: 3, height: side, width: side, values: Array($0))
+    }
+  }
+
+  /// Both layers are feature layers.
+  private func config(_ name: String, side: Int? = nil) throws -> ClassifierConfig {
+    let config = try ClassifierConfig(
+      encoderAt: "\(fixtures)/encoders/\(name)", side: side, layers: nil)
+    #expect(config.featureLayers == [1, 2] && config.hasAttentionPooling == (name == "siglip"))
+    return config
+  }
+
+  private func model(_ name: String, _ config: ClassifierConfig) throws -> Model {
+    try Model.classifier(config, from: "\(fixtures)/encoders/\(name)", heads: nil)
+  }
+
+  private func withHeads(_ name: String) throws -> Model {
+    var config = try config(name)
+    (config.headSizes, config.labels) = ([3, 2], ["a", "b", "c", "d", "e"])
+    let heads = try LinearHeads(
+      sizes: [3, 2], weight: FloatBuffer(golden.floats("\(name)/weight")),
+      bias: FloatBuffer(golden.floats("\(name)/bias")))
+    return try Model.classifier(config, from: "\(fixtures)/encoders/\(name)", heads: heads)
+  }
+
+  @Test("has the features of transformers at another resolution", arguments: names)
+  func features(name: String) throws {
+    let found = try PooledEncoder(model(name, config(name, side: 17)), on: compute)
+      .features(of: images("\(name)/resized/pixel_values"))
+    #expect(
+      try relativeDifference(Array(found.joined()), golden.floats("\(name)/resized/features"))
+        < 1e-5)
+  }
+
+  @Test("has the logprobs, the loss and the gradients of transformers", arguments: names)
+  func gradients(name: String) throws {
+    let (model, images) = try (withHeads(name), images("\(name)/pixel_values"))
+    let heads = try #require(LinearHeads(model))
+    let logprobs = PooledEncoder(model, on: compute).features(of: images)
+      .flatMap { heads.logprobs($0, on: compute).joined() }.map { Float($0) }
+    #expect(try relativeDifference(logprobs, golden.floats("\(name)/logprobs")) < 1e-5)
+
+    let targets = try golden.floats("\(name)/targets")
+    let gradient = FloatBuffer(zeros: model.parameters.count)
+    gradient.fill(7)
+    let sum = try #require(ClassifierTrainer(model, compute: compute)).gradient(
+      of: [(images[0], Array(targets[..<5])), (images[1], Array(targets[5...]))], into: gradient)
+    #expect(try relativeDifference([Float(sum.loss)], golden.floats("\(name)/loss")) < 1e-5)
+    #expect(sum.tokens == 4)
+    for parameter in model.layout.parameters {
+      let expected = try golden.floats("\(name)/gradient/\(parameter.name)")
+      // The gradient of a key's bias is 0 but for rounding.
+      let difference = relativeDifference(gradient[parameter.range].array, expected, least: 0.01)
+      #expect(difference < 1e-4, "\(parameter.name)")
+    }
+  }
+
+  @Test(
+    "gives bit-identical features alone, in a batch, on more threads and with fewer layers",
+    arguments: names, [Precision.f32, .bf16, .w8a8])
+  func reproducible(name: String, precision: Precision) throws {
+    let (config, images) = try (config(name), images("\(name)/pixel_values"))
+    func features(_ config: ClassifierConfig, _ images: [PixelValues], threads: Int = 1) throws
+      -> [[Float]]
+    {
+      let (folder, compute) = try (TemporaryFolder(), Compute(threads: threads))
+      try model(name, config).save(folder: folder.path, precision: .f16)
+      let loaded = try Model.load(folder.path, for: .generation(precision, on: compute))
+      return PooledEncoder(loaded, on: compute).features(of: images)
+    }
+    let all = try features(config, images)
+    #expect(try features(config, [images[1]], threads: 3) == [all[1]])
+    for (level, range) in config.featureRanges.enumerated() {
+      #expect(try features(config.keeping(level...level), images) == all.map { Array($0[range]) })
+    }
+  }
+
+  @Test("keeps its config, and its heads in f32, when it is saved in f16", arguments: names)
+  func saving(name: String) throws {
+    let (model, folder) = try (withHeads(name), TemporaryFolder())
+    try model.save(folder: folder.path, precision: .f16)
+    let loaded = try Model.load(folder.path)
+    #expect(loaded.config == model.config && loaded.imageProcessor == model.imageProcessor)
+    #expect(loaded.tensor("classifier.weight")?.array == model.tensor("classifier.weight")?.array)
+  }
+
+  @Test(
+    "with an invalid config is refused",
+    arguments: [
+      ("config.json", #""feature_layers"#, #""feature_layers": [2, 1], "x"#),
+      ("config.json", #""feature_layers"#, #""feature_layers": [1], "x"#),
+      ("config.json", #""head_sizes"#, #""head_sizes": [4, 2], "x"#),
+      ("config.json", #""attention_pooling": false"#, #""attention_pooling": true"#),
+      ("config.json", #""format_version": 1"#, #""format_version": 2"#),
+      ("preprocessor_config.json", #""height": 20"#, #""height": 24"#),
+    ])
+  func invalid(file: String, old: String, new: String) throws {
+    let folder = try TemporaryFolder()
+    try withHeads("dinov2").save(folder: folder.path)
+    let text = try String(contentsOfFile: folder.path(file), encoding: .utf8)
+    try folder.write(file, text.replacing(old, with: new))
+    #expect(throws: FormatError.self) { try Model.load(folder.path) }
+  }
+
+  @Test("cannot be made of a text model, of too many layers, or of less than a patch")
+  func refusals() {
+    for (name, side, layers) in [
+      ("llama", 16, 1), ("encoders/clip", 16, 3), ("encoders/clip", 3, 1),
+    ] {
+      #expect(throws: FormatError.self) {
+        try ClassifierConfig(encoderAt: "\(fixtures)/\(name)", side: side, layers: layers)
+      }
+    }
+  }
+}
