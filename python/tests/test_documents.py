@@ -38,7 +38,7 @@ class DocumentTests(unittest.TestCase):
         shell, python = (launcher.code_blocks("README.md", name) for name in ("sh", "python"))
         for real, built_in in {
             "http://gpu-box:8000/v1": url,
-            "HuggingFaceTB/SmolVLM-500M-Instruct --image-side 512": "teacher",
+            "HuggingFaceTB/SmolVLM-500M-Instruct": "teacher",
             "Which material is this?": PROMPT,
             "glass,paper,metal": ",".join(CHOICES) + " --student student",
             '["glass", "paper", "metal"]': f"{CHOICES}, student='student'",
