@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import glob
 import io
 import itertools
 import json
@@ -59,18 +60,22 @@ def confined(path: str, origin: str) -> str:
     """
     local = Path(origin).expanduser()
     if local.exists():
-        folder = (local.parent if local.is_file() else local).resolve()
+        # A single file may lie among private ones, as in the home folder: it owns none of them.
+        folder = local.resolve()
         file = folder / path
         # A broken path cannot be resolved reliably; `read_image` reports it.
-        if "://" not in path and (not os.path.exists(file) or folder in file.resolve().parents):
+        real = file.resolve() if os.path.exists(file) else folder / "missing"
+        is_inside = folder.is_dir() and "://" not in path and folder in real.parents
+        if is_inside and not any(part.startswith(".") for part in real.relative_to(folder).parts):
             return str(file)
     else:
         own = rf"((zip|tar)://[^:]*::)?hf://datasets/{re.escape(origin)}[@/][^:]*"
         if re.fullmatch(own, path) and ".." not in path.split("/"):
             return path
     raise DatasetError(
-        f"{origin} refers to {path!r}, which is outside the dataset. If you trust it, load it "
-        "with `datasets.load_dataset`, and pass the result to the Python module"
+        f"{origin} refers to {path!r}, which is outside the dataset. If that is a single file, "
+        "pass its folder. If you trust it, load it with `datasets.load_dataset`, and pass the "
+        "result to the Python module"
     )
 
 
@@ -101,6 +106,8 @@ def images_in(value: Any, origin: str | None) -> list[bytes]:
                 content = read_image(confined(item["path"], origin) if origin else item["path"])
             if content:
                 found.append(content)
+        elif isinstance(item, dict | list):
+            found += images_in(list(item.values()) if isinstance(item, dict) else item, origin)
         elif isinstance(item, bytes) and item.startswith((b"\xff\xd8\xff", b"\x89PNG")):
             found.append(item)
         elif hasattr(item, "getbands"):  # a Pillow image, from a `map` or a transform
@@ -176,6 +183,8 @@ def class_names(value: Any, names: list[str]) -> Any:
     if isinstance(value, list):
         return [class_names(inner, names) for inner in value]
     if isinstance(value, int):
+        if value >= len(names):
+            raise DatasetError(f"a row has class {value}, but there are {len(names)}: correct it")
         return names[value] if value >= 0 else None
     return value
 
@@ -188,8 +197,10 @@ def undecoded(feature: Any, datasets: Any) -> Any:
         return type(feature)({name: undecoded(inner, datasets) for name, inner in feature.items()})
     if isinstance(feature, list):
         return [undecoded(inner, datasets) for inner in feature]
-    if isinstance(getattr(feature, "feature", None), datasets.Image):
-        return type(feature)(datasets.Image(decode=False))
+    if hasattr(feature, "feature"):  # a list
+        return dataclasses.replace(feature, feature=undecoded(feature.feature, datasets))
+    if getattr(feature, "decode", False):  # audio, video or PDF, which name files, too
+        return dataclasses.replace(feature, decode=False)
     return feature
 
 
@@ -244,7 +255,10 @@ def load(name: str, split: str | None, subset: str | None, datasets: Any) -> Any
     if not found:
         raise DatasetError(f"{path}: contains no Parquet files")
     names = files_of_split(sorted(file.relative_to(folder) for file in found), split, subset)
-    files = [str(folder / file) for file in names]
+    # `datasets` takes them for patterns, in which `::` chains file systems.
+    files = [glob.escape(str(folder / file)) for file in names]
+    if chained := [file for file in files if "::" in file]:
+        raise DatasetError(f"{chained[0]}: `datasets` cannot open a path with `::`; rename it")
     return datasets.load_dataset("parquet", data_files=files, split="train", streaming=True)
 
 

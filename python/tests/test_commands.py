@@ -151,15 +151,39 @@ class DatasetTests(TaskTestCase):
         with self.assertRaisesRegex(comd.DatasetError, "cannot be matched"):
             self.label(self.dataset.select([5]))
 
-    def export_cell(self, path, content=None):
+    def export_cell(self, path, content=None, source="data", nested=False):
         """Exports data/a.parquet, whose only cell is this image, and returns the image's bytes."""
-        rows = self.from_dict({"photo": [{"bytes": content, "path": path}]})
-        rows = rows.cast_column("photo", self.dataset.features["photo"])
+        import datasets
+
+        cell, feature = {"bytes": content, "path": path}, datasets.Image()
+        if nested:
+            cell, feature = [[{"i": cell}]], datasets.List(datasets.List({"i": feature}))
+        rows = self.from_dict({"photo": [cell]}).cast_column("photo", feature)
         rows.to_parquet("data/a.parquet", batch_size=1)  # to choose a size, it would open the file
         shutil.rmtree("out", ignore_errors=True)
-        return next(comd.export_dataset("data/a.parquet", "out").images.glob("*/*")).read_bytes()
+        return next(comd.export_dataset(source, "out").images.glob("*/*")).read_bytes()
 
-    def test_a_parquet_file_can_refer_only_to_regular_files_in_its_folder(self):
+    def test_nested_hidden_and_neighboring_files_are_not_opened(self):
+        os.makedirs("data/.ssh")
+        for name in ("data/own.png", "data/.ssh/id", "private.png"):
+            Path(name).write_bytes(self.images[0])
+        self.assertEqual(self.export_cell("own.png", nested=True), self.images[0])
+        for path, options in [
+            (os.path.abspath("private.png"), {"nested": True}),
+            (".ssh/id", {}),
+            ("own.png", {"source": "data/a.parquet"}),
+        ]:
+            with self.assertRaisesRegex(comd.DatasetError, "outside the dataset"):
+                self.export_cell(path, **options)
+
+    def test_odd_names_are_read_or_named(self):
+        self.dataset.select([0]).to_parquet("set [2024]/a.parquet")
+        self.assertTrue(comd.export_dataset("set [2024]", "out").records.read_text())
+        os.rename("set [2024]/a.parquet", "a::b.parquet")
+        with self.assertRaisesRegex(comd.DatasetError, "rename it"):
+            comd.export_dataset("a::b.parquet", "out")
+
+    def test_a_folder_of_parquet_files_can_refer_only_to_regular_files_in_it(self):
         os.mkdir("data")
         Path("data/own.png").write_bytes(self.images[0])
         Path("private.png").write_bytes(self.images[1])
