@@ -118,8 +118,7 @@ let package = Package(
     module(
       "Method", "Tasks",
       [
-        "ChatTemplates", "Distillation", "Domain", "Evaluation", "Formats", "JSON", "ModelTypes",
-        "Schemas",
+        "ChatTemplates", "Distillation", "Domain", "Formats", "JSON", "ModelTypes", "Schemas",
       ], settings: strict + optimized),
     module("Method", "Probing", ["Kernels"], settings: strict + optimized),
     module("Method", "Evaluation", ["Domain", "Distillation", "Datasets"]),
@@ -365,7 +364,9 @@ let package = Package(
         "Transformer",
       ]),
     tests("Engine", "ChatTemplates", ["TestSupport", "Domain"]),
-    tests("Engine", "Endpoints", ["TestSupport", "Domain", "Formats", "HTTPClient", "Executors"]),
+    tests(
+      "Engine", "Endpoints",
+      ["TestSupport", "Domain", "Formats", "HTTPClient", "Executors", "Locks"]),
     tests(
       "Engine", "ChatServer",
       [

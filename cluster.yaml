@@ -53,7 +53,7 @@ data:
 #   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
 #   labels: labels.csv                  # human labels for some of the images
 #   max_teacher_requests: 1000
-#   group_by: none                      # folder keeps each folder on one side of the split
+#   group_by: auto                      # what stays on one side of the split; folder, none
 #   calibration: true                   # correct the teacher's bias toward some choices
 #   resolution: auto                    # of the student: original, or a number of pixels
 #   teacher_resolution: auto            # of a local teacher: the same
@@ -98,6 +98,7 @@ method:
 # counts what each one skipped.
 filters:
   repetition: 0.5   # skip if more than this fraction of an answer repeats itself
+  refusal: true   # skip answers such as "I can't help with that"
   truncated: false   # skip answers that reached max_new_tokens.answer
   confidence: false   # skip if the least likely token's probability is below this
   # command: python3 filter.py   # JSON Lines in and out: docs/data.md

@@ -13,10 +13,24 @@ package func write(_ data: Data, toFile path: String) throws {
   try data.write(to: url, options: .atomic)
 }
 
-/// Creates a new folder for a command's temporary files; the caller removes it.
+/// Creates a new folder for a command's temporary files; the caller removes it. Those that killed
+/// processes have left are removed here: a folder is locked for as long as its process lives.
 package func makeScratchFolder(_ command: String) throws -> String {
-  let scratch = NSTemporaryDirectory() + "comd-\(command)-\(UUID().uuidString)"
-  guard mkdir(scratch, 0o700) == 0 else {
+  let prefix = "comd-\(command)-"
+  for name in (try? FileManager.default.contentsOfDirectory(atPath: NSTemporaryDirectory())) ?? []
+  where name.hasPrefix(prefix) && UUID(uuidString: String(name.dropFirst(prefix.count))) != nil {
+    let old = open(NSTemporaryDirectory() + name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+    var status = stat()
+    if fstat(old, &status) == 0, status.st_uid == getuid(), flock(old, LOCK_EX | LOCK_NB) == 0 {
+      try? FileManager.default.removeItem(atPath: NSTemporaryDirectory() + name)
+    }
+    close(old)
+  }
+  let scratch = NSTemporaryDirectory() + prefix + UUID().uuidString
+  // It gets its name once it is locked. The descriptor stays open.
+  let isMade = mkdir(scratch + "~", 0o700) == 0
+  flock(open(scratch + "~", O_RDONLY | O_DIRECTORY | O_CLOEXEC), LOCK_EX | LOCK_NB)
+  guard isMade, rename(scratch + "~", scratch) == 0 else {
     throw ComdError.failed(
       "\(NSTemporaryDirectory()) is not writable; set TMPDIR to a writable folder")
   }

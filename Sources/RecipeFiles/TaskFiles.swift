@@ -12,12 +12,15 @@ extension TaskResults {
   /// The files that the student's folder gets, by name: its task and its model card. They hold
   /// nothing that differs between two runs with the same inputs, such as speeds or paths.
   func studentFiles(_ verdict: Verdict) throws -> [String: [UInt8]] {
+    let answers = try evaluatedImages()
     var card = TaskCard(
-      definition, precision: recipe.studentPrecision,
+      definition.knowingWords(of: answers.filter(\.isValidation).compactMap(\.teacher)),
+      precision: recipe.studentPrecision,
       teacherCalibration: recipe.teacherPrior(teacher).prior != nil,
-      validation: definition.confidenceRecord(try evaluatedImages())
+      validation: definition.confidenceRecord(answers, students: students)
     )
-    (card.features, card.teacherResolution) = (isFrozen ? probed?.features : nil, task.limitedSide)
+    (card.features, card.appearance) = (isFrozen ? probed?.features : nil, plan.appearance)
+    card.teacherResolution = settings.endpoints[.teacher]?.imageSide ?? task.limitedSide
     return [
       TaskCard.fileName: [UInt8](try RunReport.encoder().encode(card)),
       "README.md": Array(modelCard(verdict).utf8),
@@ -42,7 +45,13 @@ extension TaskResults {
     if let accuracy = verdict.accuracy {
       rows += [row("Accuracy", accuracy.student), row("The teacher's accuracy", accuracy.teacher)]
     }
-    let teacher = settings.endpoints[.teacher]?.model ?? name(settings.models.teacher)
+    // A server may have supplied the name, and the teacher's answers are in the reservations.
+    func plain(_ text: String) -> String { text.replacing(/[`<>\[\]]|\p{C}|\v/, with: " ") }
+    let teacher = plain(settings.endpoints[.teacher]?.model ?? name(settings.models.teacher))
+    let more = verdict.moreImages.map {
+      "About \($0) more \(verdict.restsOnLabels ? "labels" : "validation images") would decide."
+    }
+    let reservations = (verdict.reservations + [more].compactMap(\.self)).map { " " + plain($0) }
     // A local encoder's path is not for others to see.
     let encoder = probed?.report.chosen.student.wholeMatch(of: /(.+):(\d+):(\d+)/)
     let origin =
@@ -73,7 +82,7 @@ extension TaskResults {
 
       ## Evaluation
 
-      Verdict: **\(verdict.outcome.rawValue.replacing("-", with: " "))**. Measured on validation \
+      Verdict: **\(verdict.outcome.rawValue)**.\(reservations.joined()) Measured on validation \
       images, in \(recipe.studentPrecision.rawValue).
 
       | | | 95 % interval | Images |
@@ -117,9 +126,15 @@ extension TaskResults {
         text.unicodeScalars.first.map("=+-@\t\r".unicodeScalars.contains) == true
           ? prefix + text : text
       }
-      let shown = answers.map { escaped($0 ?? "", with: " ") }
+      // Where the separator is a semicolon, quotes do not keep a cell together.
+      func inert(_ text: String) -> String {
+        text.replacing(/([;\t\r\n]"*)([=+@-])/.matchingSemantics(.unicodeScalar)) {
+          $0.1 + " " + $0.2
+        }
+      }
+      let shown = answers.map { escaped(inert($0 ?? ""), with: " ") }
       let human = label.flatMap { $0.isHuman && !image.hasPrefix("/") ? $0.text : nil }
-      return ([escaped(image, with: "./"), split] + shown).map(quoted).joined(separator: ",")
+      return ([escaped(inert(image), with: "./"), split] + shown).map(quoted).joined(separator: ",")
         + "," + (human.map { quoted(escaped($0, with: " ")) } ?? "") + "\n"
     }
     let lines =

@@ -38,6 +38,8 @@ struct TaskIO: RecipeIO {
     let report = FileManager.default.contents(atPath: RunFolder(path: earlier).report)
       .flatMap { try? RunReport.decoder().decode(RunReport.self, from: $0) }
     plan.split = try other.split(of: plan)
+    plan.earlierStudents =
+      try min(1_000, max(0, plan.earlierStudents ?? 0)) + other.measuredStudents()
     plan.teacherSpeed = report?.verdict?.teacher
     try store.setLargeValue(TaskPlan.previousFact, plan)
     let probed: ProbingOutcome? = try other.value(

@@ -1,3 +1,4 @@
+import BlobStore
 import CoordinatorRuntime
 import Datasets
 import Domain
@@ -36,7 +37,9 @@ struct TaskLabels {
     var labels: [String: TaskSplit.Label] = [:]
     var (skipped, total) = (SkippedRecords(phase: "labels"), 0)
     for path in task.labels {
-      let all = readLabels(path, encoding: settings.reading.encoding)
+      let all = readLabels(path, encoding: settings.reading.encoding) {
+        task.definition.canonical($0) != nil
+      }
       if all.isEmpty { log.warning("\(path) has no labels: is the column `label` filled in?") }
       let records = all.filter { (try? $0.get())?.source != .student }
       if records.count < all.count {
@@ -47,7 +50,7 @@ struct TaskLabels {
           """)
       }
       total += records.count
-      var own: [String: TaskSplit.Label] = [:]
+      var (own, stale) = ([String: TaskSplit.Label](), [String]())
       let origin = predictedFolder(of: path)
       for result in records {
         switch result {
@@ -58,6 +61,13 @@ struct TaskLabels {
             let (name, label) = try (
               name(of: record.image, in: path, from: origin), label(of: record)
             )
+            // An answer belongs to the content of an image.
+            if let digest = record.digest, let file = try? images.file(name),
+              (try? Digest(ofFile: file))?.hex.hasPrefix(digest) == false
+            {
+              stale.append(name)
+              continue
+            }
             if label.isHuman, let other = own[name], other.isHuman, other != label {
               throw .unexpected("label for \(name)", "\(other.text), as further up")
             }
@@ -66,6 +76,11 @@ struct TaskLabels {
             skipped.add(DataProblem(file: path, line: record.line, error))
           }
         }
+      }
+      if let name = stale.first {
+        log.warning(
+          "\(path): \(stale.count) answers are ignored: their images have changed, such as \(name)"
+        )
       }
       labels.merge(own) { $0.isHuman && !$1.isHuman ? $0 : $1 }
     }
@@ -103,6 +118,18 @@ struct TaskLabels {
     return try name(of: file, in: labels)
   }
 
+  /// Label Studio names an image by its place on the server or in a bucket. It puts eight hex
+  /// digits before the name of an upload, and replaces its spaces.
+  private func nameInLabelStudio(_ written: String) -> String? {
+    guard written.hasPrefix("/data/") || written.contains("://") else { return nil }
+    var path = (written.removingPercentEncoding ?? written).replacing("?d=", with: "")
+    if path.contains("/upload/") { path.replace(/\/[0-9a-f]{8}-([^\/]+)$/) { "/" + $0.1 } }
+    let file = lastPart(of: path)
+    let names = byFileName[file] ?? byFileName[file.replacing("_", with: " ")] ?? []
+    let found = names.count == 1 ? names : names.filter { path.hasSuffix("/" + $0) }
+    return found.max { $0.count < $1.count }
+  }
+
   /// A path may start at the folder of images or at that of the labels. A file name alone is enough
   /// if only one image has it.
   private func name(of written: String, in labels: String) throws(DataProblem.Kind) -> String {
@@ -114,6 +141,8 @@ struct TaskLabels {
         file = beside
       } else if let names = byFileName[written], names.count == 1 {
         return names[0]
+      } else if let name = nameInLabelStudio(written) {
+        return name
       } else {
         throw error
       }

@@ -21,15 +21,19 @@ struct TaskPlan: Codable, Sendable {
   var teacherSpeed: Verdict.Speed?
   /// The longer side, in pixels, that nine in ten of the sampled images do not exceed.
   var imageSide: Int?
-  /// See `Verdict.lookalikeImages`.
-  var lookalikes: Int?
+  var appearance: Appearance?
+  /// Why the validation set may not be new to the student, as sentences of the verdict.
+  var leaks: [String]?
+  /// How many students of earlier runs were measured on the validation set.
+  var earlierStudents: Int?
 
   /// The facts with the plan of this run, and of the run that it follows.
   static let fact = "task"
   static let previousFact = "previous_task"
 
   private enum CodingKeys: String, CodingKey {
-    case split, lookalikes
+    case split, appearance, leaks
+    case earlierStudents = "earlier_students"
     case priorImages = "prior_images"
     case teacherSpeed = "teacher_speed"
     case imageSide = "image_side"
@@ -39,6 +43,22 @@ struct TaskPlan: Codable, Sendable {
 extension RunStore {
   /// Nil until the run is planned.
   func taskPlan() throws -> TaskPlan? { try largeValue(TaskPlan.fact) }
+
+  /// The number of iterations whose student has been evaluated.
+  func measuredStudents() throws -> Int {
+    try Set(evaluations().map(\.iteration)).subtracting([0]).count
+  }
+
+  /// The requests of previews with another teacher or prompt, whose answers the run cannot reuse.
+  ///
+  /// - Parameter request: of the present teacher and prompt, about any fixed image.
+  fileprivate func requestsWasted(before request: Digest) throws -> Int {
+    let before: [String: Int]? = try value("wasted_requests")
+    let spent = try ledger.totals()[.teacher]?.usage.requests ?? 0
+    let wasted = before.map { $0[request.hex] ?? spent } ?? 0
+    try setValue("wasted_requests", [request.hex: wasted])
+    return wasted
+  }
 
   /// The plan's split, with the candidates that have been selected up to this iteration.
   func split(of plan: TaskPlan, upTo last: Int = .max) throws -> TaskSplit {
@@ -117,9 +137,19 @@ extension Preparation {
     }
     let forPrior = try priorImages.count { try !isAnswered($0) }
     var (problems, sides) = ([DataProblem.Kind](), [Int]())
+    let wasted = try store.requestsWasted(
+      before: Digest(of: prompt.request(about: teacher, to: teacher)))
+    if wasted > 0 { log.info("earlier previews have used \(wasted) of the teacher's requests") }
+    var names = Set<String>()
+    for name in listing.images.map(\.text) where !names.insert(name).inserted {
+      let reason =
+        "image \(name) has the name of another, but for the encoding of accents: rename it"
+      skipped.add(file: settings.data.images, topic: "ambiguous name", reason: reason)
+    }
     var sampler = TaskSampler(
-      names: listing.images.map(\.text),
-      requestsMax: max(0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior),
+      names: Array(names),
+      requestsMax: max(
+        0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior - wasted),
       seed: settings.method.seed
     ) { names in
       try contents(of: names, in: imageFolder(of: task)).map { result in
@@ -134,7 +164,9 @@ extension Preparation {
       task, settings, images: listing.images, in: imageFolder(of: task)
     )
     .read(reportingIn: folder, log)
-    (sampler.previous, sampler.groupsByFolder) = (previous?.split, task.groupsByFolder)
+    (sampler.previous, sampler.grouping) = (previous?.split, task.grouping)
+    let trained = try imagesOfStudent()
+    sampler.trainedBefore = trained ?? []
     (sampler.validationSize, sampler.method) = (settings.data.validationSize, settings.method)
     progress.begin("reading images", unit: "images")
     defer { progress.end() }
@@ -152,24 +184,44 @@ extension Preparation {
         label; for example, \(name) is a copy of \(other)
         """)
     }
+    var leaks: [String] = []
     if sampler.lookalikes > 0 {
-      log.warning(
-        """
-        \(sampler.lookalikes) validation images look like many others, so only their exact copies \
-        are kept out of training. If they are frames of a few sources, use --group-by folder
-        """)
+      leaks.append(
+        "The result may be optimistic: \(sampler.lookalikes) validation images look like most "
+          + "others. If they are frames of a few sources, use --group-by folder; if they are "
+          + "independent, as forms are, --group-by none.")
     }
+    if trained == nil {
+      leaks.append(
+        "The result may be optimistic: the student comes from a run that is not beside it, and may "
+          + "have been trained on validation images.")
+    }
+    for warning in leaks + [listing.pagesWarning].compactMap(\.self) { log.warning("\(warning)") }
+    let isKept = !Set(previous?.split.validation.map(\.digest) ?? []).isDisjoint(
+      with: split.validation.map(\.digest))
     try check(split, of: task, after: previous?.split)
     let isSameTeacher = try known.contains(where: isAnswered)
     let teacherSpeed = isSameTeacher ? previous?.teacherSpeed : nil
     return TaskPlan(
       split: split, priorImages: priorImages, teacherSpeed: teacherSpeed,
       imageSide: sides.sorted().dropLast(sides.count / 10).last,
-      lookalikes: sampler.lookalikes > 0 && !task.groupsByFolder ? sampler.lookalikes : nil)
+      appearance: sampler.appearance, leaks: leaks,
+      earlierStudents: isKept ? previous?.earlierStudents : nil)
   }
 
-  /// Thumbnails are made from images of at least this many pixels on each side.
-  private static let decodedSide = 256
+  /// The training images of the run that the student comes from, if it is a task's student already;
+  /// nil if they are unknown.
+  private func imagesOfStudent() throws -> Set<Digest>? {
+    let paths = settings.classifier?.encoders.map(\.model) ?? [settings.models.student.path]
+    var images: Set<Digest> = []
+    for path in paths where FileManager.default.fileExists(atPath: path + "/" + TaskCard.fileName) {
+      guard let run = try? RunStore(reading: path + "/.."), let plan = try run.taskPlan() else {
+        return nil
+      }
+      images.formUnion(try run.split(of: plan).training.map(\.digest))
+    }
+    return images
+  }
 
   private typealias SampledImage = (content: TaskSampler.Content, side: Int)
 
@@ -181,7 +233,7 @@ extension Preparation {
       do throws(DataProblem.Kind) {
         let digest = try fileDigests.digest(ofImage: name, in: images)
         guard let bytes = try? fileDigests.content(of: digest),
-          let (image, size) = try? Image.decode(bytes, name: name, downTo: Self.decodedSide)
+          let (image, size) = try? Image.decode(bytes, name: name, downTo: Thumbnail.decodedSide)
         else {
           throw .imageUnreadable(name, "it changed while it was read")
         }
@@ -203,9 +255,9 @@ extension Preparation {
       throw PreparationError.model(
         path: settings.data.images,
         what: "no image can be used for validation"
-          + (task.groupsByFolder ? ": --group-by folder needs several subfolders" : ""))
+          + (task.grouping == .folder ? ": --group-by folder needs several subfolders" : ""))
     }
-    if task.groupsByFolder, task.definition.choices != nil, split.separatesLabels {
+    if task.grouping == .folder, task.definition.choices != nil, split.separatesLabels {
       throw PreparationError.model(
         path: settings.data.images,
         what: "no class of the validation set has a training image, because the folders are "
@@ -270,7 +322,7 @@ extension Preparation {
       log.warning("\(steps) steps are probably too few: raise finetune.num_train_epochs")
     }
     if validation < ConfidenceRecord.imagesNeeded(for: Verdict.fallbackAgreement) {
-      let remedy = previous == nil ? more : "they are the earlier run's; raise data.validation_size"
+      let remedy = previous == nil ? more : "they are the earlier run's; raise --validation-size"
       log.warning("\(validation) validation images give only a rough verdict: \(remedy)")
     }
   }
@@ -285,7 +337,10 @@ extension SkippedRecords {
         switch reason {
         case .copy(let other): ("duplicate image", "is a copy of \(other)")
         case .nearDuplicate(let other):
-          ("near duplicate", "looks like the validation image \(other)")
+          (
+            "near duplicate",
+            "is a near-duplicate or another frame of the validation image \(other)"
+          )
         case .validationFolder: ("in a validation folder", "is in a folder of the validation set")
         }
       add(file: folder, topic: topic, reason: "image \(name) \(details)")

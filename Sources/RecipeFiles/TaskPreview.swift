@@ -1,11 +1,11 @@
 import BlobStore
-import CoordinatorRuntime
+package import CoordinatorRuntime
 import Distillation
 package import Domain
 import Foundation
 package import Logging
 package import Settings
-package import Store
+import Store
 package import Tasks
 
 /// Plans a task's run without starting it, so that the teacher can be tried on a few of its images.
@@ -14,8 +14,7 @@ package final class TaskPreview: Sendable {
   package let split: TaskSplit
   /// The teacher's identity in requests.
   package let teacher: Digest
-  /// How many requests may repeat an invalid answer.
-  package let retriesMax: Int
+  package let budget: Budget
   private let store: RunStore
   private let fileDigests: FileDigestCache
 
@@ -31,10 +30,8 @@ package final class TaskPreview: Sendable {
     if let resultsFrom { try store.inherit(from: resultsFrom, io, log) }
     teacher = try preparation.read().input.teacher
     split = try io.plan(in: store).split
-    retriesMax = try Budget(settings, store: store).retriesLeft()
+    budget = Budget(settings, store: store)
   }
-
-  package var ledger: Ledger { store.ledger }
 
   package func close() { store.close() }
 

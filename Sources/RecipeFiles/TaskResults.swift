@@ -18,6 +18,8 @@ struct TaskResults: Sendable {
   private let set: Int
   /// The iteration whose student is saved.
   let saved: Int
+  /// How many students were measured on the validation set, in this run and before; nil for one.
+  let students: Int?
   /// The teacher's replies to the validation set, by item.
   let teacher: [Int: GenerationResult]
   /// Nil unless the student is a classifier.
@@ -29,6 +31,8 @@ struct TaskResults: Sendable {
     (settings, task, self.store, self.set, self.saved) = (io.settings, io.task, store, set, saved)
     plan = try io.plan(in: store)
     recipe = io.recipe(plan)
+    let measured = try (plan.earlierStudents ?? 0) + store.measuredStudents()
+    students = measured > 1 ? measured : nil
     teacher = try store.results(of: .teacher, set: set, iteration: 0)
     probed = try store.value(ProbingOutcome.fact(iteration: saved))
   }
@@ -71,10 +75,11 @@ extension TaskResults {
       try teacherAnswers(upTo: saved).map(\.answer)
       + split.training.compactMap(\.label?.text)
     let answers = try evaluatedImages()
-    var verdict = Verdict(definition, answers, training: training, hasBaseline: !isFrozen)
+    var verdict = Verdict(
+      definition, answers, training: training, hasBaseline: !isFrozen, students: students,
+      leaks: plan.leaks ?? [])
     verdict.classifier = classifierReport(examples: training.count)
     verdict.unusedImages = split.unused
-    verdict.lookalikeImages = plan.lookalikes
     if case .pixels(let side) = task.resolution, side < plan.imageSide ?? .max {
       verdict.fullResolution = task.fullResolution
     }
@@ -82,7 +87,8 @@ extension TaskResults {
     let unanswered =
       split.training.count - training.count + answers.count { $0.teacher == nil }
     if unanswered > 0 {
-      verdict.notes.append("The teacher gave no valid answer about \(unanswered) images.")
+      verdict.notes.append(
+        "The teacher refused or gave no valid answer about \(unanswered) images.")
     }
     let costs = report.costs ?? []
     let evaluations = [0, saved].map { iteration in

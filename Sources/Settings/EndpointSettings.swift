@@ -15,6 +15,8 @@ public struct EndpointSettings: Hashable, Sendable {
   public var price: TokenPrice?
   /// The maximum number of concurrent requests.
   public var requestsMax = 512
+  /// Larger images are reduced to this longer side, in pixels; nil sends them as they are.
+  public var imageSide: Int? = 1_024
 
   public init(url: String, model: String, key: KeySource? = nil) {
     (self.url, self.model, self.key) = (url, model, key)

@@ -16,7 +16,9 @@ struct NamedModels {
   var endpoints: [ModelRole: EndpointSettings] = [:]
 }
 
-func readModels(_ section: Section, _ places: PathResolver, isTask: Bool) -> NamedModels? {
+func readModels(_ section: Section, _ places: PathResolver, isTask: Bool, task: TaskSettings?)
+  -> NamedModels?
+{
   var endpoints: [ModelRole: EndpointSettings] = [:]
   var classifier: ClassifierSettings?
   func model(_ role: ModelRole, required: Bool = false) -> ModelSettings? {
@@ -27,7 +29,7 @@ func readModels(_ section: Section, _ places: PathResolver, isTask: Bool) -> Nam
         return readPrecision(model, of: .student(path: ""), role)
       }
       if model.entry("endpoint") == nil { return readModel(model, places, role) }
-      endpoints[role] = readEndpoint(model, places)
+      endpoints[role] = readEndpoint(model, places, task)
       return .endpoint
     }
   }
@@ -106,7 +108,9 @@ private func readPrecision(_ section: Section, of model: ModelSettings, _ role: 
   return model
 }
 
-private func readEndpoint(_ section: Section, _ places: PathResolver) -> EndpointSettings? {
+private func readEndpoint(_ section: Section, _ places: PathResolver, _ task: TaskSettings?)
+  -> EndpointSettings?
+{
   let url = section.required("endpoint", .serverURL)
   let name = section.required("model", .text)
   guard let url, let name else { return nil }
@@ -120,6 +124,8 @@ private func readEndpoint(_ section: Section, _ places: PathResolver) -> Endpoin
   }
   if let options = section.jsonObject("extra_body") { endpoint.options = options }
   section.take("max_concurrency", .integer(1...4096), into: &endpoint.requestsMax)
+  let resolution = section.value("resolution", .resolution) ?? task?.teacherResolution ?? .auto
+  endpoint.imageSide = resolution.teacherSide(for: task?.definition)
   if section.entry("price") != nil {
     endpoint.price = section.section("price") { price in
       let input = price.required("input", .number(0...1e9))

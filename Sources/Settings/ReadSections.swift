@@ -15,7 +15,9 @@ func readCluster(_ root: Section, _ places: PathResolver) -> ClusterSettings? {
   settings.coordinator = root.section("coordinator", readCoordinator)
   let isTask = root.entry("task") != nil
   settings.task = isTask ? root.section("task") { readTask($0, places) } : nil
-  let models = root.section("models", required: true) { readModels($0, places, isTask: isTask) }
+  let models = root.section("models", required: true) {
+    readModels($0, places, isTask: isTask, task: settings.task)
+  }
   var reading = ReadingSettings()
   let data = root.section("data", required: true) { section in
     section.take("max_invalid_fraction", .number(0...1), into: &reading.badRecords)

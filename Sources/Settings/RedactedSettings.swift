@@ -93,6 +93,7 @@ extension ClusterSettings {
     return mapping([
       ("endpoint", quoted(url)), ("model", quoted(endpoint.model)), ("api_key", key),
       ("extra_body", options == "{}" ? nil : options), ("max_concurrency", endpoint.requestsMax),
+      ("resolution", endpoint.imageSide?.description ?? "original"),
       ("price", endpoint.price.map { "{ input: \($0.input), output: \($0.output) }" }),
     ])
   }
@@ -104,7 +105,7 @@ extension ClusterSettings {
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
       ("max_teacher_requests", task.maxTeacherRequests),
-      ("group_by", task.groupsByFolder ? "folder" : "none"), ("calibration", task.calibrates),
+      ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),
       ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),
     ])
   }
@@ -130,9 +131,14 @@ extension ClusterSettings {
 
 /// A JSON object without the members that are or contain strings.
 private func withoutTexts(_ object: String) -> String {
+  let commonValues = [
+    "none", "minimal", "low", "medium", "high", "auto", "default", "flex", "priority", "enabled",
+    "disabled",
+  ]
   func kept(_ value: Any) -> Any? {
     switch value {
-    case is String: return nil
+    // Values such as `minimal` or `flex` are no keys.
+    case let text as String: return commonValues.contains(text) ? text : nil
     case let list as [Any]:
       let items = list.compactMap(kept)
       return items.count == list.count ? items : nil

@@ -24,6 +24,16 @@ public struct TaskSettings: Hashable, Sendable {
       }
     }
 
+    /// As the limit on a teacher's images; nil for none. `auto` is 512 pixels for answers that are
+    /// classes, and otherwise 1,024, which reading needs.
+    public func teacherSide(for task: ImageTask?) -> Int? {
+      switch self {
+      case .auto: task?.heads == nil ? 1_024 : 512
+      case .original: nil
+      case .pixels(let pixels): pixels
+      }
+    }
+
     public var description: String {
       switch self {
       case .auto: "auto"
@@ -44,13 +54,11 @@ public struct TaskSettings: Hashable, Sendable {
   public var labels: [String] = []
   /// 0 uses only the answers of an earlier run.
   public var maxTeacherRequests = defaultMaxTeacherRequests
-  /// Whether the images of one folder stay on the same side of the split.
-  public var groupsByFolder = false
+  public var grouping = Grouping.auto
   /// Whether the teacher's choices may be corrected for its bias.
   public var calibrates = true
   public var resolution = Resolution.auto
-  /// The side to which a local teacher with dynamic resolution limits its images. `auto` is 512 for
-  /// answers that are classes, and otherwise 1,024, which reading needs.
+  /// The side to which the teacher's images are limited: see `Resolution.teacherSide`.
   public var teacherResolution = Resolution.auto
   /// Set when the models are resolved, if that limit has changed the teacher.
   public var limitedSide: Int?
@@ -128,13 +136,17 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   section.take(
     "max_teacher_requests", .integer(isNone ? 0...0 : TaskSettings.maxTeacherRequestsRange),
     into: &task.maxTeacherRequests)
-  let groups = ValueParser(allowed: "folder or none") { ["folder": true, "none": false][$0] }
-  section.take("group_by", groups, into: &task.groupsByFolder)
+  section.take(
+    "group_by", ValueParser(allowed: "auto, folder or none") { Grouping(rawValue: $0) },
+    into: &task.grouping)
   section.take("calibration", .flag, into: &task.calibrates)
-  let pixels = ValueParser(allowed: "auto, original, or a number of pixels") {
+  section.take("resolution", .resolution, into: &task.resolution)
+  section.take("teacher_resolution", .resolution, into: &task.teacherResolution)
+  return prompt == nil ? nil : task
+}
+
+extension ValueParser<TaskSettings.Resolution> {
+  static let resolution = ValueParser(allowed: "auto, original, or a number of pixels") {
     TaskSettings.Resolution($0)
   }
-  section.take("resolution", pixels, into: &task.resolution)
-  section.take("teacher_resolution", pixels, into: &task.teacherResolution)
-  return prompt == nil ? nil : task
 }

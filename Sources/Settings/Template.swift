@@ -76,7 +76,7 @@ extension ClusterSettings {
     #   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
     #   labels: labels.csv                  # human labels for some of the images
     #   max_teacher_requests: \(TaskSettings.defaultMaxTeacherRequests)
-    #   group_by: none                      # folder keeps each folder on one side of the split
+    #   group_by: auto                      # what stays on one side of the split; folder, none
     #   calibration: true                   # correct the teacher's bias toward some choices
     #   resolution: auto                    # of the student: original, or a number of pixels
     #   teacher_resolution: auto            # of a local teacher: the same

@@ -1,5 +1,6 @@
 import Distillation
 import Settings
+import Tasks
 import TestSupport
 import Testing
 
@@ -49,7 +50,7 @@ struct RunOptionsTests {
         "http://h/v1", servedModel: "m", apiKey: .environment("PATH"),
         price: TokenPrice(input: 1, output: 2))
       ($0.prompt, $0.choices, $0.labels) = ("a: \"b\"\n# ü", ["no", "1"], ["/l.csv"])
-      ($0.groupsByFolder, $0.calibrates, $0.maxTeacherRequests) = (true, false, 50)
+      ($0.grouping, $0.calibrates, $0.maxTeacherRequests) = (.folder, false, 50)
       ($0.iterations, $0.selection, $0.maxNewTokens) = (3, .margin, 9)
       ($0.captions, $0.resolution, $0.learningRate) = ("/c.json", .pixels(8), 1e-3)
     }

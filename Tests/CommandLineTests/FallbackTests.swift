@@ -38,7 +38,7 @@ struct FallbackTests {
     return (try trial.lines(out), log)
   }
 
-  @Test("sends the teacher exactly the images below the threshold, and keeps its answers")
+  @Test("sends the teacher the images below the threshold and a sample, and keeps its answers")
   func unsure() async throws {
     try writeCard(disagreed: 0)
     let own = try await predict("own.jsonl").lines.map {
@@ -51,9 +51,12 @@ struct FallbackTests {
     defer { server.close() }
     let (lines, _) = try await predict(
       "both.jsonl", "--fallback", server.url, "--teacher-model", "m")
+    let record = ConfidenceRecord(agreed: Array(repeating: 1, count: 49), disagreed: [threshold])
+    let audit = try #require(FallbackAudit(record, agreement: 0.95))
+    let reasons = own.enumerated().map { audit.reason(forAskingAt: $0, confidence: $1) }
     #expect(
-      lines.map { $0["source"] as? String } == own.map { $0 < threshold ? "teacher" : "student" })
-    #expect(server.questions.count == own.count { $0 < threshold })
+      lines.map { $0["source"] as? String } == reasons.map { $0 == nil ? "student" : "teacher" })
+    #expect(server.questions.count == reasons.count { $0 != nil } && reasons.contains(nil))
     let kept = try trial.lines("both.teacher.jsonl")
     #expect(
       kept.count == server.questions.count && kept.allSatisfy { $0["answer"] as? String == "blue" })
@@ -147,8 +150,10 @@ struct FallbackTests {
     #expect(try await !predict("b.jsonl", "--precision", "f32").log.contains("validated in"))
   }
 
-  @Test("is served without a prompt, and keeps the images that the teacher has answered")
-  func served() async throws {
+  @Test(
+    "is served without a prompt within its limit, and keeps its clients' images only if asked",
+    arguments: [true, false])
+  func served(keepsImages: Bool) async throws {
     try writeCard(disagreed: 1)
     let teacher = try ScriptedServer { _, _ in .json(completion("blue")) }
     defer { teacher.close() }
@@ -156,7 +161,7 @@ struct FallbackTests {
       [
         "serve", student, "--port", "0", "--fallback", teacher.url, "--teacher-model", "m",
         "--teacher-answers", trial.folder.path("kept.jsonl"),
-      ],
+      ] + (keepsImages ? ["--keep-images"] : ["--max-teacher-requests", "1"]),
       in: trial.folder.path)
     let port = try #require(
       await server.firstLine(containing: "serving")?.firstMatch(of: /:(\d+)\/v1/)?.1)
@@ -173,23 +178,102 @@ struct FallbackTests {
     let answered = try await ask()
     #expect(
       answered.contains(#""content":"blue""#) && answered.contains(#""task":{"source":"teacher"}"#))
-    let image = try #require(trial.lines("kept.jsonl").first?["image"] as? String)
-    #expect(try Data(contentsOf: URL(filePath: trial.folder.path(image))) == png)
+    let image = try #require(trial.lines("kept.jsonl").first)["image"] as? String
+    #expect(
+      try image.map { try Data(contentsOf: URL(filePath: trial.folder.path($0))) }
+        == (keepsImages ? png : nil))
+    #expect(FileManager.default.fileExists(atPath: trial.folder.path("kept-images")) == keepsImages)
     let system = #"{"role": "system", "content": "Be brief."},"#
     #expect(try await ask(after: system).contains("send no system prompt"))
     teacher.close()
     #expect(try await ask().contains(#""task":{"source":"teacher"}"#), "it is in the ledger")
     let other = try await ask(about: Data(priorImage(2).png()))
-    #expect(other.contains(#""fallback":"unavailable","source":"student""#))
+    let mark = keepsImages ? "unavailable" : "over-budget"
+    #expect(other.contains(#""fallback":"\#(mark)","source":"student""#))
+    #expect(try trial.lines("kept.jsonl").count == 1)
+  }
+
+  @Test("stops at its budget, and resumes with a higher one")
+  func budget() async throws {
+    try writeCard(disagreed: 1)
+    let server = try ScriptedServer { _, _ in .json(completion("blue")) }
+    defer { server.close() }
+    let command = [
+      "predict", student, trial.images, "--out", trial.folder.path("a.jsonl"), "--fallback",
+      server.url,
+      "--teacher-model", "m", "--teacher-price", "1e6,0", "--budget",
+    ]
+    let (_, log) = try await trial.comd(more: command + ["76"], status: 1)
+    #expect(log.contains("raise --budget") && server.requests.count == 10)
+    try await trial.comd(more: command + ["280"])
+    #expect(try trial.lines("a.jsonl").count == 40 && server.requests.count == 40)
+  }
+
+  @Test("stops within 20 requests if the teacher fails at all of them", arguments: [400, 401])
+  func failing(status: Int) async throws {
+    try writeCard(disagreed: 1)
+    let server = try ScriptedServer { _, _ in .json(#"{"error": "the cause"}"#, status: status) }
+    defer { server.close() }
+    let (_, log) = try await trial.comd(
+      "predict", student, trial.images, "--out", trial.folder.path("a.jsonl"), "--fallback",
+      server.url,
+      "--teacher-model", "m", status: 1)
+    #expect(log.contains("the cause") && server.requests.count < 20)
+  }
+
+  @Test(
+    "answers an image again that has taken another's name, and does not train on the old answer")
+  func replaced() async throws {
+    try writeCard(disagreed: 1, choices: ["sand", "water"])
+    let server = try ScriptedServer { number, _ in .json(completion(number > 40 ? "sand" : "water"))
+    }
+    defer { server.close() }
+    let options = ["--fallback", server.url, "--teacher-model", "m"]
+    let command =
+      ["predict", student, trial.images, "--out", trial.folder.path("a.jsonl")] + options
+    try await trial.comd(more: command)
+    let name = try #require(trial.lines("a.jsonl")[0]["image"] as? String)
+    let new = try trial.folder.write("new.png", priorImage(3).png())
+    try FileManager.default.setAttributes(
+      [.modificationDate: Date(timeIntervalSince1970: 0)], ofItemAtPath: new)
+    try #require(rename(new, trial.images + "/" + name) == 0)
+    #expect(
+      try await trial.comd(more: command).log.contains("1 images, such as \(name), have changed"))
+    let lines = try trial.lines("a.jsonl")
+    #expect(
+      lines.count == 40 && lines.last?["image"] as? String == name
+        && lines.last?["answer"] as? String == "sand")
+    let (_, log) = try await trial.comd(
+      "run", "--config", trial.config(task: "labels: a.teacher.jsonl,"), "--preview", "--dir",
+      trial.folder.path("run"))
+    #expect(log.contains("1 answers are ignored"))
+  }
+
+  @Test(
+    "refuses a task file that would take long to read", arguments: ["prompt", "choices", "agreed"])
+  func hugeCard(member: String) throws {
+    let long = String(repeating: "a ", count: 200_000)
+    let card: [String: Any] = [
+      "prompt": member == "prompt" ? long : "?",
+      "choices": [member == "choices" ? long : "a", "b"],
+      "max_new_tokens": 8, "precision": "f32", "teacher_calibration": false,
+      "validation": [
+        "agreed": Array(repeating: 1, count: member == "agreed" ? 200_000 : 50), "disagreed": [],
+      ],
+    ]
+    try trial.folder.write(
+      "student/" + TaskCard.fileName, JSONSerialization.data(withJSONObject: card))
+    let error = #expect(throws: TaskCard.Invalid.self) { try TaskCard.read(inModel: student) }
+    #expect(error?.description.contains(/more than|out of range/) == true)
   }
 
   @Test("warns once when it is much less confident than on its validation set")
   func drift() {
     let record = ConfidenceRecord(
       agreed: Array(repeating: 0.95, count: 95), disagreed: Array(repeating: 0.5, count: 5))
-    var drift = ConfidenceDrift(expecting: record)
+    var drift = Drift(expecting: record, nil)
     func warnings(at confidence: Double) -> Int {
-      (0..<400).count { _ in drift.add(confidence) != nil }
+      (0..<400).count { _ in !drift.add(confidence, nil).isEmpty }
     }
     #expect(warnings(at: 0.85) == 0)
     #expect(warnings(at: 0.7) == 1)

@@ -93,10 +93,10 @@ final class FirstInstructionsTests: Sendable {
       number == 4 ? .json(completion("Why?\\nBecause.")) : reply(body)
     }
     defer { server.close() }
-    try configure(server, extra: "budget: 5")
+    try configure(server, extra: "budget: 7")
     let stopped = try await run()
-    #expect(stopped.status == 1 && stopped.log.contains("raise `budget`"), "\(stopped.log)")
-    #expect((5...7).contains(server.firstRequests.count))
+    #expect(stopped.status == 1 && stopped.log.contains("raise --budget"), "\(stopped.log)")
+    #expect(server.firstRequests.count == 5 && server.requests.count == 7, "with two probes")
 
     let images = trial.folder + "/images/"
     try FileManager.default.removeItem(atPath: images + "run-00001.png")
@@ -110,8 +110,8 @@ final class FirstInstructionsTests: Sendable {
     let report = try RunReport(runFolder: trial.run)
     #expect(
       firstInstructionsText(report)
-        == "13 of 14 accepted, about 7 images; rejected: 1 more than one line; 14 requests, "
-        + "cost 14.00")
+        == "13 of 14 accepted, about 7 images; rejected: 1 more than one line; 18 requests, "
+        + "cost 18.00")
     #expect(
       report.skipped?.first { $0.phase == "image-folder" }?.reasons
         == ["duplicate image": 1, "no image data: download the image again, or remove it": 1])

@@ -43,18 +43,18 @@ struct PredictTests {
     try add("notes.txt", "text".utf8)
     var found: [[String: Double]] = []
     for flag in ["--calibration", "--no-calibration"] {
-      #expect(await predict("--choices", "red, blue,green", flag) == .done)
+      #expect(await predict("--choices", "cat, dog,bird", flag) == .done)
       #expect(try lines().map { $0["image"] as? String } == ["a.png", "b.png", "inner/c.png"])
       for line in try lines() {
         let all = try #require(line["probabilities"] as? [String: Double])
-        #expect(Set(all.keys) == ["red", "blue", "green"])
+        #expect(Set(all.keys) == ["cat", "dog", "bird"])
         #expect(all[line["answer"] as? String ?? ""] == all.values.max())
         #expect(line["confidence"] as? Double == all.values.max())
         found.append(all)
       }
       try FileManager.default.removeItem(atPath: out)
     }
-    #expect(found[0] != found[1] && found[0] != found[3])
+    #expect(found[0] != found[1] && found.prefix(3) != found.suffix(3))
   }
 
   @Test("writes a document of the schema as an object, and marks answers that reach the limit")
@@ -81,6 +81,22 @@ struct PredictTests {
     try add("0.png", priorImage(7).png())
     #expect(await predict("--choices", "red,blue") == .done)
     #expect(try lines().dropFirst(3).map { $0["image"] as? String } == ["0.png"])
+  }
+
+  @Test("answers a folder whose first images an endpoint rejects")
+  func rejected() async throws {
+    let blocked = Set((0..<12).map { Data(priorImage(8 * $0 + 6).png()).base64EncodedString() })
+    for number in 0..<12 { try add("0-\(number).png", priorImage(8 * number + 6).png()) }
+    for number in 12..<120 { try add("z-\(number).png", priorImage(8 * number + 6).png()) }
+    let server = try ScriptedServer { _, body in
+      blocked.contains(where: body.contains) ? .json("{}", status: 400) : .json(completion("red"))
+    }
+    defer { server.close() }
+    let status = await execute([
+      "predict", server.url, folder.path("photos"), "--out", out, "--teacher-model", "m",
+      "--prompt", "What?", "--choices", "red,blue",
+    ])
+    #expect(try status == .done && lines().count == 111)
   }
 
   @Test("leaves a file alone that has other answers, or other content")

@@ -144,10 +144,10 @@ struct TaskRunTests {
     #expect(try trial.text("first/preview.html").components(separatedBy: "<img").count == 20 + 1)
     #expect(!FileManager.default.fileExists(atPath: trial.folder.path("first/student")))
     try await trial.comd(more: first)
-    func firstTries() -> [String] { server.questions.filter { $0.contains(#""seed":0"#) } }
+    func firstTries() -> [String] { server.questions.filter { $0.contains(#""temperature":0,"#) } }
     #expect(firstTries().count == 72 && Set(firstTries()).count == 72)
-    #expect(try trial.report("first").tokens?.first?.requests == server.questions.count)
-    #expect(server.questions.count <= 80)
+    #expect(try trial.report("first").tokens?.first?.requests == server.requests.count)
+    #expect(server.requests.count <= 80)
     #expect(
       try trial.report("first").verdict?.notes.contains { $0.contains("no valid answer") } == true)
 
@@ -208,7 +208,7 @@ struct TaskRunTests {
     #expect(unsure.log.contains("6 validation images; it needs 45"))
 
     let page = try trial.text("first/report.html")
-    #expect(page.contains("set <code>data.validation_size</code> to"))
+    #expect(page.contains("--validation-size 50"))
 
     let changed = try await trial.comd(
       "run", "--dir", first, "--max-new-tokens", "99", more: options, status: 2)
@@ -289,6 +289,61 @@ struct TaskRunTests {
       "run", "--config", trial.config(task: "labels: new.jsonl,"), "--workers", "1", "--dir",
       trial.folder.path("run"))
     #expect(try trial.text("run/review.csv").contains("new/" + name))
+  }
+
+  @Test("counts the previews of other prompts toward its limit, and takes a higher budget")
+  func previews() async throws {
+    let trial = try await TaskTrial(images: 120)
+    let server = try ScriptedServer { number, _ in
+      .json(completion(number % 2 == 0 ? "sand" : "water"))
+    }
+    defer { server.close() }
+    let command = [
+      "run", "--teacher", server.url, "--teacher-model", "m", "--student",
+      TaskTrial.models + "/student", "--images", trial.images,
+      "--choices", "sand,water", "--no-calibration", "--max-teacher-requests", "80",
+      "--teacher-price", "1e6,0",
+      "--teacher-extra-body", #"{"service_tier": "flex"}"#, "--workers", "1", "--dir",
+      trial.folder.path("run"), "--prompt",
+    ]
+    try await trial.comd(more: command + ["what is it ?", "--preview"])
+    let stopped = try await trial.comd(
+      more: command + ["what covers the ground ?", "--budget", "350"], status: 1)
+    #expect(stopped.log.contains("raise --budget") && server.requests.count == 50)
+    let finished = try await trial.comd(
+      more: command + ["what covers the ground ?", "--budget", "900"])
+    #expect(
+      !finished.log.contains("has got its") && Set(server.questions).count == server.questions.count
+    )
+    #expect(
+      (70...80).contains(server.requests.count)
+        && server.requests.allSatisfy { $0.contains("flex") })
+    #expect(try trial.text("run/cluster.yaml").contains("flex"))
+  }
+
+  @Test(
+    "takes labels from Label Studio, and leaves files that neither a spreadsheet nor a browser runs"
+  )
+  func labelStudio() async throws {
+    let trial = try await TaskTrial(images: 24)
+    let server = try ScriptedServer { _, _ in .json(completion(#"red;=1+1\n@a"#)) }
+    defer { server.close() }
+    let names = try FileManager.default.contentsOfDirectory(atPath: trial.images)
+    let paths = [
+      "/data/upload/3/5eee1667-\(names[0])", "/data/local-files/?d=photos%2F\(names[1])",
+      "s3://b/\(names[2])",
+    ]
+    let labels = try trial.folder.write(
+      "export.csv", "image,choice\n" + paths.map { $0 + ",sand\n" }.joined())
+    try await trial.comd(
+      "run", "--teacher", server.url, "--teacher-model", "m`\n<script>", "--student",
+      TaskTrial.models + "/student",
+      "--images", trial.images, "--prompt", "what ?", "--max-new-tokens", "8", "--labels", labels,
+      "--workers", "1", "--dir", trial.folder.path("run"))
+    let (table, card) = try (trial.text("run/review.csv"), trial.text("run/student/README.md"))
+    #expect(table.ranges(of: ",\"sand\"\n").count == 3 && table.contains("red; =1+1\n @a"))
+    let outcome = try #require(trial.report("run").verdict?.outcome.rawValue)
+    #expect(!card.contains("<script>") && card.contains("**\(outcome)**"))
   }
 
   @Test("with too few images is refused before anything is created")

@@ -102,7 +102,7 @@ struct ReadingTests {
     #expect(settings.samples == .multiTurn)
     #expect(settings.images == .same)
     #expect(settings.turns == .split && settings.answers == .references)
-    #expect(settings.filters.thresholds.keys.sorted() == ["confidence", "truncated"])
+    #expect(settings.filters.thresholds.keys.sorted() == ["confidence", "refusal", "truncated"])
     #expect(settings.filters.thresholds["confidence"] == 0.25)
     #expect(settings.filters.command == "./keep.py")
     #expect(settings.finetune.seed == .max)

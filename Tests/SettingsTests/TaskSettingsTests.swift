@@ -18,7 +18,7 @@ struct TaskSettingsTests {
   func defaults() throws {
     let settings = try ClusterSettings.parse(text, file: "/first/cluster.yaml")
     #expect(settings.task?.definition.choices?.names == ["yes", "no"])
-    #expect(settings.task?.labels == ["/first/labels.csv"] && settings.task?.groupsByFolder == true)
+    #expect(settings.task?.labels == ["/first/labels.csv"] && settings.task?.grouping == .folder)
     #expect(settings.classifier == ClassifierSettings())
     let free = try ClusterSettings.parse(freeText, file: "/first/cluster.yaml")
     #expect(free.models.student.hubName?.repository == TaskSettings.defaultStudent)

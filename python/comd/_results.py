@@ -25,7 +25,7 @@ class Prediction:
     source: Literal["student", "teacher"]
     confidence: float | None = None
     probabilities: dict[str, float] | None = None
-    fallback: Literal["unavailable", "failed"] | None = None
+    fallback: Literal["unavailable", "failed", "over-budget"] | None = None
     truncated: bool = False
     row: int | None = None
 

@@ -1,8 +1,11 @@
 import Endpoints
+import Executors
 import Foundation
 import HTTPClient
 import Locations
 public import Settings
+import Store
+import Tasks
 
 /// A teacher, as a user names it: a local model, or one at an OpenAI-compatible endpoint.
 public struct Teacher: Hashable, Sendable {
@@ -14,6 +17,13 @@ public struct Teacher: Hashable, Sendable {
   /// Where the API key is read from. The key itself is never stored.
   public var apiKey: KeySource?
   public var price: TokenPrice?
+  /// The most that its requests may cost, in the currency of `price`, over all reruns.
+  public var budget: Double?
+  /// Further fields of each request, as a JSON object; null removes a field.
+  public var extraBody: String?
+  /// The longer side to which its images are reduced. Nil is `auto` in a run and for an endpoint;
+  /// a fallback sees images as it did in the student's run.
+  public var resolution: TaskSettings.Resolution?
 
   public init(
     _ model: String, servedModel: String? = nil, apiKey: KeySource? = nil, price: TokenPrice? = nil
@@ -29,14 +39,30 @@ public struct Teacher: Hashable, Sendable {
   /// - Parameter mayBeAway: wait only briefly, and throw `EndpointAway` if the endpoint does not
   ///   answer or is not ready.
   /// - Throws: `KeyError` or `ComdError.invalidInput`.
-  func endpoint(mayBeAway: Bool = false) throws -> EndpointSettings? {
+  func endpoint(for task: ImageTask?, mayBeAway: Bool = false) throws -> EndpointSettings? {
     guard isEndpoint else {
-      if servedModel == nil, apiKey == nil, price == nil { return nil }
+      if servedModel == nil, apiKey == nil, price == nil, budget == nil, extraBody == nil {
+        return nil
+      }
       throw ComdError.invalidInput(
-        "--teacher-model, --teacher-api-key and --teacher-price need a URL as the teacher")
+        "--teacher-model, --teacher-api-key, --teacher-price, --teacher-extra-body and --budget "
+          + "need a URL as the teacher")
     }
     var settings = EndpointSettings(url: model, model: servedModel ?? "", key: apiKey)
-    settings.price = price
+    (settings.price, settings.imageSide) = (price, (resolution ?? .auto).teacherSide(for: task))
+    if let budget, price == nil || !(budget > 0 && budget <= 1e12) {
+      throw ComdError.invalidInput("--budget takes an amount above 0, and needs --teacher-price")
+    }
+    if let extraBody {
+      guard
+        let object = try? JSONSerialization.jsonObject(with: Data(extraBody.utf8)) as? [String: Any]
+      else {
+        throw ComdError.invalidInput(#"--teacher-extra-body takes a JSON object: '{"seed": null}'"#)
+      }
+      let text = try JSONSerialization.data(
+        withJSONObject: object, options: [.sortedKeys, .withoutEscapingSlashes])
+      settings.options = String(decoding: text, as: UTF8.self)
+    }
     if case .file(let path) = KeySource(written: model) {
       settings.url = "file:" + absolutePath(path)
     }
@@ -58,7 +84,9 @@ private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> 
     var data: [Model]
   }
   let address = appending(route: "/models", to: url)
-  let reply = Result { try httpGet(address, key: key, within: .seconds(mayBeAway ? 10 : 60)) }
+  let reply = Result {
+    try httpGet(address, key: key, within: .seconds(mayBeAway ? 10 : 60), staysOnServer: true)
+  }
   let (status, data) = (try? reply.get()).map { ($0.status, $0.data) } ?? (0, Data())
   let names = (try? JSONDecoder().decode(Listing.self, from: data))?.data.map(\.id) ?? []
   if names.count == 1, names[0].utf8.count <= 1_024 { return names[0] }
@@ -68,6 +96,7 @@ private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> 
     switch (reply, status) {
     case (.failure(let error), _): "does not answer (\(error)); check its URL"
     case (_, 401), (_, 403): "refuses to list its models (HTTP \(status)); check --teacher-api-key"
+    case (_, 300..<400): "redirects to another server; pass the URL of that one"
     case _ where isAway: "is not ready (HTTP \(status)); try again when it has loaded its model"
     case _ where names.isEmpty:
       "lists no model; check that its URL ends in /v1, or name one with --teacher-model"
@@ -77,18 +106,24 @@ private func onlyModel(at url: String, key: String?, mayBeAway: Bool) throws -> 
   throw ComdError.invalidInput("the teacher's endpoint \(problem)")
 }
 
-extension ChatClient {
-  /// Checks the URL, the key and the model name, then reports outages until it is cancelled.
-  func watch(_ reporter: Reporter) async throws -> Never {
-    switch await check(within: .seconds(60)) {
+extension LedgerBackend {
+  /// Checks the URL, the key and the model name of the client behind this ledger. Then it does the
+  /// work, and reports outages meanwhile.
+  nonisolated func watching<Value: Sendable>(
+    _ client: ChatClient, _ reporter: Reporter, _ work: @escaping @Sendable () async throws -> Value
+  ) async throws -> Value {
+    switch try await counting({ await client.check(within: .seconds(60)) }) {
     case .denied(let reason), .away(let reason): throw ComdError.failed(reason)
-    case .answer, .refused, .unusable, .busy, .trouble: break
+    case .answer, .refused, .unusable, .incomplete, .busy, .trouble: break
     }
-    var reported: String?
-    while true {
-      try await Task.sleep(for: .seconds(1))
-      if trouble != reported { reporter.warning(trouble ?? "the endpoint is responding again") }
-      reported = trouble
+    return try await race(work) {
+      var reported: String?
+      while true {
+        try await Task.sleep(for: .seconds(1))
+        let trouble = await client.trouble
+        if trouble != reported { reporter.warning(trouble ?? "the endpoint is responding again") }
+        reported = trouble
+      }
     }
   }
 }

@@ -16,11 +16,20 @@ import Transformer
 public struct Fallback: Hashable, Sendable {
   public var teacher: Teacher
   /// The agreement with the teacher that student and fallback have to reach together, from 0.01 to
-  /// 0.9999. It holds at 90 % confidence, on images like those of the validation set.
+  /// 0.9999. It holds at 90 % confidence, on images like those of the validation set. A random
+  /// sample of the others goes to the teacher, too, and shows when it no longer does.
   public var agreement: Double
   /// The JSON Lines file to which the teacher's answers are appended, as labels for the next
   /// student. Their ledger is beside it, with the extension `.ledger`.
   public var answersFile: String
+  /// Whether images that are not files, such as those of a server's clients, are saved beside
+  /// `answersFile` when the teacher has answered them.
+  public var keepsImages = false
+  /// The most requests that an endpoint gets, together with those that the ledger has.
+  public var maxRequests: Int?
+  /// Whether a spent budget, or a teacher that fails at every request, is an error. Otherwise the
+  /// student's answers are marked.
+  public var stopsOnFailure = false
 
   public init(
     _ teacher: Teacher, agreement: Double = Verdict.fallbackAgreement,
@@ -45,15 +54,17 @@ actor FallbackTeacher {
     var client: ChatClient?
   }
 
-  /// Images whose confidence, before Platt scaling, is below this go to the teacher.
-  nonisolated let threshold: Double
+  private var audit: FallbackAudit
+  private let options: Fallback
   private let connect: () throws -> Connection
   private var connection: Connection?
-  private let price: TokenPrice?
   private let kept: TeacherAnswers
   private let reporter: Reporter
   /// Until then, requests do not wait for a teacher that was away.
-  private var away: (until: ContinuousClock.Instant, reason: EndpointAway)?
+  private var away: (until: ContinuousClock.Instant, pause: Duration)?
+  private var isOverBudget = false
+  /// The images of the audit's sample that the teacher has not answered.
+  private var unchecked = 0
 
   /// - Parameter compute: the student's, so that a local teacher takes turns with it.
   /// - Throws: for a problem that waiting does not solve.
@@ -65,36 +76,48 @@ actor FallbackTeacher {
     guard (0.01...0.9999).contains(agreement) else {
       throw ComdError.invalidInput("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95")
     }
-    guard let threshold = record.threshold(for: agreement) else {
+    guard let audit = FallbackAudit(record, agreement: agreement) else {
+      let needed = ConfidenceRecord.imagesNeeded(for: agreement, students: record.students)
       throw ComdError.invalidInput(
-        "an agreement of \(percent(agreement)) cannot be shown on the student's \(record.count) "
-          + "validation images; it needs \(ConfidenceRecord.imagesNeeded(for: agreement)). Lower "
-          + "--agreement, or train with a larger `data.validation_size`")
+        "an agreement of \(percent(agreement)) cannot be shown on the student's "
+          + "\(record.effective.map { "\(Int($0)) independent" } ?? "\(record.count)") validation "
+          + "images; it needs \(needed). Lower --agreement, or raise --validation-size"
+      )
     }
     guard !fallback.answersFile.hasSuffix(".ledger") else {
       throw ComdError.invalidInput("--teacher-answers: `.ledger` is for their ledger; use `.jsonl`")
     }
-    kept = try TeacherAnswers(fallback.answersFile, reporter)
-    let ledger = try Ledger(beside: fallback.answersFile)
+    var teacher = fallback.teacher
+    teacher.resolution =
+      teacher.resolution ?? card.teacherResolution.map { .pixels($0) } ?? .original
+    kept = try TeacherAnswers(fallback.answersFile, keepsImages: fallback.keepsImages, reporter)
+    let budget = Budget(
+      try Ledger(beside: fallback.answersFile), amount: teacher.budget, price: teacher.price,
+      requestsMax: fallback.maxRequests)
+    // The task's file may be a stranger's.
     reporter.info(
-      "for \(percent(agreement)) agreement, the teacher gets about "
-        + "\(percent(record.share(below: threshold))) of the images; its answers are kept in "
-        + fallback.answersFile)
+      """
+      for \(percent(agreement)) agreement, the teacher gets about \
+      \(percent(record.share(below: audit.threshold))) of the images, and 3 % as a check, with the \
+      prompt \(shortened(task.prompt).debugDescription) and up to \(task.maxTokens) tokens; its \
+      answers are kept in \(fallback.answersFile)
+      """)
     func connect() throws -> Connection {
       let (identity, prompt, backend): (Digest, TaskPrompt, any Backend)
-      if let endpoint = try fallback.teacher.endpoint(mayBeAway: true) {
+      if let endpoint = try teacher.endpoint(for: task, mayBeAway: true) {
         (identity, prompt) = (endpoint.digest, task.prompt(in: .messages, .f32))
-        backend = try endpoint.client()
+        backend = try budget.client(of: endpoint) { reporter.warning($0) }
       } else {
-        var path = try ModelSource.path(of: fallback.teacher.model, reporter)
-        path = try card.teacherResolution.flatMap { try limitedModel(path, toSide: $0) } ?? path
+        var path = try ModelSource.path(of: teacher.model, reporter)
+        path =
+          try teacher.resolution?.teacherSide(for: task).flatMap {
+            try limitedModel(path, toSide: $0)
+          } ?? path
         let precision = defaultPrecision(ofModel: path, allows8Bit: true)
         (identity, prompt) = try (Digest(ofModelAt: path), task.prompt(forModel: path, precision))
         backend = try LocalBackend(loading: path, precision, on: compute)
       }
-      let recorded = LedgerBackend(
-        backend, as: .teacher, ledger: ledger, keeps: { task.answer(in: $0) != nil },
-        onFailure: { reporter.warning("going on without the teacher's ledger: \($0)") })
+      let recorded = budget.backend(backend, as: .teacher)
       let model = TaskModel(
         task, prompt, identity: identity, on: recorded, calibrates: card.teacherCalibration,
         reporter)
@@ -103,40 +126,90 @@ actor FallbackTeacher {
     do { connection = try connect() } catch let reason as EndpointAway {
       reporter.warning("starting without the teacher: \(reason)")
     }
-    (self.threshold, self.connect, self.reporter) = (threshold, connect, reporter)
-    price = fallback.teacher.price
+    (self.audit, options, self.connect, self.reporter) = (audit, fallback, connect, reporter)
   }
 
-  /// - Throws: `EndpointAway` or `ComdError.unanswered`.
-  func answer(_ image: InputImage) async throws -> (TaskAnswer, GenerationResult) {
-    if let away, .now < away.until { throw away.reason }
-    do {
-      let teacher = try connected()
-      let (answer, reply) =
-        if let client = teacher.client {
-          try await race(
-            { try await teacher.model.answer(image) }, { throw try await client.outage() })
-        } else {
-          try await teacher.model.answer(image)
-        }
-      if away != nil { reporter.info("the teacher is responding again") }
-      away = nil
-      if answer.isTruncated {
-        kept.skipTruncated()
-      } else {
-        kept.add(teacher.model.task.value(of: answer.text), about: image)
-      }
-      return (answer, reply)
-    } catch let reason as EndpointAway {
-      if away == nil {
-        reporter.warning("the teacher is away (\(reason)); the student's answers are marked")
-      }
-      away = (.now + .seconds(15), reason)
-      throw reason
+  /// The teacher's prediction if it gets the image and answers; otherwise the student's, which is
+  /// marked if it was unsure.
+  ///
+  /// - Parameter confidence: the student's, before Platt scaling.
+  func prediction(
+    for image: InputImage, at position: Int, _ own: Prediction, confidence: Double
+  ) async throws -> Prediction {
+    guard let reason = audit.reason(forAskingAt: position, confidence: confidence) else {
+      return own
     }
+    var marked = own
+    marked.fallback = .unavailable
+    do {
+      if away.map({ .now >= $0.until }) ?? true {
+        return try await ask(image, reason, own, confidence)
+      }
+    } catch ComdError.unanswered(let problem) {
+      reporter.warning("the teacher gave no answer about \(problem)")
+      marked.fallback = .failed
+    } catch let end as Budget.End where !options.stopsOnFailure {
+      if !isOverBudget { reporter.warning("\(end). Until then, unsure answers are marked") }
+      (isOverBudget, marked.fallback) = (true, .overBudget)
+    } catch  where error is EndpointAway || !(options.stopsOnFailure || error is CancellationError)
+    {
+      if away == nil {
+        reporter.warning("the teacher is away (\(error)); the student's unsure answers are marked")
+      }
+      if error is EndpointFailing { connection = nil }
+      if away.map({ .now >= $0.until }) ?? true {
+        let pause = min(.seconds(240), away.map { $0.pause * 2 } ?? .seconds(15))
+        away = (.now + pause, pause)
+      }
+    }
+    guard reason == .audit, confidence >= audit.threshold else { return marked }
+    unchecked += 1
+    return own
   }
 
-  func reportCost() async { await connection?.ledger.reportCost(at: price, reporter) }
+  private func ask(
+    _ image: InputImage, _ reason: FallbackAudit.Reason, _ own: Prediction, _ confidence: Double
+  ) async throws -> Prediction {
+    let teacher = try connected()
+    let (answer, reply) =
+      if let client = teacher.client {
+        try await race(
+          { try await teacher.model.answer(image) }, { throw try await client.outage() })
+      } else {
+        try await teacher.model.answer(image)
+      }
+    if away != nil { reporter.info("the teacher is responding again") }
+    away = nil
+    let task = teacher.model.task
+    if answer.isTruncated {
+      kept.skipTruncated()
+    } else {
+      kept.add(task.value(of: answer.text), about: image)
+    }
+    switch audit.add(reason, confidence: confidence, agrees: task.agree(own.answer, answer.text)) {
+    case .fallen(let errors, let count):
+      reporter.warning(
+        """
+        the student was confident but disagreed with the teacher on \(errors) of the last \(count) \
+        images that were checked. They may differ from its training images, and its recent answers \
+        may not reach --agreement. The teacher now gets \(audit.measurementSize) images in a row, \
+        to choose a new threshold
+        """)
+    case .measured(let share):
+      reporter.warning("from now on, the teacher gets about \(percent(share)) of the images")
+    case nil: break
+    }
+    return Prediction(answer, reply, from: .teacher, to: task)
+  }
+
+  func finish() async {
+    if unchecked > 0 {
+      reporter.warning(
+        "--agreement is not fully checked: the teacher missed \(unchecked) sampled images")
+    }
+
+    await connection?.ledger.reportCost(at: options.teacher.price, reporter)
+  }
 
   private func connected() throws(EndpointAway) -> Connection {
     do {

@@ -1,6 +1,8 @@
+import BlobStore
 import Datasets
 import Domain
 import Foundation
+import JSON
 import Store
 
 /// Predicts the images of a folder that a file does not have yet, in memory that does not depend on
@@ -34,25 +36,41 @@ struct FolderPrediction: Sendable {
     }
     if let failure { throw failure }
     for warning in listing.warnings { reporter.warning("\(warning)") }
-    var (answered, newer, example) = (0, 0, "")
-    let written = modificationTime(out)
-    file = try PredictionFile(out, settings: settings) { name in
-      guard try names.remove(name) else { return }
-      answered += 1
-      if modificationTime(folder + "/" + name) > written { (newer, example) = (newer + 1, name) }
+    var (answered, changed) = (0, (count: 0, example: ""))
+    // Renaming a file, or copying one with its date, sets the time of its last status change.
+    let begun =
+      (try? FileManager.default.attributesOfItem(atPath: out + ".settings"))
+      .flatMap { ($0[.modificationDate] as? Date)?.timeIntervalSince1970 } ?? 0
+    file = try PredictionFile(out, settings: settings) { name, digest in
+      let path = folder + "/" + name
+      if let digest, !name.contains("../"), Double(changeTime(path) + 1) >= begun,
+        let now = try? InputImage(file: path),
+        now.digest.json != digest
+      {
+        changed = (changed.count + 1, name)
+        return false
+      }
+      if try names.remove(name) { answered += 1 }
+      return true
     }
     if answered > 0 { reporter.info("\(out) already has \(answered) of the images") }
-    if newer > 0 {
+    if changed.count > 0 {
       reporter.warning(
-        "\(newer) of these images, such as \(example), were modified after \(out). To have "
-          + "them answered again, delete their lines")
+        "\(changed.count) images, such as \(changed.example), have changed since they were "
+          + "answered; their lines in \(out) are replaced")
     }
     (self.folder, self.out, self.names, self.reporter) = (folder, out, names, reporter)
     (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
   }
 
-  func run(_ predictor: Predictor) async throws {
-    _ = try await predictor.model.prior()
+  /// - Parameter triesOut: begin with a few random images. The first of a folder may be alike, or
+  ///   be those that failed last time, and would make an endpoint that works seem to fail.
+  func run(_ predictor: Predictor, triesOut: Bool = false) async throws {
+    try await predictor.model.prepare()
+    let sample = triesOut ? try names.sample(10) : []
+    let tried = try await reporter.map(sample, "trying the endpoint", unit: "images") {
+      try await predictor.predict(file: folder + "/" + $0, at: 0)
+    }
     let progress = reporter.progress("predicting", unit: "images", total: missing)
     var tally = Tally()
     typealias Ended = (name: String, result: Result<Prediction, ComdError>)
@@ -63,7 +81,10 @@ struct FolderPrediction: Sendable {
         if tally.images % 64 == 0 { window = max(256, await predictor.model.backend.capacity) }
         while started - tally.images < window, let name = try names.name(after: last) {
           group.addTask { [started] in
-            (started, (name, try await predictor.predict(file: folder + "/" + name)))
+            if let place = sample.firstIndex(of: name) { return (started, (name, tried[place])) }
+            return (
+              started, (name, try await predictor.predict(file: folder + "/" + name, at: started))
+            )
           }
           (last, started) = (name, started + 1)
         }
@@ -102,9 +123,10 @@ struct FolderPrediction: Sendable {
   }
 }
 
-private func modificationTime(_ path: String) -> Date {
-  (try? FileManager.default.attributesOfItem(atPath: path))?[.modificationDate] as? Date
-    ?? .distantPast
+/// In seconds; 0 if there is no such file.
+private func changeTime(_ path: String) -> Int {
+  var status = stat()
+  return stat(path, &status) == 0 ? status.st_ctim.tv_sec : 0
 }
 
 private struct Tally {

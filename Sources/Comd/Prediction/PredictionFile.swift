@@ -1,3 +1,4 @@
+import Domain
 import Executors
 import Foundation
 import JSON
@@ -7,13 +8,18 @@ import JSON
 /// A file beside it has the settings of its answers: those of different models or prompts are never
 /// mixed.
 struct PredictionFile {
-  private let file: FileHandle
+  private let path: String
+  private var file: FileHandle
 
   /// - Parameters:
   ///   - settings: by the names that users know them by.
-  ///   - answered: called with each image that the file has.
+  ///   - answered: called with the image and the digest of each line, which is removed unless it
+  ///     returns true.
   /// - Throws: `ComdError` if the file is in use, or has other answers or other content.
-  init(_ path: String, settings: [String: String], answered: (String) throws -> Void) throws {
+  init(_ path: String, settings: [String: String], answered: (String, JSONValue?) throws -> Bool)
+    throws
+  {
+    self.path = path
     try requireRegularOrAbsent("--out", path)
     file = try openToAppend(path)
     guard flock(file.fileDescriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
@@ -37,15 +43,39 @@ struct PredictionFile {
       throw ComdError.invalidInput(
         "\(path) was written with other settings (\(changed.joined(separator: ", "))); \(remedy)")
     }
+    var (stale, end) = (Set<Int>(), 0)
+    try Self.forEachLine(of: path) { number, line, isWhole in
+      let value = try? JSONParser.parse(Array(line), .strict)
+      if case .string(let name) = value?["image"] {
+        if try !answered(name, value?["digest"]) { stale.insert(number) }
+        if !isWhole { try file.write(contentsOf: Data("\n".utf8)) }
+      } else if !isWhole {
+        // A write was interrupted.
+        try file.truncate(atOffset: UInt64(end))
+      } else if !line.allSatisfy({ $0 == UInt8(ascii: "\r") }) {
+        throw ComdError.invalidInput("\(path):\(number): not a prediction; remove the line")
+      }
+      end += line.count + 1
+    }
+    if stale.isEmpty { return }
+    let (target, partial) = (resolved(path), resolved(path) + ".partial")
+    unlink(partial)
+    let copy = try openToAppend(partial)
+    flock(copy.fileDescriptor, LOCK_EX)
+    try Self.forEachLine(of: path) { number, line, _ in
+      if !stale.contains(number) { try copy.write(contentsOf: line + "\n".utf8) }
+    }
+    try copy.synchronize()
+    guard rename(partial, target) == 0 else { throw FileError(path, errno) }
+    file = copy
+  }
+
+  /// The last line is not whole if no line break follows it.
+  private static func forEachLine(
+    of path: String, _ visit: (_ number: Int, ArraySlice<UInt8>, _ isWhole: Bool) throws -> Void
+  ) throws {
     let reader = try FileHandle(forReadingFrom: URL(filePath: path))
     defer { try? reader.close() }
-    func image(in line: ArraySlice<UInt8>) -> String? {
-      if case .string(let name) = try? JSONParser.parse(Array(line), .strict)["image"] {
-        name
-      } else {
-        nil
-      }
-    }
     var (rest, number) = (ArraySlice<UInt8>(), 0)
     while let chunk = try reader.read(upToCount: 1 << 16), !chunk.isEmpty {
       let lines = (Array(rest) + chunk).split(
@@ -53,23 +83,25 @@ struct PredictionFile {
       rest = lines.last ?? []
       for line in lines.dropLast() {
         number += 1
-        if line.isEmpty { continue }
-        guard let name = image(in: line) else {
-          throw ComdError.invalidInput("\(path):\(number): not a prediction; remove the line")
-        }
-        try answered(name)
+        try visit(number, line, true)
       }
     }
-    // Nothing follows the last line break, unless a write was interrupted.
-    if let name = image(in: rest) {
-      try answered(name)
-      try file.write(contentsOf: Data("\n".utf8))
-    } else {
-      try file.truncate(atOffset: size - UInt64(rest.count))
-    }
+    if !rest.isEmpty { try visit(number + 1, rest, false) }
   }
 
-  func append(_ prediction: JSONValue) throws {
-    try file.write(contentsOf: prediction.encoded(indented: false) + "\n".utf8)
+  func append(_ prediction: JSONValue) throws { try file.appendLine(prediction, to: path) }
+}
+
+extension FileHandle {
+  func appendLine(_ value: JSONValue, to path: String) throws(FileError) {
+    do { try write(contentsOf: value.encoded(indented: false) + "\n".utf8) } catch {
+      let cause = (error as NSError).userInfo[NSUnderlyingErrorKey] as? NSError
+      throw FileError(path, Int32(clamping: cause?.code ?? Int(EIO)))
+    }
   }
+}
+
+extension Digest {
+  /// As files of answers have it: enough to notice that an image has changed.
+  var json: JSONValue { .string(String(hex.prefix(16))) }
 }

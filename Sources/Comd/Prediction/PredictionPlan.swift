@@ -23,6 +23,8 @@ package struct PredictionPlan: Sendable {
   package struct Request: Sendable {
     package var task: ImageTask?
     package var maxTokens: Int?
+    /// For an endpoint, over all reruns.
+    package var maxRequests: Int?
     /// Whether choices are corrected for the bias of a model that is not a student.
     package var calibrates = true
     /// Nil for the model's own.
@@ -41,7 +43,7 @@ package struct PredictionPlan: Sendable {
 
   private enum Model {
     case local(path: String)
-    case endpoint(EndpointSettings)
+    case endpoint(EndpointSettings, budget: Double?, maxRequests: Int?)
   }
 
   private let model: Model
@@ -61,11 +63,15 @@ package struct PredictionPlan: Sendable {
   ) throws {
     let path = named.isEndpoint ? nil : try ModelSource.path(of: named.model, reporter)
     let (task, card) = try request.task(for: path, reporter)
-    if let endpoint = try named.endpoint() {
-      (model, identity) = (.endpoint(endpoint), endpoint.digest)
+    if let endpoint = try named.endpoint(for: task) {
+      model = .endpoint(endpoint, budget: named.budget, maxRequests: request.maxRequests)
+      identity = endpoint.digest
       prompt = task.prompt(in: .messages, .f32)
     } else {
-      let path = path ?? named.model
+      var path = path ?? named.model
+      if let side = named.resolution?.teacherSide(for: task) {
+        path = try limitedModel(path, toSide: side) ?? path
+      }
       (model, identity) = (.local(path: path), try Digest(ofModelAt: path))
       prompt = try task.prompt(
         forModel: path, options.precision(of: path, validated: card?.precision, reporter),
@@ -116,19 +122,24 @@ package struct PredictionPlan: Sendable {
   /// Appends a line to `out` for each image of the folder that it does not have yet.
   package func predict(folder images: String, to out: String, on placement: Placement) async throws
   {
+    if let kept = fallback?.options.answersFile, resolved(kept) == resolved(out) {
+      throw ComdError.invalidInput("--teacher-answers and --out have to be different files")
+    }
     let scratch = try makeScratchFolder("predict")
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     let folder = try FolderPrediction(
       of: images, to: out, settings: settings(images), scratch: scratch, reporter)
     if folder.missing == 0 { return }
     switch (model, placement) {
-    case (.endpoint(let endpoint), _):
-      let client = try endpoint.client()
-      let ledger = try Ledger(beside: teacherAnswersFile(beside: out))
-      let backend = LedgerBackend(
-        client, as: .teacher, ledger: ledger, keeps: { [task] in task.answer(in: $0) != nil })
-      try await race(
-        { try await folder.run(predictor(on: backend)) }, { try await client.watch(reporter) })
+    case (.endpoint(let endpoint, let amount, let maxRequests), _):
+      let budget = Budget(
+        try Ledger(beside: teacherAnswersFile(beside: out)), amount: amount, price: endpoint.price,
+        requestsMax: maxRequests)
+      let client = try budget.client(of: endpoint) { reporter.warning($0) }
+      let backend = budget.backend(client, as: .teacher)
+      try await backend.watching(client, reporter) {
+        try await folder.run(predictor(on: backend), triesOut: true)
+      }
       await backend.reportCost(at: endpoint.price, reporter)
     case (.local, .thisProcess): try await predict(folder, on: load())
     case (.local(let path), .cluster(let config)):

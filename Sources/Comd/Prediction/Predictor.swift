@@ -1,6 +1,6 @@
 import BlobStore
 package import Domain
-import Endpoints
+import Formats
 import Foundation
 package import JSON
 import Locks
@@ -16,6 +16,8 @@ public struct Prediction: Hashable, Sendable {
     case unavailable
     /// It gave no valid answer about this image.
     case failed
+    /// Its budget, or its limit on requests, is used up.
+    case overBudget = "over-budget"
   }
 
   /// Free text, one of the choices, or a JSON document.
@@ -31,6 +33,8 @@ public struct Prediction: Hashable, Sendable {
   public var isTruncated: Bool
   public var fallback: FallbackFailure?
   package var reply: GenerationResult
+  /// Of the image, in a file of predictions.
+  var digest: Digest?
 
   init(_ answer: TaskAnswer, _ reply: GenerationResult, from source: Source, to task: ImageTask) {
     (self.answer, isTruncated) = (answer.text, answer.isTruncated)
@@ -49,7 +53,7 @@ public struct Prediction: Hashable, Sendable {
       ("confidence", confidence.map(number)), ("source", .string(source.rawValue)),
       ("fallback", fallback.map { .string($0.rawValue) }),
       ("probabilities", choices.isEmpty ? nil : .members(choices)),
-      ("truncated", isTruncated ? .bool(true) : nil),
+      ("truncated", isTruncated ? .bool(true) : nil), ("digest", digest?.json),
     ]
     return .members(members.compactMap { name, value in value.map { (name, $0) } })
   }
@@ -63,7 +67,8 @@ package final class Predictor: Sendable {
   let reporter: Reporter
   /// Both are nil unless the model is a student.
   private let scaling: PlattScaling?
-  private let drift: Mutex<ConfidenceDrift?>
+  private let drift: Mutex<Drift?>
+  private let started = Mutex(0)
 
   package var task: ImageTask { model.task }
   package var hasFallback: Bool { fallback != nil }
@@ -71,20 +76,34 @@ package final class Predictor: Sendable {
   init(_ model: TaskModel, card: TaskCard?, fallback: FallbackTeacher?, _ reporter: Reporter) {
     (self.model, self.fallback, self.reporter) = (model, fallback, reporter)
     scaling = card.map { PlattScaling($0.validation) }
-    drift = Mutex(card.map { ConfidenceDrift(expecting: $0.validation) })
+    drift = Mutex(card.map { Drift(expecting: $0.validation, $0.appearance) })
   }
 
+  /// - Parameter position: of the image, from 0, if its line is to be the same in every rerun. That
+  ///   line also has the image's digest.
   /// - Returns: a failure, which is `unanswered`, if only this image gets no answer.
-  package func predict(file path: String) async throws -> Result<Prediction, ComdError> {
+  package func predict(file path: String, at position: Int? = nil) async throws -> Result<
+    Prediction, ComdError
+  > {
     let image: InputImage
     do { image = try InputImage(file: path) } catch { return .failure(.unanswered("\(error)")) }
-    return try await predict(image)
+    return try await predict(image, at: position).map {
+      var prediction = $0
+      prediction.digest = position.map { _ in image.digest }
+      return prediction
+    }
   }
 
   /// - Returns: a failure, which is `unanswered`, if only this image gets no answer.
-  package func predict(_ image: InputImage) async throws -> Result<Prediction, ComdError> {
+  package func predict(_ image: InputImage, at position: Int? = nil) async throws -> Result<
+    Prediction, ComdError
+  > {
+    let number = started.withLock { count in
+      defer { count += 1 }
+      return count
+    }
     do {
-      return .success(try await prediction(for: image))
+      return .success(try await prediction(for: image, at: position ?? number))
     } catch ComdError.unanswered(let reason) {
       return .failure(.unanswered(reason))
     }
@@ -92,11 +111,11 @@ package final class Predictor: Sendable {
 
   /// Reports what is left to say when there are no more images.
   package func finish() async {
-    if let warning = drift.withLock({ $0?.check() }) { reporter.warning(warning) }
-    await fallback?.reportCost()
+    for warning in drift.withLock({ $0?.finish() }) ?? [] { reporter.warning(warning) }
+    await fallback?.finish()
   }
 
-  private func prediction(for image: InputImage) async throws -> Prediction {
+  private func prediction(for image: InputImage, at position: Int) async throws -> Prediction {
     let (answer, reply) = try await model.answer(image)
     guard let confidence = scaling?(answer.confidence ?? 0) else {
       var prediction = Prediction(answer, reply, from: .teacher, to: task)
@@ -105,51 +124,15 @@ package final class Predictor: Sendable {
     }
     var prediction = Prediction(answer, reply, from: .student, to: task)
     prediction.confidence = confidence
-    if let warning = drift.withLock({ $0?.add(confidence) }) { reporter.warning(warning) }
-    guard let fallback, answer.confidence ?? 0 < fallback.threshold else { return prediction }
-    do {
-      let (answer, reply) = try await fallback.answer(image)
-      return Prediction(answer, reply, from: .teacher, to: task)
-    } catch is EndpointAway {
-      prediction.fallback = .unavailable
-    } catch ComdError.unanswered(let reason) {
-      reporter.warning("the teacher gave no answer about \(reason)")
-      prediction.fallback = .failed
+    let thumbnail =
+      drift.withLock { $0?.looksAtImage(at: position) } != true
+      ? nil
+      : try? Thumbnail(Image.decode(image.read(), name: "", downTo: Thumbnail.decodedSide).image)
+    for warning in drift.withLock({ $0?.add(confidence, thumbnail) }) ?? [] {
+      reporter.warning(warning)
     }
-    return prediction
-  }
-}
-
-/// Warns once if a student is much less confident than on its validation set.
-struct ConfidenceDrift {
-  /// Confidence is compared in spans of this many images, and at the end if there are the second.
-  private static let span = (most: 200, fewest: 30)
-  private static let dropMax = 0.15
-
-  /// The mean scaled confidence on the validation set; nil once there has been a warning.
-  private var expected: Double?
-  private var recent: [Double] = []
-
-  init(expecting record: ConfidenceRecord) {
-    let (scaling, all) = (PlattScaling(record), record.agreed + record.disagreed)
-    expected = all.isEmpty ? nil : all.reduce(0) { $0 + scaling($1) } / Double(all.count)
-  }
-
-  /// - Returns: a warning, if this scaled confidence has led to one.
-  mutating func add(_ confidence: Double) -> String? {
-    recent.append(confidence)
-    return recent.count == Self.span.most ? check() : nil
-  }
-
-  mutating func check() -> String? {
-    defer { recent = [] }
-    let mean = recent.reduce(0, +) / Double(max(1, recent.count))
-    guard let usual = expected, recent.count >= Self.span.fewest, mean < usual - Self.dropMax else {
-      return nil
-    }
-    expected = nil
-    return "the student's confidence is \(percent(mean)) on the last \(recent.count) images, "
-      + "but was \(percent(usual)) on its validation set. They may differ from its training "
-      + "images, and its verdict may not hold for them: train the next student with some of them"
+    return try await fallback?.prediction(
+      for: image, at: position, prediction, confidence: answer.confidence ?? 0)
+      ?? prediction
   }
 }

@@ -18,6 +18,7 @@ actor TaskModel {
   private var measurement: Task<[Double]?, any Error>?
   /// The result of the measurement, once there is one.
   private var measured: [Double]??
+  private var hasWarned = false
   /// The requests that wait for the measurement. It is cancelled only when all of them are.
   private let waiting = Mutex<Set<UUID>>([])
 
@@ -36,17 +37,35 @@ actor TaskModel {
   nonisolated func answer(_ image: InputImage) async throws -> (
     answer: TaskAnswer, reply: GenerationResult
   ) {
-    let prior = try await prior()
     let reply = try await ask(about: image)
+    // Without probabilities there is nothing to correct, and calibration would be paid for in vain.
+    let prior = reply.choiceLogprobs.isEmpty ? nil : try await prior()
     guard let answer = task.answer(in: reply, prior: prior) else {
       let text = String(reply.text.prefix(100)).debugDescription
-      throw ComdError.unanswered("\(image.name): the reply \(text) is not a valid answer")
+      let problem =
+        reply.text.isEmpty
+        ? "the model gave no answer"
+        : isRefusal(reply.text)
+          ? "the reply \(text) is a refusal" : "the reply \(text) is not a valid answer"
+      throw ComdError.unanswered("\(image.name): \(problem)")
     }
+    if reply.choiceLogprobs.isEmpty { await warnOfMissingProbabilities() }
     return (answer, reply)
   }
 
+  /// Measures a local model's bias, so that its progress is not mixed with that of the answers.
+  func prepare() async throws { if prompt.template != .messages { _ = try await prior() } }
+
+  private func warnOfMissingProbabilities() {
+    guard calibrates, task.choices != nil, !hasWarned else { return }
+    hasWarned = true
+    reporter.warning(
+      "where the endpoint does not give the probability of every choice, its answers are taken as "
+        + "they are, without calibration")
+  }
+
   /// The model's bias toward each choice, measured when it is first needed.
-  func prior() async throws -> [Double]? {
+  private func prior() async throws -> [Double]? {
     guard calibrates, let choices = task.choices else { return nil }
     if let measured { return measured }
     let request = UUID()
@@ -75,7 +94,7 @@ actor TaskModel {
   private nonisolated func ask(about image: InputImage) async throws -> GenerationResult {
     if prompt.template == .messages {
       // An endpoint might bill an answer about the intact part of a corrupt image.
-      do { _ = try Image.decode(image.read(), name: image.name) } catch {
+      do { _ = try Image.decode(image.read(), name: image.name, downTo: 1) } catch {
         throw ComdError.unanswered("\(error)")
       }
     }
@@ -95,11 +114,7 @@ actor TaskModel {
       }
     }
     let prior = choices.prior(from: logprobs)
-    if prior == nil {
-      reporter.warning(
-        "the endpoint does not give the probability of every choice, so its answers are taken as "
-          + "they are, without calibration")
-    }
+    if prior == nil { await warnOfMissingProbabilities() }
     return prior
   }
 }

@@ -15,15 +15,19 @@ final class TeacherAnswers {
   private let file: FileHandle
   private let reporter: Reporter
   private var imageFolder: String { (path as NSString).deletingPathExtension + "-images" }
+  private let keepsImages: Bool
+  /// A client that sends an image again must not make the file grow.
+  private var written: Set<Digest> = []
   private var imageBytes = 0
   private var hasStopped = false
   private var hasSkipped = false
 
-  init(_ path: String, _ reporter: Reporter) throws {
-    (self.path, self.reporter) = (path, reporter)
+  /// - Parameter keepsImages: also those that are not files. Otherwise their lines have no `image`.
+  init(_ path: String, keepsImages: Bool, _ reporter: Reporter) throws {
+    (self.path, self.keepsImages, self.reporter) = (path, keepsImages, reporter)
     try requireRegularOrAbsent("--teacher-answers", path)
     try makeFolder(URL(filePath: path).deletingLastPathComponent().path)
-    file = try openToAppend(path)
+    file = try openToAppend(path, mode: 0o600)
     // Nothing follows the last line break, unless a write was interrupted.
     let saved = try Data(contentsOf: URL(filePath: path), options: .alwaysMapped)
     let end = saved.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0
@@ -41,12 +45,13 @@ final class TeacherAnswers {
 
   /// A failure is logged once, and ends the keeping, not the predictions.
   func add(_ answer: JSONValue, about image: InputImage) {
-    if hasStopped { return }
+    guard !hasStopped, written.insert(image.digest).inserted else { return }
     do {
-      let members: [(String, JSONValue)] = [
-        ("image", .string(try name(of: image))), ("answer", answer), ("source", .string("teacher")),
-      ]
-      try file.write(contentsOf: JSONValue.members(members).encoded(indented: false) + "\n".utf8)
+      let named =
+        image.path != nil || keepsImages ? [("image", JSONValue.string(try name(of: image)))] : []
+      let members =
+        named + [("answer", answer), ("source", .string("teacher")), ("digest", image.digest.json)]
+      try file.appendLine(.members(members), to: path)
     } catch {
       hasStopped = true
       reporter.warning("no more of the teacher's answers are kept in \(path): \(error)")
@@ -73,6 +78,7 @@ final class TeacherAnswers {
       guard imageBytes <= Self.imageBytesMax else {
         throw ComdError.failed("\(imageFolder) has reached \(Self.imageBytesMax >> 30) GiB")
       }
+      mkdir(imageFolder, 0o700)
       try write(Data(bytes), toFile: imageFolder + name)
     }
     return (imageFolder as NSString).lastPathComponent + name

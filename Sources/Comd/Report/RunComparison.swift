@@ -135,7 +135,17 @@ private func gain(
   from first: EvaluationCredits?, to second: EvaluationCredits?
 ) -> RunComparison.Gain? {
   guard let first, let second, first.questions == second.questions else { return nil }
-  return pairedDifference(first.credits, second.credits).map {
+  return pairedGain(first.credits, second.credits).map {
     RunComparison.Gain(mean: $0.mean, margin: $0.margin)
+  }
+}
+
+/// As `pairedDifference`, but items without a difference do not make the margin 0: it is at least
+/// that of Tango's score interval for them.
+package func pairedGain(_ first: [Double?], _ second: [Double?]) -> (mean: Double, margin: Double)?
+{
+  let items = Double(zip(first, second).count { $0 != nil && $1 != nil })
+  return pairedDifference(first, second).map {
+    ($0.mean, max($0.margin, 3.8415 / (items + 3.8415)))
   }
 }

@@ -42,11 +42,10 @@ extension Verdict {
 
   var headline: String {
     switch outcome {
-    case .goodEnough:
-      "The student is \(isClearlyGoodEnough ? "" : "probably ")good enough to replace the teacher."
-    case .needsFallback: "The student is not good enough on its own, but it is with --fallback."
+    case .goodEnough: "The student is good enough to replace the teacher."
+    case .needsFallback: "The student needs a fallback: with --fallback, it is good enough."
     case .notGoodEnough: "The student is not good enough."
-    case .unknown: "There are too few validation images to tell whether the student is good enough."
+    case .unknown: "It is unknown whether the student is good enough."
     }
   }
 
@@ -55,35 +54,49 @@ extension Verdict {
       "It agrees with the teacher on \(text(agreement.student)) of \(agreement.student.total) "
         + "validation images"
         + (restsOnLabels
-          ? "." : "; without labels, \(percent(Self.agreementMin)) counts as good enough.")
+          ? "."
+          : "; without labels, all of that interval has to reach \(percent(Self.agreementMin)).")
     ]
+    if let effective = agreement.student.effective {
+      all.append(
+        "They count as \(Int(effective.rounded())), because near-duplicates, frames or "
+          + "images of one folder count once (--group-by).")
+    }
+    if let students = agreement.student.students {
+      all.append("The interval allows for the \(students) students that were measured on them.")
+    }
     if let unmeasuredImages {
       all.append(
-        "Another \(unmeasuredImages) are not measured, because the teacher gave no valid answer.")
-    }
-    if let lookalikeImages {
-      all.append(
-        "That may be optimistic: \(lookalikeImages) validation images look like many others. If "
-          + "they are frames of a few sources, use --group-by folder.")
+        "Another \(unmeasuredImages) have no valid answer of the teacher, and count against it.")
     }
     if !beatsMajority, outcome != .goodEnough {
       all.append(
-        "That is not clearly better than always giving the most frequent answer, which agrees on "
-          + "\(percent(agreement.majority.value)).")
+        "Its agreement is not clearly better than always giving the most frequent answer, "
+          + "which agrees on \(percent(agreement.majority.value)).")
     }
+    all += reservations
     if let accuracy {
       let points = 100 * (accuracy.student.value - accuracy.teacher.value)
-      let margin = accuracy.margin.map { String(format: " ± %.1f", 100 * $0) } ?? ""
+      let (low, high) = (100 * accuracy.difference.lowerBound, 100 * accuracy.difference.upperBound)
       all.append(
         "On \(accuracy.student.total) labeled images, its accuracy is "
           + "\(percent(accuracy.student.value)) "
           + "and the teacher's \(percent(accuracy.teacher.value)) "
-          + "(\(String(format: "%+.1f", points))\(margin) points); "
+          + String(format: "(%+.1f points, from %+.1f to %+.1f); ", points, low, high)
           + (restsOnLabels
             ? "a loss of up to \(Int(100 * Self.accuracyLossMax)) points counts as good enough."
             : accuracy.isRepresentative
               ? "\(Self.labelsMin) labels are needed to judge by them."
               : "they look like corrections, not a random sample, so they decide nothing."))
+    }
+    if outcome == .goodEnough, restsOnLabels, let accuracy,
+      accuracy.difference.lowerBound < -Self.accuracyLossMax
+    {
+      all.append("The labels alone do not show that, but it disagrees too rarely to lose more.")
+    }
+    if let moreImages {
+      let noun = restsOnLabels ? "labels" : "validation images"
+      all.append("About \(grouped(moreImages)) more \(noun) would decide.")
     }
     if let share = fallbackShare, share > 0 {
       all.append(
@@ -121,7 +134,7 @@ extension Verdict {
     }
     let weak = classes.filter { $0.student.interval.upperBound < Self.agreementMin }
     if outcome == .goodEnough {
-      if weak.isEmpty { return all }
+      if weak.isEmpty || restsOnLabels { return all }
       let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
       return all + [
         "It often disagrees where the teacher answers " + names.joined(separator: ", ")
@@ -148,10 +161,12 @@ extension Verdict {
       classifier.map(nextStudents) ?? [
         "If that does not help, try a larger --student, which is slower."
       ]
-    if agreement.student.total < Self.labelsMin {
+    if !restsOnLabels, moreImages != nil || agreement.student.total < Self.labelsMin {
+      let size = max(Self.labelsMin, agreement.student.total + (moreImages ?? 0))
       all.append(
-        "For a reliable verdict, set `data.validation_size` to \(Self.labelsMin) or more.")
-    } else if !restsOnLabels {
+        "To decide, give the next run more images and requests, and --validation-size \(size).")
+    }
+    if !restsOnLabels, agreement.student.total >= Self.labelsMin {
       all.append(
         "Where they disagree, the teacher may be the one that is wrong. To measure both, fill in "
           + "`label` in the first \(Self.labelsMin) or more rows of the run's review.csv, also "

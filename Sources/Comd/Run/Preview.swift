@@ -36,6 +36,7 @@ private struct Preview: Sendable {
       var confidence: Double?
       var label: String?
       var problem: String?
+      var promptTokens: Int?
     }
     var answers: [Answer]
     var teacherRequests: Int
@@ -72,18 +73,20 @@ private struct Preview: Sendable {
   func run() async throws -> (Findings, String) {
     defer { stored.close() }
     let teacher = settings.models.teacher
-    let client = try settings.endpoints[.teacher]?.client(retriesMax: stored.retriesMax)
-    let backend = LedgerBackend(
+    let client = try settings.endpoints[.teacher].map {
+      try stored.budget.client(of: $0) { reporter.warning($0) }
+    }
+    let backend = stored.budget.backend(
       try client
         ?? LocalBackend(loading: teacher.path, teacher.precision, on: InferenceOptions().compute()),
-      as: .teacher, ledger: stored.ledger)
+      as: .teacher)
     let model = TaskModel(
       task.definition, task.definition.prompt(in: teacher.chatTemplate, teacher.precision),
       identity: stored.teacher, on: backend, calibrates: task.calibrates, reporter)
     let start = ContinuousClock.now
     let answers =
       if let client {
-        try await race({ try await ask(model) }, { try await client.watch(reporter) })
+        try await backend.watching(client, reporter) { try await ask(model) }
       } else {
         try await ask(model)
       }
@@ -108,14 +111,15 @@ private struct Preview: Sendable {
   }
 
   private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
-    _ = try await model.prior()
+    try await model.prepare()
     return try await reporter.map(shown, "answering", unit: "images") { item in
       var row = Findings.Answer(image: item.name, label: item.label?.text)
       let image = InputImage(name: item.name, digest: item.digest) {
         try stored.content(of: item.digest)
       }
       do {
-        let answer = try await model.answer(image).answer
+        let (answer, reply) = try await model.answer(image)
+        row.promptTokens = reply.promptTokens
         (row.answer, row.confidence) = (answer.text, task.definition.zeroShotConfidence(of: answer))
         if answer.isTruncated { row.problem = "it reached --max-new-tokens" }
       } catch ComdError.unanswered(let reason) {
@@ -134,12 +138,20 @@ private struct Preview: Sendable {
     findings.studentSeconds = try? studentSeconds(settings, split)
     guard requests > 0 else { return findings }
     findings.teacherSeconds = seconds * Double(split.requests) / Double(requests)
-    guard let total = try stored.ledger.totals()[.teacher], total.usage.promptTokens > 0 else {
-      return findings
-    }
-    let (usage, scale) = (total.usage, Double(split.requests) / Double(max(1, total.answers)))
-    findings.teacherTokens = Int(min(1e18, Double(usage.promptTokens + usage.replyTokens) * scale))
-    findings.teacherCost = settings.endpoints[.teacher]?.price?.cost(of: usage).map { scale * $0 }
+    guard let total = try stored.budget.ledger.totals()[.teacher], total.usage.promptTokens > 0
+    else { return findings }
+    // Calibration images are small, so their prompts would make the mean too low.
+    let (prompts, count) = (answers.compactMap(\.promptTokens), Double(max(1, total.answers)))
+    let means = [
+      max(
+        Double(total.usage.promptTokens) / count,
+        Double(prompts.reduce(0, +)) / Double(max(1, prompts.count))),
+      Double(total.usage.replyTokens) / count,
+    ]
+    let tokens = means.map { Int(min(1e18, $0 * Double(split.requests))) }
+    findings.teacherTokens = tokens[0] + tokens[1]
+    findings.teacherCost = settings.endpoints[.teacher]?.price?
+      .cost(promptTokens: tokens[0], replyTokens: tokens[1])
     return findings
   }
 
@@ -167,6 +179,7 @@ private struct Preview: Sendable {
     if let tokens = findings.teacherTokens { teacher += " and \(grouped(tokens)) tokens" }
     if let cost = findings.teacherCost {
       teacher += String(format: ", and cost about %.2f", cost)
+      if let budget = settings.budget, cost > budget { teacher += ", which is over the budget" }
     } else if findings.teacherTokens != nil {
       teacher += " (--teacher-price gives their cost)"
     }

@@ -223,7 +223,8 @@ extension RunOptions {
     return settings
   }
 
-  /// Until a task's run has started, as after a preview, its options may change.
+  /// Until a task's run has started, as after a preview, its options may change. Budget and
+  /// prices always may.
   private func requireReplaceable(
     _ saved: ClusterSettings, by settings: ClusterSettings, at path: String, in folder: String
   ) throws {
@@ -231,8 +232,9 @@ extension RunOptions {
     let isUnedited = try store?.fact(Self.savedFact) == text(ofFile: path)
     if try settings.task != nil && isUnedited && store?.phase() == .preparing { return }
     let (old, new) = try (settingsByKey(saved.redacted), settingsByKey(settings.redacted))
-    let changes = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted().prefix(3).map
-    {
+    let keys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
+    if isUnedited, keys.allSatisfy({ $0 == "budget" || $0.contains(".price") }) { return }
+    let changes = keys.sorted().prefix(3).map {
       "\($0) was \(old[$0] ?? "not set"), and is now \(new[$0] ?? "not set")"
     }
     let next =

@@ -125,13 +125,9 @@ extension ClusterSettings {
   /// Limits the images of a task's local teacher, which may otherwise cut even a small one into 17
   /// tiles.
   private mutating func limitTeacher(_ reporter: Reporter) throws {
-    guard let task, endpoints[.teacher] == nil, !isExternal(.teacher) else { return }
-    let side: Int
-    switch task.teacherResolution {
-    case .original: return
-    case .auto: side = task.definition.heads == nil ? 1_024 : 512
-    case .pixels(let pixels): side = pixels
-    }
+    guard let task, endpoints[.teacher] == nil, !isExternal(.teacher),
+      let side = task.teacherResolution.teacherSide(for: task.definition)
+    else { return }
     if let limited = try limitedModel(models.teacher.path, toSide: side) {
       reporter.info("the teacher sees images of up to \(side) pixels; see --teacher-resolution")
       models.teacher.path = limited

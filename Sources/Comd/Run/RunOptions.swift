@@ -5,7 +5,7 @@ import Formats
 import Foundation
 import Locations
 public import Settings
-package import Tasks
+public import Tasks
 import Transformer
 
 /// The options of a run without a config file: those of `comd run`. Nil selects the default.
@@ -18,7 +18,7 @@ public struct RunOptions: Hashable, Sendable {
   /// classifier that is chosen by cross-validation or, for free text, a small vision-language
   /// model.
   public var student: String?
-  /// The most requests that the teacher gets in the whole run, apart from retries of failed ones.
+  /// The most requests that the teacher gets in the whole run, with previews and retries.
   public var maxTeacherRequests: Int?
   /// Rounds of asking the teacher and fine-tuning.
   public var iterations: Int?
@@ -43,12 +43,12 @@ public struct RunOptions: Hashable, Sendable {
   public var schema: String?
   /// With a prompt: files or class folders with human labels.
   public var labels: [String] = []
-  /// With a prompt: whether the images of a folder stay on one side of the validation split.
-  public var groupsByFolder = false
+  /// With a prompt: which images stay on one side of the validation split, and count as one.
+  public var grouping: Grouping?
+  /// The number of images or instructions that are kept out of training.
+  public var validationSize: Int?
   /// With a prompt: whether the teacher's choices are corrected for its bias.
   public var calibrates = true
-  /// With a prompt: the side to which a local teacher's images are limited.
-  public var teacherResolution: TaskSettings.Resolution?
   /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
   public var finetunesEncoder = false
 
@@ -106,12 +106,14 @@ extension RunOptions {
     var settings = try base ?? newSettings(in: folder, saved: saved, reporter)
     settings.run = runName(ofFolder: folder)
     settings.method.seed = seed ?? settings.method.seed
+    settings.budget = teacher.budget ?? settings.budget
+    settings.data.validationSize = validationSize ?? settings.data.validationSize
     if var task = settings.task {
       task.labels += labels.map { absolutePath($0) }.filter { !task.labels.contains($0) }
       task.maxTeacherRequests = maxTeacherRequests ?? (base == nil ? task.maxTeacherRequests : 0)
       task.resolution = resolution ?? (student == nil ? task.resolution : .auto)
-      task.teacherResolution = teacherResolution ?? task.teacherResolution
-      task.groupsByFolder = task.groupsByFolder || groupsByFolder
+      task.teacherResolution = teacher.resolution ?? task.teacherResolution
+      task.grouping = grouping ?? task.grouping
       task.calibrates = task.calibrates && calibrates
       settings.task = task
       if base == nil || student != nil { try chooseStudent(of: task, in: &settings, reporter) }
@@ -142,7 +144,7 @@ extension RunOptions {
     if teacher.isEndpoint {
       teacher.servedModel = teacher.servedModel ?? saved?.endpoints[.teacher]?.model
     }
-    let endpoint = try teacher.endpoint()
+    let endpoint = try teacher.endpoint(for: task)
     let models = ModelsSettings(
       teacher: endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint,
       student: named(student ?? TaskSettings.defaultStudent, ModelSettings.student))
@@ -186,10 +188,14 @@ extension RunOptions {
       ClusterSettings(task: task, models: settings.models, data: settings.data).coordinator
     if !images.isEmpty { settings.data.images = absolutePath(images) }
     var endpoint = settings.endpoints[.teacher]
+    var teacher = teacher
+    (teacher.resolution, settings.data.validationSize) = (nil, nil)
+    let side =
+      self.teacher.resolution.map { $0.teacherSide(for: task.definition) }
+      ?? endpoint.map(\.imageSide)
     if teacher != Teacher("") {
-      var teacher = teacher
       if teacher.isEndpoint { teacher.servedModel = teacher.servedModel ?? endpoint?.model }
-      endpoint = try teacher.endpoint()
+      endpoint = try teacher.endpoint(for: task.definition)
       settings.models.teacher =
         endpoint == nil ? named(teacher.model, ModelSettings.teacher) : .endpoint
     } else if endpoint != nil, maxTeacherRequests ?? 0 > 0 {
@@ -197,6 +203,7 @@ extension RunOptions {
     } else {
       endpoint?.key = nil
     }
+    if let side { endpoint?.imageSide = side }
     settings.endpoints = endpoint.map { [.teacher: $0] } ?? [:]
     return settings
   }
@@ -206,12 +213,11 @@ extension RunOptions {
     if prompt == nil, student ?? ClassifierSettings.automatic == ClassifierSettings.automatic {
       throw ComdError.invalidInput("pass --prompt or --student")
     }
-    if prompt == nil, !labels.isEmpty || groupsByFolder || !calibrates || teacherResolution != nil {
-      throw ComdError.invalidInput(
-        "--labels, --group-by, --no-calibration and --teacher-resolution need --prompt")
+    if prompt == nil, !labels.isEmpty || grouping != nil || !calibrates {
+      throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
     }
-    if teacher.isEndpoint, teacherResolution != nil {
-      throw ComdError.invalidInput("--teacher-resolution is for a local teacher")
+    if prompt == nil, !teacher.isEndpoint, teacher.resolution != nil {
+      throw ComdError.invalidInput("for a local teacher, --teacher-resolution needs --prompt")
     }
     if [prompt != nil, instructions != nil, instructionsPerImage != nil].count(where: \.self) > 1 {
       throw ComdError.invalidInput(

@@ -44,17 +44,36 @@ struct EndpointOptions: ParsableArguments {
     help: ArgumentHelp(
       "The endpoint's prices for a million input and output tokens.", valueName: "in,out"))
   var teacherPrice: TokenPrice?
+  @Option(
+    help: ArgumentHelp(
+      "The most that the endpoint may cost, over all reruns; needs --teacher-price.",
+      valueName: "amount"))
+  var budget: Double?
+  @Option(
+    help: ArgumentHelp(
+      #"Further fields of each request, such as '{"service_tier": "flex"}'; null removes one."#,
+      valueName: "json"))
+  var teacherExtraBody: String?
+  @Option(
+    help: ArgumentHelp(
+      "Reduce the teacher's images to this longer side, or `original` (default: 512 for classes, "
+        + "otherwise 1024).", valueName: "pixels"))
+  var teacherResolution: TaskSettings.Resolution?
 
   /// - Parameter option: the one that has named the model.
   func teacher(_ model: String, _ option: String) -> Teacher {
     let hasSecret = model.contains("://") && !RedactedURL(model).secrets.isEmpty
-    return Teacher(
+    var teacher = Teacher(
       hasSecret ? "env:" + hide(model, of: option, in: "COMD_TEACHER_SECRET_URL") : model,
       servedModel: teacherModel,
       apiKey: teacherApiKey.map {
         KeySource(written: $0)
           ?? .environment(hide($0, of: "--teacher-api-key", in: "COMD_TEACHER_API_KEY"))
       }, price: teacherPrice)
+    (teacher.budget, teacher.extraBody, teacher.resolution) = (
+      budget, teacherExtraBody, teacherResolution
+    )
+    return teacher
   }
 
   /// Moves a secret into an environment variable of this process, so that a config file can name
@@ -93,10 +112,18 @@ struct FallbackOptions: ParsableArguments {
       "Where the teacher's answers are kept, to train the next student with --labels.",
       valueName: "file"))
   var teacherAnswers: String?
+  @Option(
+    help: ArgumentHelp(
+      "The most requests that an endpoint gets, over all reruns (for a server, default: "
+        + "\(Serve.defaultMaxTeacherRequests)).", valueName: "count"))
+  var maxTeacherRequests: Int?
   @OptionGroup var endpoint: EndpointOptions
 
   func validate() throws {
     if let fallback, !Teacher(fallback).isEndpoint { try requireModel("--fallback", fallback) }
+    if let maxTeacherRequests {
+      try require("--max-teacher-requests", maxTeacherRequests, in: 1...1 << 40)
+    }
     if fallback == nil, agreement != nil || teacherAnswers != nil {
       throw ValidationError("--agreement and --teacher-answers need --fallback.")
     }
@@ -110,6 +137,7 @@ struct FallbackOptions: ParsableArguments {
     var made = Fallback(endpoint.teacher(fallback, "--fallback"))
     made.agreement = agreement ?? made.agreement
     made.answersFile = teacherAnswers ?? file ?? made.answersFile
+    made.maxRequests = maxTeacherRequests
     return made
   }
 }

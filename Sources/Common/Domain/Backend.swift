@@ -21,15 +21,26 @@ public protocol Backend: Sendable {
 /// A backend's response to one request, and what it cost.
 public struct Reply: Hashable, Sendable {
   public var outcome: JobOutcome
-  /// What an endpoint bills, for all retries together. Zero for any other backend.
-  public var usage: TokenUsage
   /// The compute time and memory of a model in this process.
   public var cost: WorkCost?
 
-  public init(_ outcome: JobOutcome, usage: TokenUsage = TokenUsage(), cost: WorkCost? = nil) {
-    (self.outcome, self.usage, self.cost) = (outcome, usage, cost)
+  public init(_ outcome: JobOutcome, cost: WorkCost? = nil) {
+    (self.outcome, self.cost) = (outcome, cost)
   }
 }
+
+/// Counts what an endpoint is sent for one answer: retries, hedged requests and probes, too.
+public protocol RequestMeter: Sendable {
+  /// Counts a request before it is sent, as one whose tokens are unknown.
+  ///
+  /// - Throws: if it must not be sent.
+  func reserve() async throws
+  /// Replaces a reservation by what the request has cost, which may be nothing.
+  func settle(_ usage: TokenUsage)
+}
+
+/// The meter that a `LedgerBackend` hands down to the `ChatClient` behind it.
+@TaskLocal public var requestMeter: (any RequestMeter)?
 
 /// An encoded image, such as a JPEG file. It is read only when a backend needs its pixels, so that
 /// waiting requests take little memory.

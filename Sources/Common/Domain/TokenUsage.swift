@@ -28,6 +28,14 @@ public struct TokenUsage: Hashable, Sendable {
     replyTokensMost = bounded(most?.reply ?? replyTokens)
   }
 
+  /// One request whose tokens are not known, or not yet.
+  public static let unreported = TokenUsage(requests: 1, uncounted: 1)
+
+  /// Takes back one `unreported` request.
+  public mutating func release() {
+    (requests, uncounted) = (max(0, requests - 1), max(0, uncounted - 1))
+  }
+
   /// Whether more than a few requests were made and none reported its usage.
   public var isUnknown: Bool { uncounted >= 10 && promptTokensMost == 0 }
 

@@ -12,3 +12,11 @@ public func trimmed(_ text: String) -> String {
 }
 
 public func trimmed(_ text: Substring) -> String { trimmed(String(text)) }
+
+/// As `trimmed`, but the first of several lines keeps its indentation, as in code or a table. A
+/// single space is none: many models begin every reply with one.
+public func trimmedAnswer(_ text: String) -> String {
+  let body = trimmed(text)
+  let indent = text.prefix(while: \.isWhitespace).reversed().prefix { !$0.isNewline }.reversed()
+  return body.contains(where: \.isNewline) && String(indent) != " " ? String(indent) + body : body
+}

@@ -91,14 +91,25 @@ public final class ChildProcess: Sendable {
 }
 
 /// Opens a file for appending, creating it and its folder if necessary.
-public func openToAppend(_ path: String) throws -> FileHandle {
-  let url = URL(filePath: path)
-  if !FileManager.default.fileExists(atPath: path) {
-    try FileManager.default.createDirectory(
-      at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
-    try Data().write(to: url)
+public func openToAppend(_ path: String, mode: mode_t = 0o666) throws -> FileHandle {
+  try FileManager.default.createDirectory(
+    at: URL(filePath: path).deletingLastPathComponent(), withIntermediateDirectories: true)
+  // Several processes may append.
+  let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, mode)
+  guard descriptor >= 0 else {
+    throw FileError(path, errno)
   }
-  let file = try FileHandle(forWritingTo: url)
+  let file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
   try file.seekToEnd()
   return file
+}
+
+/// A file cannot be opened or written.
+public struct FileError: Error, CustomStringConvertible {
+  public let description: String
+
+  public init(_ path: String, _ code: Int32) {
+    let remedy = [ENOSPC, EDQUOT].contains(code) ? "; free some space and rerun the command" : ""
+    description = "\(path): \(String(cString: strerror(code)))\(remedy)"
+  }
 }

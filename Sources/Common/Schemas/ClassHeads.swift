@@ -67,6 +67,7 @@ public struct ClassHeads: Hashable, Sendable {
           Head(name: (path + [label($0)]).joined(separator: "."), labels: ["false", "true"])
         }
         return .subset(values, count: count)
+      case .checked(let array, [.unique]): return part(array, at: path)
       case .object(let properties):
         let members = properties.compactMap { property in
           part(property.schema, at: path + [property.name]).map {

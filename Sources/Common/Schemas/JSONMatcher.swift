@@ -20,6 +20,8 @@ public struct JSONMatcher: Sendable {
     case items(JSONSchema, count: ClosedRange<Int>, isFirst: Bool)
     case members(depth: Int, isFirst: Bool)
     case properties(ArraySlice<JSONSchema.Property>, isFirst: Bool)
+    /// The options of a union that fit the bytes so far.
+    case either([JSONMatcher])
 
     static func text(_ bytes: some Sequence<UInt8>) -> Expected {
       .literals([Array(bytes)], read: 0)
@@ -35,6 +37,8 @@ public struct JSONMatcher: Sendable {
 
   /// One space may precede the document: many models begin every reply with one.
   public init(_ schema: JSONSchema) { stack = .top(.optionalSpace, .top(.value(schema), .empty)) }
+
+  fileprivate init(value schema: JSONSchema) { stack = .top(.value(schema), .empty) }
 
   /// Whether nothing more can follow.
   public var isFinished: Bool { if case .empty = stack { true } else { false } }
@@ -77,6 +81,10 @@ extension JSONMatcher.Expected {
     switch self {
     case .value(let schema): return Self.begin(schema, with: character)
     case .optionalSpace: return ([], character == " ")
+    case .either(let options):
+      let rest = options.compactMap { $0.advanced(by: [byte]) }
+      if rest.isEmpty { return options.contains(where: \.completion.isEmpty) ? ([], false) : nil }
+      return (rest.allSatisfy(\.isFinished) ? [] : [.either(rest)], true)
     case .byte(let ranges): return ranges.contains { $0.contains(byte) } ? ([], true) : nil
     case .literals(let texts, let read):
       let rest = texts.drop { $0.count == read || $0[read] < byte }.prefix { $0[read] == byte }
@@ -131,6 +139,8 @@ extension JSONMatcher.Expected {
     case .object(let properties): return after("{", .properties(properties[...], isFirst: true))
     case .anyObject(let depth): return after("{", .members(depth: depth, isFirst: true))
     case .nullable(let other): return ([first == "n" ? .text("null".utf8) : .value(other)], false)
+    case .union(let options): return ([.either(options.map(JSONMatcher.init(value:)))], false)
+    case .checked(let other, _): return ([.value(other)], false)
     case .any(let depth):
       let chosen: JSONSchema =
         switch first {
@@ -166,6 +176,7 @@ extension JSONMatcher.Expected {
     switch self {
     case .value(let schema): return schema.example
     case .optionalSpace: return []
+    case .either(let options): return options.map(\.completion).min { $0.count < $1.count } ?? []
     case .byte(let ranges): return [ranges[0].lowerBound]
     case .literals(let texts, let read):
       return Array((texts.min { $0.count < $1.count } ?? []).dropFirst(read))

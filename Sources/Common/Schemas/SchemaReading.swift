@@ -1,6 +1,7 @@
+import Foundation
 public import JSON
 
-/// A schema is invalid, or has a keyword that cannot be enforced.
+/// A schema is invalid, or has a keyword that is not supported.
 public struct SchemaError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Of the keyword, such as `properties.color.pattern`; empty for the whole schema.
   public var path: String
@@ -96,8 +97,18 @@ private struct SchemaReader {
   ]
   private static let annotations = [
     "title", "description", "default", "examples", "deprecated", "readOnly", "writeOnly", "$schema",
-    "$comment", "$defs", "definitions",
+    "$comment", "$defs", "definitions", "discriminator", "contentEncoding", "contentMediaType",
+    "example", "id",
   ]
+  /// Other formats are annotations, as the specification has it.
+  private static let formats = {
+    let date = #"\d{4}-((0[1-9]|1[0-2])-(0[1-9]|1\d|2\d)|(0[13-9]|1[0-2])-30|(0[13578]|1[02])-31)"#
+    let time = #"([01]\d|2[0-3]):[0-5]\d(:[0-6]\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?"#
+    return [
+      "date": date, "time": time, "date-time": date + "[T ]" + time, "email": #"[^@\s]+@[^@\s]+"#,
+      "uuid": #"\p{XDigit}{8}(-\p{XDigit}{4}){3}-\p{XDigit}{12}"#, "uri": #"[A-Za-z][\w+.-]*:\S+"#,
+    ]
+  }()
 
   let root: JSONValue
   private var (schemas, literalBytes) = (0, 0)
@@ -114,12 +125,18 @@ private struct SchemaReader {
         "at most \(Self.itemsMax) schemas in \(JSONSchema.depthMax) levels are supported, and no "
           + "recursive $ref")
     }
+    if value == .bool(true) { return .any(depth: JSONSchema.depthMax) }
+    guard let value = mergingAllOf(value, definition) else {
+      throw problem("the parts of its allOf conflict; merge them")
+    }
     guard case .object(let members) = value, members.count <= Self.keywordsMax else {
       throw problem("expected a schema, which is an object, got \(value.kind)")
     }
     var keywords = Keywords(
       path: path, unread: Dictionary(members.map { ($0.name, $0.value) }) { $1 })
-    for name in Self.annotations { _ = keywords.take(name) }
+    keywords.unread = keywords.unread.filter {
+      !Self.annotations.contains($0.key) && !$0.key.hasPrefix("x-")
+    }
     // Further down, it would change what a `$ref` refers to.
     if depth == 0 { _ = keywords.take("$id") }
     let schema = try schema(&keywords, depth: depth)
@@ -136,44 +153,61 @@ private struct SchemaReader {
     -> JSONSchema
   {
     if let reference = keywords.take("$ref") {
-      guard case .string(let text) = reference, let target = definition(text) else {
+      guard let target = definition(reference) else {
         throw keywords.problem(
           "$ref", "expected #/$defs/NAME of this schema, got \(reference.kind)")
       }
       return try schema(target, at: keywords.path, depth: depth + 1)
     }
-    if let options = try keywords.list("anyOf") {
-      let others = options.filter { $0 != .members([("type", .string("null"))]) }
-      guard options.count == 2, others.count == 1 else {
-        throw keywords.problem("anyOf", #"only one schema and {"type": "null"} are supported"#)
-      }
-      return .nullable(try schema(others[0], at: keywords.path(of: "anyOf"), depth: depth + 1))
+    // A document that matches several options of `oneOf` is accepted, too.
+    for name in ["anyOf", "oneOf"] {
+      // Zod writes `undefined` as a schema that nothing matches.
+      guard
+        let options = try keywords.list(name)?.filter({ $0 != .members([("not", .object([]))]) })
+      else { continue }
+      if options.isEmpty { throw keywords.problem(name, "must not be empty") }
+      if keywords.unread["type"] == options[0]["type"] { _ = keywords.take("type") }
+      return JSONSchema(anyOf: try schemas(options, at: keywords.path(of: name), depth: depth))
     }
-    let types = try types(&keywords)
+    var types = try types(&keywords)
+    if keywords.take("nullable") == .bool(true), !types.isEmpty { types.append("null") }
+    if keywords.unread["const"] ?? keywords.unread["enum"] != nil {
+      _ = try keywords.counts("Length")
+    }
     if let value = keywords.take("const") { return try literals([value], of: types, keywords) }
     if let values = try keywords.list("enum") {
       return try literals(values, of: types, keywords)
     }
-    let others = types.filter { $0 != "null" }
-    guard let type = others.first else {
-      if !types.isEmpty { return JSONSchema(oneOf: [.null]) }
+    guard !types.isEmpty else {
       // Hand-written schemas often omit it.
       if keywords.unread["properties"] != nil { return try object(&keywords, depth: depth) }
       return .any(depth: JSONSchema.depthMax)
     }
-    if others.count > 1 { throw keywords.problem("type", "only one type and null are supported") }
-    let schema = try schema(ofType: type, &keywords, depth: depth)
-    return others == types ? schema : .nullable(schema)
+    var options: [JSONSchema] = []
+    for type in types {
+      var checks: [JSONSchema.Check] = []
+      let plain = try schema(ofType: type, &keywords, &checks, depth: depth)
+      options.append(checks.isEmpty ? plain : .checked(plain, checks))
+    }
+    return JSONSchema(anyOf: options)
   }
 
-  private func definition(_ reference: String) -> JSONValue? {
-    // JSON Pointer's escapes are not decoded.
-    guard reference.utf8.count <= 256, !reference.contains(where: "~%".contains) else { return nil }
-    let parts = reference.split(separator: "/", maxSplits: 3).map(String.init)
-    guard parts.count == 3, parts[0] == "#", ["$defs", "definitions"].contains(parts[1]) else {
-      return nil
+  private mutating func schemas(_ values: [JSONValue], at path: String, depth: Int)
+    throws(SchemaError)
+    -> [JSONSchema]
+  {
+    try values.map { value throws(SchemaError) in try schema(value, at: path, depth: depth + 1) }
+  }
+
+  /// The target of a JSON Pointer into this document. Its escapes are not decoded.
+  private func definition(_ reference: JSONValue) -> JSONValue? {
+    guard case .string(let text) = reference, text.utf8.count <= 256, text.hasPrefix("#/"),
+      !text.contains(where: "~%".contains)
+    else { return nil }
+    return text.split(separator: "/").dropFirst().reduce(root) { value, name in
+      guard case .array(let items) = value else { return value?[String(name)] }
+      return Int(name).flatMap { items.indices.contains($0) ? items[$0] : nil }
     }
-    return root[parts[1]]?[parts[2]]
   }
 
   private func types(_ keywords: inout Keywords) throws(SchemaError) -> [String] {
@@ -219,14 +253,60 @@ private struct SchemaReader {
     return JSONSchema(oneOf: values)
   }
 
-  private mutating func schema(ofType type: String, _ keywords: inout Keywords, depth: Int)
-    throws(SchemaError) -> JSONSchema
-  {
+  private mutating func schema(
+    ofType type: String, _ keywords: inout Keywords, _ checks: inout [JSONSchema.Check], depth: Int
+  ) throws(SchemaError) -> JSONSchema {
     switch type {
+    case "null": return JSONSchema(oneOf: [.null])
     case "boolean": return .boolean
-    case "string": return .string(length: try keywords.counts("Length"))
-    case "object": return try object(&keywords, depth: depth)
+    case "string":
+      if case .string(let name) = keywords.take("format"), let pattern = Self.formats[name] {
+        checks.append(.pattern("^" + pattern.replacing(#"\d"#, with: "[0-9]") + #"\z"#))
+      }
+      if let value = keywords.take("pattern") {
+        guard case .string(let written) = value, written.utf8.count <= Self.bytesMax,
+          // Python names groups differently, and like JavaScript allows a brace that counts
+          // nothing.
+          case let named = written.replacing("(?P<", with: "(?<"),
+          let pattern = [named, named.replacing(/[{}]/) { "\\" + $0.output }]
+            .first(where: { (try? NSRegularExpression(pattern: $0)) != nil })
+        else { throw keywords.problem("pattern", "must be a regular expression") }
+        checks.append(.pattern(pattern))
+      }
+      return .string(length: try keywords.counts("Length"))
+    case "object":
+      if case let count = try keywords.counts("Properties"), count != 0 ... .max {
+        checks.append(.members(count))
+      }
+      if case .object(let patterns) = keywords.unread["patternProperties"], patterns.count == 1 {
+        keywords.unread["patternProperties"] = nil
+        keywords.unread["propertyNames"] = .members([
+          ("type", .string("string")), ("pattern", .string(patterns[0].name)),
+        ])
+        keywords.unread["additionalProperties"] = patterns[0].value
+      }
+      // A map whose keys are all required.
+      if keywords.unread["properties"] == nil, case .array(let names) = keywords.unread["required"],
+        names.count <= Self.itemsMax, let values = keywords.unread["additionalProperties"],
+        case .object = values
+      {
+        keywords.unread["properties"] = .members(
+          names.compactMap { if case .string(let name) = $0 { (name, values) } else { nil } })
+      }
+      for (name, check) in [
+        ("propertyNames", JSONSchema.Check.keys), ("additionalProperties", JSONSchema.Check.values),
+      ] {
+        guard case .object = keywords.unread[name], let value = keywords.take(name) else {
+          continue
+        }
+        let inner = try schema(value, at: keywords.path(of: name), depth: depth + 1)
+        // Beside named properties, others are dropped anyway.
+        if keywords.unread["properties"] == nil { checks.append(check(inner)) }
+      }
+      return try object(&keywords, depth: depth)
     case "integer", "number":
+      _ = keywords.take("format")
+      checks += try keywords.bounds("multipleOf", "").map { .multiple(of: $0.value) }
       let range = try NumberRange(
         decimals: type == "number" ? 6 : 0, lower: keywords.bounds("minimum", "exclusiveMinimum"),
         upper: keywords.bounds("maximum", "exclusiveMaximum"))
@@ -236,10 +316,24 @@ private struct SchemaReader {
       }
       return .number(range)
     default:
-      let items = keywords.take("items") ?? .object([])
-      return try .array(
-        schema(items, at: keywords.path(of: "items"), depth: depth + 1),
-        count: keywords.counts("Items"))
+      if keywords.take("uniqueItems") == .bool(true) { checks.append(.unique) }
+      // Before 2020, a tuple was a list of `items`.
+      let name = if case .array = keywords.unread["items"] { "items" } else { "prefixItems" }
+      let first = try schemas(keywords.list(name) ?? [], at: keywords.path(of: name), depth: depth)
+      let count = try keywords.counts("Items")
+      let rest = keywords.take("items") ?? .bool(first.isEmpty)
+      guard rest != .bool(false) else {
+        if first.isEmpty { return .array(.boolean, count: 0...0) }
+        if Set(first).count > 1 { checks.append(.prefix(first)) }
+        return .array(
+          Set(first).count > 1 ? JSONSchema(anyOf: first) : first[0],
+          count: first.count...first.count)
+      }
+      guard first.isEmpty else {
+        throw keywords.problem(name, "a tuple must have no further items")
+      }
+      return .array(
+        try schema(rest, at: keywords.path(of: "items"), depth: depth + 1), count: count)
     }
   }
 

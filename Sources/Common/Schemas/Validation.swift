@@ -1,3 +1,4 @@
+import Foundation
 public import JSON
 
 // Documents that constrained decoding did not write: the replies of endpoints, and human labels.
@@ -34,7 +35,8 @@ extension JSONSchema {
   /// The document in a reply, as constrained decoding writes it; nil if it does not match.
   ///
   /// Text around an object or array, such as a Markdown fence, is dropped, and so are properties
-  /// that the schema does not have. Numbers are rounded to 6 decimals.
+  /// that the schema does not have, and items that a set has already. Numbers are rounded to 6
+  /// decimals.
   public func canonical(_ reply: String) -> String? {
     let bytes = Array(reply.utf8)
     var value = try? JSONParser.parse(bytes, .strict)
@@ -43,13 +45,34 @@ extension JSONSchema {
     {
       value = try? JSONParser.parse(Array(bytes[start...end]), .strict)
     }
-    guard let text = value.flatMap(written),
-      JSONMatcher(self).advanced(by: text)?.completion.isEmpty == true
-    else { return nil }
-    return String(decoding: text, as: UTF8.self)
+    return value.flatMap(validated).map { String(decoding: $0, as: UTF8.self) }
   }
 
-  /// Nil if a property is missing. `JSONMatcher` checks the rest.
+  private func validated(_ value: JSONValue) -> [UInt8]? {
+    written(value).flatMap {
+      JSONMatcher(self).advanced(by: $0)?.completion.isEmpty == true ? $0 : nil
+    }
+  }
+
+  private static func passes(_ value: JSONValue, _ check: Check) -> Bool {
+    switch (check, value) {
+    case (.pattern(let pattern), .string(let text)): contains(pattern, text)
+    case (.multiple(let step), .integer(let number)):
+      passes(.number(Double(number)), .multiple(of: step))
+    case (.multiple(let step), .number(let number)):
+      abs((number / step).remainder(dividingBy: 1)) < 1e-6
+    case (.prefix(let schemas), .array(let items)):
+      zip(schemas, items).allSatisfy { $0.validated($1) != nil }
+    case (.members(let count), .object(let all)): count.contains(all.count)
+    case (.keys(let schema), .object(let all)):
+      all.allSatisfy { schema.validated(.string($0.name)) != nil }
+    case (.values(let schema), .object(let all)):
+      all.allSatisfy { schema.validated($0.value) != nil }
+    default: true
+    }
+  }
+
+  /// Nil if a property is missing, or a check fails. `JSONMatcher` checks the rest.
   private func written(_ value: JSONValue) -> [UInt8]? {
     func list(_ opening: String, _ items: [[UInt8]?], _ closing: String) -> [UInt8]? {
       if items.contains(nil) { return nil }
@@ -57,10 +80,23 @@ extension JSONSchema {
     }
     let any = JSONSchema.any(depth: 0)
     switch (self, value) {
+    case (.nullable, .null): return value.encoded(indented: false)
     case (.nullable(let other), _): return other.written(value)
+    case (.union(let options), _):
+      // The option that drops the least.
+      return options.compactMap { $0.validated(value) }.max { $0.count < $1.count }
+    case (.checked(let other, let checks), var value):
+      if checks.contains(.unique), case .array(let items) = value {
+        var seen = Set<JSONValue>()
+        value = .array(items.filter { seen.insert($0).inserted })
+      }
+      return checks.allSatisfy { Self.passes(value, $0) } ? other.written(value) : nil
     case (.object(let properties), .object):
+      let hasAny = properties.contains { value.member($0.name) != nil }
       let members = properties.map { property in
-        value.member(property.name).flatMap(property.schema.written).map { property.key + $0 }
+        // A model that is not constrained omits what is optional.
+        (value.member(property.name) ?? (hasAny ? .null : nil)).flatMap(property.schema.written).map
+        { property.key + $0 }
       }
       return list("{", members, "}")
     case (_, .object(let members)):
@@ -76,19 +112,24 @@ extension JSONSchema {
     default: return value.encoded(indented: false)
     }
   }
+}
 
-  /// The path of the first array without `maxItems`, such as `objects`; empty for the document.
-  public var unboundedArray: String? {
-    switch self {
-    case .array(let item, let count): count.upperBound == .max ? "" : item.unboundedArray
-    case .nullable(let other): other.unboundedArray
-    case .object(let properties):
-      properties.lazy.compactMap { property in
-        property.schema.unboundedArray.map { property.name + ($0.isEmpty ? "" : "." + $0) }
-      }.first
-    case .any, .anyObject, .literals, .number, .string: nil
-    }
+/// A pattern that needs much backtracking counts as not found.
+private func contains(_ pattern: String, _ text: String) -> Bool {
+  func processorTime() -> Duration {
+    var time = timespec()
+    unsafe clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+    return Duration(time)
   }
+  let deadline = processorTime() + .milliseconds(20)
+  var isFound = false
+  unsafe (try? NSRegularExpression(pattern: pattern))?.enumerateMatches(
+    in: text, options: .reportProgress, range: NSRange(0..<text.utf16.count)
+  ) { match, _, stop in
+    isFound = isFound || match != nil
+    unsafe stop.pointee = ObjCBool(isFound || processorTime() > deadline)
+  }
+  return isFound
 }
 
 /// Without an exponent or trailing zeros.
@@ -103,13 +144,16 @@ private func decimal(_ number: Double) -> [UInt8] {
 /// A schema in which every property is required and no other is allowed. That is how `JSONSchema`
 /// reads any schema, and what OpenAI's strict mode demands.
 public func strictSchema(_ schema: JSONValue) -> JSONValue {
+  // Each part would forbid the properties of the others.
+  let schema = mergingAllOf(schema) { _ in nil } ?? schema
   guard case .object(var members) = schema else { return schema }
   for (index, member) in members.enumerated() {
     switch (member.name, member.value) {
     case ("properties", .object(let named)), ("$defs", .object(let named)),
       ("definitions", .object(let named)):
       members[index].value = .members(named.map { ($0.name, strictSchema($0.value)) })
-    case ("anyOf", .array(let options)): members[index].value = .array(options.map(strictSchema))
+    case ("anyOf", .array(let options)), ("oneOf", .array(let options)):
+      members[index].value = .array(options.map(strictSchema))
     case ("items", let item): members[index].value = strictSchema(item)
     default: break
     }
@@ -123,4 +167,38 @@ public func strictSchema(_ schema: JSONValue) -> JSONValue {
       JSONMember(name: "required", value: .array(properties.map { .string($0.name) })),
       JSONMember(name: "additionalProperties", value: .bool(false)),
     ])
+}
+
+/// A schema with the keywords of its `allOf` as its own; nil if two of them conflict.
+///
+/// - Parameter resolve: the target of a `$ref`. If it is nil, the `$ref` stays.
+func mergingAllOf(_ schema: JSONValue, _ resolve: (JSONValue) -> JSONValue?) -> JSONValue? {
+  guard case .object(var members) = schema, case .array(let parts) = schema["allOf"] else {
+    return schema
+  }
+  members.removeAll { $0.name == "allOf" }
+  for part in parts {
+    guard parts.count <= 32, case .object(let others) = part["$ref"].flatMap(resolve) ?? part,
+      parts.count == 1 || !others.contains(where: { $0.name == "$ref" })
+    else { return nil }
+    for other in others {
+      guard let place = members.firstIndex(where: { $0.name == other.name }) else {
+        members.append(other)
+        continue
+      }
+      switch (other.name, members[place].value, other.value) {
+      case ("properties", .object(let own), .object(let more)):
+        members[place].value = .object(own + more.filter { !own.contains($0) })
+      case ("required", .array(let own), .array(let more)):
+        members[place].value = .array(own + more.filter { !own.contains($0) })
+      case ("pattern", .string(let own), .string(let more)):
+        members[place].value = .string([own, more].reduce("^") { $0 + #"(?=[\s\S]*?(?:\#($1)))"# })
+      case (let name, let own, let value):
+        if own != value, !["title", "description", "additionalProperties"].contains(name) {
+          return nil
+        }
+      }
+    }
+  }
+  return .object(members)
 }

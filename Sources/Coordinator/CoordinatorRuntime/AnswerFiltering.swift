@@ -25,6 +25,8 @@ struct AnswerFiltering {
     var thresholds = settings.filters.thresholds
     // An external trainer would add an end-of-sequence token to a truncated answer.
     if settings.engine?.train != nil { thresholds["truncated"] = 0 }
+    // A task has left out refusals already, and a choice may sound like one.
+    if settings.task != nil { thresholds["refusal"] = nil }
     warnOfMissingLogprobs(answers)
     func skip(_ item: AnsweredInstruction, by filter: String, _ reason: String? = nil) {
       let answer =

@@ -1,40 +1,78 @@
 import CoordinatorCore
-import Domain
+import Distillation
+package import Domain
+package import Endpoints
 package import Settings
 package import Store
 
-/// What a run's endpoints have cost according to its ledger, and whether they may be sent more.
+/// What endpoints have cost according to a ledger, and whether they may be sent more.
 package struct Budget: Sendable {
-  /// Why the budget stops the run.
-  enum End: Error, CustomStringConvertible {
+  /// Why no further request is sent.
+  package enum End: Error, CustomStringConvertible {
     case spent(Double, of: Double)
     /// The cost is unknown, because an endpoint reports no usage.
     case uncounted(ModelRole)
+    case requests(Int)
 
-    var description: String {
+    package var description: String {
       switch self {
       case .spent(let cost, let budget):
-        "API usage has cost \(rounded(cost, 2)), and the budget is \(rounded(budget, 2)): "
-          + "raise `budget` in the config file and rerun the command to resume"
+        "API usage has cost up to \(rounded(cost, 4)), and another request may exceed the "
+          + "budget of \(budget): raise --budget (`budget`) and rerun the command to resume"
       case .uncounted(let role):
         "the \(role.rawValue)'s endpoint does not report token usage (`usage`), so `budget` cannot "
-          + "be enforced: remove `budget` or this model's `price` from the config file"
+          + "be enforced: remove the budget, or this model's price"
+      case .requests(let limit):
+        "the teacher has got its \(limit) requests: raise --max-teacher-requests"
       }
     }
   }
 
-  let ledger: Ledger
-  private let settings: ClusterSettings
+  package let ledger: Ledger
+  private let amount: Double?
+  private let prices: [ModelRole: TokenPrice]
+  /// The limit on requests, and the roles whose requests go to the teacher.
+  private let requests: (limit: Int?, roles: [ModelRole])
+  private var spareRequests = Int.max
 
+  /// The budget of a run.
   package init(_ settings: ClusterSettings, store: RunStore) {
-    (self.settings, ledger) = (settings, store.ledger)
+    // The judge and the augmentor are the teacher, unless they are separate models.
+    func owner(_ role: ModelRole) -> ModelRole { settings.model(of: role) == nil ? .teacher : role }
+    (ledger, amount) = (store.ledger, settings.budget)
+    prices = ModelRole.allCases.reduce(into: [:]) { $0[$1] = settings.endpoints[owner($1)]?.price }
+    requests = (
+      settings.task?.maxTeacherRequests ?? settings.method.maxTeacherRequests,
+      ModelRole.allCases.filter { owner($0) == .teacher }
+    )
+    spareRequests = settings.spareTeacherRequests
   }
 
-  /// How many requests may still repeat an invalid answer within the limit on requests.
-  package func retriesLeft() throws -> Int {
+  /// The budget of a teacher that predicts.
+  package init(_ ledger: Ledger, amount: Double?, price: TokenPrice?, requestsMax: Int?) {
+    (self.ledger, self.amount, requests) = (ledger, amount, (requestsMax, [.teacher]))
+    prices = price.map { [.teacher: $0] } ?? [:]
+  }
+
+  /// - Throws: `KeyError` if the URL or the API key cannot be read.
+  package func client(of endpoint: EndpointSettings, onNotice: @escaping @Sendable (String) -> Void)
+    throws -> ChatClient
+  {
+    let (url, key) = try endpoint.readCredentials()
+    var address = ChatEndpoint(url: url, model: endpoint.model, key: key, options: endpoint.options)
+    address.imageSide = endpoint.imageSide ?? .max
     let total = try ledger.totals()[.teacher] ?? Ledger.Total()
+    var options = ChatClient.Options()
+    (options.requestsMax, options.onNotice) = (endpoint.requestsMax, onNotice)
+    (options.stopsEarly, options.hasAnswered) = (true, total.answers > 0)
     // Each start also sends up to four probes.
-    return max(0, settings.spareTeacherRequests - max(0, total.usage.requests - total.answers) - 4)
+    options.retriesMax = max(0, spareRequests - max(0, total.usage.requests - total.answers) - 4)
+    return ChatClient(address, options)
+  }
+
+  /// A backend behind the ledger, which throws `End` instead of exceeding a limit.
+  package func backend(_ backend: any Backend, as role: ModelRole) -> LedgerBackend {
+    LedgerBackend(backend, as: role, ledger: ledger) { try check($0, for: role) }
   }
 
   /// For the run's status and report; nil if no endpoint was called.
@@ -44,27 +82,29 @@ package struct Budget: Sendable {
       (totals[role]?.usage).map { used in
         ServerTokens(
           role: role.rawValue, requests: used.requests, promptTokens: used.promptTokens,
-          replyTokens: used.replyTokens, cost: price(of: role)?.cost(of: used))
+          replyTokens: used.replyTokens, cost: prices[role]?.cost(of: used))
       }
     }
     return servers.isEmpty ? nil : servers
   }
 
-  /// Nil unless the budget stops the run.
-  func end() throws -> End? {
-    guard let budget = settings.budget else { return nil }
-    let totals = try ledger.totals()
-    var cost = 0.0
-    for role in ModelRole.allCases {
-      guard let price = price(of: role), let used = totals[role]?.usage else { continue }
-      guard let own = price.cost(of: used) else { return .uncounted(role) }
-      cost += own
+  /// Requests in flight, and the one to be sent, cost as much as the most expensive one so far.
+  private func check(_ totals: [ModelRole: Ledger.Total], for asking: ModelRole) throws(End) {
+    if let limit = requests.limit, requests.roles.contains(asking),
+      requests.roles.reduce(0, { $0 + (totals[$1]?.usage.requests ?? 0) }) > limit
+    {
+      throw .requests(limit)
     }
-    return cost >= budget ? .spent(cost, of: budget) : nil
-  }
-
-  /// The judge and the augmentor have the teacher's price, unless they are separate models.
-  private func price(of role: ModelRole) -> TokenPrice? {
-    settings.endpoints[settings.model(of: role) == nil ? .teacher : role]?.price
+    guard let amount else { return }
+    var (cost, before) = (0.0, 0.0)
+    for role in ModelRole.allCases {
+      guard let price = prices[role], var used = totals[role]?.usage else { continue }
+      // Until an answer has arrived, only requests that were killed lack their usage.
+      if used.isUnknown, totals[role]?.answers != 0 { throw .uncounted(role) }
+      let own = price.cost(of: used) ?? 0
+      if role == asking { used.release() }
+      (cost, before) = (cost + own, before + (price.cost(of: used) ?? 0))
+    }
+    if cost > amount { throw .spent(before, of: amount) }
   }
 }

@@ -120,7 +120,7 @@ public struct CoordinatorService: Sendable {
     let admin = AdminHandler(
       loop: loop, control: control, keys: updates, store: store, budget: budget, log: log)
     if try store.fact(Fact.paused) == "true" { try await loop.handle(.command(.pause)) }
-    let services = try ModelServices(settings, retriesMax: budget.retriesLeft()) {
+    let services = try ModelServices(settings, budget: budget, log: log) {
       try fileDigests.content(of: $0)
     }
     let background = BackgroundTasks(
@@ -142,7 +142,7 @@ public struct CoordinatorService: Sendable {
     for service in services.services {
       tasks.append {
         try await EndpointWorker(
-          service, image: services.image, loop: loop, budget: budget,
+          service, image: services.image, loop: loop,
           heartbeatEvery: runSettings.timing.heartbeatEvery, log: log
         ).run()
       }

@@ -15,7 +15,6 @@ actor EndpointWorker {
   private let client: ChatClient
   private let loop: ClusterLoop
   private let image: @Sendable (Digest) throws -> [UInt8]
-  private let budget: Budget
   private let log: Logger
   private let heartbeatEvery: Duration
   /// The client behind the ledger, for each role that the model has.
@@ -24,41 +23,45 @@ actor EndpointWorker {
   private var questions: [JobID: Task<Void, Never>] = [:]
   /// Results not yet reported to the loop.
   private var ended: [JobReport] = []
-  /// Why a reply could not be written to the ledger.
+  /// Why the run cannot go on: the budget is spent, every request fails, or the ledger does.
   private var failure: (any Error)?
   private let endings = Signal()
   /// Results reported to the loop but not acknowledged. The loop drops results while it rereads its
   /// inputs after detecting a faulty worker.
   private var unacknowledged: [JobAttempt: JobReport] = [:]
   private var sequence: UInt64 = 0
-  /// Set when the budget is spent and jobs remain: in-flight requests finish, then the run ends.
-  private var budgetEnd: Budget.End?
   private var trouble: String?
-  private var hasLoggedLogprobs = false
 
   /// - Parameter image: reads an image of the run.
   init(
     _ service: ModelServices.Service, image: @escaping @Sendable (Digest) throws -> [UInt8],
-    loop: ClusterLoop, budget: Budget, heartbeatEvery: Duration, log: Logger
+    loop: ClusterLoop, heartbeatEvery: Duration, log: Logger
   ) {
     id = WorkerID(name: service.role.rawValue, incarnation: .random(in: 1...UInt64.max))
     (model, client, self.image) = (service.model, service.client, image)
-    (self.loop, self.budget, self.heartbeatEvery, self.log) = (loop, budget, heartbeatEvery, log)
-    backends = ModelRole.allCases.reduce(into: [:]) {
-      $0[$1] = LedgerBackend(service.client, as: $1, ledger: budget.ledger)
-    }
+    (self.loop, self.heartbeatEvery, self.log) = (loop, heartbeatEvery, log)
+    backends = service.backends
   }
 
   /// Works until the run is over or the task is cancelled.
   ///
-  /// - Throws: `Budget.End` when the budget is spent.
+  /// - Throws: `Budget.End` when the budget is spent; `EndpointFailing`.
   func run() async throws {
     let (messages, inbox) = AsyncStream.makeStream(of: CoordinatorMessage.self)
     await loop.connect(id) { inbox.yield($0) }
-    defer { for question in questions.values { question.cancel() } }
-    try await race(
-      beat, report,
-      { for await message in messages where try await self.handle(message) { return } })
+    var end = Result<Void, any Error> {}
+    do {
+      try await race(
+        beat, report,
+        { for await message in messages where try await self.handle(message) { return } })
+    } catch {
+      end = .failure(error)
+    }
+    // The answers to requests in flight still go into the ledger.
+    let open = Array(questions.values)
+    for question in open { question.cancel() }
+    for question in open { await question.value }
+    try end.get()
   }
 
   /// - Returns: whether the run is over.
@@ -66,9 +69,6 @@ actor EndpointWorker {
     switch message {
     case .helloWanted: try await sayHello()
     case .assign(let assignments):
-      budgetEnd = try budget.end()
-      try stopAtBudget()
-      if budgetEnd != nil { break }
       let answered = answered
       for assignment in assignments
       where questions[assignment.job] == nil && !answered.contains(assignment.job) {
@@ -81,7 +81,6 @@ actor EndpointWorker {
     case .drain: return true
     case .acknowledge(let attempts):
       for attempt in attempts { unacknowledged[attempt] = nil }
-      try stopAtBudget()
     case .welcome, .prepareTraining, .testLinks, .openStep, .commitStep, .export, .endTraining:
       break
     }
@@ -91,13 +90,19 @@ actor EndpointWorker {
   private func ask(_ assignment: Assignment, as role: ModelRole) async {
     guard let request = assignment.request.generation, let backend = backends[role] else { return }
     do {
-      let reply = try await backend.answer(request, images: request.prompt.images(from: image))
+      let reply: Reply
+      do {
+        reply = try await backend.answer(request, images: request.prompt.images(from: image))
+      } catch Budget.End.requests(let limit) {
+        // Interruptions have used up the spare requests. The run goes on with the answers it has.
+        reply = Reply(.failure(.requestRefused("\(Budget.End.requests(limit))")))
+      }
       guard questions.removeValue(forKey: assignment.job) != nil else { return }
       ended.append(JobReport(assignment, reply.outcome))
     } catch is CancellationError {
       return
     } catch {
-      failure = error
+      failure = failure ?? error
     }
     endings.raise()
   }
@@ -117,12 +122,7 @@ actor EndpointWorker {
       if taken.isEmpty { continue }
       for report in taken { unacknowledged[report.jobAttempt] = report }
       try await loop.handle(.received(.reports(taken), from: id))
-      try stopAtBudget()
     }
-  }
-
-  private func stopAtBudget() throws {
-    if let budgetEnd, questions.isEmpty, ended.isEmpty, unacknowledged.isEmpty { throw budgetEnd }
   }
 
   private func beat() async throws {
@@ -130,9 +130,7 @@ actor EndpointWorker {
     while !Task.isCancelled {
       sequence += 1
       let holding = answered.union(questions.keys).sorted()
-      // Once the budget is spent, one more job shows that the run cannot finish within it.
-      let most = try await budget.end() == nil ? client.capacity : 1
-      let free = most - holding.count
+      let free = await client.capacity - holding.count
       try await loop.handle(
         .received(
           .heartbeat(
@@ -144,10 +142,6 @@ actor EndpointWorker {
       let now = await client.trouble
       if now != trouble { await loop.setTrouble(now, of: id.name) }
       trouble = now
-      if !hasLoggedLogprobs, let reason = await client.logprobsRefusal {
-        hasLoggedLogprobs = true
-        log.warning("\(id.name) is asked without logprobs from now on: \(reason)")
-      }
       try await Task.sleep(for: heartbeatEvery)
     }
   }

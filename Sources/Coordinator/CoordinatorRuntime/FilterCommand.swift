@@ -111,7 +111,7 @@ struct FilterCommand {
         id: instruction.id.number,
         messages: instruction.messages.map { ChatRecord.Entry($0.mapImages(path)) },
         question: instruction.text, images: instruction.images.map(path),
-        answer: trimmed(item.answer), truncated: item.isTruncated, logprobs: item.logprobs,
+        answer: trimmedAnswer(item.answer), truncated: item.isTruncated, logprobs: item.logprobs,
         reference: instruction.reference)
       try handle.write(contentsOf: encoder.encode(answer) + [UInt8(ascii: "\n")])
     }

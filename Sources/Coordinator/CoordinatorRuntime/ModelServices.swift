@@ -1,6 +1,6 @@
 import CoordinatorCore
 public import Domain
-public import Endpoints
+import Endpoints
 import BlobStore
 import Logging
 public import Settings
@@ -13,16 +13,22 @@ struct ModelServices: Sendable {
     var role: ModelRole
     var model: Digest
     var client: ChatClient
+    /// The client behind the ledger, for each role that the model may have.
+    var backends: [ModelRole: LedgerBackend]
+
+    func check(showing image: InputImage? = nil) async throws -> ChatReply {
+      guard let backend = backends[role] else { preconditionFailure("every role has a backend") }
+      return try await backend.counting { await client.check(showing: image, within: .seconds(60)) }
+    }
   }
 
   var services: [Service] = []
   /// Reads an image of the run.
   let image: @Sendable (Digest) throws -> [UInt8]
 
-  /// - Parameter retriesMax: see `ChatClient`.
   /// - Throws: `PreparationError` if an API key cannot be read.
   init(
-    _ settings: ClusterSettings, retriesMax: Int = .max,
+    _ settings: ClusterSettings, budget: Budget, log: Logger,
     image: @escaping @Sendable (Digest) throws -> [UInt8]
   ) throws {
     self.image = image
@@ -31,10 +37,12 @@ struct ModelServices: Sendable {
         !services.contains(where: { $0.model == endpoint.digest })
       else { continue }
       do {
+        let client = try budget.client(of: endpoint) { log.warning("\(role.rawValue): \($0)") }
+        let backends = ModelRole.allCases.reduce(into: [:]) {
+          $0[$1] = budget.backend(client, as: $1)
+        }
         services.append(
-          Service(
-            role: role, model: endpoint.digest,
-            client: try endpoint.client(retriesMax: retriesMax)))
+          Service(role: role, model: endpoint.digest, client: client, backends: backends))
       } catch {
         throw PreparationError.model(path: "models.\(role.rawValue)", what: "\(error)")
       }
@@ -48,13 +56,13 @@ struct ModelServices: Sendable {
   func check(_ settings: ClusterSettings, _ log: Logger) async throws {
     for service in services {
       let name = "the \(service.role.rawValue)'s endpoint"
-      switch await firstReply(of: service, log) {
-      case .answer(_, let usage), .unusable(_, let usage):
+      switch try await firstReply(of: service, log) {
+      case .answer(_, let usage):
         guard usage.uncounted > 0, settings.endpoints[service.role]?.price != nil else { continue }
         let unknown = Budget.End.uncounted(service.role)
         if settings.budget != nil { throw unknown }
         log.warning("\(name) does not report token usage, so its cost is unknown")
-      case .busy: continue
+      case .busy, .unusable, .incomplete: continue
       case .trouble(let reason), .away(let reason):
         log.warning("\(name) is not responding yet: \(reason)")
       case .denied(let reason), .refused(let reason, _):
@@ -69,17 +77,16 @@ struct ModelServices: Sendable {
   func check(showing digest: Digest) async throws {
     let image = InputImage(name: digest.hex, digest: digest) { try self.image(digest) }
     for service in services {
-      let client = service.client
-      func failure() async -> String? {
-        switch await client.check(showing: image, within: .seconds(60)) {
+      func failure() async throws -> String? {
+        switch try await service.check(showing: image) {
         case .refused(let reason, _), .trouble(let reason): reason
-        case .answer, .unusable, .busy, .away, .denied: nil
+        case .answer, .unusable, .incomplete, .busy, .away, .denied: nil
         }
       }
       // Any request may fail once.
-      guard await failure() != nil, let reason = await failure() else { continue }
-      switch await client.check(within: .seconds(60)) {
-      case .answer, .unusable:
+      guard try await failure() != nil, let reason = try await failure() else { continue }
+      switch try await service.check() {
+      case .answer, .unusable, .incomplete:
         throw PreparationError.model(
           path: "models.\(service.role.rawValue)",
           what: "the endpoint accepts text but fails on requests with an image: \(reason)")
@@ -88,30 +95,24 @@ struct ModelServices: Sendable {
     }
   }
 
-  private func firstReply(of service: Service, _ log: Logger) async -> ChatReply {
+  private func firstReply(of service: Service, _ log: Logger) async throws -> ChatReply {
     let notice = Task {
       try await Task.sleep(for: .seconds(5))
       log.warning("waiting for the first reply from \(service.client.address): is a model loaded?")
     }
     defer { notice.cancel() }
-    let reply = await service.client.check(within: .seconds(60))
+    let reply = try await service.check()
     switch reply {
     // Any request may fail once.
-    case .denied, .refused: return await service.client.check(within: .seconds(60))
-    case .answer, .unusable, .busy, .trouble, .away: return reply
+    case .denied, .refused: return try await service.check()
+    case .answer, .unusable, .incomplete, .busy, .trouble, .away: return reply
     }
   }
 }
 
 extension EndpointSettings {
-  /// - Throws: `KeyError` if the URL or the API key cannot be read.
-  public func client(retriesMax: Int = .max) throws -> ChatClient {
-    let (url, key) = try readCredentials()
-    return ChatClient(
-      ChatEndpoint(url: url, model: model, key: key, options: options),
-      requestsMax: requestsMax, retriesMax: retriesMax)
-  }
-
   /// Identifies the model in result addresses. Independent of the endpoint's URL.
-  public var digest: Digest { Digest(hashing: "comd-endpoint-1\n\(model)\n\(options)".utf8) }
+  public var digest: Digest {
+    Digest(hashing: "comd-endpoint-2\n\(model)\n\(options)\n\(imageSide ?? 0)".utf8)
+  }
 }

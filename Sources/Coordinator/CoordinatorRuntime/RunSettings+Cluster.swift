@@ -23,7 +23,8 @@ extension RunSettings {
     }
     fineTuningCommand = settings.engine?.train
     dependsOnKernels = !settings.isExternal(.student)
-    badRecordShare = settings.reading.badRecords
+    // A task's verdict accounts for the images that the teacher has not answered.
+    badRecordShare = max(settings.reading.badRecords, settings.task == nil ? 0 : 0.5)
     scores = settings.scores
     answers = settings.answers
     (minPretrainSteps, minFinetuneSteps) = (settings.minSteps.pretrain, settings.minSteps.finetune)

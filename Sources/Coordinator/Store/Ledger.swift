@@ -23,10 +23,19 @@ public struct Ledger: Sendable {
     public init() {}
   }
 
-  /// A reply that has arrived.
-  typealias Entry = (address: Digest, role: ModelRole, reply: Reply)
+  /// Throws unless an endpoint may be sent a request. The totals include that request.
+  public typealias Limit = @Sendable ([ModelRole: Total]) throws -> Void
 
-  /// `charges` has a row for each reply of an endpoint, and `totals` their sums.
+  enum Entry: Sendable {
+    /// A request is about to be sent. The closure is called instead if it exceeds the limit.
+    case reserve(onRefusal: @Sendable (any Error) -> Void)
+    /// A reserved request has ended.
+    case settle(Digest, TokenUsage)
+    case result(Digest, GenerationResult, isBilled: Bool)
+  }
+
+  /// `charges` has a row for each request to an endpoint that has ended. `totals` has their sums,
+  /// and the requests that are in flight, or were when a process was killed.
   static let tables = """
     CREATE TABLE results (
       id INTEGER PRIMARY KEY, address BLOB NOT NULL UNIQUE, job INTEGER, attempt INTEGER,
@@ -111,42 +120,49 @@ public struct Ledger: Sendable {
 
   /// Stores results that have cost nothing. An address keeps its first result.
   public func keep(_ results: [(address: Digest, result: GenerationResult)]) throws(StoreError) {
-    try record(results.map { ($0, .student, Reply(.success($1))) })
+    try record(results.map { .result($0, $1, isBilled: false) }, as: .student, within: { _ in })
   }
 
-  /// A role is absent until its endpoint has replied.
+  /// A role is absent until its endpoint has been sent a request.
   public func totals() throws(StoreError) -> [ModelRole: Total] { try read { try $0.totals() } }
 
-  /// Stores results and their costs in one transaction, which is durable on return. An address
-  /// keeps its first result. Of a failure, only the cost is stored.
-  func record(_ entries: [Entry]) throws(StoreError) {
+  /// Writes one transaction, which is durable on return. An address keeps its first result.
+  func record(_ entries: [Entry], as role: ModelRole, within limit: Limit) throws(StoreError) {
     try write { db in
       let (before, now) = (try db.totals(), Date.now.milliseconds)
-      var totals = before
+      var total = before[role] ?? Total()
       for entry in entries {
-        var isAnswered = false
-        if case .success(let result) = entry.reply.outcome {
-          isAnswered = true
+        switch entry {
+        case .reserve(let onRefusal):
+          var more = total
+          more.usage += .unreported
+          do {
+            try limit(before.merging([role: more]) { $1 })
+            total = more
+          } catch {
+            onRefusal(error)
+          }
+        case .settle(let address, let usage):
+          total.usage.release()
+          total.usage += usage
+          if usage == TokenUsage() { continue }
+          try db.run(
+            "INSERT INTO charges VALUES (?, ?, ?, ?, ?, ?, ?)",
+            [address, role.rawValue, now] + usage.columns)
+        case .result(let address, let result, let isBilled):
+          total.answers += isBilled ? 1 : 0
           try db.run(
             """
             INSERT OR IGNORE INTO results (address, at, \(resultColumns))
             VALUES (?, ?, ?, ?, ?, ?, ?)
-            """, [entry.address, now] + result.columns)
+            """, [address, now] + result.columns)
         }
-        let usage = entry.reply.usage
-        if usage == TokenUsage() { continue }
-        try db.run(
-          "INSERT INTO charges VALUES (?, ?, ?, ?, ?, ?, ?)",
-          [entry.address, entry.role.rawValue, now] + usage.columns)
-        totals[entry.role, default: Total()].answers += isAnswered ? 1 : 0
-        totals[entry.role, default: Total()].usage += usage
       }
-      for (role, total) in totals where total != before[role] {
-        try db.run(
-          "INSERT OR REPLACE INTO totals VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-          [role.rawValue, total.answers] + total.usage.columns
-            + [total.usage.promptTokensMost, total.usage.replyTokensMost])
-      }
+      if total == before[role] ?? Total() { return }
+      try db.run(
+        "INSERT OR REPLACE INTO totals VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+        [role.rawValue, total.answers] + total.usage.columns
+          + [total.usage.promptTokensMost, total.usage.replyTokensMost])
     }
   }
 

@@ -3,79 +3,152 @@ public import Domain
 import Executors
 import Locks
 
-/// A backend that is asked only for the answers that a ledger does not have. Each new reply is on
-/// disk, with its cost, before it is returned.
+/// A backend that is asked only for the answers that a ledger does not have.
+///
+/// An endpoint's request is counted on disk before it is sent, and its answer is there before it is
+/// returned. Equal requests that overlap in time share one answer.
 public actor LedgerBackend: Backend {
   private let executor = ThreadExecutor(label: "ledger")
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
   }
 
+  /// How long a cancelled request may still take: its answer is paid for anyway.
+  private static let grace = Duration.seconds(10)
+
   public nonisolated let ledger: Ledger
   private let backend: any Backend
   private let role: ModelRole
-  /// Replies that arrive during a write share the next one (group commit).
+  private let limit: Ledger.Limit
+  /// Entries that arrive during a write share the next one (group commit).
   private let unwritten = Mutex<[Ledger.Entry]>([])
+  private var open: [Digest: (call: Call, task: Task<Reply, any Error>)] = [:]
   /// The number of requests that were answered from the ledger, and by the backend.
   public private(set) var (hits, misses) = (0, 0)
-  private let keeps: @Sendable (GenerationResult) -> Bool
-  private let onFailure: (@Sendable (StoreError) -> Void)?
-  private var hasFailed = false
 
-  /// - Parameters:
-  ///   - role: to whose total the costs are added.
-  ///   - keeps: whether a result is worth reusing. Of another, only the cost is stored.
-  ///   - onFailure: if given, it gets the ledger's first error, and requests go on without a
-  ///     ledger.
+  /// - Parameter role: to whose total the costs are added.
   public init(
     _ backend: any Backend, as role: ModelRole, ledger: Ledger,
-    keeps: @escaping @Sendable (GenerationResult) -> Bool = { _ in true },
-    onFailure: (@Sendable (StoreError) -> Void)? = nil
+    limit: @escaping Ledger.Limit = { _ in }
   ) {
-    (self.backend, self.role, self.ledger) = (backend, role, ledger)
-    (self.keeps, self.onFailure) = (keeps, onFailure)
+    (self.backend, self.role, self.ledger, self.limit) = (backend, role, ledger, limit)
   }
 
   public var capacity: Int { get async { await backend.capacity } }
 
-  /// - Throws: also `StoreError`, unless there is `onFailure`.
-  public nonisolated func answer(_ request: GenerationRequest, images: [InputImage]) async throws
-    -> Reply
-  {
+  /// - Throws: also `StoreError`, or the error of the limit.
+  public func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
     let address = Digest(of: request)
-    if let result = try await lookUp(address) { return Reply(.success(result)) }
-    let reply = try await backend.answer(request, images: images)
-    var kept = reply
-    if case .success(let result) = reply.outcome, !keeps(result) {
-      kept.outcome = .failure(.requestRefused("not a valid answer"))
+    while let (call, task) = open[address], !call.join() { _ = await task.result }
+    if open[address] == nil {
+      if let result = try ledger.results(for: [address])[address] {
+        hits += 1
+        return Reply(.success(result))
+      }
+      try Task.checkCancellation()
+      misses += 1
     }
-    unwritten.withLock { $0.append((address, role, kept)) }
-    try await write()
-    return reply
+    let (call, task) = open[address] ?? start(request, images, at: address)
+    return try await withTaskCancellationHandler {
+      try await task.value
+    } onCancel: {
+      guard let isInFlight = call.leave() else { return }
+      if !isInFlight { return task.cancel() }
+      Task {
+        try? await Task.sleep(for: Self.grace)
+        task.cancel()
+      }
+    }
   }
 
-  private func lookUp(_ address: Digest) throws -> GenerationResult? {
-    let result = try use { try ledger.results(for: [address]) }?[address]
-    if result == nil { misses += 1 } else { hits += 1 }
-    return result
+  /// Counts the requests that `probe` sends outside of any answer.
+  public func counting<Value: Sendable>(_ probe: @Sendable () async throws -> Value) async throws
+    -> Value
+  {
+    defer { try? write() }
+    return try await $requestMeter.withValue(Call(self, Digest(hashing: [])), operation: probe)
+  }
+
+  private func start(_ request: GenerationRequest, _ images: [InputImage], at address: Digest) -> (
+    call: Call, task: Task<Reply, any Error>
+  ) {
+    let call = Call(self, address)
+    let task = Task.detached { [self] in
+      let reply: Result<Reply, any Error>
+      do {
+        reply = .success(
+          try await $requestMeter.withValue(call) {
+            try await backend.answer(request, images: images)
+          })
+      } catch {
+        reply = .failure(error)
+      }
+      if case .success(let result)? = try? reply.get().outcome {
+        enqueue(.result(address, result, isBilled: call.state.withLock { $0.isBilled }))
+      }
+      try await close(address)
+      return try reply.get()
+    }
+    open[address] = (call, task)
+    return (call, task)
+  }
+
+  private func close(_ address: Digest) throws {
+    open[address] = nil
+    try write()
+  }
+
+  private nonisolated func enqueue(_ entry: Ledger.Entry) {
+    unwritten.withLock { $0.append(entry) }
   }
 
   private func write() throws {
     let entries = unwritten.withLock { $0 }
     if entries.isEmpty { return }
-    try use { try ledger.record(entries) }
+    try ledger.record(entries, as: role, within: limit)
     // Only now: after a failure, the other requests of this group have to fail too.
     unwritten.withLock { $0.removeFirst(entries.count) }
   }
 
-  /// Returns nil if the ledger has been given up.
-  private func use<Value>(_ access: () throws -> Value) throws -> Value? {
-    if hasFailed { return nil }
-    do { return try access() } catch let error as StoreError {
-      guard let onFailure else { throw error }
-      hasFailed = true
-      onFailure(error)
-      return nil
+  /// The requests for one answer, and the callers that wait for it.
+  private final class Call: RequestMeter {
+    let state = Mutex((callers: 1, inFlight: 0, isBilled: false, refusal: (any Error)?.none))
+    private let owner: LedgerBackend
+    private let address: Digest
+
+    init(_ owner: LedgerBackend, _ address: Digest) {
+      (self.owner, self.address) = (owner, address)
+    }
+
+    /// Fails once all callers have left.
+    func join() -> Bool {
+      state.withLock {
+        $0.callers += $0.callers.signum()
+        return $0.callers > 0
+      }
+    }
+
+    /// - Returns: for the last caller, whether a request is in flight.
+    func leave() -> Bool? {
+      state.withLock {
+        $0.callers -= 1
+        return $0.callers == 0 ? $0.inFlight > 0 : nil
+      }
+    }
+
+    func reserve() async throws {
+      try state.withLock {
+        if $0.callers == 0 { throw CancellationError() }
+        $0.inFlight += 1
+      }
+      owner.enqueue(.reserve { error in self.state.withLock { $0.refusal = error } })
+      try await owner.write()
+      if let refusal = state.withLock({ $0.refusal }) { throw refusal }
+    }
+
+    func settle(_ usage: TokenUsage) {
+      state.withLock { ($0.inFlight, $0.isBilled) = ($0.inFlight - 1, true) }
+      owner.enqueue(.settle(address, usage))
     }
   }
 }

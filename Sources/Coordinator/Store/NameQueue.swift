@@ -27,6 +27,14 @@ public final class NameQueue: Sendable {
     try naming(db.path) { try db.run("DELETE FROM names WHERE name = ?", [Array(name.utf8)]) > 0 }
   }
 
+  public func sample(_ count: Int) throws(StoreError) -> [String] {
+    try naming(db.path) {
+      try db.rows("SELECT name FROM names ORDER BY random() LIMIT ?", [count]) {
+        String(decoding: try $0.data(0), as: UTF8.self)
+      }
+    }
+  }
+
   /// The next name in byte order; nil after the last, and the first after "".
   public func name(after last: String) throws(StoreError) -> String? {
     let found = try naming(db.path) {

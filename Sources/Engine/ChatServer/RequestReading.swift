@@ -109,7 +109,10 @@ extension ChatRequest {
         let given = named.value("schema")
         let document = try named.required("schema", given)
         do throws(SchemaError) {
-          return try JSONSchema(document)
+          let schema = try JSONSchema(document)
+          if schema.isEnforced { return schema }
+          throw SchemaError(
+            path: "", reason: "decoding cannot enforce a pattern, format, set, tuple or map")
         } catch {
           let path = named.path(of: "schema") + (error.path.isEmpty ? "" : "." + error.path)
           throw ChatProblem("\(path): \(error.reason)")

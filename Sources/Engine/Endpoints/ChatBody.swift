@@ -50,12 +50,60 @@ enum ScoreRequest: Int, Comparable {
   }
 }
 
-/// The body of `POST /chat/completions`, and its token limit (nil if it has none).
+/// The sampling parameters that a server takes. Hosted APIs refuse some, depending on the model.
+struct RequestParameters: Equatable {
+  private var refused: Set<String> = []
+  private var accepted: Set<String> = []
+
+  /// Those that change the result of this request, unless the server has refused them.
+  func members(for sampling: Sampling) -> [String: Any] {
+    let limit = refused.contains("max_tokens") ? "max_completion_tokens" : "max_tokens"
+    var members: [String: Any] = [limit: sampling.maxTokens, "temperature": sampling.temperature]
+    if sampling.temperature > 0 {
+      // Several servers accept only 31-bit seeds.
+      (members["top_p"], members["seed"]) = (sampling.topP, Int(sampling.seed & 0x7fff_ffff))
+    }
+    return members.filter { !refused.contains($0.key) }
+  }
+
+  mutating func accept(_ sent: Set<String>) { accepted.formUnion(sent) }
+
+  /// Stops sending the parameter that an error message names, unless the server has accepted it
+  /// before: then only its value is wrong.
+  ///
+  /// - Returns: that parameter; nil if sending the request again would not help.
+  mutating func refuse(oneOf sent: Set<String>, namedIn message: String) -> String? {
+    let message = message.lowercased().replacing("_", with: "")
+    let words = Set(message.split { !$0.isLetter && $0 != "-" })
+    // Without a token limit that the server knows, an answer could cost any amount.
+    let isUnknown = message.contains(/maxcompletiontokens|support|unknown|unrecognized|permitted/)
+    let name = ((isUnknown ? ["max_tokens"] : []) + ["top_p", "seed", "temperature"]).first {
+      sent.contains($0) && !accepted.contains($0)
+        && words.contains($0.replacing("_", with: "")[...])
+    }
+    if let name { refused.insert(name) }
+    return name
+  }
+}
+
+/// The body of `POST /chat/completions`.
+struct ChatBody {
+  var json: Data
+  /// Nil if there is no limit.
+  var maxTokens: Int?
+  /// The sampling parameters that comd has chosen, and not `extra_body`.
+  var parameters: Set<String>
+}
+
 func chatBody(
   _ request: GenerationRequest, to endpoint: ChatEndpoint, _ scores: ScoreRequest,
-  image: (Digest) throws -> String
-) throws -> (json: Data, maxTokens: Int?) {
-  let sampling = request.sampling
+  _ parameters: RequestParameters, image: (Digest) throws -> String
+) throws -> ChatBody {
+  var sampling = request.sampling
+  // The JSON is longer than two numbers.
+  if case .scores = request.form, scores.hasSchema {
+    sampling.maxTokens = max(sampling.maxTokens, 64)
+  }
   var parts = request.prompt.parts
   if let instruction = request.form.instruction,
     let last = parts.lastIndex(where: { if case .text = $0 { true } else { false } }),
@@ -64,25 +112,18 @@ func chatBody(
     parts[last] = .text(text + "\n" + instruction)
   }
   let messages = Message.list(from: parts.map { SamplePart($0, trained: false) })
-  var body: [String: Any] = [
-    "model": endpoint.model,
-    "messages": try messages.map { try $0.message.mapImages(image).json },
-    "max_tokens": sampling.maxTokens, "temperature": sampling.temperature,
-    "top_p": sampling.topP,
-    // Several servers accept only 31-bit seeds.
-    "seed": Int(sampling.seed & 0x7fff_ffff), "stream": false,
-  ]
   let options =
     try JSONSerialization.jsonObject(with: Data(endpoint.options.utf8)) as? [String: Any] ?? [:]
+  var body = parameters.members(for: sampling)
+  if options["max_completion_tokens"] is Int { body["max_tokens"] = nil }
+  let chosen = Set(body.keys).subtracting(options.keys)
+  (body["model"], body["stream"]) = (endpoint.model, false)
+  body["messages"] = try messages.map { try $0.message.mapImages(image).json }
   if scores.hasProbabilities, options["logprobs"].map({ $0 as? Bool == true }) ?? true {
     // Free text needs no alternatives, but llama.cpp returns 20 by default and no logprobs for 0.
     (body["logprobs"], body["top_logprobs"]) = (true, request.form.allowedCount == 0 ? 1 : 20)
   }
-  if case .scores = request.form, scores.hasSchema {
-    body["response_format"] = scoresFormat
-    // The JSON is longer than two numbers.
-    body["max_tokens"] = max(sampling.maxTokens, 64)
-  }
+  if case .scores = request.form, scores.hasSchema { body["response_format"] = scoresFormat }
   let schema = scores.hasSchema ? request.form.responseSchema : nil
   if schema != nil {
     let named: [String: Any] = ["name": "answer", "strict": true, "schema": schemaMark]
@@ -96,7 +137,8 @@ func chatBody(
   if let schema, let mark = json.range(of: Data(#""schema":"\#(schemaMark)""#.utf8)) {
     json.replaceSubrange(mark, with: (#""schema":"# + schema).utf8)
   }
-  return (json, (body["max_tokens"] ?? body["max_completion_tokens"]) as? Int)
+  let limit = body["max_tokens"] ?? body["max_completion_tokens"]
+  return ChatBody(json: json, maxTokens: limit as? Int, parameters: chosen)
 }
 
 /// Stands for a task's schema while the body is serialized, which would sort its properties.

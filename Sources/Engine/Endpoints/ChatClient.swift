@@ -11,7 +11,17 @@ import Locations
 /// During an outage, all requests wait.
 public actor ChatClient {
   private let endpoint: ChatEndpoint
-  private var imageURLs = ImageURLs()
+  var options: Options
+  private var imageURLs: ImageURLs
+  private var parameters = RequestParameters()
+  var streak = FailureStreak()
+  /// Why no further request is sent.
+  var failure: EndpointFailing?
+  /// The latest request that got a valid answer. It is sent again before the client gives up.
+  var lastAnswered: (GenerationRequest, [InputImage])?
+  var turns = (taken: 0, allowed: 1)
+  nonisolated let turn = Signal()
+  var notices: Set<String> = []
   private let start = ContinuousClock.now
   private var limit: ConcurrencyLimit
   /// Slow start after an outage: one request at first, then two for each response.
@@ -32,11 +42,8 @@ public actor ChatClient {
   /// Whether the server has answered a task in the form of `scores`, so that a refusal is about
   /// the image, and a simpler request would be wasted.
   private var acceptsTask = false
-  /// Whether the server has answered a free-text request that asked for logprobs.
-  private var acceptsLogprobs = false
-  /// Why free text is requested without logprobs: the error of a request that then succeeded
-  /// without them. Nil while they are requested.
-  public private(set) var logprobsRefusal: String?
+  /// Whether the server takes a request for logprobs with free text; nil until that is known.
+  private var acceptsLogprobs: Bool?
   /// A request has failed, and none has succeeded since.
   private var isDoubted = false
   private var isBeingChecked = false
@@ -47,14 +54,11 @@ public actor ChatClient {
   private var heardAt = Moment.zero
   /// Since when the server has rejected all requests as overloaded, and its message.
   private var busy: (since: Moment, reason: String)?
-  var retriesLeft: Int
 
-  /// - Parameters:
-  ///   - requestsMax: the maximum number of concurrent requests.
-  ///   - retriesMax: the maximum number of requests, in total, that repeat an invalid answer.
-  public init(_ endpoint: ChatEndpoint, requestsMax: Int = 512, retriesMax: Int = .max) {
-    (self.endpoint, retriesLeft) = (endpoint, retriesMax)
-    limit = ConcurrencyLimit(first: min(8, requestsMax), most: requestsMax)
+  public init(_ endpoint: ChatEndpoint, _ options: Options = Options()) {
+    (self.endpoint, self.options) = (endpoint, options)
+    imageURLs = ImageURLs(side: endpoint.imageSide)
+    limit = ConcurrencyLimit(first: min(8, options.requestsMax), most: options.requestsMax)
   }
 
   /// Where requests are sent, without secrets.
@@ -80,83 +84,74 @@ public actor ChatClient {
   private static let pauseMax = Duration.seconds(60)
 
   /// Like `answer`, but does not check the reply's format.
-  func anyAnswer(_ request: GenerationRequest, _ images: [InputImage]) async throws -> Reply {
-    var usage = TokenUsage()
+  func anyAnswer(_ request: GenerationRequest, _ images: [InputImage]) async throws -> ChatReply {
     var failures = RequestFailures()
     var refusals = RequestRefusals()
     let (isText, isTask) = (request.form == .text, request.form.responseSchema != nil)
     var scores = ScoreRequest(first: request.form)
-    var lastError = ""
+    var lastError: String?
     while true {
       try await takeRoom()
       if let reason = failures.verdict(outages: outages) {
         leave()
-        return Reply(.failure(.requestRefused(reason)), usage: usage)
+        return .refused(reason)
       }
       // Other requests may have discovered the server's capabilities in the meantime.
       if !isText {
         scores = max(scores, self.scores)
-      } else if logprobsRefusal != nil || failures.isLastAttempt && !acceptsLogprobs {
+      } else if !(acceptsLogprobs ?? !failures.isLastAttempt) {
         // Some servers fail on logprobs instead of rejecting them.
         scores = .plain
       }
       let sent = now
-      let (reply, second) = await sendUntilLate(
-        request, images, scores, isFirst: failures.count == 0)
-      usage += second
-      leave()
-      heardAt = now
-      try Task.checkCancellation()
+      let reply = try await sendUntilLate(request, images, scores, isFirst: failures.count == 0)
       switch reply {
-      case .answer(let result, let counted):
+      case .answer(let result, _):
         served()
         patience.answered(after: now - sent)
-        usage += counted
-        if !isText {
+        let isNew = isText ? acceptsLogprobs == nil && scores == .plain : scores > self.scores
+        if isNew, let lastError, scores != ScoreRequest(first: request.form) {
+          let dropped = scores.hasProbabilities ? "`response_format`" : "logprobs"
+          notify("the endpoint is asked without \(dropped) from now on: \(lastError)")
+        }
+        if isText {
+          acceptsLogprobs = acceptsLogprobs ?? scores.hasProbabilities
+        } else {
           self.scores = max(self.scores, scores)
           acceptsTask = acceptsTask || isTask
-        } else if scores.hasProbabilities {
-          acceptsLogprobs = true
-        } else if !acceptsLogprobs {
-          logprobsRefusal = logprobsRefusal ?? lastError
         }
         if case .scores = request.form, scores == .probabilities, result.scores == nil {
           self.scores = max(self.scores, .schemaAndProbabilities)
           let numbers = result.text.split { !$0.isNumber }
           if numbers.count < 2 { continue }
         }
-        return Reply(.success(result), usage: usage)
-      case .refused(let reason, let counted):
+        return reply
+      case .refused(let reason, _):
         served()
-        usage += counted
-        let isAccepted = isText ? acceptsLogprobs : isTask && acceptsTask && scores >= self.scores
-        if let simpler = scores.simpler(for: request.form), !isAccepted {
-          (scores, lastError) = (simpler, reason)
-          continue
+        let isAccepted =
+          isText ? acceptsLogprobs == true : isTask && acceptsTask && scores >= self.scores
+        guard let simpler = scores.simpler(for: request.form), !isAccepted, !isFrugal else {
+          return reply
         }
-        return Reply(.failure(.requestRefused(reason)), usage: usage)
-      case .unusable(let reason, let counted):
+        (scores, lastError) = (simpler, reason)
+      case .unusable, .incomplete:
         served()
-        usage += counted
-        return Reply(.failure(.requestRefused(reason)), usage: usage)
+        return reply
       case .busy(let reason, let time):
         busy = (busy?.since ?? now, reason)
+        if answers == 0, notices.isEmpty {
+          notify("waiting until the endpoint accepts a request: \(reason)")
+        }
         limit.refused(accepted: inFlight)
         if refusals.add(at: now) {
-          if await isAnsweringOthers() {
-            return Reply(.failure(.requestRefused("only this request: \(reason)")), usage: usage)
-          }
+          if await isAnsweringOthers() { return .refused("only this request: \(reason)") }
           refusals = RequestRefusals()
         }
         pause(max(time ?? .zero, .seconds(1)), since: sent)
       case .away:
         isDoubted = true
       case .trouble(let reason), .denied(let reason):
-        // A request that failed on the server may still have been computed, if enough time passed.
-        let time = now - sent
-        let mayCost =
-          if case .trouble = reply { patience.shortest.map { time >= $0 } ?? false } else { false }
-        usage += TokenUsage(requests: 1, uncounted: mayCost ? 1 : 0)
+        if isFrugal, outages == 0 { return reply }
         failures.add(reason, outages: outages)
         lastError = reason
         isDoubted = true
@@ -173,18 +168,36 @@ public actor ChatClient {
   public func check(
     showing shown: InputImage? = nil, within limit: Duration = .seconds(900)
   ) async -> ChatReply {
+    // If it must not be sent, the next request fails for the same reason.
+    (try? await probe(shown, within: limit)) ?? .busy("the probe was not sent", retryAfter: nil)
+  }
+
+  private func probe(_ shown: InputImage? = nil, within limit: Duration = .seconds(900))
+    async throws -> ChatReply
+  {
     let images = shown.map { [$0] } ?? []
     let question = GenerationRequest(
       model: Digest(words: (0, 0, 0, 0)),
       prompt: Prompt([.special("user")] + images.map { .image($0.digest) } + [.text("Hello")]),
       sampling: Sampling(temperature: 0, maxTokens: 1, seed: 0))
-    return await send(question, images, .plain, within: limit)
+    let reply = try await send(question, images, .plain, within: limit, isProbe: true)
+    // Some models need more than one token.
+    if case .refused(let reason, _) = reply, reason.contains(/max_\w*tokens.*(16|minimum|least)/) {
+      return .unusable(reason, TokenUsage(requests: 1))
+    }
+    return reply
   }
 
   private func isAnsweringOthers() async -> Bool {
     if let servedAt, now - servedAt < .seconds(30) { return true }
-    if case .answer = await check() { return true }
-    return false
+    return await answersProbe()
+  }
+
+  func answersProbe() async -> Bool {
+    switch await check() {
+    case .answer, .unusable: return true
+    case .refused, .incomplete, .busy, .trouble, .away, .denied: return false
+    }
   }
 
   private var now: Moment { Moment(sinceStart: ContinuousClock.now - start) }
@@ -193,90 +206,100 @@ public actor ChatClient {
   /// response wins.
   ///
   /// - Parameter isFirst: the request has not failed before.
-  /// - Returns: the reply, and the possible usage of the abandoned request.
   private func sendUntilLate(
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest, isFirst: Bool
-  ) async -> (ChatReply, second: TokenUsage) {
+  ) async throws -> ChatReply {
     let maxTokens = request.sampling.maxTokens
     let (sent, answersBefore) = (now, answers)
-    var waiting = 1
-    var second = TokenUsage()
-    defer { if second.requests > 0 { sentAgain -= 1 } }
-    return await withTaskGroup(of: ChatReply?.self) { group in
-      func send() {
-        let limit = RequestPatience.most(maxTokens: maxTokens)
-        group.addTask { await self.send(request, images, scores, within: limit) }
-      }
+    var (waiting, isHedged) = (1, false)
+    defer {
+      if isHedged { sentAgain -= 1 }
+      leave()
+      heardAt = now
+    }
+    return try await withThrowingTaskGroup(of: ChatReply?.self) { group in
+      let limit = RequestPatience.most(maxTokens: maxTokens)
       func lookLater() {
         group.addTask {
-          try? await Task.sleep(for: .seconds(1))
+          try await Task.sleep(for: .seconds(1))
           return nil
         }
       }
-      send()
+      group.addTask { try await self.send(request, images, scores, within: limit) }
       lookLater()
       defer { group.cancelAll() }
-      while let reply = await group.next() {
+      while let reply = try await group.next() {
         guard let reply else {
-          if Task.isCancelled { continue }
           let time = now - sent
-          if isFirst, second.requests == 0, let late = patience.second, time >= late,
+          if isFirst, !isHedged, let late = patience.second, time >= late,
             sentAgain < Self.sentAgainMax
           {
-            sentAgain += 1
-            waiting += 1
-            second = TokenUsage(requests: 1, uncounted: 1)
-            send()
+            (sentAgain, waiting, isHedged) = (sentAgain + 1, waiting + 1, true)
+            group.addTask {
+              (try? await self.send(request, images, scores, within: limit)) ?? .away("not sent")
+            }
           } else if let last = patience.last(maxTokens: maxTokens), time >= last,
             answers > answersBefore
           {
             let reason = "no reply within \(time.components.seconds) s, unlike other requests"
             // Only a few requests are hedged (sent twice) at a time.
-            if second.requests == 0 { return (.trouble(reason), second) }
-            let unknown = TokenUsage(requests: 1, uncounted: 1)
-            return (.unusable(reason, unknown).from(address), second)
+            return isHedged ? .incomplete(reason, .unreported).from(address) : .trouble(reason)
           }
           lookLater()
           continue
         }
         waiting -= 1
         switch reply {
-        case .answer, .refused, .unusable: return (reply, second)
-        case .busy, .trouble, .away, .denied: if waiting == 0 { return (reply, second) }
+        case .answer, .refused, .unusable, .incomplete: return reply
+        case .busy, .trouble, .away, .denied: if waiting == 0 { return reply }
         }
       }
-      return (.away("cancelled"), second)
+      throw CancellationError()
     }
   }
   /// More hedged requests would only add load to a server that is slow for another reason.
   private static let sentAgainMax = 4
 
+  /// Sends a request, and again without each sampling parameter that the server refuses.
   private func send(
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest,
-    within limit: Duration
-  ) async -> ChatReply {
-    let body: (json: Data, maxTokens: Int?)
-    do {
-      body = try await makeBody(request, images, scores)
-    } catch {
-      return .refused("\(error)", TokenUsage())
-    }
-    do {
-      let reply = try await post(endpoint.url, key: endpoint.key, body.json, within: limit)
-      return readReply(reply, to: request, maxTokens: body.maxTokens).from(reply.address)
-    } catch let failure as HTTPFailure {
-      return await read(failure).from(address)
-    } catch {
-      return .away("\(error)")
+    within limit: Duration, isProbe: Bool = false
+  ) async throws -> ChatReply {
+    while true {
+      let body: ChatBody
+      do { body = try await makeBody(request, images, scores) } catch {
+        try Task.checkCancellation()
+        return .refused("\(error)", TokenUsage())
+      }
+      try await requestMeter?.reserve()
+      let sent = now
+      let reply: ChatReply
+      var usage = TokenUsage.unreported
+      defer { requestMeter?.settle(usage) }
+      do {
+        let response = try await post(endpoint.url, key: endpoint.key, body.json, within: limit)
+        reply = readReply(response, to: request, maxTokens: body.maxTokens).from(response.address)
+      } catch let failure as HTTPFailure {
+        reply = await read(failure).from(address)
+      }
+      let wasSlow = patience.shortest.map { now - sent >= $0 } ?? false
+      usage = reply.usage(wasSlow: wasSlow, isProbe: isProbe)
+      streak.requests += usage.requests
+      if case .answer = reply { parameters.accept(body.parameters) }
+      guard case .refused(let reason, _) = reply,
+        let name = parameters.refuse(oneOf: body.parameters, namedIn: reason)
+      else { return reply }
+      let change = name == "max_tokens" ? "with `max_completion_tokens`" : "without `\(name)`"
+      notify("the endpoint is asked \(change) from now on: \(reason)")
     }
   }
 
   /// Retries once if an image cannot be read: its folder may be briefly unavailable.
   private func makeBody(
     _ request: GenerationRequest, _ images: [InputImage], _ scores: ScoreRequest
-  ) async throws -> (json: Data, maxTokens: Int?) {
-    func make() throws -> (json: Data, maxTokens: Int?) {
-      try chatBody(request, to: endpoint, scores) {
+  ) async throws -> ChatBody {
+    func make() throws -> ChatBody {
+      try chatBody(request, to: endpoint, scores, parameters) {
         try imageURLs.url(of: $0, in: request.prompt) { try images[$0].read() }
       }
     }
@@ -285,40 +308,18 @@ public actor ChatClient {
     return try make()
   }
 
-  private func read(_ failure: HTTPFailure) async -> ChatReply {
-    switch failure.kind {
-    case .away: return .away("no connection: \(failure)")
-    case .cut where answers == 0 && address.hasPrefix("http:"):
-      guard await isEncrypted() else { fallthrough }
-      return .denied("the server requires HTTPS: use https:// in `endpoint`")
-    case .cut, .late: return .trouble("incomplete response: \(failure)")
-    case .unreadable where answers > 0: return .trouble("invalid response: \(failure)")
-    // The endpoint worked before, so this is transient: a DNS failure or a dropped connection.
-    case .wrong where answers > 0 && !failure.isDistrust: return .away("no connection: \(failure)")
-    case .wrong, .unreadable:
-      let remedy = "; set SSL_CERT_FILE to the certificate of a CA that you trust"
-      return .denied("\(failure)" + (failure.isDistrust ? remedy : ""))
-    }
-  }
-
-  /// Whether the server uses TLS although the URL is plain HTTP.
-  private func isEncrypted() async -> Bool {
-    do {
-      _ = try await post("https" + address.dropFirst(4), key: nil, Data(), within: .seconds(2))
-      return true
-    } catch {
-      return (error as? HTTPFailure)?.isDistrust == true
-    }
-  }
-
   // MARK: Rate limiting
 
   /// Waits until one more request may be sent.
   private func takeRoom() async throws {
     while true {
-      try Task.checkCancellation()
+      if Task.isCancelled || failure != nil {
+        // Another request may be waiting for the signal that this one has got.
+        room.raise()
+        throw failure as (any Error)? ?? CancellationError()
+      }
       if isDoubted {
-        if isBeingChecked { await room.wait() } else { await waitForAnswer() }
+        if isBeingChecked { await room.wait() } else { try await waitForAnswer() }
         continue
       }
       let pause = pausedUntil - now
@@ -342,24 +343,28 @@ public actor ChatClient {
   }
 
   /// Sends cheap probe requests until one succeeds.
-  private func waitForAnswer() async {
+  private func waitForAnswer() async throws {
     isBeingChecked = true
     defer {
       isBeingChecked = false
       room.raise()
     }
     var pause = Duration.seconds(1)
-    while isDoubted, !Task.isCancelled {
-      switch await check() {
-      case .answer, .refused, .unusable, .busy:
+    var errors = 0
+    while isDoubted {
+      let reply = try await probe()
+      switch reply {
+      case .answer, .refused, .unusable, .incomplete, .busy:
         (isDoubted, outage) = (false, nil)
         return
       case .trouble(let reason), .away(let reason), .denied(let reason):
-        if Task.isCancelled { return }
         if outage == nil { outages += 1 }
+        // An endpoint that has never answered is waited for only if it may still be starting.
+        if case .denied = reply { errors += 10 } else if case .trouble = reply { errors += 1 }
+        if options.stopsEarly, answers == 0, errors >= 10 { throw stop(reason) }
         (outage, returningLimit) = (reason, 1)
       }
-      try? await Task.sleep(for: pause)
+      try await Task.sleep(for: pause)
       pause = min(pause * 2, Self.pauseMax)
     }
   }

@@ -1,3 +1,5 @@
+import Foundation
+import HTTPClient
 import Locations
 
 /// A model served by an OpenAI-compatible endpoint.
@@ -10,6 +12,8 @@ public struct ChatEndpoint: Hashable, Sendable {
   public var key: String?
   /// Extra fields of each request body, as a JSON object; null removes a default field.
   public var options: String
+  /// Larger images are reduced to this longer side, in pixels.
+  public var imageSide = Int.max
 
   /// - Parameter url: with or without `/chat/completions`.
   public init(url: String, model: String, key: String? = nil, options: String = "{}") {
@@ -26,6 +30,11 @@ public struct EndpointAway: Error, CustomStringConvertible {
   public init(_ description: String) { self.description = description }
 }
 
+/// Every request to an endpoint fails, and waiting will not change that.
+public struct EndpointFailing: Error, CustomStringConvertible {
+  public var description: String
+}
+
 extension ChatClient {
   /// Returns when the endpoint is found to be away. `answer` itself waits for as long as it takes,
   /// so a caller that cannot wait races the two.
@@ -34,12 +43,59 @@ extension ChatClient {
     if trouble != nil { try await Task.sleep(for: .seconds(5)) }
     var (seen, since) = (answers, ContinuousClock.now)
     while true {
+      if let failure { throw failure }
       if let trouble { return EndpointAway(trouble.replacing("; retrying", with: "")) }
       if answers != seen { (seen, since) = (answers, .now) }
       if .now - since > .seconds(60) {
         return EndpointAway("\(address) has not responded for a minute")
       }
       try await Task.sleep(for: .milliseconds(200))
+    }
+  }
+}
+
+extension ChatClient {
+  public struct Options: Sendable {
+    /// The maximum number of concurrent requests.
+    public var requestsMax = 512
+    /// The maximum number of requests, in total, that repeat an invalid answer.
+    public var retriesMax = Int.max
+    /// Whether `answer` throws `EndpointFailing` when no request gets a valid answer.
+    public var stopsEarly = false
+    /// Whether the endpoint has answered an earlier process, so that rejections at the start may be
+    /// those of the images that were left over.
+    public var hasAnswered = false
+    /// Receives, once each, what the user should know about the endpoint.
+    public var onNotice: @Sendable (String) -> Void = { _ in }
+
+    public init() {}
+  }
+}
+
+extension ChatClient {
+  func read(_ failure: HTTPFailure) async -> ChatReply {
+    switch failure.kind {
+    case .away: return .away("no connection: \(failure)")
+    case .cut where answers == 0 && address.hasPrefix("http:"):
+      guard await isEncrypted() else { fallthrough }
+      return .denied("the server requires HTTPS: use https:// in `endpoint`")
+    case .cut, .late: return .trouble("incomplete response: \(failure)")
+    case .unreadable where answers > 0: return .trouble("invalid response: \(failure)")
+    // The endpoint worked before, so this is transient: a DNS failure or a dropped connection.
+    case .wrong where answers > 0 && !failure.isDistrust: return .away("no connection: \(failure)")
+    case .wrong, .unreadable:
+      let remedy = "; set SSL_CERT_FILE to the certificate of a CA that you trust"
+      return .denied("\(failure)" + (failure.isDistrust ? remedy : ""))
+    }
+  }
+
+  /// Whether the server uses TLS although the URL is plain HTTP.
+  private func isEncrypted() async -> Bool {
+    do {
+      _ = try await post("https" + address.dropFirst(4), key: nil, Data(), within: .seconds(2))
+      return true
+    } catch {
+      return (error as? HTTPFailure)?.isDistrust == true
     }
   }
 }

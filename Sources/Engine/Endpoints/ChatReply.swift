@@ -7,8 +7,10 @@ public enum ChatReply: Hashable, Sendable {
   case answer(GenerationResult, TokenUsage)
   /// The server rejected this request; it may accept others.
   case refused(String, TokenUsage = TokenUsage(requests: 1))
-  /// The model responded, but the response is unusable.
+  /// The model has given no answer, and would do so again: it refused, or only reasoned.
   case unusable(String, TokenUsage)
+  /// The answer has broken off, or has ended for an unknown reason.
+  case incomplete(String, TokenUsage)
   /// The server is overloaded or rate-limited, and may have sent `Retry-After`.
   case busy(String, retryAfter: Duration?)
   /// The server received the request and failed.
@@ -19,6 +21,21 @@ public enum ChatReply: Hashable, Sendable {
   /// account.
   case denied(String)
 
+  /// What counts toward the limits. A request that was rate-limited or not delivered does not, and
+  /// neither do the probes of an outage.
+  ///
+  /// - Parameter wasSlow: a request that failed on the server may still have been computed.
+  func usage(wasSlow: Bool, isProbe: Bool) -> TokenUsage {
+    switch self {
+    case .answer(_, let usage), .refused(_, let usage), .unusable(_, let usage),
+      .incomplete(_, let usage):
+      usage
+    case .busy, .away: TokenUsage()
+    case .trouble where wasSlow && !isProbe: .unreported
+    case .trouble, .denied: TokenUsage(requests: isProbe ? 0 : 1)
+    }
+  }
+
   /// This reply with the URL prepended to its reason.
   func from(_ address: String) -> ChatReply {
     func named(_ reason: String) -> String { "\(address): \(reason)" }
@@ -26,6 +43,7 @@ public enum ChatReply: Hashable, Sendable {
     case .answer: return self
     case .refused(let reason, let usage): return .refused(named(reason), usage)
     case .unusable(let reason, let usage): return .unusable(named(reason), usage)
+    case .incomplete(let reason, let usage): return .incomplete(named(reason), usage)
     case .busy(let reason, let time): return .busy(named(reason), retryAfter: time)
     case .trouble(let reason): return .trouble(named(reason))
     case .away(let reason): return .away(named(reason))
@@ -61,6 +79,8 @@ func readReply(_ reply: HTTPReply, to asked: GenerationRequest, maxTokens: Int?)
   // OpenAI answers so for models whose logprobs it withholds.
   case 403 where text.contains("logprobs"):
     return .refused("the server rejected the request (\(status)): \(reason(data))")
+  case 400 where text.contains("output limit was reached"):
+    return .unusable(reasoningUsedAllTokens, TokenUsage(requests: 1))
   case 401, 403, 407: return .denied("the API key was rejected (\(status)): \(reason(data))")
   case 404, 405: return .denied("not found (\(status)): \(reason(data))\(remedy)")
   case 429 where text.contains("too large"):
@@ -89,6 +109,15 @@ func readRetryAfter(_ text: String) -> Duration? {
   return .seconds(min(max(date.timeIntervalSinceNow, 0), 3600))
 }
 
+/// The finish reasons of a complete answer, in lower case.
+private let completeEndings: Set = [
+  "", "stop", "end", "end_turn", "eos", "eos_token", "stop_sequence", "complete", "completed",
+]
+
+private let reasoningUsedAllTokens =
+  "reasoning used all tokens, which are billed: raise --max-new-tokens, or limit the reasoning "
+  + #"with --teacher-extra-body (`extra_body`), such as '{"reasoning_effort": "minimal"}'"#
+
 private func readAnswer(
   _ data: Data, to asked: GenerationRequest, maxTokens: Int?
 ) -> ChatReply {
@@ -103,20 +132,27 @@ private func readAnswer(
   guard let reply = try? decoder.decode(Completion.self, from: unicode),
     let choice = reply.choices.first
   else { return .denied("expected a chat completion, got \(beginning(of: data))") }
-  let usage = reply.usage?.tokens ?? TokenUsage(requests: 1, uncounted: 1)
+  let usage = reply.usage?.tokens ?? .unreported
+  let ending = choice.finishReason?.lowercased() ?? ""
+  if choice.message.hasRefused || ending.contains(/filter|safety|refus|recit|block|prohib|sensit/) {
+    return .unusable("the model has refused to answer, or a content filter has", usage)
+  }
+  let (written, hidden) = (reply.usage?.written ?? 0, reply.usage?.hidden ?? 0)
   // Some servers always report `stop`.
-  let isTruncated =
-    choice.finishReason == "length" || usage.replyTokens >= maxTokens ?? .max
+  let isTruncated = ending.contains(/length|max_/) || written >= maxTokens ?? .max
+  guard !choice.hasError, isTruncated || completeEndings.contains(ending) else {
+    let shown = String(ending.prefix(40)).debugDescription
+    return .incomplete("the answer has broken off, with the finish reason \(shown)", usage)
+  }
   let spoken = withoutReasoning(choice.message.text)
-  guard let text = spoken, !(text.isEmpty && choice.message.hasReasoned) else {
+  let hasReasoned = choice.message.hasReasoned || hidden > 0 || isTruncated
+  guard let text = spoken, !(trimmed(text).isEmpty && hasReasoned),
+    !(isTruncated && 2 * hidden > usage.replyTokens)
+  else {
     return .unusable(
-      isTruncated
-        ? "reasoning used all tokens: raise max_new_tokens, or disable reasoning in `extra_body`"
-        : "the model returned reasoning but no answer", usage)
+      isTruncated ? reasoningUsedAllTokens : "the model returned reasoning but no answer", usage)
   }
-  if choice.finishReason == "content_filter" {
-    return .unusable("the server's content filter blocked the answer", usage)
-  }
+  if choice.message.isMissing { return .incomplete("the reply has no content", usage) }
   var result = GenerationResult(
     text: text, tokens: [], stop: isTruncated ? .maxTokens : .stopToken,
     promptTokens: usage.promptTokens)
@@ -152,11 +188,14 @@ private func writtenPreference(_ text: String, _ form: ReplyForm) -> [Double]? {
 
 /// The server's error message, if there is one.
 private func reason(_ data: Data) -> String {
-  let object = (try? JSONSerialization.jsonObject(with: data)) as? [String: Any]
-  let error = object?["error"]
-  let words =
-    (error as? [String: Any])?["message"] ?? error ?? object?["message"] ?? object?["detail"]
-  return (words as? String).map { String($0.unicodeScalars.prefix(300)) } ?? beginning(of: data)
+  let document = try? JSONSerialization.jsonObject(with: data)
+  // Some servers wrap it in an array.
+  let object = ((document as? [Any])?.first ?? document) as? [String: Any]
+  let error = object?["error"] as? [String: Any]
+  let words = error?["message"] ?? object?["error"] ?? object?["message"] ?? object?["detail"]
+  guard var text = words as? String else { return beginning(of: data) }
+  if let name = error?["param"] as? String, !text.contains(name) { text = "\(name): \(text)" }
+  return String(text.unicodeScalars.prefix(300))
 }
 
 private func beginning(of data: Data) -> String {
@@ -212,9 +251,10 @@ private struct Completion: Decodable {
     var message: Message
     var finishReason: String?
     var logprobs: Logprobs?
+    var hasError: Bool
 
     enum CodingKeys: String, CodingKey {
-      case message, logprobs
+      case message, logprobs, error
       case finishReason = "finish_reason"
     }
 
@@ -224,16 +264,19 @@ private struct Completion: Decodable {
       // These fields are optional: a response is valid without them.
       finishReason = try? fields.decodeIfPresent(String.self, forKey: .finishReason)
       logprobs = try? fields.decodeIfPresent(Logprobs.self, forKey: .logprobs)
+      hasError = (try? fields.decodeNil(forKey: .error)) == false
     }
   }
 
   struct Message: Decodable {
     /// Whether the server returned reasoning in a separate field.
     var hasReasoned: Bool
+    var hasRefused: Bool
+    var isMissing: Bool
     var text: String
 
     enum CodingKeys: String, CodingKey {
-      case content, reasoning
+      case content, reasoning, refusal
       case reasoningContent = "reasoning_content"
     }
 
@@ -246,28 +289,40 @@ private struct Completion: Decodable {
         let parts = try fields.decodeIfPresent([Part].self, forKey: .content)
         text = (parts ?? []).compactMap(\.text).joined()
       }
-      hasReasoned = [.reasoning, .reasoningContent].contains { key in
+      isMissing = (try? fields.decodeNil(forKey: .content)) ?? true
+      func has(_ key: CodingKeys) -> Bool {
         (try? fields.decodeIfPresent(String.self, forKey: key))?.isEmpty == false
       }
+      (hasReasoned, hasRefused) = (has(.reasoning) || has(.reasoningContent), has(.refusal))
     }
   }
 
   struct Usage: Decodable {
     /// Nil if the server reported no usage, or implausible numbers.
     var tokens: TokenUsage?
+    /// The tokens that count toward the limit, and those of hidden reasoning.
+    var (written, hidden) = (0, 0)
 
     enum CodingKeys: String, CodingKey {
       case promptTokens = "prompt_tokens"
       case replyTokens = "completion_tokens"
+      case totalTokens = "total_tokens"
+      case details = "completion_tokens_details"
+      case reasoningTokens = "reasoning_tokens"
     }
 
     init(from decoder: any Decoder) throws {
+      let counts = 0...TokenUsage.requestMax
       // Every prompt has tokens.
       guard let fields = try? decoder.container(keyedBy: CodingKeys.self),
         let prompt = fields.integer(.promptTokens, in: 1...TokenUsage.requestMax),
-        let reply = fields.integer(.replyTokens, in: 0...TokenUsage.requestMax)
+        let reply = fields.integer(.replyTokens, in: counts)
       else { return }
-      tokens = TokenUsage(requests: 1, promptTokens: prompt, replyTokens: reply)
+      // Some servers bill reasoning as output, but include it only in the total.
+      let billed = max(reply, (fields.integer(.totalTokens, in: counts) ?? 0) - prompt)
+      let details = try? fields.nestedContainer(keyedBy: CodingKeys.self, forKey: .details)
+      (written, hidden) = (reply, details?.integer(.reasoningTokens, in: counts) ?? billed - reply)
+      tokens = TokenUsage(requests: 1, promptTokens: prompt, replyTokens: billed)
     }
   }
 

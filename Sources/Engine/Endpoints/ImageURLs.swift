@@ -7,6 +7,10 @@ import Formats
 struct ImageURLs {
   private var known: [(digest: Digest, limits: ExportedImage.Limits, url: String)] = []
   private static let knownMax = 16
+  private let side: Int
+
+  /// - Parameter side: the most pixels of an image's longer side.
+  init(side: Int = .max) { self.side = side }
 
   /// The limits for each image of a request with `count` images.
   ///
@@ -24,7 +28,8 @@ struct ImageURLs {
   mutating func url(
     of digest: Digest, in prompt: Prompt, _ read: (Digest) throws -> [UInt8]
   ) throws -> String {
-    let limits = Self.limits(among: prompt.images.count)
+    var limits = Self.limits(among: prompt.images.count)
+    limits.edge = min(limits.edge, side)
     if let found = known.first(where: { $0.digest == digest && $0.limits == limits }) {
       return found.url
     }

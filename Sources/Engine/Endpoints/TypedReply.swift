@@ -1,4 +1,4 @@
-public import Domain
+import Domain
 import Foundation
 import JSON
 import Schemas
@@ -33,11 +33,37 @@ extension ReplyForm {
       let document = JSONSchema.jsonObject.canonical(reply)
         .flatMap { try? JSONParser.parse(Array($0.utf8), .strict) }
       let text = if case .string(let text) = document?["answer"] { text } else { reply }
-      return matchingChoice(text, among: names).map { names[$0] }
+      return (matchingChoice(text, among: names) ?? explainedChoice(text, among: names))
+        .map { names[$0] }
     case .json(let schema): return (try? JSONSchema(text: schema))?.canonical(reply)
     case .text, .scores, .preference, .choice, .features: return reply
     }
   }
+}
+
+/// The choice in a reply that has more: the only one that is a line of its own; or else the reply
+/// begins with it and punctuation, and names no other.
+private func explainedChoice(_ reply: String, among names: [String]) -> Int? {
+  if isRefusal(reply) { return nil }
+  let lines = reply.prefix(10_000).split(whereSeparator: \.isNewline).map {
+    $0.replacing(/[*`#]+/, with: "").replacing(/(?i)^\s*((the|final) )?answer( is:?|:)/, with: "")
+  }
+  let alone = Set(lines.compactMap { matchingChoice(String($0), among: names) })
+  guard alone.isEmpty, let first = lines.first?.prefix(300) else {
+    return alone.count == 1 ? alone.first : nil
+  }
+  // The longest first, as a name may have punctuation of its own.
+  for mark in first.ranges(of: /[.,:;!]\s|\s[-–(]|—/).reversed() {
+    guard let choice = matchingChoice(String(first[..<mark.lowerBound]), among: names) else {
+      continue
+    }
+    func spaced(_ text: some StringProtocol) -> String {
+      " " + text.lowercased().split { !$0.isLetter && !$0.isNumber }.joined(separator: " ") + " "
+    }
+    let rest = spaced(lines.joined(separator: " ")).replacing(spaced(names[choice]), with: " ")
+    return names.contains { $0 != names[choice] && rest.contains(spaced($0)) } ? nil : choice
+  }
+  return nil
 }
 
 /// The probability of each class, from the top logprobs at the first token of the answer.
@@ -64,33 +90,4 @@ func classProbabilities(_ tokens: [ChatToken], of names: [String], chosen: Strin
   }
   let sum = weights.reduce(0, +)
   return weights.contains(0) ? nil : weights.map { $0 / sum }
-}
-
-extension ChatClient: Backend {
-  /// How often a reply that does not have the format of its task is requested again.
-  private static let invalidRetriesMax = 2
-
-  /// Sends one request, with retries.
-  ///
-  /// A reply that still does not have the format of its task is returned as it is, so that it is
-  /// stored and not paid for again.
-  /// - Returns: the result, and the token usage of all attempts together.
-  /// - Throws: `CancellationError`
-  public func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
-    var reply = try await anyAnswer(request, images)
-    var again = request
-    // Greedy decoding would repeat itself.
-    again.sampling.temperature = max(request.sampling.temperature, 0.7)
-    for _ in 0..<Self.invalidRetriesMax {
-      guard case .success(let result) = reply.outcome, request.form.canonical(result.text) == nil,
-        retriesLeft > 0
-      else { break }
-      retriesLeft -= 1
-      again.sampling.seed &+= 1
-      let retry = try await anyAnswer(again, images)
-      reply.usage += retry.usage
-      if case .success = retry.outcome { reply.outcome = retry.outcome }
-    }
-    return reply
-  }
 }

@@ -16,6 +16,8 @@ public struct ImageListing: Sendable {
   /// Of all images, and of all skipped files by reason, also where their names are not kept.
   public private(set) var imageCount = 0
   private var skippedCounts: [String: Int] = [:]
+  /// How many TIFF files have further pages, and the first of their names.
+  private var paged: (count: Int, name: FileName)?
   private let keepsNames: Bool
   private static let namesShown = 3
   /// Most are TIFF files whose first page is only a thumbnail.
@@ -82,6 +84,9 @@ public struct ImageListing: Sendable {
           skip(name, reason)
         } else {
           imageCount += 1
+          if ["tif", "tiff"].contains(fileExtension(path)), hasFurtherPages(tiff: path) {
+            paged = ((paged?.count ?? 0) + 1, min(FileName(name), paged?.name ?? FileName(name)))
+          }
           guard visit(FileName(name)) else { return }
         }
       }
@@ -107,6 +112,14 @@ public struct ImageListing: Sendable {
       let shown = names.prefix(Self.namesShown).map(\.text.debugDescription)
       return "\(folder): skipped \(count) of \(files) files, \(reason) ("
         + (shown + (count > shown.count ? ["…"] : [])).joined(separator: ", ") + ")"
+    } + [pagesWarning].compactMap(\.self)
+  }
+
+  /// Names the files of which only a part is read.
+  public var pagesWarning: String? {
+    paged.map {
+      "\(folder): only the first page is read of \($0.count) TIFF files with several, such as "
+        + "\($0.name.text); `tiffsplit` makes a file of each page"
     }
   }
 
@@ -141,6 +154,25 @@ public struct ImageListing: Sendable {
         ? "\(error.found): \(error.remedy)" : "not an image"
     }
   }
+}
+
+/// Whether the first directory of a TIFF or BigTIFF file points to another.
+private func hasFurtherPages(tiff path: String) -> Bool {
+  guard let file = try? openFile(path), let start = try? file.read(upToCount: 4), start.count == 4
+  else { return false }
+  defer { try? file.close() }
+  func number(at offset: UInt64, bytes: Int) -> UInt64 {
+    guard offset < 1 << 60, (try? file.seek(toOffset: offset)) != nil,
+      let data = try? file.read(upToCount: bytes)
+    else { return 0 }
+    return (start[0] == UInt8(ascii: "I") ? data.reversed() : Array(data)).reduce(0) {
+      $0 << 8 | UInt64($1)
+    }
+  }
+  let (word, count, entry) = number(at: 2, bytes: 2) == 43 ? (8, 8, UInt64(20)) : (4, 2, 12)
+  let directory = number(at: UInt64(word), bytes: word)
+  let entries = number(at: directory, bytes: count)
+  return number(at: directory &+ UInt64(count) &+ entries &* entry, bytes: word) != 0
 }
 
 /// The next name in an open folder as bytes, other than `.` and `..`.

@@ -13,18 +13,25 @@ public struct LabelRecord: Hashable, Sendable {
   /// Text; for a JSON object or array, its JSON text.
   public var label: String
   public var source = Source.human
+  /// The start of the image's SHA-256 in hex, if comd wrote the record.
+  public var digest: String?
 }
 
 /// Reads labels from CSV, JSON Lines, a JSON array, or a folder that has one folder for each class.
 ///
+/// The class folders may be in `train/` and other splits. Label Studio's exports are read, too.
 /// Records with an empty label are omitted: they are not labeled yet.
 ///
-/// - Parameter encoding: used if the file is neither UTF-8 nor UTF-16.
+/// - Parameters:
+///   - encoding: used if the file is neither UTF-8 nor UTF-16.
+///   - isLabel: tells the class `train` from the split of that name.
 /// - Returns: a record or a problem for each label. Images of class folders have absolute paths.
-public func readLabels(_ path: String, encoding: TextEncoding = .utf8)
+public func readLabels(
+  _ path: String, encoding: TextEncoding = .utf8, isLabel: (String) -> Bool = { _ in true }
+)
   -> [Result<LabelRecord, DataProblem>]
 {
-  if isFolder(path) { return classFolders(path) }
+  if isFolder(path) { return classFolders(path, isLabel) }
   let expected =
     #"CSV with the header image,label, or JSON such as {"image": "1.jpg", "label": "a"}"#
   var bytes = BufferedFile(path, encoding: encoding)
@@ -46,10 +53,23 @@ public func readLabels(_ path: String, encoding: TextEncoding = .utf8)
   return records.filter { (try? $0.get()).map { !trimmed($0.label).isEmpty } ?? true }
 }
 
-private let labelNames = ["label", "answer", "class", "category", "text"]
+private let labelNames = [
+  "label", "answer", "class", "category", "choice", "transcription", "text",
+]
 
 extension LabelRecord {
   fileprivate init(_ record: JSONValue, line: Int) throws(DataProblem.Kind) {
+    // Label Studio's task: the latest annotation that was not skipped counts.
+    if let data = record["data"], case .array(let annotations) = record["annotations"] {
+      guard let image = try data.image(in: CaptionFile.imageNames) else { throw .missing("image") }
+      let latest = annotations.last { $0["was_cancelled"] != .bool(true) }
+      let results =
+        if case .array(let results) = latest?["result"] { results } else { [JSONValue]() }
+      let values = results.compactMap { $0["value"]?["choices"] ?? $0["value"]?["text"] }
+      let texts = values.flatMap { if case .array(let all) = $0 { all } else { [$0] } }
+      self.init(line: line, image: image, label: texts.compactMap(\.text).joined(separator: ", "))
+      return
+    }
     guard let image = try record.image(in: CaptionFile.imageNames) else { throw .missing("image") }
     guard let name = labelNames.first(where: { record.member($0) != nil }) else {
       throw .missing("label")
@@ -60,17 +80,28 @@ extension LabelRecord {
     // A label that someone has added to a prediction overrides its answer.
     let source = name == "answer" ? record["source"]?.text : nil
     self.init(
-      line: line, image: image, label: text ?? "", source: source.flatMap(Source.init) ?? .human)
+      line: line, image: image, label: text ?? "", source: source.flatMap(Source.init) ?? .human,
+      digest: record["digest"]?.text)
   }
 }
 
-private func classFolders(_ path: String) -> [Result<LabelRecord, DataProblem>] {
+private let splitNames: Set = [
+  "train", "training", "val", "valid", "validation", "dev", "test", "testing",
+]
+
+private func classFolders(_ path: String, _ isLabel: (String) -> Bool) -> [Result<
+  LabelRecord, DataProblem
+>] {
   do {
     // Images beside the class folders have no label.
     return try ImageListing(folder: path).images.compactMap { name in
-      let parts = name.text.split(separator: "/")
-      if parts.count == 1 { return nil }
-      return .success(LabelRecord(image: path + "/" + name.text, label: String(parts[0])))
+      var folders = name.text.split(separator: "/").dropLast().map(String.init)[...]
+      if let first = folders.first, splitNames.contains(first.lowercased()),
+        !isLabel(first) || folders.dropFirst().first.map(isLabel) == true
+      {
+        folders.removeFirst()
+      }
+      return folders.first.map { .success(LabelRecord(image: path + "/" + name.text, label: $0)) }
     }
   } catch {
     return [.failure(error)]

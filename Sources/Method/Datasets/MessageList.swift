@@ -155,7 +155,7 @@ struct MessageList {
         throw .unexpected("system message in \(field)", "it before all other messages")
       }
       return addSystem(message.text)
-    case .assistant: message = .assistant(trimmed(message.texts.joined()))
+    case .assistant: message = .assistant(trimmedAnswer(message.texts.joined()))
     case .user: break
     }
     // OpenAI's fine-tuning format excludes an answer from the loss with a weight of 0.
@@ -199,11 +199,11 @@ struct MessageList {
         throw .unexpected("history", "a list of [question, answer] pairs")
       }
       entries.append(Entry(message: .user(texts[0])))
-      entries.append(Entry(message: .assistant(trimmed(texts[1])), isContext: true))
+      entries.append(Entry(message: .assistant(trimmedAnswer(texts[1])), isContext: true))
     }
     entries.append(Entry(message: .user(question)))
     if let answer = try reference(of: record, choices: choices) {
-      entries.append(Entry(message: .assistant(trimmed(answer))))
+      entries.append(Entry(message: .assistant(trimmedAnswer(answer))))
     }
   }
 }

@@ -88,7 +88,7 @@ private func parts(
   var (hint, question) = ("", String(text[..<end.lowerBound]))
   if question.hasPrefix("Context:") {
     let rest = question.dropFirst("Context:".count)
-    let lastLine = String(rest.split(separator: "\n").last ?? "")
+    let lastLine = String(rest.split(whereSeparator: \.isNewline).last ?? "")
     question = known.flatMap { rest.hasSuffix($0) ? $0 : nil } ?? lastLine
     hint = trimmed(String(rest.dropLast(question.count)))
   }
@@ -137,7 +137,7 @@ private func item(
 
 /// Parses the choices `A. …`, `B. …` at the end of a question; a choice may span several lines.
 private func choicesBelow(_ question: String) -> [String] {
-  let lines = question.split(separator: "\n", omittingEmptySubsequences: false)
+  let lines = question.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
   guard let start = lines.lastIndex(where: { $0.hasPrefix("A. ") }) else { return [] }
   var choices: [String] = []
   for line in lines[start...] {

@@ -1,3 +1,5 @@
+import Domain
+
 /// A test that keeps some of the teacher's answers out of the training data (not in the paper).
 ///
 /// To add a filter, add it to `AnswerFilter.all`. Its key under `filters:` in `cluster.yaml`, its
@@ -22,6 +24,9 @@ public struct AnswerFilter: Sendable {
     AnswerFilter(
       name: "repetition", summary: "skip if more than this fraction of an answer repeats itself",
       defaultThreshold: 0.5, rejects: { repeatedFraction(of: $0.answer) > $1 }),
+    AnswerFilter(
+      name: "refusal", summary: "skip answers such as \"I can't help with that\"",
+      defaultThreshold: 0, rejects: { answer, _ in isRefusal(answer.answer) }, hasThreshold: false),
     AnswerFilter(
       name: "truncated", summary: "skip answers that reached max_new_tokens.answer",
       defaultThreshold: nil, rejects: { answer, _ in answer.isTruncated }, hasThreshold: false),

@@ -24,10 +24,10 @@ public struct AnsweredInstruction: Hashable, Sendable {
   public var isBlank: Bool { answer.allSatisfy(\.isWhitespace) }
 
   var turn: Turn<Digest> {
-    var text = trimmed(answer)
+    var text = trimmedAnswer(answer)
     // The last word may be incomplete. Some scripts have no spaces between words.
     if isTruncated, let space = text.lastIndex(where: \.isWhitespace), text[space...].count <= 40 {
-      text = trimmed(text[..<space])
+      text = trimmedAnswer(String(text[..<space]))
     }
     return Turn(prompt: instruction.messages, answer: text, isTruncated: isTruncated)
   }

@@ -10,6 +10,9 @@ public struct Choices: Hashable, Sendable {
 
   /// A full correction favors the rarest words too much: see docs/predict.md.
   static let priorStrength = 0.8
+  /// A model that gives a class this probability is not corrected.
+  static let certainty = 0.9
+  public static let nameBytesMax = 1_000
 
   public let names: [String]
   /// The replies that the model may give: each name, and the same with a capital first letter,
@@ -18,7 +21,7 @@ public struct Choices: Hashable, Sendable {
   /// For each spelling, the index of its name.
   private let owners: [Int]
 
-  /// - Throws: `Invalid` for too few or too many names, an empty one or a duplicate.
+  /// - Throws: `Invalid` for too few or too many names, an empty or overlong one, or a duplicate.
   public init(_ names: [String]) throws(Invalid) {
     guard Self.countRange.contains(names.count) else {
       throw Invalid(
@@ -27,6 +30,9 @@ public struct Choices: Hashable, Sendable {
     var seen = Set<String>()
     for name in names {
       if name.isEmpty { throw Invalid(description: "a choice is empty; remove it") }
+      if name.utf8.count > Self.nameBytesMax {
+        throw Invalid(description: "a choice has more than \(Self.nameBytesMax) bytes; shorten it")
+      }
       guard seen.insert(name).inserted else {
         throw Invalid(description: "\(name.debugDescription) occurs more than once; keep one")
       }
@@ -44,6 +50,10 @@ public struct Choices: Hashable, Sendable {
 
   /// The probability of each class: that of its spellings together, divided by its prior.
   ///
+  /// The most probable class is not corrected if the model is certain of it, or if it is the right
+  /// answer about the images of the prior, which then shows no bias against it. That is a class
+  /// such as "no" or "none of these", or one that the model is certain of there.
+  ///
   /// - Parameters:
   ///   - logprobs: one for each spelling, or only for each name.
   ///   - prior: one for each class, from `prior(from:)`; nil leaves the model's bias in place.
@@ -53,9 +63,15 @@ public struct Choices: Hashable, Sendable {
     precondition(isDistribution(logprobs), "\(spellings.count) logprobs expected")
     var weights = [Double](repeating: 1e-100, count: names.count)
     for (owner, logprob) in zip(owners, logprobs) { weights[owner] += exp(Double(logprob)) }
-    if let prior { weights = zip(weights, prior).map(/) }
     let sum = weights.reduce(0, +)
-    return weights.map { $0 / sum }
+    let raw = weights.map { $0 / sum }
+    let best = raw.indices.reduce(0) { raw[$1] > raw[$0] ? $1 : $0 }
+    guard let prior, raw[best] < Self.certainty, !Self.meansNothing(names[best]),
+      prior[best] < pow(Self.certainty, Self.priorStrength)
+    else { return raw }
+    let corrected = zip(weights, prior).map(/)
+    let total = corrected.reduce(0, +)
+    return corrected.map { $0 / total }
   }
 
   /// The model's bias for each class: the geometric mean of its probability on images that show
@@ -71,5 +87,11 @@ public struct Choices: Hashable, Sendable {
     return names.indices.map { name in
       exp(Self.priorStrength * rows.reduce(0) { $0 + log($1[name]) } / Double(rows.count))
     }
+  }
+
+  private static func meansNothing(_ name: String) -> Bool {
+    let first = name.lowercased().prefix { $0.isLetter || $0 == "/" }
+    return "no not none nothing neither other something unknown unclear empty absent false n/a"
+      .split(separator: " ").contains(first)
   }
 }

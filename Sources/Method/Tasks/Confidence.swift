@@ -5,6 +5,9 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   /// `TaskAnswer.confidence` of the answers that agreed with the teacher's, and of the others.
   public var agreed: [Double]
   public var disagreed: [Double]
+  /// See `Verdict.Proportion`.
+  public var effective: Double?
+  public var students: Int?
 
   public init(agreed: [Double], disagreed: [Double]) {
     (self.agreed, self.disagreed) = (agreed, disagreed)
@@ -15,9 +18,13 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   /// The bound on the agreement is one-sided, at this confidence level.
   private static let level = 0.9
 
-  /// The fewest validation images that can show this agreement, even without a disagreement.
-  public static func imagesNeeded(for agreement: Double) -> Int {
-    Int((log(1 - level) / log(agreement)).rounded(.up))
+  /// Unless the validation set has lower ones, an answer of less confidence goes to the teacher.
+  private static let floor = 0.5
+
+  /// The fewest independent validation images that can show this agreement, even without a
+  /// disagreement.
+  public static func imagesNeeded(for agreement: Double, students: Int? = nil) -> Int {
+    Int((log((1 - level) / Double(students ?? 1)) / log(agreement)).rounded(.up))
   }
 
   /// The confidence below which images go to the teacher: the lowest at which the one-sided 90 %
@@ -27,16 +34,14 @@ public struct ConfidenceRecord: Hashable, Codable, Sendable {
   /// - Returns: nil with fewer images than `imagesNeeded(for:)`.
   /// - Source: the exact binomial bound, Clopper and Pearson 1934.
   public func threshold(for agreement: Double) -> Double? {
-    // In logarithms: the first terms underflow for thousands of images.
-    var (term, tail, allowed) = (Double(count) * log(agreement), 0.0, -1)
-    for errors in 0..<count {
-      tail += exp(term)
-      if tail > 1 - Self.level { break }
-      allowed = errors
-      term += log(Double(count - errors) / Double(errors + 1) * (1 - agreement) / agreement)
-    }
-    if allowed < 0 { return nil }
-    return disagreed.sorted(by: >).dropFirst(allowed).first?.nextUp ?? 0
+    let weight = effective.map { $0 / Double(count) } ?? 1
+    let allowed = (0..<min(count, disagreed.count + 1)).prefix { errors in
+      betaCDF(agreement, weight * Double(count - errors), weight * Double(errors) + 1)
+        <= (1 - Self.level) / Double(students ?? 1)
+    }.last
+    guard let allowed else { return nil }
+    let lowest = disagreed.sorted(by: >).dropFirst(allowed).first?.nextUp ?? 0
+    return max(lowest, (agreed + disagreed).reduce(Self.floor, min))
   }
 
   /// The fraction of the validation set whose confidence is below a threshold.

@@ -18,8 +18,8 @@ public struct ImageTask: Hashable, Sendable {
   public var answer: AnswerType
   /// The token limit of an answer.
   public var maxTokens: Int
-  /// Words that do not count when long texts are compared: see `discountingWords(sharedBy:)`.
-  private var sharedWords: Set<String> = []
+  /// See `knowingWords(of:)`.
+  public var frequentWords: Set<String> = []
 
   public static let defaultMaxTokens = 256
 
@@ -114,12 +114,9 @@ extension ImageTask.AnswerType {
 
   /// Reads a JSON Schema for the answers.
   ///
-  /// - Throws: `SchemaError` for invalid JSON, an unsupported keyword or an unbounded array.
+  /// - Throws: `SchemaError` for invalid JSON or an unsupported keyword.
   public init(schema bytes: [UInt8]) throws(SchemaError) {
-    let (schema, document) = try JSONSchema.read(file: bytes)
-    if let path = schema.unboundedArray {
-      throw SchemaError(path: path, reason: "the array is unbounded; add maxItems")
-    }
+    let document = try JSONSchema.read(file: bytes).document
     let source = String(decoding: strictSchema(document).encoded(indented: false), as: UTF8.self)
     self = .json(try JSONSchema(text: source), source: source)
   }
@@ -140,7 +137,7 @@ public struct TaskAnswer: Hashable, Sendable {
 // MARK: - Reading answers
 
 extension ImageTask {
-  /// The answer in a model's reply; nil if it has none of the task's type.
+  /// The answer in a model's reply; nil if it has none of the task's type, or is a refusal.
   ///
   /// - Parameter prior: from `Choices.prior(from:)`; nil leaves the model's bias in place.
   public func answer(in reply: GenerationResult, prior: [Double]? = nil) -> TaskAnswer? {
@@ -151,7 +148,11 @@ extension ImageTask {
       answer.probabilities = all
       return answer
     }
-    guard let text = withoutReasoning(reply.text).flatMap(canonical) else { return nil }
+    guard let text = withoutReasoning(reply.text).flatMap(canonical),
+      answer != .text || !isRefusal(text)
+    else {
+      return nil
+    }
     var answer = TaskAnswer(text: text, confidence: reply.logprobs.min().map { exp(Double($0)) })
     answer.isTruncated = reply.stop.isTruncated
     return answer
@@ -166,7 +167,7 @@ extension ImageTask {
   /// A label or a reply as `TaskAnswer.text`; nil if it is not of the task's type.
   public func canonical(_ text: String) -> String? {
     switch answer {
-    case .text: trimmed(text).isEmpty ? nil : trimmed(text)
+    case .text: trimmed(text).isEmpty ? nil : trimmedAnswer(text)
     case .choice(let choices): matchingChoice(text, among: choices.names).map { choices.names[$0] }
     case .json(let schema, _): schema.canonical(text)
     }
@@ -181,21 +182,6 @@ extension ImageTask {
 // MARK: - Comparing answers
 
 extension ImageTask {
-  /// Texts of more words than this are compared by ROUGE-L, and agree from `rougeLMin` on.
-  private static let shortWordsMax = 5
-  private static let rougeLMin = 0.7
-
-  /// The same task, in which long texts are compared without the words that nine in ten of these
-  /// answers have. Otherwise all answers of the form "The ground in the image is …" would agree.
-  func discountingWords(sharedBy answers: [String]) -> ImageTask {
-    guard answers.count >= 10 else { return self }
-    let counts = answers.flatMap { Set(words(of: $0)) }
-      .reduce(into: [String: Int]()) { $0[$1, default: 0] += 1 }
-    var task = self
-    task.sharedWords = Set(counts.filter { 10 * $0.value >= 9 * answers.count }.keys)
-    return task
-  }
-
   /// Whether two answers agree; JSON documents do if all their fields agree.
   public func agree(_ a: String, _ b: String) -> Bool {
     choices == nil ? agree(value(of: a), value(of: b)) : a == b
@@ -226,12 +212,7 @@ extension ImageTask {
 
   func agree(_ a: JSONValue, _ b: JSONValue) -> Bool {
     switch (a, b) {
-    case (.string(let a), .string(let b)):
-      if comparable(a) == comparable(b) { return true }
-      let texts = [a, b].map(words(of:))
-      guard texts.allSatisfy({ $0.count > Self.shortWordsMax }) else { return false }
-      let rest = texts.map { $0.filter { !sharedWords.contains($0) }.joined(separator: " ") }
-      return similarity(of: rest[0], to: rest[1]) >= Self.rougeLMin
+    case (.string(let a), .string(let b)): return textsAgree(a, b)
     case (.object(let members), .object(let others)):
       return members.count == others.count
         && members.allSatisfy { member in

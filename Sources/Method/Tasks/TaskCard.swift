@@ -9,7 +9,7 @@ public struct TaskCard: Hashable, Codable, Sendable {
   }
 
   public static let fileName = "comd_task.json"
-  private static let fileBytesMax = 16 << 20
+  private static let (fileBytesMax, promptBytesMax) = (4 << 20, 256 << 10)
 
   /// Absent in the cards of comd 1.1, which have version 1.
   private var formatVersion: Int? = 1
@@ -22,14 +22,19 @@ public struct TaskCard: Hashable, Codable, Sendable {
   /// Whether the teacher's choices were calibrated; a fallback is asked in the same way.
   public var teacherCalibration: Bool
   public var validation: ConfidenceRecord
-  /// The side to which a local teacher's images were limited; a fallback's are, too.
+  /// The side to which the teacher's images were limited; a fallback's are, too.
   public var teacherResolution: Int?
   /// Nil unless the student is a classifier with a frozen encoder.
   public var features: StoredFeatures?
+  /// Of the images that the student was trained and validated on.
+  public var appearance: Appearance?
+  /// So that the fallback's audit compares texts as the verdict did.
+  private var frequentWords: [String]?
 
   private enum CodingKeys: String, CodingKey {
-    case prompt, choices, schema, precision, validation, features
+    case prompt, choices, schema, precision, validation, features, appearance
     case teacherResolution = "teacher_resolution"
+    case frequentWords = "frequent_words"
     case formatVersion = "format_version"
     case maxNewTokens = "max_new_tokens"
     case teacherCalibration = "teacher_calibration"
@@ -41,6 +46,7 @@ public struct TaskCard: Hashable, Codable, Sendable {
     (prompt, choices, schema) = (task.prompt, task.choices?.names, task.schema)
     (maxNewTokens, self.precision) = (task.maxTokens, precision)
     (self.teacherCalibration, self.validation) = (teacherCalibration, validation)
+    frequentWords = task.frequentWords.isEmpty ? nil : task.frequentWords.sorted()
   }
 
   /// Reads the card and the task in a model's folder; nil if it has none.
@@ -71,9 +77,16 @@ public struct TaskCard: Hashable, Codable, Sendable {
 
   private func task() throws -> ImageTask {
     guard (1...100_000).contains(maxNewTokens), (1...16_384).contains(teacherResolution ?? 1),
+      validation.count <= 100_000, (1...1_000_000).contains(validation.students ?? 1),
+      validation.effective.map({ $0 >= 1 && $0 <= Double(validation.count) }) ?? true,
       (validation.agreed + validation.disagreed).allSatisfy((0...1).contains)
     else { throw Invalid(description: "a number is out of range") }
+    guard prompt.utf8.count <= Self.promptBytesMax else {
+      throw Invalid(description: "its prompt has more than \(Self.promptBytesMax) bytes")
+    }
     let answer = try ImageTask.AnswerType(choices: choices, schema: schema)
-    return ImageTask(prompt: prompt, answer: answer, maxTokens: maxNewTokens)
+    var task = ImageTask(prompt: prompt, answer: answer, maxTokens: maxNewTokens)
+    task.frequentWords = Set(frequentWords ?? [])
+    return task
   }
 }

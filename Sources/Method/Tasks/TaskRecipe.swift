@@ -209,7 +209,8 @@ extension TaskRecipe {
     guard let invalid = images.firstIndex(where: { $0.teacher == nil }) else { return score }
     let problem =
       "\(images.count - valid.count) of \(images.count) answers about the validation images are "
-      + "invalid, such as \(String(teacher[invalid]?.text.prefix(100) ?? "").debugDescription)"
+      + "invalid or refusals, such as "
+      + String(teacher[invalid]?.text.prefix(100) ?? "").debugDescription
     if 2 * valid.count < images.count {
       throw UnusableTeacher(
         description:

@@ -1,6 +1,5 @@
 import Distillation
 public import Domain
-import Evaluation
 import Foundation
 import JSON
 
@@ -8,23 +7,35 @@ import JSON
 /// `report.json`; fractions are from 0 to 1.
 public struct Verdict: Codable, Equatable, Sendable {
   public enum Outcome: String, Codable, Sendable {
+    /// The whole confidence interval is on the good side, and there is no reservation.
     case goodEnough = "good-enough"
     /// Not good enough alone, but with the teacher for at most half of the images.
     case needsFallback = "needs-fallback"
     case notGoodEnough = "not-good-enough"
-    /// The validation set is too small to tell.
+    /// The validation set cannot tell: see `moreImages` and `reservations`.
     case unknown
   }
 
   public struct Proportion: Codable, Equatable, Sendable {
     public var count: Int
     public var total: Int
+    /// How many independent images they are worth; absent if no two are in one group.
+    public var effective: Double?
+    /// How many students were measured on these images; absent for one. The interval is widened so
+    /// that it holds for whichever of them is chosen (Bonferroni).
+    public var students: Int?
 
     public var value: Double { Double(count) / Double(max(1, total)) }
-    /// The 95 % confidence interval.
-    public var interval: ClosedRange<Double> {
-      (0...max(0, total)).contains(count)
-        ? confidenceInterval(correct: Double(count), of: total) ?? 0...1 : 0...1
+    /// The exact 95 % confidence interval.
+    public var interval: ClosedRange<Double> { interval(scaledBy: 1) }
+
+    var size: Double { max(0, min(effective ?? .infinity, Double(total))) }
+    var tail: Double { 0.025 / Double(max(1, students ?? 1)) }
+
+    /// For a sample that is this many times as large.
+    func interval(scaledBy scale: Double) -> ClosedRange<Double> {
+      guard (0...1).contains(value) else { return 0...1 }
+      return exactInterval(value * size * scale, of: size * scale, tail: tail)
     }
   }
 
@@ -44,13 +55,24 @@ public struct Verdict: Codable, Equatable, Sendable {
   public struct Accuracy: Codable, Equatable, Sendable {
     public var teacher: Proportion
     public var student: Proportion
-    /// The half-width of the 95 % confidence interval of their paired difference.
-    public var margin: Double?
+    /// The labels that only the student gets right.
+    public var wins: Int
     /// Of always giving the most frequent label.
     public var majority: Proportion?
     /// False if the labeled images seem to have been chosen for a model's mistakes, so that these
     /// accuracies say nothing about the other images.
     public var isRepresentative: Bool
+
+    /// The 95 % confidence interval of the student's accuracy minus the teacher's.
+    public var difference: ClosedRange<Double> { difference(scaledBy: 1) }
+
+    func difference(scaledBy scale: Double) -> ClosedRange<Double> {
+      let weight = scale * student.size / Double(max(1, student.total))
+      let losses = Double(wins) + Double(teacher.count) - Double(student.count)
+      return pairedInterval(
+        wins: weight * Double(wins), losses: weight * losses, of: scale * student.size,
+        tail: student.tail)
+    }
   }
 
   public struct Disagreement: Codable, Equatable, Sendable {
@@ -93,6 +115,11 @@ public struct Verdict: Codable, Equatable, Sendable {
   private static let disagreementsMax = 12
 
   public var outcome = Outcome.unknown
+  /// About how many more validation images would decide, if the result on them is the same; more
+  /// labels, if it `restsOnLabels`. Absent if it is decided, or no number would do.
+  public var moreImages: Int?
+  /// Sentences about what the totals hide. With any, the outcome is not `goodEnough`.
+  public var reservations: [String] = []
   public var prompt: String
   public var agreement: Agreement
   /// By the teacher's class, or by the schema's field.
@@ -108,9 +135,6 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var disagreements: [Disagreement]
   /// Validation images without a valid answer of the teacher; absent if there is none.
   public var unmeasuredImages: Int?
-  /// Validation images that look like so many others that similar ones may have been trained on;
-  /// absent if there is none.
-  public var lookalikeImages: Int?
   public var trainingImages: Int
   /// Images of the folder that `max_teacher_requests` left unused.
   public var unusedImages = 0
@@ -128,75 +152,21 @@ public struct Verdict: Codable, Equatable, Sendable {
   public var notes: [String] = []
 }
 
-/// All answers about one validation image, each nil if there is no valid one.
-public struct EvaluatedImage: Hashable, Sendable {
-  public var image: TaskSplit.Item
-  /// Whether it is in the random validation set, and not evaluated only for its label.
-  public var isValidation: Bool
-  public var teacher: String?
-  public var untrained: String?
-  public var student: TaskAnswer?
-
-  var label: String? { image.label?.isHuman == true ? image.label?.text : nil }
-}
-
-extension ImageTask {
-  func agree(_ a: String?, _ b: String?) -> Bool {
-    if let a, let b { agree(a, b) } else { false }
-  }
-
-  /// Images that the teacher did not answer do not count; those that the student did not answer
-  /// count as disagreements without any confidence.
-  public func confidenceRecord(_ answers: [EvaluatedImage]) -> ConfidenceRecord {
-    let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = discountingWords(sharedBy: rows.compactMap(\.teacher))
-    func confidences(_ agrees: Bool) -> [Double] {
-      rows.filter { task.agree($0.student?.text, $0.teacher) == agrees }
-        .map { $0.student?.confidence ?? 0 }.sorted()
-    }
-    return ConfidenceRecord(agreed: confidences(true), disagreed: confidences(false))
-  }
-
-  /// Whether the student agrees with the teacher, for each image of `confidenceRecord`.
-  public func agreements(_ answers: [EvaluatedImage]) -> [Bool] {
-    let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = discountingWords(sharedBy: rows.compactMap(\.teacher))
-    return rows.map { task.agree($0.student?.text, $0.teacher) }
-  }
-
-  /// Whether to correct the teacher's choices by its prior: unless there are at least 20 human
-  /// labels that are not mere corrections of it, and it does not get more of them right.
-  ///
-  /// - Parameters:
-  ///   - labeled: the teacher's replies about validation images, with their labels.
-  ///   - unlabeled: the number of the other validation images.
-  /// - Returns: also the number of correct answers with and without it.
-  public func keepsPrior(
-    _ prior: [Double], labeled: [(GenerationResult, String)], unlabeled: Int
-  )
-    -> (keeps: Bool, with: Int, without: Int)
-  {
-    let correct = [prior, nil].map { prior in
-      labeled.count { answer(in: $0.0, prior: prior)?.text == $0.1 }
-    }
-    let canTell =
-      labeled.count >= 20
-      && !areCorrections(.init(count: correct[0], total: labeled.count), unlabeled: unlabeled)
-    return (!canTell || correct[0] > correct[1], correct[0], correct[1])
-  }
-}
-
 extension Verdict {
   /// - Parameters:
   ///   - training: the answers that the student was fine-tuned on.
   ///   - hasBaseline: whether there was a student before fine-tuning.
+  ///   - students: see `Proportion`.
+  ///   - leaks: sentences about why the validation set may not be new to the student.
   public init(
-    _ task: ImageTask, _ answers: [EvaluatedImage], training: [String], hasBaseline: Bool = true
+    _ task: ImageTask, _ answers: [EvaluatedImage], training: [String], hasBaseline: Bool = true,
+    students: Int? = nil, leaks: [String] = []
   ) {
     let rows = answers.filter { $0.isValidation && $0.teacher != nil }
-    let task = task.discountingWords(sharedBy: rows.compactMap(\.teacher))
+    let task = task.knowingWords(of: rows.compactMap(\.teacher))
     func agreement(_ name: String, _ rows: [EvaluatedImage], at field: [String] = []) -> Agreement {
       let majority = mostFrequent(training, by: { task.value(of: $0, at: field) })
+      let effective = effectiveCount(ofGroups: rows.map(\.image.group))
       func share(_ answer: (EvaluatedImage) -> String?) -> Proportion {
         let count = rows.count { row in
           guard let given = answer(row), let teacher = row.teacher else { return false }
@@ -204,7 +174,7 @@ extension Verdict {
             ? task.agree(given, teacher)
             : task.agree(task.value(of: given, at: field), task.value(of: teacher, at: field))
         }
-        return Proportion(count: count, total: rows.count)
+        return Proportion(count: count, total: rows.count, effective: effective)
       }
       return Agreement(
         name: name, student: share(\.student?.text),
@@ -230,43 +200,20 @@ extension Verdict {
     }
     fields = task.fields.map { agreement($0.joined(separator: "."), rows, at: $0) }
     accuracy = Accuracy(task, answers)
-    let record = task.confidenceRecord(answers)
-    fallbackShare = record.threshold(for: Self.fallbackAgreement).map(record.share)
-    outcome =
-      if rows.count < Self.validationMin { .unknown } else if isGoodEnough {
-        .goodEnough
-      } else if beatsMajority, fallbackShare ?? 1 <= 0.5 { .needsFallback } else { .notGoodEnough }
-  }
-
-  /// Whether the outcome rests on human labels, and not on agreement with the teacher.
-  public var restsOnLabels: Bool {
-    accuracy.map { $0.isRepresentative && $0.student.total >= Self.labelsMin } ?? false
-  }
-
-  /// Whether the whole 95 % confidence interval meets the condition for `goodEnough`.
-  public var isClearlyGoodEnough: Bool {
-    guard outcome == .goodEnough, lookalikeImages == nil else { return false }
-    guard restsOnLabels, let accuracy else {
-      return agreement.student.interval.lowerBound >= Self.agreementMin
+    self.agreement.student.students = students
+    accuracy?.student.students = students
+    let record = task.confidenceRecord(answers, students: students)
+    let threshold = record.threshold(for: Self.fallbackAgreement)
+    fallbackShare = threshold.map(record.share)
+    let labeled = answers.compactMap { row in row.label.map { ($0, row.student?.text) } }
+    let taught = rows.map { ($0.teacher ?? "", $0.student?.text) }
+    let helped = zip(rows, taught).map { row, pair in
+      row.student?.confidence ?? 0 < threshold ?? 0 ? (pair.0, pair.0) : pair
     }
-    let loss = accuracy.teacher.value - accuracy.student.value
-    return loss + (accuracy.margin ?? 1) <= Self.accuracyLossMax
-  }
-
-  /// Whether the student agrees with the teacher significantly more often than a constant does.
-  public var beatsMajority: Bool {
-    agreement.student.interval.lowerBound > agreement.majority.value
-  }
-
-  private var isGoodEnough: Bool {
-    guard restsOnLabels, let accuracy else {
-      return beatsMajority && agreement.student.value >= Self.agreementMin
-    }
-    // A student that has learned the corrections of a poor teacher rarely agrees with it.
-    guard beatsMajority || accuracy.student.interval.lowerBound > accuracy.majority?.value ?? 1
-    else { return false }
-    return Double(accuracy.teacher.count - accuracy.student.count)
-      <= Self.accuracyLossMax * Double(accuracy.student.total)
+    decide(
+      doubts: leaks + (restsOnLabels ? [] : unansweredClasses),
+      missed: task.missedClasses(restsOnLabels ? labeled : taught),
+      isMissedWithFallback: !task.missedClasses(helped).isEmpty)
   }
 }
 
@@ -300,7 +247,9 @@ extension Verdict.Accuracy {
     func proportion(of rows: [EvaluatedImage], _ holds: (EvaluatedImage) -> Bool)
       -> Verdict.Proportion
     {
-      .init(count: rows.count(where: holds), total: rows.count)
+      .init(
+        count: rows.count(where: holds), total: rows.count,
+        effective: effectiveCount(ofGroups: rows.map(\.image.group)))
     }
     func teacherIsRight(_ row: EvaluatedImage) -> Bool { task.agree(row.teacher, row.label) }
     func studentIsRight(_ row: EvaluatedImage) -> Bool { task.agree(row.student?.text, row.label) }
@@ -310,13 +259,10 @@ extension Verdict.Accuracy {
       proportion(of: rows) { task.agree($0.student?.text, $0.teacher) }.interval
     }
     let teacher = proportion(of: labeled, teacherIsRight)
-    let scores = [teacherIsRight, studentIsRight].map { isRight in
-      labeled.map { isRight($0) ? 1.0 : 0 }
-    }
     let majority = mostFrequent(labeled.compactMap(\.label)) { task.value(of: $0) }
     self.init(
       teacher: teacher, student: proportion(of: labeled, studentIsRight),
-      margin: pairedDifference(scores[0], scores[1])?.margin,
+      wins: labeled.count { studentIsRight($0) && !teacherIsRight($0) },
       majority: proportion(of: labeled) { task.agree(majority, $0.label) },
       isRepresentative: agreement[0].overlaps(agreement[1])
         && !areCorrections(teacher, unlabeled: others.count))
@@ -326,7 +272,7 @@ extension Verdict.Accuracy {
 /// Whether someone has labeled only the images that the teacher got wrong.
 ///
 /// - Parameter correct: the teacher's accuracy on the labels.
-private func areCorrections(_ correct: Verdict.Proportion, unlabeled: Int) -> Bool {
+func areCorrections(_ correct: Verdict.Proportion, unlabeled: Int) -> Bool {
   unlabeled > 0 && correct.value < 0.25
 }
 

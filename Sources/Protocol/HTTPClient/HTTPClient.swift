@@ -212,7 +212,8 @@ private func withRequest(
           var request = unsafe comd_http_request(
             url: url, authorization: authorization, body: bytes.baseAddress, count: bytes.count,
             trusted: trusted.baseAddress, trusted_count: trusted.count,
-            bytes_max: replyBytesMax, seconds_max: Int(limit.components.seconds))
+            bytes_max: replyBytesMax, seconds_max: Int(limit.components.seconds),
+            follows_redirections: false)
           return unsafe send(&request)
         }
       }
@@ -222,20 +223,29 @@ private func withRequest(
 
 /// Downloads a small document; blocks. Secrets are redacted; see `KeyFilter`.
 ///
-/// - Parameter route: the end of the URL's path, with its query, if the caller has appended it. A
-///   commit or a model's name in it looks like a key, but must not be removed from the reply.
+/// - Parameters:
+///   - route: the end of the URL's path, with its query, if the caller has appended it. A commit or
+///     a model's name in it looks like a key, but must not be removed from the reply.
+///   - staysOnServer: follow only the redirects that `mayFollow` allows.
 package func httpGet(
-  _ address: String, key: String?, route: String = "", within limit: Duration = .seconds(60)
+  _ address: String, key: String?, route: String = "", within limit: Duration = .seconds(60),
+  staysOnServer: Bool = false
 ) throws(HTTPFailure) -> HTTPReply {
-  var data = Data()
-  var reply = try httpGet(address, key: key, from: 0, within: limit, stalledFor: limit) {
-    _, chunk in
-    data += chunk
-    return data.count <= replyBytesMax
+  var destination = Destination(address, key: key)
+  var redirections = 0
+  while true {
+    var data = Data()
+    var (reply, next) = try get(destination, from: 0, limit, limit, follows: !staysOnServer) {
+      _, chunk in
+      data += chunk
+      return data.count <= replyBytesMax
+    }
+    guard mayFollow(next, from: destination.url), redirections < redirectionsMax else {
+      reply.data = destination.filter(status: reply.status, route: route).cleaned(data)
+      return reply
+    }
+    (destination.url, redirections) = (next, redirections + 1)
   }
-  reply.data = Destination(address, key: key).filter(status: reply.status, route: route)
-    .cleaned(data)
-  return reply
 }
 
 /// Downloads a file in chunks; blocks as long as bytes keep arriving.
@@ -249,7 +259,14 @@ package func httpGet(
   _ address: String, key: String?, from offset: Int, within limit: Duration = .zero,
   stalledFor stall: Duration, receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
 ) throws(HTTPFailure) -> HTTPReply {
-  let destination = Destination(address, key: key)
+  try get(Destination(address, key: key), from: offset, limit, stall, follows: true, receive).reply
+}
+
+/// - Returns: also the target of a redirect that was not followed; empty if there is none.
+private func get(
+  _ destination: Destination, from offset: Int, _ limit: Duration, _ stall: Duration, follows: Bool,
+  _ receive: @escaping (_ status: Int, _ chunk: Data) -> Bool
+) throws(HTTPFailure) -> (reply: HTTPReply, location: String) {
   var reply = unsafe comd_http_reply()
   var receive = receive
   let sink: comd_http_sink = { context, status, bytes, count in
@@ -259,11 +276,14 @@ package func httpGet(
   }
   let ending = unsafe withUnsafeMutablePointer(to: &receive) { context in
     unsafe withRequest(destination, Data(), within: limit) {
-      unsafe comd_http_get(&$0, offset, Int(stall.components.seconds), sink, context, &reply)
+      unsafe $0.follows_redirections = follows
+      return unsafe comd_http_get(&$0, offset, Int(stall.components.seconds), sink, context, &reply)
     }
   }
   let result = unsafe head(of: &reply, from: destination)
-  if ending == COMD_HTTP_REPLY || result.status >= 400 { return result }
+  if ending == COMD_HTTP_REPLY || result.status >= 400 {
+    return (result, unsafe text(&reply.location))
+  }
   throw destination.failure(ending, unsafe text(&reply.error))
 }
 

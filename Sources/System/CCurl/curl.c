@@ -199,6 +199,15 @@ static size_t pass_on(char *bytes, size_t size, size_t number, void *context) {
   return its->sink(its->context, status, bytes, size * number) ? size * number : 0;
 }
 
+// libcurl reads the body of a redirection that it follows, and does not pass it on.
+static int limit_redirection(
+    void *context, curl_off_t total, curl_off_t received, curl_off_t c, curl_off_t d) {
+  (void)total, (void)c, (void)d;
+  long status = 0;
+  curl_easy_getinfo(context, CURLINFO_RESPONSE_CODE, &status);
+  return status >= 300 && status < 400 && received > 1 << 20;
+}
+
 comd_http_end comd_http_get(
     const comd_http_request *request, size_t offset, long stall_seconds, comd_http_sink sink,
     void *context, comd_http_reply *reply) {
@@ -207,7 +216,10 @@ comd_http_end comd_http_get(
   char range[32];
   snprintf(range, sizeof range, "%zu-", offset);
   if (offset > 0) curl_easy_setopt(curl, CURLOPT_RANGE, range);
-  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 1L);
+  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, (long)request->follows_redirections);
+  curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, limit_redirection);
+  curl_easy_setopt(curl, CURLOPT_XFERINFODATA, curl);
+  curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
   curl_easy_setopt(curl, CURLOPT_MAXREDIRS, 5L);
   if (strncasecmp(request->url, "https:", 6) == 0)
     curl_easy_setopt(curl, CURLOPT_REDIR_PROTOCOLS_STR, "https");

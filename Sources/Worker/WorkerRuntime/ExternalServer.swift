@@ -48,7 +48,7 @@ actor ExternalServer {
       try Task.checkCancellation()
       if let status = started.status { throw started.ending(status) }
       switch await client.check() {
-      case .answer, .unusable: return
+      case .answer, .unusable, .incomplete: return
       case .refused(let reason, _), .denied(let reason): throw Refused(reason: reason)
       case .busy, .trouble, .away: try await Task.sleep(for: .seconds(1))
       }

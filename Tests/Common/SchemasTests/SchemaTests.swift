@@ -42,6 +42,14 @@ struct SchemaTests {
       [#""""#, #""abc""#, "\"\n\"", #""\x""#, #""\ud83d""#, #""\u12""#, #""a" "#]
     ),
     (#"{"type": "array", "items": {"enum": [1, 10, null]}}"#, ["[]", "[1, 10, null]"], ["[1, ]"]),
+    (
+      #"{"type": "array", "items": {"anyOf": [{"type": "integer"}, {"const": 1.5}, {"type": "string"}]}}"#,
+      [#"[1, 1.5, "a", 15]"#], ["[1.]", "[2.5]", "[true]"]
+    ),
+    (
+      #"{"oneOf": [{"properties": {"k": {"const": "a"}, "n": {"type": "integer"}}}, {"properties": {"k": {"const": "ab"}}}]}"#,
+      [#"{"k": "a", "n": 1}"#, #"{"k": "ab"}"#], [#"{"k": "a"}"#, #"{"k": "ab", "n": 1}"#]
+    ),
     (#"{"type": ["number", "null"]}"#, ["null", "-0.5", "10.250"], ["01", "1.", "-0", "-", ".5"]),
     (
       #"{"type": "object"}"#, ["{}", #"{"a": [1.5, {"b": null}], "": "x"}"#],
@@ -89,12 +97,12 @@ struct SchemaTests {
   }
 
   @Test(
-    "is refused with the path of the keyword that cannot be enforced",
+    "is refused with the path of the keyword that is invalid or not supported",
     arguments: [
-      (#"{"properties": {"a": {"type": "string", "pattern": "x"}}}"#, "properties.a.pattern"),
+      (#"{"properties": {"a": {"type": "string", "pattern": "("}}}"#, "properties.a.pattern"),
       (#"{"type": "array", "items": {"oneOf": []}}"#, "items.oneOf"),
-      (#"{"anyOf": [{"type": "string"}, {"type": "number"}]}"#, "anyOf"),
-      (#"{"type": ["string", "number"]}"#, "type"), (#"{"type": "float"}"#, "type"),
+      (#"{"allOf": [{"type": "string"}, {"type": "number"}]}"#, ""), (#"{"if": {}}"#, "if"),
+      (#"{"type": "float"}"#, "type"),
       (#"{"type": "integer", "minimum": 1.2, "maximum": 1.8}"#, "type"),
       (#"{"type": "integer", "minimum": 1e300}"#, "type"), (#"{"enum": []}"#, "enum"),
       (#"{"type": "string", "enum": [1]}"#, "enum"), (#"{"minimum": 1}"#, "minimum"),

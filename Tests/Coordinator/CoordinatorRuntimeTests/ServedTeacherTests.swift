@@ -3,6 +3,7 @@ import Foundation
 import Logging
 import RecipeFiles
 import Settings
+import Store
 import TestSupport
 import Testing
 import Transport
@@ -52,8 +53,8 @@ struct ServedTeacherTests {
     let cluster = try cluster(server)
     defer { cluster.remove() }
     for _ in 0..<2 {
-      await #expect(throws: Budget.End.self) { try await run(cluster, budget: 30) }
-      #expect(server.questions.count == 5)
+      await #expect(throws: Budget.End.self) { try await run(cluster, budget: 50) }
+      #expect(server.requests.count == 7, "each costs 7, the probes too")
       guard case .failed(let reason) = state(cluster) else {
         Issue.record("\(state(cluster))")
         return
@@ -79,7 +80,9 @@ struct ServedTeacherTests {
     let cluster = try cluster(server)
     defer { cluster.remove() }
     let settings = try ClusterSettings.load(file: cluster.config)
-    let services = try ModelServices(settings) { _ in [] }
+    let budget = Budget(settings, store: try RunStore(folder: cluster.folder + "/run"))
+    let services = try ModelServices(settings, budget: budget, log: Logger(label: "test")) { _ in []
+    }
     try await services.check(settings, Logger(label: "test"))
     #expect(server.requests.count == 1)
   }
@@ -141,7 +144,7 @@ struct ServedTeacherTests {
     defer { server.close() }
     let cluster = try cluster(server)
     defer { cluster.remove() }
-    await #expect(throws: Budget.End.self) { try await run(cluster, budget: 30) }
-    #expect(server.questions.count == 5)
+    await #expect(throws: Budget.End.self) { try await run(cluster, budget: 50) }
+    #expect(server.requests.count == 7)
   }
 }

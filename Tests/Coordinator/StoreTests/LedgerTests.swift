@@ -11,17 +11,22 @@ import Testing
 private final class CountingBackend: Backend {
   let requests = Mutex(0)
   let capacity = 1
+  /// Answers the prompt "slow" when this stream ends.
+  let (gate, opener) = AsyncStream<Void>.makeStream()
 
-  func answer(_ request: GenerationRequest, images: [InputImage]) -> Reply {
+  func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
+    try await requestMeter?.reserve()
     let number = requests.withLock { count in
       count += 1
       return count
     }
+    if request.prompt.parts.contains(.text("slow")) { for await _ in gate {} }
+    try Task.checkCancellation()
+    requestMeter?.settle(TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
     let result = GenerationResult(text: "\(number)", tokens: [], stop: .stopToken, promptTokens: 7)
     return Reply(
       request.prompt.parts.contains(.text("no"))
-        ? .failure(.requestRefused("no")) : .success(result),
-      usage: TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
+        ? .failure(.requestRefused("no")) : .success(result))
   }
 }
 
@@ -80,30 +85,46 @@ struct LedgerTests {
     #expect(charged == 14)
   }
 
-  @Test("keeps only the cost of a result that is not worth reusing")
-  func invalid() async throws {
-    let ledger = try backend().ledger
-    let backend = LedgerBackend(teacher, as: .teacher, ledger: ledger, keeps: { $0.text != "1" })
-    var texts: [String] = []
-    for _ in 0..<3 {
-      let reply = try await backend.answer(request(), images: [])
-      if case .success(let result) = reply.outcome { texts.append(result.text) }
+  @Test("has a request on disk before it is sent, and its answer even if the caller has left")
+  func inFlight() async throws {
+    let (backend, reader) = (try backend(), try backend().ledger)
+    let callers = (0..<3).map { _ in Task { try await backend.answer(request("slow"), images: []) }
     }
-    #expect(texts == ["1", "2", "2"])
-    #expect(try ledger.totals()[.teacher]?.usage.requests == 2)
+    while teacher.requests.withLock({ $0 }) == 0 { await Task.yield() }
+    #expect(try reader.totals()[.teacher]?.usage == .unreported)
+    for caller in callers { caller.cancel() }
+    teacher.opener.finish()
+    for caller in callers { _ = await caller.result }
+    #expect(try reader.results(for: [Digest(of: request("slow"))]).count == 1)
+    #expect(
+      try reader.totals()[.teacher]?.usage
+        == TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
   }
 
-  @Test("fails a request if it cannot be written, or else is given up with one notice")
+  @Test("sends equal requests once, and none beyond a limit that two writers share")
+  func limit() async throws {
+    let writers = try (0..<2).map { _ in
+      LedgerBackend(teacher, as: .teacher, ledger: try backend().ledger) { totals in
+        if totals[.teacher]?.usage.requests ?? 0 > 30 { throw CocoaError(.userCancelled) }
+      }
+    }
+    let answered = await withTaskGroup(of: Bool.self) { group in
+      for number in 0..<300 {
+        group.addTask {
+          (try? await writers[number % 2].answer(request("\(number % 100)"), images: [])) != nil
+        }
+      }
+      return await group.reduce(0) { $0 + ($1 ? 1 : 0) }
+    }
+    #expect(teacher.requests.withLock { $0 } == 30 && answered == 90)
+  }
+
+  @Test("sends no request that it cannot count")
   func unwritable() async throws {
-    let strict = try backend()
-    try Database(strict.ledger.path).execute("DROP TABLE charges")
-    await #expect(throws: StoreError.self) { try await strict.answer(request(), images: []) }
-    let notices = Mutex(0)
-    let lenient = LedgerBackend(
-      teacher, as: .teacher, ledger: strict.ledger, onFailure: { _ in notices.withLock { $0 += 1 } }
-    )
-    for _ in 0..<2 { _ = try await lenient.answer(request(), images: []) }
-    #expect(notices.withLock { $0 } == 1)
+    let backend = try backend()
+    try Database(backend.ledger.path).execute("DROP TABLE totals")
+    await #expect(throws: StoreError.self) { try await backend.answer(request(), images: []) }
+    #expect(teacher.requests.withLock { $0 } == 0)
   }
 
   @Test("has each answer on disk when it is returned, also with two writers")

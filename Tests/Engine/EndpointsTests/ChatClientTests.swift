@@ -37,12 +37,12 @@ struct ChatClientTests {
       server, options: #"{"max_tokens": null, "chat_template_kwargs": {"enable_thinking": false}}"#)
     var request = question()
     request.prompt.parts.insert(.image(Digest(words: (9, 9, 9, 9))), at: 3)
-    let reply = try await asked.answer(request)
-    let (outcome, usage) = (reply.outcome, reply.usage)
+    let tally = Tally()
+    let reply = try await $requestMeter.withValue(tally) { try await asked.answer(request) }
     #expect(
-      outcome
+      reply.outcome
         == .success(GenerationResult(text: "3", tokens: [], stop: .stopToken, promptTokens: 7)))
-    #expect(usage == TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
+    #expect(tally.usage == TokenUsage(requests: 1, promptTokens: 7, replyTokens: 2))
     let sent = try #require(
       JSONSerialization.jsonObject(with: Data(server.requests[0].utf8)) as? [String: Any])
     #expect(sent["model"] as? String == "m" && sent["max_tokens"] == nil)
@@ -130,11 +130,11 @@ struct ChatClientTests {
     defer { server.close() }
     let asked = client(server)
     _ = try await asked.answer(question())
-    let reply = try await asked.answer(question("the desert"))
-    let (outcome, usage) = (reply.outcome, reply.usage)
-    #expect(outcome == .success(testAnswer) && server.questions.count == 3)
+    let tally = Tally()
+    let reply = try await $requestMeter.withValue(tally) { try await asked.answer(question("a")) }
+    #expect(reply.outcome == .success(testAnswer) && server.questions.count == 3)
     // The cost of the first request is unknown.
-    #expect(usage.requests == 2 && usage.uncounted == 1)
+    #expect(tally.usage.requests == 2 && tally.usage.uncounted == 1)
   }
 
   @Test("decodes compressed responses, whether or not it requested compression")

@@ -30,6 +30,15 @@ struct ImageURLsTests {
     }
   }
 
+  @Test(
+    "is reduced to the longer side, but never enlarged", arguments: [(512, 512), (2_000, 1_600)])
+  func side(limit: Int, width: Int) throws {
+    let file = Image(width: 1_600, height: 20, pixels: .init(repeating: 9, count: 96_000)).png()
+    var urls = ImageURLs(side: limit)
+    let url = try urls.url(of: digest, in: Prompt([.image(digest)])) { _ in file }
+    #expect(try Image.decode(DataURL.decode(url), name: "").width == width)
+  }
+
   @Test("takes at most 4 MB in base64, and 16 MB with the others", arguments: [1, 4, 5, 50, 1_000])
   func limits(count: Int) {
     let letters = ImageURLs.limits(among: count).bytes * 4 / 3

@@ -10,6 +10,8 @@ struct LogprobRequestTests {
   private static let answer = completion(
     "3", further: #", "logprobs": {"content": [{"token": "3", "logprob": -0.5}]}"#)
 
+  private let tally = Tally()
+
   private func question(_ text: String = "how many?") -> GenerationRequest {
     GenerationRequest(
       model: digest(1), prompt: Prompt([.special("user"), .text(text)]),
@@ -17,7 +19,7 @@ struct LogprobRequestTests {
   }
 
   private func client(_ server: ScriptedServer) -> ChatClient {
-    ChatClient(ChatEndpoint(url: server.url, model: "m"))
+    ChatClient(ChatEndpoint(url: server.url, model: "m"), tally.options)
   }
 
   private func logprobs(_ client: ChatClient, _ text: String = "how many?") async throws -> [Float]?
@@ -40,7 +42,7 @@ struct LogprobRequestTests {
     let asked = client(server)
     for _ in 0..<2 { #expect(try await logprobs(asked) == []) }
     #expect(server.questions.count == attempts + 2)
-    #expect(await asked.logprobsRefusal?.contains("no logprobs here") == true)
+    #expect(tally.notices.count == 1 && tally.notices[0].contains("no logprobs here"))
   }
 
   @Test("are still requested after a transient fault, or a request that is rejected anyway")
@@ -54,6 +56,6 @@ struct LogprobRequestTests {
     #expect(try await logprobs(asked, "a long one") == nil)
     #expect(try await logprobs(asked) == [-0.5])
     #expect(server.questions.last?.contains("logprobs") == true)
-    #expect(await asked.logprobsRefusal == nil)
+    #expect(tally.notices.isEmpty)
   }
 }

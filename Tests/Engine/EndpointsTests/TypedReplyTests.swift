@@ -13,7 +13,9 @@ struct TypedReplyTests {
     async throws -> GenerationResult?
   {
     defer { server.close() }
-    let client = ChatClient(ChatEndpoint(url: server.url, model: "m"), retriesMax: retries)
+    var options = ChatClient.Options()
+    options.retriesMax = retries
+    let client = ChatClient(ChatEndpoint(url: server.url, model: "m"), options)
     let request = GenerationRequest(
       model: Digest(words: (1, 2, 3, 4)), prompt: Prompt([.special("user"), .text("What?")]),
       sampling: Sampling(temperature: 0, maxTokens: 16, seed: 0), form: form)
@@ -75,6 +77,18 @@ struct TypedReplyTests {
     #expect(try await ask(never, schema, retries: 3, times: 3)?.text == "No.")
     #expect(never.requests.count == 3 + 2 + 1)
   }
+
+  @Test(
+    "takes the choice out of a reply that explains it, unless it names several",
+    arguments: [
+      ("**glass**\n\nIt is not paper.", "glass"), ("Gas pump. It has a hose.", "gas pump"),
+      ("It is flat and white.\nAnswer: paper", "paper"), ("paper (a receipt)", "paper"),
+      ("The answer is: glass", "glass"), ("glass - it shines", "glass"), ("glass, paper", nil),
+      ("glass or paper", nil), ("glass\npaper", nil), ("glassware, probably", nil),
+      ("Not glass. It is metal.", nil), ("glass, or paper.", nil), ("Glass: no\nPaper: yes", nil),
+      ("Glass, at first sight, but really paper", nil),
+    ] as [(String, String?)])
+  func explained(reply: String, choice: String?) { #expect(classes.canonical(reply) == choice) }
 
   @Test("is not sent again in simpler forms if the server refuses only its image")
   func refused() async throws {

@@ -5,6 +5,16 @@ import Testing
 
 @Suite("The listing of an image folder")
 struct ImageListingTests {
+  @Test("names the TIFF files whose further pages are not read")
+  func pages() throws {
+    let folder = try TemporaryFolder()
+    try folder.write("one.tif", Data([73, 73, 42, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0]))
+    try folder.write("two.TIFF", Data([77, 77, 0, 42, 0, 0, 0, 8, 0, 0, 0, 0, 0, 14]))
+    let listing = try ImageListing(folder: folder.path)
+    #expect(listing.imageCount == 2 && listing.warnings.count == 1)
+    #expect(listing.warnings[0].contains("of 1 TIFF files with several, such as two.TIFF"))
+  }
+
   @Test("uses every file, or counts it with its reason")
   func complete() throws {
     let folder = try TemporaryFolder()

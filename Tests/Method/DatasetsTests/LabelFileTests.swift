@@ -44,4 +44,28 @@ struct LabelFileTests {
     for name in ["cat/old/a.jpg", "b.jpg"] { try folder.write(name, jpegStart) }
     #expect(try labels(folder.path) == ["/cat/old/a.jpg cat"])
   }
+
+  @Test("are the class folders within splits, also of a class with the name of a split")
+  func splits() throws {
+    for name in ["train/cat/a.jpg", "train/train/b.jpg", "train/old/c.jpg", "Valid/cat/d.jpg"] {
+      try folder.write(name, jpegStart)
+    }
+    let found = try readLabels(folder.path) { ["cat", "train"].contains($0) }.map {
+      try $0.get().label
+    }
+    #expect(found == ["cat", "cat", "train", "train"])
+  }
+
+  @Test("are read from Label Studio's JSON, without skipped tasks")
+  func labelStudio() throws {
+    let text = """
+      [{"data": {"image": "/data/upload/1/a.png"}, "annotations": [
+         {"result": [{"value": {"choices": ["dog"]}}]},
+         {"result": [{"value": {"choices": ["cat"]}}]}]},
+       {"data": {"image": "b.png"}, "annotations": [{"was_cancelled": true, "result": []}]},
+       {"image": "c.png", "choice": "dog"}]
+      """
+    #expect(
+      try labels(folder.write("export.json", text)) == ["/data/upload/1/a.png cat", "c.png dog"])
+  }
 }

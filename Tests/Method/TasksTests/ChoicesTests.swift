@@ -20,11 +20,27 @@ struct ChoicesTests {
   @Test("are corrected for the bias that the model has on images without content")
   func calibration() throws {
     let choices = try Choices(["A", "B"])
-    // Odds of 16 and 64, whose geometric mean is 32. To the power of 0.8, that is 16.
-    let prior = choices.prior(from: [[16, 1], [64, 1]].map { $0.map { log($0 / 65) } })
-    #expect(isClose(choices.probabilities([log(0.8), log(0.05)], prior: prior), [0.5, 0.5]))
+    // Odds of 2 and 8, whose geometric mean is 4.
+    let prior = choices.prior(from: [[2, 1], [8, 1]].map { $0.map { log($0) } })
+    let odds = 4 / pow(4, 0.8)
     #expect(
-      isClose(choices.probabilities([log(0.5), log(0.5)], prior: prior), [1 / 17.0, 16 / 17.0]))
+      isClose(
+        choices.probabilities([log(0.8), log(0.2)], prior: prior),
+        [odds, 1].map { $0 / (odds + 1) }))
+    #expect(choices.probabilities([log(0.6), log(0.4)], prior: prior)[0] < 0.5)
+  }
+
+  @Test(
+    "are not corrected where the model is certain, or the choice is right about an empty image",
+    arguments: [
+      ("cat", 0.85, 0.6, false), ("cat", 0.85, 0.91, true), ("none of these", 0.85, 0.6, true),
+      ("No", 0.85, 0.6, true), ("nose", 0.85, 0.6, false), ("keine", 0.97, 0.6, true),
+    ] as [(String, Float, Float, Bool)])
+  func trusted(name: String, onEmptyImages: Float, onImage: Float, isKept: Bool) throws {
+    let choices = try Choices([name, "dog"])
+    let prior = choices.prior(from: [[log(onEmptyImages), log(1 - onEmptyImages)]])
+    #expect(
+      (choices.probabilities([log(onImage), log(1 - onImage)], prior: prior)[0] > 0.5) == isKept)
   }
 
   @Test("have finite probabilities even if the model rules a choice out")

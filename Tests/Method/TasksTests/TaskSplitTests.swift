@@ -53,8 +53,8 @@ struct TaskSplitTests {
 
   @Test(
     "takes images that all look alike for duplicates only if their pixels are equal",
-    arguments: [(80, 60), (1, 0)])
-  func lookalikes(pages: Int, training: Int) throws {
+    arguments: [(80, 20), (1, 0)])
+  func lookalikes(pages: Int, validation: Int) throws {
     var sampler = TaskSampler(names: names(0..<80), requestsMax: 100, seed: 1) { names in
       names.map { name in
         var pixels = [UInt8](repeating: 255, count: 3 * 64)
@@ -63,15 +63,65 @@ struct TaskSplitTests {
         return (Digest(words: (UInt64(name) ?? 0, 0, 0, 0)), Thumbnail(page))
       }
     }
-    #expect(try sampler.split { _ in false }.training.count == training)
-    #expect(sampler.lookalikes == 20)
+    #expect(try sampler.split { _ in false }.validation.count == validation)
+    #expect(sampler.lookalikes == validation)
+  }
+
+  /// Ten scenes with 16 images each, named `clipSCENE_NUMBER_rgb.png`.
+  private func scenes(_ change: @escaping (Image, Int) -> [UInt8]) -> TaskSampler {
+    TaskSampler(
+      names: (0..<160).map { "clip\($0 / 16)_\($0 % 16)_rgb.png" }, requestsMax: 1_000, seed: 1
+    ) { names in
+      names.map { name in
+        let numbers = name.split { !$0.isNumber }.compactMap { Int($0) }
+        let pixels = change(priorImage(8 * numbers[0] + 3), numbers[1])
+        let digest = Digest(words: (UInt64(numbers[0]), UInt64(numbers[1]), 0, 0))
+        return (digest, Thumbnail(Image(width: 256, height: 256, pixels: pixels)))
+      }
+    }
+  }
+
+  @Test(
+    "keeps other exposures, and the frames of a video, on one side and in one group",
+    arguments: [true, false])
+  func groups(isVideo: Bool) throws {
+    var sampler = scenes { image, number in
+      isVideo
+        ? Array(image.pixels.dropFirst(12 * number) + image.pixels.prefix(12 * number))
+        : image.pixels.map { UInt8(Int($0) * (14 + number * 7 % 16) / 30) }
+    }
+    let split = try sampler.split { _ in false }
+    let sides = [split.validation, split.training].map { Set($0.map(\.digest.words.0)) }
+    #expect(sides[0].count == 3 && sides[1].count == 7 && sides[0].isDisjoint(with: sides[1]))
+    #expect(Set(split.validation.map(\.group)).count == 3 && sampler.lookalikes == 0)
+  }
+
+  @Test("validates on no image that the student was trained on before")
+  func trainedBefore() throws {
+    var sampler = sampler(names(0..<100))
+    sampler.trainedBefore = Set((0..<70).map { Digest(words: ($0, 0, 0, 0)) })
+    let validation = try sampler.split { _ in false }.validation
+    #expect(validation.count == 25 && validation.allSatisfy { $0.digest.words.0 >= 70 })
+  }
+
+  @Test("records how its images look, so that darker ones are noticed and similar ones are not")
+  func appearance() throws {
+    func thumbnails(_ numbers: Range<Int>, divisor: UInt8 = 1) -> [Thumbnail] {
+      numbers.map {
+        Thumbnail(
+          Image(width: 256, height: 256, pixels: priorImage(8 * $0).pixels.map { $0 / divisor }))
+      }
+    }
+    let appearance = try #require(Appearance(thumbnails(0..<50)))
+    #expect(appearance.differences(of: thumbnails(50..<66)).isEmpty)
+    #expect(appearance.differences(of: thumbnails(50..<66, divisor: 3)).contains("are darker"))
   }
 
   @Test("notices when its folders are classes", arguments: [true, false])
   func classFolders(isGrouped: Bool) throws {
     let all = (0..<80).map { "\($0 % 4)/\($0)" }
     var sampler = sampler(all)
-    sampler.groupsByFolder = isGrouped
+    sampler.grouping = isGrouped ? .folder : .auto
     for name in all { sampler.labels[name] = human(String(name.prefix(1))) }
     #expect(try sampler.split { _ in false }.separatesLabels == isGrouped)
   }
@@ -90,7 +140,7 @@ struct TaskSplitTests {
   @Test("keeps each folder on one side")
   func folders() throws {
     var sampler = sampler((0..<240).map { "clip\($0 % 12)/\($0)" })
-    sampler.groupsByFolder = true
+    sampler.grouping = .folder
     let split = try sampler.split { _ in false }
     let sides = [split.validation, split.training].map { side in
       Set(side.map { $0.name.prefix { $0 != "/" } })
@@ -139,7 +189,7 @@ struct TaskSplitTests {
   func regrouped() throws {
     var first = sampler((0..<240).map { "clip\($0 % 12)/\($0)" })
     var next = first
-    (next.previous, next.groupsByFolder) = (try first.split { _ in false }, true)
+    (next.previous, next.grouping) = (try first.split { _ in false }, .folder)
     let split = try next.split { _ in true }
     #expect((split.validation.count, split.training.count) == (60, 180))
   }

@@ -37,7 +37,6 @@ struct VerdictTests {
       rows(50, teacher: "a", student: "a"), rows(45, teacher: "b", student: "b"),
       rows(4, teacher: "b", student: "a", confidence: 0.6),
       rows(1, teacher: "b", student: "c", confidence: 0.7), rows(9, teacher: nil, student: "a"))
-    #expect(found.outcome == .goodEnough)
     #expect(found.agreement.student == .init(count: 95, total: 100))
     #expect(found.agreement.majority.count == 50 && found.agreement.untrained?.count == 0)
     #expect(found.unmeasuredImages == 9)
@@ -86,22 +85,67 @@ struct VerdictTests {
     #expect(verdict(mistakes).restsOnLabels, "every image has a label")
   }
 
-  @Test("is certain only if the whole interval is good enough", arguments: [(8, false), (2, true)])
-  func certainty(errors: Int, isCertain: Bool) {
-    let found = verdict(
-      rows(50, teacher: "a", student: "a"), rows(50 - errors, teacher: "b", student: "b"),
-      rows(errors, teacher: "b", student: "a"))
-    #expect(found.outcome == .goodEnough && found.isClearlyGoodEnough == isCertain)
+  @Test(
+    "is good enough only with the whole interval, and otherwise says how many images would decide")
+  func certainty() throws {
+    func found(errors: Int, of count: Int) -> Verdict {
+      verdict(
+        rows(count / 2, teacher: "a", student: "a"),
+        rows(count / 2 - errors, teacher: "b", student: "b"),
+        rows(errors, teacher: "b", student: "a"))
+    }
+    #expect(
+      found(errors: 4, of: 100).outcome == .goodEnough
+        && found(errors: 4, of: 100).moreImages == nil)
+    #expect(found(errors: 6, of: 100).outcome == .unknown)
+    let more = try #require(found(errors: 6, of: 100).moreImages)
+    #expect((101...150).contains(more))
+    #expect(
+      found(errors: 12, of: 200).outcome == .unknown
+        && found(errors: 15, of: 250).outcome == .goodEnough)
   }
 
-  @Test("accepts a student that is right where its teacher is wrong")
+  @Test("has the exact interval, also at 0 and 100 %")
+  func intervals() {
+    for (count, total, low, high) in [
+      (0, 20, 0, 0.168_43), (50, 50, 0.928_88, 1), (81, 263, 0.252_74, 0.367_62),
+    ] {
+      let found = Verdict.Proportion(count: count, total: total).interval
+      #expect(abs(found.lowerBound - low) < 1e-5 && abs(found.upperBound - high) < 1e-5)
+    }
+  }
+
+  @Test("does not take 50 labels without a difference for proof")
+  func equalOnLabels() throws {
+    let found = verdict(
+      rows(25, teacher: "a", student: "a", label: "a"),
+      rows(25, teacher: "b", student: "b", label: "b"))
+    // Without a difference, the ends are z² / (n + z²).
+    #expect(abs(try #require(found.accuracy).difference.lowerBound + 0.071_35) < 1e-5)
+    #expect(found.outcome == .unknown && found.moreImages == 43)
+  }
+
+  @Test(
+    "is not good enough with a class that the student misses, or that the teacher does not answer")
+  func classes() {
+    let right = rows(200, teacher: "a", student: "a") + rows(200, teacher: "b", student: "b")
+    #expect(verdict(right).outcome == .goodEnough)
+    let missed = verdict(right, rows(13, teacher: "c", student: "a", confidence: 1))
+    #expect(
+      missed.outcome == .notGoodEnough
+        && missed.reservations == ["The student often misses c (0 of 13)."])
+    let unanswered = verdict(right, rows(13, teacher: nil, student: "a"))
+    #expect(
+      unanswered.outcome == .unknown && unanswered.reservations[0].contains("never answered c"))
+  }
+
+  @Test("accepts a student that is right where its teacher is wrong, unless images may have leaked")
   func corrected() {
-    var found = verdict(
-      rows(30, teacher: "a", student: "a", label: "a"),
-      rows(30, teacher: "a", student: "b", label: "b"))
-    #expect(found.isClearlyGoodEnough && !found.beatsMajority)
-    found.lookalikeImages = 20
-    #expect(!found.isClearlyGoodEnough)
+    let answers =
+      rows(30, teacher: "a", student: "a", label: "a")
+      + rows(30, teacher: "a", student: "b", label: "b")
+    #expect(verdict(answers).outcome == .goodEnough && !verdict(answers).beatsMajority)
+    #expect(Verdict(task, answers, training: ["a"], leaks: ["Frames."]).outcome == .unknown)
   }
 
   @Test("counts the vision encoder's time although its output was cached")
@@ -128,9 +172,6 @@ struct VerdictTests {
     let found = Verdict(task, rows(2, teacher: teacher, student: student), training: [teacher])
     #expect(found.fields.map(\.name) == ["n", "o.tags"])
     #expect(found.fields.map(\.student.count) == [0, 2] && found.agreement.student.count == 0)
-    #expect(throws: SchemaError(path: "o.tags", reason: "the array is unbounded; add maxItems")) {
-      try ImageTask.AnswerType(schema: Array(schema.replacing(#""maxItems": 2, "#, with: "").utf8))
-    }
   }
 
   @Test("ignores case and punctuation around a short answer, but not a sign or a decimal point")
@@ -138,7 +179,8 @@ struct VerdictTests {
     let task = ImageTask(prompt: "?", answer: .text)
     #expect(task.agree("Open  door.", "\"open door\""))
     #expect(!task.agree("-3", "3") && !task.agree("1.5", "15") && !task.agree("red car", "red cat"))
-    #expect(task.agree("a brown dog runs over a green field", "a brown dog runs on a green field"))
+    #expect(
+      task.agree("a brown dog runs over a green field", "the brown dog runs over the green field"))
   }
 
   @Test("compares sentences without the words that nearly all of the teacher's answers share")
@@ -151,6 +193,62 @@ struct VerdictTests {
     let found = Verdict(task, answers, training: [sand])
     #expect(found.agreement.student.count == 20 && found.agreement.majority.count == 20)
     #expect(task.confidenceRecord(answers).agreed.count == 20)
+  }
+
+  @Test(
+    "compares what matters in a sentence",
+    arguments: [
+      (
+        "The total on this receipt is 12.50 euros", "The total on this receipt is 12.60 euros",
+        false
+      ),
+      (
+        "The temperature on the display is -5 degrees",
+        "The temperature on the display is 5 degrees", false
+      ),
+      ("There is a helmet on the worker's head", "There is no helmet on the worker's head", false),
+      ("The worker isn't wearing a helmet today", "The worker is not wearing a helmet today", true),
+      ("Two dogs run over a wide green field", "Three dogs run over a wide green field", false),
+      ("The cup stands left of the big plate", "The cup stands right of the big plate", false),
+      ("The black cat is sitting on the box", "The black cat is sitting in the box", false),
+      (
+        "The door is open but the window is not open",
+        "The door is not open but the window is open", false
+      ),
+      ("The old dog bites the young man", "The young man bites the old dog", false),
+      ("The image shows a red car on a street", "This is a red car on the street.", true),
+      (
+        "A tall man in a worn coat walks past a small bakery, carrying two heavy bags through falling snow",
+        "A tall man in a worn coat strolls past a small bakery, carrying two heavy bags through falling snow",
+        true
+      ),
+    ])
+  func meaning(teacher: String, student: String, agrees: Bool) {
+    #expect(ImageTask(prompt: "?", answer: .text).agree(teacher, student) == agrees)
+  }
+
+  @Test("forgives no word of a template, however long that is and however many there are")
+  func templates() {
+    let forms = (0..<4).map { form in
+      (0..<20).map {
+        "\("wxyz".dropFirst(form).prefix(1))\(Character(Unicode.Scalar(97 + UInt8($0))))q"
+      }.joined(separator: " ")
+    }
+    let answers = forms.flatMap { rows(10, teacher: $0 + " red", student: $0 + " blue") }
+    #expect(
+      Verdict(ImageTask(prompt: "?", answer: .text), answers, training: []).agreement.student.count
+        == 0)
+  }
+
+  @Test("keeps the indentation of an answer's first line, and takes no refusal for an answer")
+  func freeText() {
+    func answer(_ text: String) -> String? {
+      let reply = GenerationResult(text: text, tokens: [], stop: .stopToken, promptTokens: 0)
+      return ImageTask(prompt: "?", answer: .text).answer(in: reply)?.text
+    }
+    #expect(
+      answer("\r\n\ta = 1\r\n\tb = 2\r\n") == "\ta = 1\r\n\tb = 2" && answer(" a\nb") == "a\nb")
+    #expect(answer("  a ") == "a" && answer("I can't help with that.") == nil)
   }
 
   @Test("drops the teacher's calibration if enough labels show that it does not help")
@@ -186,7 +284,7 @@ struct ConfidenceTests {
     let wrong = (1...20).map { Double($0) / 100 }
     let record = ConfidenceRecord(agreed: Array(repeating: 0.9, count: 180), disagreed: wrong)
     #expect(record.threshold(for: 0.95) == (0.15).nextUp)
-    #expect(record.threshold(for: 0.8) == 0)
+    #expect(record.threshold(for: 0.8) == 0.01, "lower ones have never been seen")
   }
 
   @Test("gets none from too few images, however many there are otherwise")
@@ -196,7 +294,7 @@ struct ConfidenceTests {
         for: 0.95)
     }
     #expect(ConfidenceRecord.imagesNeeded(for: 0.95) == 45)
-    #expect(threshold(44) == nil && threshold(45) == 0 && threshold(100_000) == 0)
+    #expect(threshold(44) == nil && threshold(45) == 0.5 && threshold(100_000) == 0.5)
   }
 
   @Test("is calibrated to the agreement that the validation set had")

@@ -3,7 +3,7 @@ import Comd
 import Distillation
 import Domain
 public import Settings
-import Tasks
+public import Tasks
 
 /// Options for a run without a config file: models and images are given on the command line.
 struct SettingsFromOptions: ParsableArguments {
@@ -31,8 +31,8 @@ struct SettingsFromOptions: ParsableArguments {
   var labels: [String] = []
   @Option(
     help: ArgumentHelp(
-      "The most requests that the teacher gets in the whole run, apart from retries of failed "
-        + "ones (with --prompt, default: "
+      "The most requests that the teacher gets in the whole run, with previews and retries "
+        + "(with --prompt, default: "
         + "\(TaskSettings.defaultMaxTeacherRequests)).",
       valueName: "count"))
   var maxTeacherRequests: Int?
@@ -48,8 +48,14 @@ struct SettingsFromOptions: ParsableArguments {
   var selection: SelectionRule?
   @Option(
     help: ArgumentHelp(
-      "Keep the images of each folder on one side of the validation split.", valueName: "folder"))
-  var groupBy: String?
+      "What stays on one side of the validation split and counts once: near-duplicates and frames "
+        + "(auto), each folder, or nothing.", valueName: "rule"))
+  var groupBy: Grouping?
+  @Option(
+    help: ArgumentHelp(
+      "How many images or instructions are kept out of training (with --prompt, default: a "
+        + "quarter, up to 200).", valueName: "count"))
+  var validationSize: Int?
   @Option(
     help: "A dataset of instructions (default: the teacher generates them).", completion: .file())
   var instructions: String?
@@ -68,11 +74,6 @@ struct SettingsFromOptions: ParsableArguments {
         + "with --prompt, the default is half its own, where possible.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
-  @Option(
-    help: ArgumentHelp(
-      "With --prompt: limit a local teacher's images to this side, or `original` (default: 512 for "
-        + "classes, otherwise 1024).", valueName: "pixels"))
-  var teacherResolution: TaskSettings.Resolution?
   @Option(
     help: ArgumentHelp(
       "The peak learning rate of fine-tuning (default: 2e-5; 5e-5 if all weights are trained; 3e-5 "
@@ -104,7 +105,7 @@ struct SettingsFromOptions: ParsableArguments {
     if let learningRate, !(learningRate > 0 && learningRate <= 1) {
       throw ValidationError("--learning-rate must be above 0 and at most 1, such as 2e-5.")
     }
-    if let groupBy, groupBy != "folder" { throw ValidationError("--group-by takes only `folder`.") }
+    if let validationSize { try require("--validation-size", validationSize, in: 1...100_000) }
   }
 
   var options: RunOptions {
@@ -115,12 +116,11 @@ struct SettingsFromOptions: ParsableArguments {
       student, resolution, learningRate
     )
     (options.schema, options.maxNewTokens) = (asked.schema, asked.maxTokens)
-    (options.labels, options.groupsByFolder) = (labels, groupBy != nil)
+    (options.labels, options.grouping, options.validationSize) = (labels, groupBy, validationSize)
     (options.calibrates, options.maxTeacherRequests) = (asked.calibration, maxTeacherRequests)
     (options.iterations, options.selection, options.captions) = (iterations, selection, captions)
     (options.instructions, options.instructionsPerImage) = (instructions, instructionsPerImage)
-    (options.finetunesEncoder, options.teacherResolution) = (finetuneEncoder, teacherResolution)
-    options.seed = seed
+    (options.finetunesEncoder, options.seed) = (finetuneEncoder, seed)
     return options
   }
 }
@@ -128,3 +128,5 @@ struct SettingsFromOptions: ParsableArguments {
 extension TaskSettings.Resolution: ExpressibleByArgument {
   public init?(argument: String) { self.init(argument) }
 }
+
+extension Grouping: ExpressibleByArgument {}

@@ -207,7 +207,7 @@ func readPredictions(_ file: String) throws -> [String: String] {
   }
   var answers: [String: String] = [:]
   let text = String(decoding: try Data(contentsOf: URL(filePath: file)), as: UTF8.self)
-  let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+  let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
   for (index, line) in lines.enumerated() where line.contains(where: { !$0.isWhitespace }) {
     guard let record = try? JSONDecoder().decode(Record.self, from: Data(line.utf8)),
       let name = record.id ?? record.questionID, let answer = record.answer ?? record.text

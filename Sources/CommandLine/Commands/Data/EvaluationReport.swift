@@ -161,7 +161,7 @@ private func comparisons(_ rows: [ScoredAnswers]) -> String? {
   guard let first = rows.first else { return nil }
   let lines = rows.filter { $0.model != first.model }.compactMap { row -> [String]? in
     guard let base = rows.first(where: { $0.model == first.model && $0.source == row.source }),
-      let (mean, margin) = pairedDifference(base.tally.credits, row.tally.credits)
+      let (mean, margin) = pairedGain(base.tally.credits, row.tally.credits)
     else { return nil }
     let verdict = abs(mean) > margin ? (mean > 0 ? "better" : "worse") : "no clear difference"
     return [

@@ -62,7 +62,9 @@ struct Predict: AsyncParsableCommand {
       prompt: asked.prompt, choices: asked.choiceNames, schema: asked.schema,
       maxTokens: asked.maxTokens)
     (request.maxTokens, request.calibrates) = (asked.maxTokens, asked.calibration)
-    let fallback = teacher.make(keepingIn: teacherAnswersFile(beside: out))
+    request.maxRequests = teacher.maxTeacherRequests
+    var fallback = teacher.make(keepingIn: teacherAnswersFile(beside: out))
+    fallback?.stopsOnFailure = true
     let plan = try PredictionPlan(
       fallback == nil ? teacher.endpoint.teacher(model, "the model's URL") : Teacher(model),
       asked: request, options: computing.options, fallback: fallback, terminal)

@@ -111,8 +111,12 @@ struct Generate: AsyncParsableCommand {
       throw ComdError.invalidInput("--schema: \(path) is not a readable file")
     }
     do {
-      return String(
-        decoding: try JSONSchema.read(file: bytes).document.encoded(indented: false), as: UTF8.self)
+      let (schema, document) = try JSONSchema.read(file: bytes)
+      if !schema.isEnforced {
+        log(
+          "comd: decoding does not enforce the patterns, formats, sets, tuples and maps of \(path)")
+      }
+      return String(decoding: document.encoded(indented: false), as: UTF8.self)
     } catch {
       throw ComdError.invalidInput("\(path): \(error)")
     }

@@ -47,14 +47,29 @@ struct Serve: AsyncParsableCommand {
   var conversation: String?
   @Flag(help: "Answer a student's task over standard input and output, without a port.")
   var stdio = false
+  @Flag(help: "Save the images that the fallback has answered, to train the next student on them.")
+  var keepImages = false
   @OptionGroup(title: "Teacher") var teacher: FallbackOptions
   @OptionGroup var computing: ComputeOptions
 
-  func validate() throws { try requireModel("MODEL", model) }
+  /// Any client can make the fallback send a request.
+  static let defaultMaxTeacherRequests = 10_000
+
+  func validate() throws {
+    try requireModel("MODEL", model)
+    if keepImages, teacher.fallback == nil {
+      throw ValidationError("--keep-images needs --fallback.")
+    }
+  }
 
   func run() async throws {
     let path = try ModelSource.path(of: model, terminal)
-    let (options, fallback) = (computing.options, teacher.make())
+    let options = computing.options
+    var fallback = teacher.make()
+    fallback?.keepsImages = keepImages
+    if !stdio, teacher.maxTeacherRequests == nil, fallback?.teacher.budget == nil {
+      fallback?.maxRequests = Self.defaultMaxTeacherRequests
+    }
     let backend: any Backend
     var predictor: Predictor?
     if try stdio || fallback != nil || TaskCard.read(inModel: path) != nil {

@@ -34,6 +34,8 @@ typedef struct {
   // A longer reply is an error; so is one that is not complete after this many seconds.
   size_t bytes_max;
   long seconds_max;
+  // For a GET: to any host.
+  bool follows_redirections;
 } comd_http_request;
 
 typedef struct {
@@ -61,7 +63,7 @@ comd_http_end comd_http_post(
 typedef bool (*comd_http_sink)(void *context, long status, const void *bytes, size_t count);
 
 // Sends a GET for the bytes from `offset` on, in this thread; the body and `bytes_max` are not
-// used. Redirects are followed, but the authorization header is not sent to other hosts. The
+// used. After a redirection, the authorization header is not sent to other hosts. The
 // request fails after `stall_seconds` below one kilobyte per second.
 comd_http_end comd_http_get(
     const comd_http_request *request, size_t offset, long stall_seconds, comd_http_sink sink,

@@ -1,0 +1,131 @@
+public import Domain
+import Executors
+
+extension ChatClient: Backend {
+  /// How often a reply that is incomplete, or is not of its task's format, is requested again.
+  private static let invalidRetriesMax = 2
+
+  /// Sends one request, with retries.
+  ///
+  /// A reply that still does not have the format of its task is returned as it is, and a refusal
+  /// as an empty text, so that they are stored and not paid for again.
+  /// - Throws: `CancellationError`, `EndpointFailing`, or the error of the `requestMeter`.
+  public func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
+    let timer = try await takeTurn()
+    defer { endTurn(timer) }
+    var reply = try await anyAnswer(request, images)
+    var again = request
+    for _ in 0..<Self.invalidRetriesMax where options.retriesMax > 0 && !isFrugal {
+      if case .answer(let result, _) = reply {
+        guard request.form.canonical(result.text) == nil, !isRefusal(result.text) else { break }
+        // Greedy decoding would repeat itself.
+        again.sampling.temperature = max(request.sampling.temperature, 0.7)
+        again.sampling.seed &+= 1
+      } else {
+        // Without usage it has timed out, and would take as long again.
+        guard case .incomplete(_, let usage) = reply, usage != .unreported else { break }
+      }
+      options.retriesMax -= 1
+      // What has been paid for is kept, even if no further request may be sent.
+      guard let retry = try? await anyAnswer(again, images) else { break }
+      if case .refused = retry { break }
+      reply = retry
+    }
+    return Reply(try await outcome(of: reply, to: request, images))
+  }
+
+  /// Nil for a valid answer. A choice is valid whatever it says.
+  private func problem(with result: GenerationResult, in form: ReplyForm) -> String? {
+    let (text, isValid) = (result.text, form.canonical(result.text) != nil)
+    let refuses = isRefusal(text) && !(isValid && form.responseSchema != nil)
+    if isValid, !refuses, !trimmed(text).isEmpty { return nil }
+    return "\(address): the reply \(String(text.prefix(100)).debugDescription) is "
+      + (refuses ? "a refusal: " : "not a valid answer: ")
+      + (result.stop.isTruncated ? "raise --max-new-tokens" : "change --prompt or the model")
+  }
+
+  private func outcome(of reply: ChatReply, to request: GenerationRequest, _ images: [InputImage])
+    async throws -> JobOutcome
+  {
+    switch reply {
+    case .answer(let result, _):
+      if let problem = problem(with: result, in: request.form) {
+        try await fail(problem)
+      } else {
+        streak.succeeded()
+        lastAnswered = (request, images)
+      }
+      return .success(result)
+    case .unusable(let reason, let usage):
+      notify(reason)
+      try await fail(reason)
+      return .success(
+        GenerationResult(text: "", tokens: [], stop: .stopToken, promptTokens: usage.promptTokens))
+    case .refused(let reason, let usage):
+      let remedy = #"; --teacher-extra-body (`extra_body`) sets or removes a field: {"seed": null}"#
+      if usage.requests > 0 { try await fail(reason + remedy, isRejection: true) }
+      return .failure(.requestRefused(reason))
+    case .incomplete(let reason, _), .busy(let reason, _), .trouble(let reason), .away(let reason),
+      .denied(let reason):
+      try await fail(reason)
+      return .failure(.requestRefused(reason))
+    }
+  }
+
+  private func fail(_ reason: String, isRejection: Bool = false) async throws {
+    guard options.stopsEarly, streak.failed() else { return }
+    let count = streak.failures
+    // An endpoint that works may fail at many images in a row, such as those of one folder.
+    if let (request, images) = lastAnswered {
+      streak.succeeded()
+      if case .answer(let result, _) = try await anyAnswer(request, images),
+        problem(with: result, in: request.form) == nil
+      {
+        return
+      }
+    } else if isRejection, options.hasAnswered, await answersProbe() {
+      return streak.succeeded()
+    }
+    throw stop("\(count) requests in a row got no valid answer: \(reason)")
+  }
+
+  func stop(_ reason: String) -> EndpointFailing {
+    let first = failure ?? EndpointFailing(description: reason)
+    failure = first
+    return first
+  }
+
+  /// Until the first valid answer, requests go one by one, so that a refused parameter is learned
+  /// from one of them. Only a slow one lets another begin.
+  private func takeTurn() async throws -> Task<Void, any Error>? {
+    // Each passes the signal on.
+    defer { if streak.isProven || failure != nil || Task.isCancelled { turn.raise() } }
+    while options.stopsEarly, !streak.isProven, failure == nil {
+      try Task.checkCancellation()
+      guard turns.taken >= turns.allowed else {
+        turns.taken += 1
+        return Task {
+          try await Task.sleep(for: .seconds(2))
+          turns.allowed = min(4, turns.allowed + 1)
+          turn.raise()
+        }
+      }
+      await turn.wait()
+    }
+    return nil
+  }
+
+  private func endTurn(_ timer: Task<Void, any Error>?) {
+    guard let timer else { return }
+    timer.cancel()
+    turns.taken -= 1
+    turn.raise()
+  }
+
+  var isFrugal: Bool { options.stopsEarly && streak.isFrugal }
+
+  /// Says something once.
+  func notify(_ notice: String) {
+    if notices.count < 16, notices.insert(notice).inserted { options.onNotice(notice) }
+  }
+}

@@ -1,0 +1,101 @@
+/// Which images are not independent: they stay on one side of the split, and count as one.
+public enum Grouping: String, CaseIterable, Sendable {
+  /// Near-duplicates, and the frames of a video.
+  case auto
+  /// The images of a folder.
+  case folder
+  /// Only images with equal pixels.
+  case none
+}
+
+/// The groups in a sample of images. A group is named by its folder, or by one of its images.
+struct ImageGroups {
+  /// The images of a group that has most of the sample. Forms look that alike, but so do the frames
+  /// of a fixed camera. They are grouped by equal pixels only, as nothing else could be split off.
+  private(set) var lookalikes: Set<String> = []
+  private var grouping: Grouping
+  private var groups: [String: String] = [:]
+  /// The groups that are whole sequences of numbered files, by the names without their number.
+  private var videos: [String: String] = [:]
+
+  init(_ images: [(name: String, thumbnail: Thumbnail)], _ grouping: Grouping) {
+    self.grouping = grouping
+    if grouping == .folder { return }
+    var parents = Array(images.indices)
+    func root(_ start: Int) -> Int {
+      var index = start
+      while parents[index] != index {
+        (index, parents[index]) = (parents[index], parents[parents[index]])
+      }
+      return index
+    }
+    func join(_ a: Int, _ b: Int) { parents[root(max(a, b))] = root(min(a, b)) }
+    let thumbnails = images.map(\.thumbnail)
+    for (a, one) in thumbnails.enumerated() {
+      for b in 0..<a
+      where one.checksum == thumbnails[b].checksum
+        || grouping == .auto && one.resembles(thumbnails[b])
+      {
+        join(a, b)
+      }
+    }
+    let frames = images.map { Self.frame($0.name) }
+    var whole: [String: Int] = [:]
+    for (stem, members) in Dictionary(grouping: images.indices, by: { frames[$0].stem })
+    where grouping == .auto && members.count > 1 {
+      let sorted = members.sorted { (frames[$0].number, $0) < (frames[$1].number, $1) }
+      let (near, isVideo) = Self.similarities(sorted.map { thumbnails[$0] })
+      // Of the only video, at least the shots are kept together.
+      let isWhole = isVideo && 4 * members.count <= images.count
+      for (place, similarity) in near.enumerated()
+      where isWhole || similarity > (isVideo ? 0.6 : 0.9) {
+        join(sorted[place], sorted[place + 1])
+      }
+      // Augmented copies of one source.
+      for (a, b) in zip(sorted, sorted.dropFirst())
+      where frames[a] == frames[b] && images[a].name.contains(".rf.") {
+        join(a, b)
+      }
+      if isWhole { whole[stem] = members[0] }
+    }
+    let members = Dictionary(grouping: images.indices, by: root).values
+    if grouping == .auto, let most = members.first(where: { 2 * $0.count > images.count }) {
+      self = ImageGroups(images, .none)
+      lookalikes = Set(most.map { images[$0].name })
+      return
+    }
+    for group in members {
+      for index in group { groups[images[index].name] = images[group[0]].name }
+    }
+    videos = whole.compactMapValues { groups[images[$0].name] }
+  }
+
+  /// Also for an image outside the sample, as far as its name tells.
+  func group(of name: String) -> String {
+    grouping == .folder ? folder(name) : groups[name] ?? videos[Self.frame(name).stem] ?? name
+  }
+
+  /// The similarity of each image to the next, and whether they are frames of a video: most are
+  /// like the next one, and less like one further on. Photographs of one class are not.
+  private static func similarities(_ sequence: [Thumbnail]) -> (near: [Float], isVideo: Bool) {
+    let near = zip(sequence, sequence.dropFirst()).map { $0.edgeSimilarity(to: $1) }
+    let fading = near.indices.count { place in
+      let far = sequence[(place + sequence.count / 2) % sequence.count]
+      return near[place] > 0.6 && near[place] > sequence[place].edgeSimilarity(to: far)
+    }
+    return (near, near.count >= 5 && 4 * fading >= 3 * near.count)
+  }
+
+  /// `clip3_0017_rgb.png` is frame 17 of `clip3_#_rgb`. Roboflow appends `.rf.` and a hash.
+  private static func frame(_ name: String) -> (stem: String, number: Int) {
+    let end = name.firstRange(of: ".rf.")?.lowerBound ?? name.lastIndex(of: ".") ?? name.endIndex
+    let suffix = name[..<end].reversed().prefix { !$0.isNumber && $0 != "/" }.reversed()
+    let base = name[..<end].dropLast(suffix.count)
+    let digits = base.reversed().prefix(while: \.isNumber).count
+    return (base.dropLast(digits) + "#" + String(suffix), Int(base.suffix(digits)) ?? 0)
+  }
+}
+
+func folder(_ name: String) -> String {
+  String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
+}

@@ -1,0 +1,77 @@
+import Foundation
+
+// Confidence intervals that hold for few images, and at 0 and 100 %. Counts may be fractions, for
+// a sample that is scaled to its effective size.
+
+/// The interval of a proportion, whose ends each err with a probability of at most `tail`.
+///
+/// - Source: Clopper and Pearson 1934, as quantiles of the beta distribution.
+func exactInterval(_ successes: Double, of count: Double, tail: Double) -> ClosedRange<Double> {
+  func lower(_ x: Double) -> Double {
+    x <= 0 ? 0 : bisect(0...1) { betaCDF($0, x, count - x + 1) > tail }
+  }
+  let start = lower(successes)
+  return start...max(start, 1 - lower(count - successes))
+}
+
+/// The interval of the difference between two models' accuracies on the same images.
+///
+/// - Parameters:
+///   - wins: images on which only the first model is right.
+///   - losses: those on which only the second is.
+/// - Source: the score interval of Tango 1998, Statistics in Medicine 17, equations 24 to 26.
+func pairedInterval(wins: Double, losses: Double, of count: Double, tail: Double) -> ClosedRange<
+  Double
+> {
+  let z = bisect(0...10) { erfc($0 / 2.squareRoot()) / 2 < tail }
+  func score(_ difference: Double) -> Double {
+    let b = (2 * count - wins + losses) * difference - wins - losses
+    let root = max(0, b * b + 8 * count * losses * difference * (1 - difference)).squareRoot()
+    let variance = (root - b) / 2 + count * difference * (1 - difference)
+    return (wins - losses - count * difference) / max(1e-300, variance).squareRoot()
+  }
+  let lower = bisect(-1...1) { score($0) < z }
+  return lower...max(lower, bisect(-1...1) { score($0) < -z })
+}
+
+/// How many independent images are as informative as these, if those of a group are all alike; nil
+/// if no two share a group.
+///
+/// - Source: Kish 1965, the design effect with an intraclass correlation of 1.
+func effectiveCount(ofGroups groups: [Int?]) -> Double? {
+  let sizes = Dictionary(grouping: groups.compactMap(\.self)) { $0 }.values.map(\.count)
+  let squares = groups.count + sizes.reduce(0) { $0 + $1 * $1 - $1 }
+  return squares == groups.count ? nil : Double(groups.count * groups.count) / Double(squares)
+}
+
+/// The point from which a condition holds.
+func bisect(_ range: ClosedRange<Double>, _ holds: (Double) -> Bool) -> Double {
+  var (low, high) = (range.lowerBound, range.upperBound)
+  for _ in 0..<40 {
+    let middle = (low + high) / 2
+    if holds(middle) { high = middle } else { low = middle }
+  }
+  return (low + high) / 2
+}
+
+/// The regularized incomplete beta function. For integers, it is the probability of at least `a`
+/// successes in `a + b - 1` trials.
+///
+/// - Source: the continued fraction of NIST DLMF 8.17.22, evaluated as in Lentz 1976.
+func betaCDF(_ x: Double, _ a: Double, _ b: Double) -> Double {
+  if x <= 0 { return 0 }
+  // It converges quickly only below the mean.
+  if x > (a + 1) / (a + b + 2) + 1e-9 { return 1 - betaCDF(1 - x, b, a) }
+  var (fraction, c, d) = (1.0, 1.0, 0.0)
+  for step in 1...10_000 {
+    let m = Double(step / 2)
+    let term =
+      (step % 2 == 0 ? m * (b - m) : -(a + m) * (a + b + m)) * x
+      / ((a + Double(step) - 1) * (a + Double(step)))
+    (c, d) = (1 + term / c, 1 / (1 + term * d))
+    fraction *= c * d
+    if abs(c * d - 1) < 1e-12 { break }
+  }
+  let logBeta = lgamma(a).0 + lgamma(b).0 - lgamma(a + b).0
+  return exp(a * log(x) + b * log(1 - x) - logBeta) / (a * fraction)
+}
