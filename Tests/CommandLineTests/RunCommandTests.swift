@@ -24,13 +24,14 @@ struct RunCommandTests {
     let options = section.matches(of: /(?m)^  (--[a-z-]+)(?:\/(--[a-z-]+))?(?: <([^>]+)>)?/)
     #expect(options.count >= 20)
     let values = [
-      "count": "50", "max-new-tokens": "5", "in,out": "1,2", "rule": "margin", "folder": "folder",
+      "count": "50", "max-new-tokens": "5", "in,out": "1,2", "rule": "margin", "amount": "2",
       "pixels": "8", "rate": "0.1", "seed": "2", "source": "env:HOME",
     ]
     for option in options {
       var words = [String(option.2 ?? option.1)]
       if let name = option.3 { words.append(values[String(name)] ?? file) }
       if option.1 == "--instructions-per-image" { words[1] = "3" }
+      if option.1 == "--group-by" { words[1] = "folder" }
       let command = try RunCommand.parse(["--config", file, "--dir", folder.path("run")] + words)
       let error = await #expect(throws: ValidationError.self, "\(words)") {
         try await command.run()
