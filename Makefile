@@ -39,8 +39,8 @@ test sanitize: export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH = $(shell e
 test: export COMPILE_FUZZ_TARGETS = 1
 test: packages $(if $(ONLY),,test-python) ## run the Python and Swift tests (ONLY=CoordinatorCoreTests: matching Swift tests only)
 	@command -v curl >/dev/null || scripts/packages.sh curl
-	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip '^SimulationTests')
-	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter '^SimulationTests')
+	swift test $(TESTS) $(if $(ONLY),--filter '$(ONLY)',--skip 'SimulationTests')
+	$(if $(ONLY),,swift test $(TESTS) --skip-build --filter 'SimulationTests')
 	$(if $(ONLY),,$(BUILD_EXAMPLE))
 	$(if $(ONLY),,$(TEST_PACKAGE))
 
