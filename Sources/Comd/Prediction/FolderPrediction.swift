@@ -68,9 +68,12 @@ struct FolderPrediction: Sendable {
   func run(_ predictor: Predictor, triesOut: Bool = false) async throws {
     try await predictor.model.prepare()
     let sample = triesOut ? try names.sample(10) : []
-    let tried = try await reporter.map(sample, "trying the endpoint", unit: "images") {
-      try await predictor.predict(file: folder + "/" + $0, at: 0)
-    }
+    let tried =
+      sample.isEmpty
+      ? []
+      : try await reporter.map(sample, "trying the endpoint", unit: "images") {
+        try await predictor.predict(file: folder + "/" + $0, at: 0)
+      }
     let progress = reporter.progress("predicting", unit: "images", total: missing)
     var tally = Tally()
     typealias Ended = (name: String, result: Result<Prediction, ComdError>)
