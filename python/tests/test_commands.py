@@ -21,7 +21,7 @@ class CommandTests(TaskTestCase):
             ({"images": "nowhere"}, "no file or folder 'nowhere'"),
             ({"learning_rate": float("nan")}, "--learning-rate must be"),
             ({"epoks": 0}, "--epoks"),
-            ({"choices": None, "schema": {"type": "string", "pattern": "a"}}, "pattern"),
+            ({"choices": None, "schema": {"type": "string", "pattern": "("}}, "pattern"),
         ]:
             with self.assertRaisesRegex(comd.ComdError, message) as caught:
                 comd.run(**TASK | options)
@@ -56,10 +56,11 @@ class CommandTests(TaskTestCase):
         Path("new-photos/labels.parquet").touch()  # still a folder of images
         for _ in range(2):
             comd.predict("teacher", "new-photos", prompt=PROMPT, out="a.jsonl")
-        self.assertNotIn("modified", self.log.getvalue())
-        Path("new-photos/007.png").touch()
+            Path("new-photos/007.png").touch()
+        self.assertNotIn("changed", self.log.getvalue())
+        shutil.copy("new-photos/008.png", "new-photos/007.png")
         comd.predict("teacher", "new-photos", prompt=PROMPT, out="a.jsonl")
-        self.assertRegex(self.log.getvalue(), "1 of these images.*007.png.*modified")
+        self.assertRegex(self.log.getvalue(), "1 images, such as 007.png, have changed")
 
     def test_a_preview_passes_its_options_verbatim_and_trains_nothing(self):
         comd.preview(**TASK | {"prompt": "--what 'ground' ?"}, calibration=False)
