@@ -16,7 +16,8 @@ package func write(_ data: Data, toFile path: String) throws {
 /// Creates a new folder for a command's temporary files; the caller removes it. Those that killed
 /// processes have left are removed here: a folder is locked for as long as its process lives.
 package func makeScratchFolder(_ command: String) throws -> String {
-  let prefix = "comd-\(command)-"
+  // Not the name that comd 1.x uses: its folders have no lock, and may be in use.
+  let prefix = "comd-scratch-\(command)-"
   for name in (try? FileManager.default.contentsOfDirectory(atPath: NSTemporaryDirectory())) ?? []
   where name.hasPrefix(prefix) && UUID(uuidString: String(name.dropFirst(prefix.count))) != nil {
     let old = open(NSTemporaryDirectory() + name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)

@@ -1,5 +1,6 @@
 import Formats
 import Foundation
+import Locks
 import Tasks
 import TestSupport
 import Testing
@@ -97,6 +98,46 @@ struct PredictTests {
       "--prompt", "What?", "--choices", "red,blue",
     ])
     #expect(try status == .done && lines().count == 111)
+  }
+
+  @Test("asks an endpoint about the other images while the reply about one does not come")
+  func stalled() async throws {
+    for number in 0..<27 { try add("z-\(number).png", priorImage(8 * number + 6).png()) }
+    let asked = Mutex<[String]>([])
+    let others = DispatchGroup()
+    let waitedInVain = Mutex(false)
+    for _ in 0..<30 { others.enter() }
+    let server = try ScriptedServer { _, body in
+      let isSecond = asked.withLock { asked in
+        if body.contains("base64"), !asked.contains(body) {
+          asked.append(body)
+          others.leave()
+        }
+        return asked.dropFirst().first == body
+      }
+      if isSecond, others.wait(timeout: .now() + 60) == .timedOut {
+        waitedInVain.withLock { $0 = true }
+      }
+      return .json(completion("red"))
+    }
+    defer { server.close() }
+    let status = await execute([
+      "predict", server.url, folder.path("photos"), "--out", out, "--teacher-model", "m",
+      "--prompt", "What?",
+    ])
+    #expect(try status == .done && lines().count == 30 && !waitedInVain.withLock { $0 })
+  }
+
+  @Test("removes the scratch folders of killed processes, but none that may be in use")
+  func scratch() throws {
+    let command = "test-\(UUID())"
+    let paths = ["comd-scratch-", "comd-"].map {
+      NSTemporaryDirectory() + $0 + "\(command)-\(UUID())"
+    }
+    for path in paths { try #require(mkdir(path, 0o700) == 0) }
+    let all = try paths + [makeScratchFolder(command), makeScratchFolder(command)]
+    defer { for path in all { rmdir(path) } }
+    #expect(all.map(FileManager.default.fileExists) == [false, true, true, true])
   }
 
   @Test("leaves a file alone that has other answers, or other content")

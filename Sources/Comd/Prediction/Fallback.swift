@@ -207,7 +207,6 @@ actor FallbackTeacher {
       reporter.warning(
         "--agreement is not fully checked: the teacher missed \(unchecked) sampled images")
     }
-
     await connection?.ledger.reportCost(at: options.teacher.price, reporter)
   }
 

@@ -63,28 +63,29 @@ struct FolderPrediction: Sendable {
     (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
   }
 
-  /// - Parameter triesOut: begin with a few random images. The first of a folder may be alike, or
-  ///   be those that failed last time, and would make an endpoint that works seem to fail.
-  func run(_ predictor: Predictor, triesOut: Bool = false) async throws {
+  /// - Parameter samplesFirst: ask about a few random images until one gets an answer. The first of
+  ///   a folder may be alike, or have failed last time, and make a healthy endpoint seem to fail.
+  func run(_ predictor: Predictor, samplesFirst: Bool = false) async throws {
     try await predictor.model.prepare()
-    let sample = triesOut ? try names.sample(10) : []
-    let tried =
-      sample.isEmpty
-      ? []
-      : try await reporter.map(sample, "trying the endpoint", unit: "images") {
-        try await predictor.predict(file: folder + "/" + $0, at: 0)
-      }
+    let sample = samplesFirst ? try names.sample(10) : []
     let progress = reporter.progress("predicting", unit: "images", total: missing)
     var tally = Tally()
     typealias Ended = (name: String, result: Result<Prediction, ComdError>)
-    try await withThrowingTaskGroup(of: (Int, Ended).self) { group in
+    try await withThrowingTaskGroup(of: (Int?, Ended).self) { group in
+      for name in sample {
+        group.addTask {
+          (nil, (name, try await predictor.predict(file: folder + "/" + name, at: 0)))
+        }
+      }
+      var (awaited, sampled) = (sample.count, [String: Ended]())
       // `window` images may be started but not written.
       var (last, started, window, early) = ("", 0, 0, [Int: Ended]())
       while true {
         if tally.images % 64 == 0 { window = max(256, await predictor.model.backend.capacity) }
-        while started - tally.images < window, let name = try names.name(after: last) {
-          group.addTask { [started] in
-            if let place = sample.firstIndex(of: name) { return (started, (name, tried[place])) }
+        while awaited <= 0, started - tally.images < window, let name = try names.name(after: last)
+        {
+          group.addTask { [started, known = sampled[name]] in
+            if let known { return (started, known) }
             return (
               started, (name, try await predictor.predict(file: folder + "/" + name, at: started))
             )
@@ -92,6 +93,11 @@ struct FolderPrediction: Sendable {
           (last, started) = (name, started + 1)
         }
         guard let (number, ended) = try await group.next() else { return }
+        guard let number else {
+          sampled[ended.name] = ended
+          awaited = (try? ended.result.get()) == nil ? awaited - 1 : 0
+          continue
+        }
         early[number] = ended
         while let (name, result) = early.removeValue(forKey: tally.images) {
           if case .success(let prediction) = result {

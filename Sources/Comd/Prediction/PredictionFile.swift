@@ -58,9 +58,10 @@ struct PredictionFile {
       end += line.count + 1
     }
     if stale.isEmpty { return }
-    let (target, partial) = (resolved(path), resolved(path) + ".partial")
-    unlink(partial)
-    let copy = try openToAppend(partial)
+    let (target, partial) = (resolved(path), resolved(path) + "." + UUID().uuidString)
+    var status = stat()
+    fstat(file.fileDescriptor, &status)
+    let copy = try openToAppend(partial, mode: status.st_mode & 0o777)
     flock(copy.fileDescriptor, LOCK_EX)
     try Self.forEachLine(of: path) { number, line, _ in
       if !stale.contains(number) { try copy.write(contentsOf: line + "\n".utf8) }

@@ -138,7 +138,7 @@ package struct PredictionPlan: Sendable {
       let client = try budget.client(of: endpoint) { reporter.warning($0) }
       let backend = budget.backend(client, as: .teacher)
       try await backend.watching(client, reporter) {
-        try await folder.run(predictor(on: backend), triesOut: true)
+        try await folder.run(predictor(on: backend), samplesFirst: true)
       }
       await backend.reportCost(at: endpoint.price, reporter)
     case (.local, .thisProcess): try await predict(folder, on: load())

@@ -94,7 +94,7 @@ actor EndpointWorker {
       do {
         reply = try await backend.answer(request, images: request.prompt.images(from: image))
       } catch Budget.End.requests(let limit) {
-        // Interruptions have used up the spare requests. The run goes on with the answers it has.
+        // Interruptions have used up the spare requests. The run continues with its answers.
         reply = Reply(.failure(.requestRefused("\(Budget.End.requests(limit))")))
       }
       guard questions.removeValue(forKey: assignment.job) != nil else { return }

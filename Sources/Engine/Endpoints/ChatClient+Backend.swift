@@ -15,7 +15,7 @@ extension ChatClient: Backend {
     defer { endTurn(timer) }
     var reply = try await anyAnswer(request, images)
     var again = request
-    for _ in 0..<Self.invalidRetriesMax where options.retriesMax > 0 && !isFrugal {
+    for _ in 0..<Self.invalidRetriesMax where options.retriesMax > 0 && !skipsRetries {
       if case .answer(let result, _) = reply {
         guard request.form.canonical(result.text) == nil, !isRefusal(result.text) else { break }
         // Greedy decoding would repeat itself.
@@ -99,8 +99,8 @@ extension ChatClient: Backend {
   /// from one of them. Only a slow one lets another begin.
   private func takeTurn() async throws -> Task<Void, any Error>? {
     // Each passes the signal on.
-    defer { if streak.isProven || failure != nil || Task.isCancelled { turn.raise() } }
-    while options.stopsEarly, !streak.isProven, failure == nil {
+    defer { if streak.hasSucceeded || failure != nil || Task.isCancelled { turn.raise() } }
+    while options.stopsEarly, !streak.hasSucceeded, failure == nil {
       try Task.checkCancellation()
       guard turns.taken >= turns.allowed else {
         turns.taken += 1
@@ -122,7 +122,7 @@ extension ChatClient: Backend {
     turn.raise()
   }
 
-  var isFrugal: Bool { options.stopsEarly && streak.isFrugal }
+  var skipsRetries: Bool { options.stopsEarly && streak.skipsRetries }
 
   /// Says something once.
   func notify(_ notice: String) {

@@ -130,7 +130,7 @@ public actor ChatClient {
         served()
         let isAccepted =
           isText ? acceptsLogprobs == true : isTask && acceptsTask && scores >= self.scores
-        guard let simpler = scores.simpler(for: request.form), !isAccepted, !isFrugal else {
+        guard let simpler = scores.simpler(for: request.form), !isAccepted, !skipsRetries else {
           return reply
         }
         (scores, lastError) = (simpler, reason)
@@ -151,7 +151,7 @@ public actor ChatClient {
       case .away:
         isDoubted = true
       case .trouble(let reason), .denied(let reason):
-        if isFrugal, outages == 0 { return reply }
+        if skipsRetries, outages == 0 { return reply }
         failures.add(reason, outages: outages)
         lastError = reason
         isDoubted = true

@@ -3,20 +3,20 @@
 /// Until its first valid answer it gets few requests at a time, and fewer than 20 in all.
 struct FailureStreak: Sendable {
   /// Whether the endpoint has given this process a valid answer.
-  private(set) var isProven = false
+  private(set) var hasSucceeded = false
   /// Images or instructions in a row that have got no valid answer.
   private(set) var failures = 0
   /// All requests, with retries and probes.
   var requests = 0
 
   /// Whether the remaining requests are kept for other images, and not spent on retries.
-  var isFrugal: Bool { !isProven && requests >= 10 }
+  var skipsRetries: Bool { !hasSucceeded && requests >= 10 }
 
-  mutating func succeeded() { (isProven, failures) = (true, 0) }
+  mutating func succeeded() { (hasSucceeded, failures) = (true, 0) }
 
   /// - Returns: whether to stop.
   mutating func failed() -> Bool {
     failures += 1
-    return isProven ? failures >= 20 : failures >= 6 && isFrugal
+    return hasSucceeded ? failures >= 20 : failures >= 6 && skipsRetries
   }
 }

@@ -30,7 +30,7 @@ public struct FallbackAudit: Sendable {
   /// How many images a measurement takes.
   public let measurementSize: Int
 
-  /// The log-likelihood ratio at which agreement has fallen. Chosen by simulation.
+  /// The log-likelihood ratio at which agreement has fallen; `FallbackAuditTests` checks it.
   private static let evidenceMin = 5.0
   /// A raised threshold is measured again after this many sampled images: the cause may have gone.
   private static let auditsPerMeasurement = 150

@@ -57,5 +57,5 @@ private let numberWords = set("zero one two three four five six seven eight nine
 private let stopWords = set(
   """
   a an the this that these those there it its s is are be isn aren do does don doesn has have can
-  and of as which image photo photograph picture show shows depicts
+  and of as which image photo photograph show shows depicts
   """)

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 import Transformer
 
-@Suite("A classifier's backend", .timeLimit(.minutes(5)))
+@Suite("A classifier's backend", .timeLimit(.minutes(1)))
 struct ClassifierBackendTests {
   private let config: ClassifierConfig
   private let model: Model

@@ -84,7 +84,7 @@ struct ImageNameTests {
     #expect(try inlineImage(name) == Array(jpegStart))
     #expect(images.problem(with: name) == nil)
     #expect(try inlineImage("a.jpg") == nil && inlineImage("data:a.jpg") == nil)
-    for broken in ["data:image/png;base64,a", "data:,a"] {
+    for broken in ["data:image/png;base64,a", "data:image/png;base64", "data:,a", "data:"] {
       #expect(throws: DataProblem.Kind.self) { try inlineImage(broken) }
       #expect(images.problem(with: broken) != nil)
     }

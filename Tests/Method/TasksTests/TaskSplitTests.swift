@@ -53,8 +53,8 @@ struct TaskSplitTests {
 
   @Test(
     "takes images that all look alike for duplicates only if their pixels are equal",
-    arguments: [(80, 20), (1, 0)])
-  func lookalikes(pages: Int, validation: Int) throws {
+    arguments: [(80, 20, 60), (1, 0, 80)])
+  func lookalikes(pages: Int, validation: Int, training: Int) throws {
     var sampler = TaskSampler(names: names(0..<80), requestsMax: 100, seed: 1) { names in
       names.map { name in
         var pixels = [UInt8](repeating: 255, count: 3 * 64)
@@ -63,7 +63,8 @@ struct TaskSplitTests {
         return (Digest(words: (UInt64(name) ?? 0, 0, 0, 0)), Thumbnail(page))
       }
     }
-    #expect(try sampler.split { _ in false }.validation.count == validation)
+    let split = try sampler.split { _ in false }
+    #expect(split.validation.count == validation && split.training.count == training)
     #expect(sampler.lookalikes == validation)
   }
 

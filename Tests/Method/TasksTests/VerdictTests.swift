@@ -37,6 +37,7 @@ struct VerdictTests {
       rows(50, teacher: "a", student: "a"), rows(45, teacher: "b", student: "b"),
       rows(4, teacher: "b", student: "a", confidence: 0.6),
       rows(1, teacher: "b", student: "c", confidence: 0.7), rows(9, teacher: nil, student: "a"))
+    #expect(found.outcome == .unknown, "the 9 without an answer count against it")
     #expect(found.agreement.student == .init(count: 95, total: 100))
     #expect(found.agreement.majority.count == 50 && found.agreement.untrained?.count == 0)
     #expect(found.unmeasuredImages == 9)
@@ -177,6 +178,7 @@ struct VerdictTests {
   @Test("ignores case and punctuation around a short answer, but not a sign or a decimal point")
   func text() {
     let task = ImageTask(prompt: "?", answer: .text)
+    #expect(!task.agree("a brown dog runs over a green field", "a brown dog runs on a green field"))
     #expect(task.agree("Open  door.", "\"open door\""))
     #expect(!task.agree("-3", "3") && !task.agree("1.5", "15") && !task.agree("red car", "red cat"))
     #expect(

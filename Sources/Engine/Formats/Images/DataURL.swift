@@ -12,7 +12,8 @@ public enum DataURL {
   /// Whether the text begins like a data URL.
   public static func matches(_ text: String) -> Bool {
     text.utf8.prefix(5).map(lowercased).elementsEqual("data:".utf8)
-      && text.utf8.contains(UInt8(ascii: ","))
+      // `data:a.png` is the name of a file.
+      && (text.utf8.contains(where: ",;".utf8.contains) || !text.utf8.contains(UInt8(ascii: ".")))
   }
 
   /// The bytes of a base64 data URL. The media type is ignored.
