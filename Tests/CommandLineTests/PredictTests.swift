@@ -102,7 +102,7 @@ struct PredictTests {
 
   @Test("asks an endpoint about the other images while the reply about one does not come")
   func stalled() async throws {
-    for number in 0..<27 { try add("z-\(number).png", priorImage(8 * number + 6).png()) }
+    for number in 0..<27 { try add("z-\(number).png", priorImage(8 * number + 206).png()) }
     let asked = Mutex<[String]>([])
     let others = DispatchGroup()
     let waitedInVain = Mutex(false)
