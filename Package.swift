@@ -336,7 +336,7 @@ let package = Package(
       swiftSettings: strict + unoptimized),
     tests("Method", "Distillation", ["TestSupport", "Domain", "ChatTemplates"]),
     tests("Method", "Datasets", ["TestSupport", "Domain", "BlobStore"]),
-    tests("Method", "Tasks", ["Domain", "Formats", "ModelTypes", "Schemas"]),
+    tests("Method", "Tasks", ["TestSupport", "Domain", "Formats", "ModelTypes", "Schemas"]),
     tests("Method", "Probing", ["Kernels", "ModelTypes"]),
     tests("Method", "Evaluation", ["TestSupport", "Domain", "Distillation", "Datasets"]),
     tests("Protocol", "ExchangePlan", ["Domain"]),

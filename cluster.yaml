@@ -53,6 +53,7 @@ data:
 #   choices: [glass, paper, metal]      # or schema: fields.json, or neither for free text
 #   labels: labels.csv                  # human labels for some of the images
 #   max_teacher_requests: 1000
+#   agreement: 0.95                     # set by `comd label`: docs/labeling.md
 #   group_by: auto                      # what stays on one side of the split; folder, none
 #   calibration: true                   # correct the teacher's bias toward some choices
 #   resolution: auto                    # of the student: original, or a number of pixels

@@ -36,6 +36,7 @@ CHANGES = {
 }
 CHANGED_IMAGES = 150
 WARNINGS = {"audit": "but disagreed", "confidence": "confidence is", "appearance": "are unlike"}
+WARNINGS["corrections"] = "has corrected"
 
 
 class Replays:

@@ -117,7 +117,7 @@ extension Simulator {
       violations.append(.learnedNothing(.pretraining))
     }
     let fineTuned = Set(store.tuningIteration).filter { $0 <= world.settings.method.iterations }
-    for iteration in fineTuned.sorted() {
+    for iteration in fineTuned.sorted().suffix(world.selectsInProbing ? 1 : .max) {
       let id = TrainingID(iteration: iteration)
       let isFrozen = world.settings.finetune.trained == .heads
       if isFrozen ? store.trainings[id]?.export != nil : store.losses[id] != nil { continue }

@@ -201,7 +201,13 @@ extension Simulator {
       let (digest, samples) = dataset(of: id)
       event = .datasetBuilt(id, dataset: digest, samples: samples, classifier: classifiers[id])
     case .probe(let iteration, let failed):
-      event = .probed(iteration: iteration, needs: probe(iteration, without: failed))
+      let needs = probe(iteration, without: failed)
+      event =
+        if needs == nil, let candidates = selection(in: iteration) {
+          .selected(iteration: iteration, candidates: candidates)
+        } else {
+          .probed(iteration: iteration, needs: needs)
+        }
     case .writeManifest(let id, let step, let shards):
       let state = simulatedDigest(
         "manifest", [UInt64(step)] + shards.flatMap { [$0.weights.words.0, $0.moments.words.0] })
@@ -247,6 +253,17 @@ extension Simulator {
     }
     classifiers[TrainingID(iteration: iteration)] = simulatedDigest("classifier", words)
     return nil
+  }
+
+  /// Like the classifier, the candidates that it selects depend on all features and answers.
+  private func selection(in iteration: Int) -> [Int]? {
+    guard world.selectsInProbing, iteration < world.settings.method.iterations,
+      let plan = world.input.requestPlan, let model = classifiers[TrainingID(iteration: iteration)]
+    else { return nil }
+    let used = Set(store.instructions.flatMap(\.images))
+    var random = SeededRandom(seed: model.words.0)
+    let unused = plan.candidates.indices.filter { !used.contains(plan.candidates[$0].images[0]) }
+    return random.shuffled(unused).prefix(plan.perIteration).sorted()
   }
 
   private func dataset(of id: TrainingID) -> (Digest, Int) {

@@ -7,6 +7,8 @@ import Domain
 struct World: Sendable {
   var settings: RunSettings
   var input: RunInput
+  /// As `TaskRecipe.selectsInProbing`.
+  var selectsInProbing = false
   var pool: [Instruction]
   /// Caption pairs for projector pretraining.
   var captions: Int

@@ -24,7 +24,10 @@ package struct RootCommand: AsyncParsableCommand {
     groupedSubcommands: [
       CommandGroup(
         name: "Run",
-        subcommands: [Init.self, RunCommand.self, Report.self, ShowInstruction.self, Replay.self]),
+        subcommands: [
+          Init.self, RunCommand.self, Label.self, ReviewCommand.self, Report.self,
+          ShowInstruction.self, Replay.self,
+        ]),
       CommandGroup(name: "Cluster", subcommands: [Coordinate.self, Work.self]),
       CommandGroup(
         name: "Monitoring and control",

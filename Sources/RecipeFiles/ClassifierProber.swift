@@ -35,7 +35,7 @@ struct ProbingOutcome: Codable {
 /// Performs an `EncoderSearch`: it makes the feature extractors, reads their features from the
 /// ledger, asks for those that are missing, and stores the classifier.
 struct ClassifierProber: Prober {
-  private struct Extractor {
+  struct Extractor {
     let source: String
     let config: ClassifierConfig
     let jobs: FeatureJobs
@@ -45,24 +45,28 @@ struct ClassifierProber: Prober {
 
   /// Of the targets for fine-tuning, against wrong answers.
   private static let labelSmoothing: Float = 0.1
+  /// The index of the encoder that the latest search has chosen.
+  private static let encoderFact = "chosen_encoder"
 
-  private let io: TaskIO
-  private let preparation: Preparation
+  let io: TaskIO
+  let preparation: Preparation
   private let encoders: [ClassifierSettings.Encoder]
-  private let heads: ClassHeads
+  let heads: ClassHeads
   private let recipe: TaskRecipe
-  private let iteration: Int
+  let iteration: Int
   /// Shuffled, so that the first ones are a random sample.
-  private var examples: [(image: Digest, classes: [Int], probabilities: [Float])]
+  var examples: [(image: Digest, classes: [Int], probabilities: [Float])]
   /// The other images that the student will be asked about.
-  private let asked: [Digest]
-  private let compute: Compute
+  let asked: [Digest]
+  /// Nil unless it may select the next training images.
+  let requestPlan: RequestPlan?
+  let compute: Compute
   private var search: EncoderSearch?
   private var extractors: [Int: Extractor] = [:]
   /// The latest of each encoder, by its feature layers.
   private var probes: [Int: [ClosedRange<Int>: LinearProbe]] = [:]
 
-  private var store: RunStore { preparation.store }
+  var store: RunStore { preparation.store }
 
   /// Nil unless the student is a classifier.
   init?(
@@ -94,9 +98,8 @@ struct ClassifierProber: Prober {
         \(first.answer.prefix(100)); if arrays may repeat a value, name a VLM as --student
         """)
     }
-    let selects = iteration < method.iterations && method.selection != .random
-    let candidates = selects ? input.requestPlan?.candidates ?? [] : []
-    asked = recipe.validationImages + candidates.flatMap(\.instruction.images)
+    requestPlan = recipe.selectsInProbing && iteration < method.iterations ? input.requestPlan : nil
+    asked = recipe.validationImages
     compute = try Compute(threads: min(256, availableProcessors()))
   }
 
@@ -111,13 +114,25 @@ struct ClassifierProber: Prober {
     let families = try encoders.map { try ClassifierConfig($0).encoder.family.name }
     var search = search ?? EncoderSearch(families: families, images: examples.count)
     defer { self.search = search }
+    let asked = asked.filter { !failed.contains($0) }
     do {
+      // Another encoder would need the features of all candidates again.
+      if iteration > 1, recipe.selectsInProbing,
+        let encoder: Int = try store.value(Self.encoderFact),
+        encoders.indices.contains(encoder)
+      {
+        if let step = try select(with: extractor(encoder), without: failed) { return step }
+        let trials = try evaluate(encoder, on: min(examples.count, EncoderSearch.imagesMax))
+        return try fit(search.choice(among: trials), among: trials, for: asked)
+      }
       while true {
         try Task.checkCancellation()
         switch search.next {
         case .evaluate(let encoder, let images): search.record(try evaluate(encoder, on: images))
         case .choose(let trial):
-          return try fit(trial, among: search.trials, for: asked.filter { !failed.contains($0) })
+          try store.setValue(Self.encoderFact, trial.encoder)
+          return try select(with: extractor(trial.encoder), without: failed)
+            ?? fit(trial, among: search.trials, for: asked)
         }
       }
     } catch let missing as MissingFeatures {
@@ -152,9 +167,13 @@ struct ClassifierProber: Prober {
     let source = try io.fetchWeights(encoder)
     let config = try ClassifierConfig(encoderAt: source, side: encoder.pixels, layers: layers)
     let pin = layers == encoder.layers ? ("encoder \(index + 1)", encoder.model) : nil
-    let model = try preparation.publish(pinned: pin) {
-      try Model.classifier(config, from: source, heads: nil).save(folder: $0, precision: .f16)
-    }
+    let fact = "extractor_\(index)_\(layers ?? 0)"
+    let model: Digest =
+      try (iteration > 1 ? store.value(fact) : nil)
+      ?? preparation.publish(pinned: pin) {
+        try Model.classifier(config, from: source, heads: nil).save(folder: $0, precision: .f16)
+      }
+    try store.setValue(fact, model)
     let weights = try ModelManifest(parsing: store.blobs.read(model)).files
       .filter { $0.path.hasSuffix(".safetensors") }.map(\.sha256)
     let earlier: [Digest] = try store.value(ProbingOutcome.weightsFact) ?? []
@@ -164,20 +183,26 @@ struct ClassifierProber: Prober {
     return Extractor(source: source, config: config, jobs: jobs)
   }
 
+  /// - Throws: `MissingFeatures`.
+  func requireFeatures(of images: [Digest], from extractor: Extractor) throws {
+    var jobs = extractor.jobs
+    let addresses = images.map { Digest(of: jobs.request(about: $0)) }
+    let known = try store.ledger.known(addresses)
+    jobs.images = Set(zip(images, addresses).filter { !known.contains($1) }.map(\.0)).sorted()
+    if jobs.images.isEmpty { return }
+    let name = name(jobs.encoder, extractor.config)
+    preparation.log.info("\(name): computing the features of \(jobs.images.count) images")
+    throw MissingFeatures(jobs: jobs)
+  }
+
   /// - Returns: (images, features).
   /// - Throws: `MissingFeatures`.
-  private func features(of images: [Digest], from extractor: Extractor) throws -> [[Float]] {
+  func features(of images: [Digest], from extractor: Extractor) throws -> [[Float]] {
+    try requireFeatures(of: images, from: extractor)
     let addresses = images.map { Digest(of: extractor.jobs.request(about: $0)) }
     let known = try store.ledger.results(for: addresses)
     let features = addresses.map { known[$0]?.features ?? [] }
-    var jobs = extractor.jobs
-    jobs.images = Set(zip(images, addresses).filter { known[$1] == nil }.map(\.0)).sorted()
-    guard jobs.images.isEmpty else {
-      let name = name(jobs.encoder, extractor.config)
-      preparation.log.info("\(name): computing the features of \(jobs.images.count) images")
-      throw MissingFeatures(jobs: jobs)
-    }
-    guard features.allSatisfy({ $0.count == jobs.count }) else {
+    guard features.allSatisfy({ $0.count == extractor.jobs.count }) else {
       throw StoreError.corrupt(path: store.ledger.path, reason: "features have a wrong length")
     }
     return features
@@ -189,7 +214,7 @@ struct ClassifierProber: Prober {
 
   // MARK: Probes
 
-  private func targets(of count: Int) -> ProbeTargets {
+  func targets(of count: Int) -> ProbeTargets {
     ProbeTargets(
       sizes: heads.sizes, classes: examples.prefix(count).map(\.classes),
       probabilities: examples.prefix(count).map(\.probabilities))

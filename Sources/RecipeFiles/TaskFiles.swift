@@ -4,7 +4,7 @@ import Domain
 import Foundation
 import Settings
 import Store
-import Tasks
+package import Tasks
 
 // What a task's run leaves for its user, besides the weights and the report.
 
@@ -45,13 +45,8 @@ extension TaskResults {
     if let accuracy = verdict.accuracy {
       rows += [row("Accuracy", accuracy.student), row("The teacher's accuracy", accuracy.teacher)]
     }
-    // A server may have supplied the name, and the teacher's answers are in the reservations.
-    func plain(_ text: String) -> String { text.replacing(/[`<>\[\]]|\p{C}|\v/, with: " ") }
+    // A server may have supplied the name.
     let teacher = plain(settings.endpoints[.teacher]?.model ?? name(settings.models.teacher))
-    let more = verdict.moreImages.map {
-      "About \($0) more \(verdict.restsOnLabels ? "labels" : "validation images") would decide."
-    }
-    let reservations = (verdict.reservations + [more].compactMap(\.self)).map { " " + plain($0) }
     // A local encoder's path is not for others to see.
     let encoder = probed?.report.chosen.student.wholeMatch(of: /(.+):(\d+):(\d+)/)
     let origin =
@@ -82,8 +77,9 @@ extension TaskResults {
 
       ## Evaluation
 
-      Verdict: **\(verdict.outcome.rawValue)**.\(reservations.joined()) Measured on validation \
-      images, in \(recipe.studentPrecision.rawValue).
+      \(verdict.modelCardLine)
+
+      Measured on validation images, in \(recipe.studentPrecision.rawValue).
 
       | | | 95 % interval | Images |
       |---|---:|---:|---:|
@@ -117,25 +113,14 @@ extension TaskResults {
   /// An existing file is kept: the user may have filled it in.
   func writeReviewTable(to path: String) throws {
     if FileManager.default.fileExists(atPath: path) { return }
-    func quoted(_ text: String) -> String { "\"" + text.replacing("\"", with: "\"\"") + "\"" }
     func line(
       _ image: String, _ split: String, _ answers: String?..., label: TaskSplit.Label? = nil
     ) -> String {
-      // A spreadsheet would run a name or an answer that looks like a formula.
-      func escaped(_ text: String, with prefix: String) -> String {
-        text.unicodeScalars.first.map("=+-@\t\r".unicodeScalars.contains) == true
-          ? prefix + text : text
-      }
-      // Where the separator is a semicolon, quotes do not keep a cell together.
-      func inert(_ text: String) -> String {
-        text.replacing(/([;\t\r\n]"*)([=+@-])/.matchingSemantics(.unicodeScalar)) {
-          $0.1 + " " + $0.2
-        }
-      }
-      let shown = answers.map { escaped(inert($0 ?? ""), with: " ") }
       let human = label.flatMap { $0.isHuman && !image.hasPrefix("/") ? $0.text : nil }
-      return ([escaped(inert(image), with: "./"), split] + shown).map(quoted).joined(separator: ",")
-        + "," + (human.map { quoted(escaped($0, with: " ")) } ?? "") + "\n"
+      let cells =
+        [csvCell(image, isPath: true), csvCell(split)] + answers.map { csvCell($0 ?? "") }
+      return cells.joined(separator: ",") + "," + (human.map { csvCell($0, isExact: true) } ?? "")
+        + "\n"
     }
     let lines =
       try evaluatedImages().map {
@@ -149,5 +134,32 @@ extension TaskResults {
       }
     try Data(("image,split,teacher,student,label\n" + lines.joined()).utf8)
       .write(to: URL(filePath: path), options: .atomic)
+  }
+}
+
+/// A cell of a CSV file, changed so that no spreadsheet runs it as a formula.
+///
+/// - Parameter isExact: only its start may change, because it is read again.
+package func csvCell(_ text: String, isPath: Bool = false, isExact: Bool = false) -> String {
+  var text = text
+  // Where the separator is a semicolon, quotes do not keep a cell together.
+  if !isExact, text.utf8.contains(where: ";\t\r\n".utf8.contains) {
+    text.replace(/([;\t\r\n]"*)([=+@-])/.matchingSemantics(.unicodeScalar)) { $0.1 + " " + $0.2 }
+  }
+  if text.utf8.first.map("=+-@\t\r".utf8.contains) == true { text = (isPath ? "./" : " ") + text }
+  return "\"" + text.replacing("\"", with: "\"\"") + "\""
+}
+
+/// A text from outside, without anything that Markdown would interpret.
+private func plain(_ text: String) -> String { text.replacing(/[`<>\[\]]|\p{C}|\v/, with: " ") }
+
+extension Verdict {
+  package var modelCardLine: String {
+    let more = moreImages.map {
+      "About \($0) more \(restsOnLabels ? "labels" : "validation images") would decide."
+    }
+    let sentences = review?.isDeciding == true ? doubts : reservations + [more].compactMap(\.self)
+    return "Verdict: **\(outcome.rawValue)**."
+      + ((review?.sentences ?? []) + sentences).map { " " + plain($0) }.joined()
   }
 }

@@ -54,9 +54,16 @@ struct TaskIO: RecipeIO {
   func recipe(in store: RunStore) throws -> any Recipe { try recipe(plan(in: store)) }
 
   func recipe(_ plan: TaskPlan) -> TaskRecipe {
-    TaskRecipe(
+    var recipe = TaskRecipe(
       task.definition, studentPrecision: task.studentPrecision ?? settings.models.student.precision,
       isClassifier: settings.classifier != nil, split: plan.split, priorImages: plan.priorImages)
+    recipe.selectsInProbing = selectsInProbing
+    return recipe
+  }
+
+  var selectsInProbing: Bool {
+    settings.classifier != nil && settings.method.iterations > 1
+      && (settings.method.selection == .margin || task.agreement != nil)
   }
 
   func prober(
@@ -85,11 +92,14 @@ struct TaskIO: RecipeIO {
       let results = try TaskResults(self, store: store, set: input.validation)
     else { return [:] }
     try results.writeReviewTable(to: store.folder + "/review.csv")
+    try store.setLargeValue(RunAnswers.fact, results.runAnswers())
     for weights: Digest in try store.value(ProbingOutcome.weightsFact) ?? [] {
       try store.blobs.remove(weights)
     }
     // Someone who reruns a finished task after adding images expects a new student.
-    let listing = isRerun ? try? ImageListing(folder: settings.data.images) { _ in true } : nil
+    let listing =
+      isRerun && task.agreement == nil
+      ? try? ImageListing(folder: settings.data.images) { _ in true } : nil
     if let added = listing.map({ $0.imageCount - results.plan.split.images }), added > 0 {
       log.warning(
         """

@@ -1,5 +1,5 @@
 import CoordinatorRuntime
-import Datasets
+package import Datasets
 import Distillation
 import Domain
 import Executors
@@ -120,8 +120,13 @@ extension Preparation {
     -> TaskPlan
   {
     let (task, prompt) = (io.task, io.teacherPrompt)
-    let listing = try ImageListing(folder: settings.data.images)
     let previous: TaskPlan? = try store.largeValue(TaskPlan.previousFact)
+    let needsAllNames = task.agreement == nil || previous != nil || !task.labels.isEmpty
+    let (listing, listed) =
+      try needsAllNames
+      ? ImageListing.all(in: settings.data.images)
+      : ImageListing.sample(
+        4 * LabelingPlan.candidates, of: settings.data.images, seed: settings.method.seed)
     let teacher =
       try settings.endpoints[.teacher]?.digest ?? model(settings.models.teacher, .teacher).1
     let priorImages =
@@ -141,16 +146,20 @@ extension Preparation {
       before: Digest(of: prompt.request(about: teacher, to: teacher)))
     if wasted > 0 { log.info("earlier previews have used \(wasted) of the teacher's requests") }
     var names = Set<String>()
-    for name in listing.images.map(\.text) where !names.insert(name).inserted {
+    for name in listed where !names.insert(name).inserted {
       let reason =
         "image \(name) has the name of another, but for the encoding of accents: rename it"
       skipped.add(file: settings.data.images, topic: "ambiguous name", reason: reason)
     }
+    var requests = max(
+      0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior - wasted)
+    let isRefitted = io.selectsInProbing && task.agreement != nil
+    if task.agreement != nil {
+      requests = LabelingPlan.firstSample(
+        images: listing.imageCount, limit: requests, isRefitted: isRefitted)
+    }
     var sampler = TaskSampler(
-      names: Array(names),
-      requestsMax: max(
-        0, task.maxTeacherRequests - settings.spareTeacherRequests - forPrior - wasted),
-      seed: settings.method.seed
+      names: Array(names), requestsMax: requests, seed: settings.method.seed
     ) { names in
       try contents(of: names, in: imageFolder(of: task)).map { result in
         switch result {
@@ -168,12 +177,19 @@ extension Preparation {
     let trained = try imagesOfStudent()
     sampler.trainedBefore = trained ?? []
     (sampler.validationSize, sampler.method) = (settings.data.validationSize, settings.method)
+    if isRefitted { sampler.candidateCount = LabelingPlan.candidates }
     progress.begin("reading images", unit: "images")
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
     split.requests += forPrior
+    if !needsAllNames {
+      (split.images, split.unused) = (
+        listing.imageCount, split.unused + listing.imageCount - listed.count
+      )
+    }
     for problem in problems { skipped.add(DataProblem(file: settings.data.images, problem)) }
-    skipped.add(sampler.excluded, in: settings.data.images)
+    // `comd label` answers these images, too.
+    if task.agreement == nil { skipped.add(sampler.excluded, in: settings.data.images) }
     skipped.add(listing, in: settings.data.images)
     // A folder is not a curated dataset: any number of its files may be skipped.
     try skipped.finish(of: listing.files, atMost: 1, in: folder, log)
@@ -294,6 +310,8 @@ extension Preparation {
     if !task.labels.isEmpty {
       log.info("\(labeled[0]) labels take the teacher's place, \(labeled[1]) measure accuracy")
     }
+    // The student of `comd label` may be weak: the certificate makes up for it.
+    if task.agreement != nil { return }
     let later = (split.perIteration ?? 0) * (settings.method.iterations - 1)
     if later == 0, settings.method.iterations > 1 {
       log.info("there are no images to select from, so the run has only one iteration")
@@ -325,6 +343,26 @@ extension Preparation {
       let remedy = previous == nil ? more : "they are the earlier run's; raise --validation-size"
       log.warning("\(validation) validation images give only a rough verdict: \(remedy)")
     }
+  }
+}
+
+extension ImageListing {
+  fileprivate static func all(in folder: String) throws -> (ImageListing, names: [String]) {
+    let listing = try ImageListing(folder: folder)
+    return (listing, listing.images.map(\.text))
+  }
+
+  /// Lists a folder, and keeps only the names that come first in the order of `randomKey`.
+  package static func sample(_ count: Int, of folder: String, seed: UInt64) throws -> (
+    ImageListing, names: [String]
+  ) {
+    var kept: [(UInt64, String)] = []
+    let listing = try ImageListing(folder: folder) { name in
+      kept.append((randomKey(of: name.text, seed: seed), name.text))
+      if kept.count > 2 * count { kept = Array(kept.sorted(by: <).prefix(count)) }
+      return true
+    }
+    return (listing, kept.sorted(by: <).prefix(count).map(\.1))
   }
 }
 

@@ -13,7 +13,7 @@ struct TaskResults: Sendable {
   let task: TaskSettings
   let plan: TaskPlan
   let recipe: TaskRecipe
-  private let store: RunStore
+  let store: RunStore
   /// The index of the validation set among the evaluation sets.
   private let set: Int
   /// The iteration whose student is saved.
@@ -80,10 +80,16 @@ extension TaskResults {
       leaks: plan.leaks ?? [])
     verdict.classifier = classifierReport(examples: training.count)
     verdict.unusedImages = split.unused
+    verdict.setReview(try store.value(RunStore.reviewFact))
     if case .pixels(let side) = task.resolution, side < plan.imageSide ?? .max {
       verdict.fullResolution = task.fullResolution
     }
     verdict.notes = [recipe.teacherPrior(self.teacher).note].compactMap(\.self)
+    if recipe.selectsInProbing, saved > 1 {
+      verdict.notes.append(
+        "The student has chosen difficult training images, so its cross-validated agreement is low."
+      )
+    }
     let unanswered =
       split.training.count - training.count + answers.count { $0.teacher == nil }
     if unanswered > 0 {

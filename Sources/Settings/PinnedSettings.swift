@@ -32,7 +32,8 @@ extension ClusterSettings {
         ("prompt", task?.definition.prompt),
         ("choices", task?.definition.choices.map { list($0.names) }),
         ("schema", task?.definition.schema), ("labels", task.map { list($0.labels.map(name)) }),
-        ("max_teacher_requests", task?.maxTeacherRequests), ("group_by", task?.grouping.rawValue),
+        ("max_teacher_requests", task?.agreement == nil ? task?.maxTeacherRequests : nil),
+        ("group_by", task?.grouping.rawValue),
         ("calibration", task?.calibrates), ("resolution", task?.resolution.description),
         ("teacher_resolution", task?.teacherResolution.description),
       ])

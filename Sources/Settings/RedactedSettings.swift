@@ -104,7 +104,7 @@ extension ClusterSettings {
       ("prompt", quoted(task.definition.prompt)),
       ("choices", task.definition.choices.map { list($0.names) }),
       ("schema", task.schemaFile.map(quoted)), ("labels", list(task.labels)),
-      ("max_teacher_requests", task.maxTeacherRequests),
+      ("max_teacher_requests", task.maxTeacherRequests), ("agreement", task.agreement),
       ("group_by", task.grouping.rawValue), ("calibration", task.calibrates),
       ("resolution", task.resolution), ("teacher_resolution", task.teacherResolution),
     ])

@@ -46,6 +46,7 @@ public struct TaskSettings: Hashable, Sendable {
   public static let defaultStudent = "HuggingFaceTB/SmolVLM-256M-Instruct"
   public static let defaultMaxTeacherRequests = 1_000
   public static let maxTeacherRequestsRange = 40...10_000_000
+  public static let agreementRange = 0.01...0.9999
 
   public var definition: ImageTask
   /// The file that the schema was read from.
@@ -54,6 +55,9 @@ public struct TaskSettings: Hashable, Sendable {
   public var labels: [String] = []
   /// 0 uses only the answers of an earlier run.
   public var maxTeacherRequests = defaultMaxTeacherRequests
+  /// For `comd label`: the agreement at which the whole folder is to be labeled. The run then asks
+  /// for as many answers as save requests later. Both this and the limit may change.
+  public var agreement: Double?
   public var grouping = Grouping.auto
   /// Whether the teacher's choices may be corrected for its bias.
   public var calibrates = true
@@ -136,6 +140,7 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
   section.take(
     "max_teacher_requests", .integer(isNone ? 0...0 : TaskSettings.maxTeacherRequestsRange),
     into: &task.maxTeacherRequests)
+  task.agreement = section.value("agreement", .number(TaskSettings.agreementRange))
   section.take(
     "group_by", ValueParser(allowed: "auto, folder or none") { Grouping(rawValue: $0) },
     into: &task.grouping)

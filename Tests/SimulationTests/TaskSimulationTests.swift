@@ -9,7 +9,9 @@ import Testing
 @Suite("A simulated task")
 struct TaskSimulationTests {
   /// The seed's settings, with six training images, six candidates and three for validation.
-  private func world(seed: UInt64, isClassifier: Bool = false) -> World {
+  private func world(seed: UInt64, isClassifier: Bool = false, selectsInProbing: Bool = false)
+    -> World
+  {
     let task = ImageTask(prompt: "What is this?", answer: .text)
     let drafts = (0..<15).map { number in
       InstructionDraft(
@@ -20,8 +22,10 @@ struct TaskSimulationTests {
     var split = TaskSplit()
     split.validation = drafts[12...].map { TaskSplit.Item(name: "", digest: $0.images[0]) }
     var world = World(seed: seed)
-    world.input.recipe = TaskRecipe(
+    var recipe = TaskRecipe(
       task, studentPrecision: .f32, isClassifier: isClassifier, split: split, priorImages: [])
+    (recipe.selectsInProbing, world.selectsInProbing) = (selectsInProbing, selectsInProbing)
+    world.input.recipe = recipe
     world.pool = Pools(imported: Array(drafts[..<6])).cache
     world.input.requestPlan = RequestPlan(perIteration: 2, candidates: Array(drafts[6..<12]))
     world.input.evaluationSets[0].items = drafts[12...].map { EvaluationQuestion($0.instruction) }
@@ -43,6 +47,15 @@ struct TaskSimulationTests {
   func classifier(seed: UInt64) {
     var world = world(seed: seed, isClassifier: true)
     world.settings.finetune.trained = seed.isMultiple(of: 3) ? .all : .heads
+    #expect(simulate(seed: seed, faults: .all, bug: nil, world: world) { $0 }.violations == [])
+  }
+
+  @Test(
+    "gives the same classifier under all faults if it selects its own training images",
+    arguments: 1...150 as ClosedRange<UInt64>)
+  func selecting(seed: UInt64) {
+    var world = world(seed: seed, isClassifier: true, selectsInProbing: true)
+    (world.settings.finetune.trained, world.settings.method.iterations) = (.heads, 3)
     #expect(simulate(seed: seed, faults: .all, bug: nil, world: world) { $0 }.violations == [])
   }
 }

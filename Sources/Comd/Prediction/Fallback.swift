@@ -47,17 +47,10 @@ actor FallbackTeacher {
   private let executor = ThreadExecutor(label: "fallback")
   nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-  private struct Connection {
-    var model: TaskModel
-    var ledger: LedgerBackend
-    /// Nil for a model in this process.
-    var client: ChatClient?
-  }
-
   private var audit: FallbackAudit
   private let options: Fallback
-  private let connect: () throws -> Connection
-  private var connection: Connection?
+  private let connect: () throws -> TeacherConnection
+  private var connection: TeacherConnection?
   private let kept: TeacherAnswers
   private let reporter: Reporter
   /// Until then, requests do not wait for a teacher that was away.
@@ -87,9 +80,7 @@ actor FallbackTeacher {
     guard !fallback.answersFile.hasSuffix(".ledger") else {
       throw ComdError.invalidInput("--teacher-answers: `.ledger` is for their ledger; use `.jsonl`")
     }
-    var teacher = fallback.teacher
-    teacher.resolution =
-      teacher.resolution ?? card.teacherResolution.map { .pixels($0) } ?? .original
+    let teacher = fallback.teacher
     kept = try TeacherAnswers(fallback.answersFile, keepsImages: fallback.keepsImages, reporter)
     let budget = Budget(
       try Ledger(beside: fallback.answersFile), amount: teacher.budget, price: teacher.price,
@@ -102,26 +93,9 @@ actor FallbackTeacher {
       prompt \(shortened(task.prompt).debugDescription) and up to \(task.maxTokens) tokens; its \
       answers are kept in \(fallback.answersFile)
       """)
-    func connect() throws -> Connection {
-      let (identity, prompt, backend): (Digest, TaskPrompt, any Backend)
-      if let endpoint = try teacher.endpoint(for: task, mayBeAway: true) {
-        (identity, prompt) = (endpoint.digest, task.prompt(in: .messages, .f32))
-        backend = try budget.client(of: endpoint) { reporter.warning($0) }
-      } else {
-        var path = try ModelSource.path(of: teacher.model, reporter)
-        path =
-          try teacher.resolution?.teacherSide(for: task).flatMap {
-            try limitedModel(path, toSide: $0)
-          } ?? path
-        let precision = defaultPrecision(ofModel: path, allows8Bit: true)
-        (identity, prompt) = try (Digest(ofModelAt: path), task.prompt(forModel: path, precision))
-        backend = try LocalBackend(loading: path, precision, on: compute)
-      }
-      let recorded = budget.backend(backend, as: .teacher)
-      let model = TaskModel(
-        task, prompt, identity: identity, on: recorded, calibrates: card.teacherCalibration,
-        reporter)
-      return Connection(model: model, ledger: recorded, client: backend as? ChatClient)
+    func connect() throws -> TeacherConnection {
+      try TeacherConnection(
+        teacher, for: task, card, budget, on: compute, mayBeAway: true, reporter)
     }
     do { connection = try connect() } catch let reason as EndpointAway {
       reporter.warning("starting without the teacher: \(reason)")
@@ -137,6 +111,7 @@ actor FallbackTeacher {
     for image: InputImage, at position: Int, _ own: Prediction, confidence: Double
   ) async throws -> Prediction {
     guard let reason = audit.reason(forAskingAt: position, confidence: confidence) else {
+      audit.addKept()
       return own
     }
     var marked = own
@@ -197,6 +172,13 @@ actor FallbackTeacher {
         """)
     case .measured(let share):
       reporter.warning("from now on, the teacher gets about \(percent(share)) of the images")
+    case .worse(let corrected, let usual):
+      reporter.warning(
+        """
+        the teacher has corrected \(percent(corrected)) of the images, but only \(percent(usual)) \
+        of the validation set. They may differ from the student's training images: train the next \
+        one with \(kept.path) as --labels
+        """)
     case nil: break
     }
     return Prediction(answer, reply, from: .teacher, to: task)
@@ -210,7 +192,7 @@ actor FallbackTeacher {
     await connection?.ledger.reportCost(at: options.teacher.price, reporter)
   }
 
-  private func connected() throws(EndpointAway) -> Connection {
+  private func connected() throws(EndpointAway) -> TeacherConnection {
     do {
       let connected = try connection ?? connect()
       connection = connected

@@ -41,9 +41,9 @@ struct FolderPrediction: Sendable {
     let begun =
       (try? FileManager.default.attributesOfItem(atPath: out + ".settings"))
       .flatMap { ($0[.modificationDate] as? Date)?.timeIntervalSince1970 } ?? 0
-    file = try PredictionFile(out, settings: settings) { name, digest in
+    file = try PredictionFile(out, settings: settings) { name, line in
       let path = folder + "/" + name
-      if let digest, !name.contains("../"), Double(changeTime(path) + 1) >= begun,
+      if let digest = line["digest"], !name.contains("../"), Double(changeTime(path) + 1) >= begun,
         let now = try? InputImage(file: path),
         now.digest.json != digest
       {

@@ -7,16 +7,16 @@ import JSON
 ///
 /// A file beside it has the settings of its answers: those of different models or prompts are never
 /// mixed.
-struct PredictionFile {
+struct PredictionFile: Sendable {
   private let path: String
   private var file: FileHandle
 
   /// - Parameters:
   ///   - settings: by the names that users know them by.
-  ///   - answered: called with the image and the digest of each line, which is removed unless it
+  ///   - answered: called with the image and the members of each line, which is removed unless it
   ///     returns true.
   /// - Throws: `ComdError` if the file is in use, or has other answers or other content.
-  init(_ path: String, settings: [String: String], answered: (String, JSONValue?) throws -> Bool)
+  init(_ path: String, settings: [String: String], answered: (String, JSONValue) throws -> Bool)
     throws
   {
     self.path = path
@@ -46,8 +46,8 @@ struct PredictionFile {
     var (stale, end) = (Set<Int>(), 0)
     try Self.forEachLine(of: path) { number, line, isWhole in
       let value = try? JSONParser.parse(Array(line), .strict)
-      if case .string(let name) = value?["image"] {
-        if try !answered(name, value?["digest"]) { stale.insert(number) }
+      if let value, case .string(let name) = value["image"] {
+        if try !answered(name, value) { stale.insert(number) }
         if !isWhole { try file.write(contentsOf: Data("\n".utf8)) }
       } else if !isWhole {
         // A write was interrupted.
@@ -72,7 +72,7 @@ struct PredictionFile {
   }
 
   /// The last line is not whole if no line break follows it.
-  private static func forEachLine(
+  static func forEachLine(
     of path: String, _ visit: (_ number: Int, ArraySlice<UInt8>, _ isWhole: Bool) throws -> Void
   ) throws {
     let reader = try FileHandle(forReadingFrom: URL(filePath: path))
@@ -104,5 +104,6 @@ extension FileHandle {
 
 extension Digest {
   /// As files of answers have it: enough to notice that an image has changed.
-  var json: JSONValue { .string(String(hex.prefix(16))) }
+  var abbreviated: String { String(hex.prefix(16)) }
+  var json: JSONValue { .string(abbreviated) }
 }

@@ -170,15 +170,18 @@ package struct PredictionPlan: Sendable {
     try prompt.template.map { try CheckedModel(path, $0).paths } ?? ModelFiles(path).paths
   }
 
-  /// Uses the features that a classifier's run has stored, if it is still in that run's folder.
+  /// Nil unless the model is a classifier in the folder of its run, which has stored features.
+  func withStoredFeatures(_ backend: any Backend) throws -> StoredFeatureBackend? {
+    guard case .local(let path) = model else { return nil }
+    return try StoredFeatureBackend(backend, student: path, card?.features)
+  }
+
   private func predict(_ folder: FolderPrediction, on backend: any Backend, identity: Digest? = nil)
     async throws
   {
-    guard case .local(let path) = model,
-      let stored = try StoredFeatureBackend(backend, student: path, card?.features)
-    else { return try await folder.run(predictor(on: backend, identity: identity)) }
-    try await folder.run(predictor(on: stored, identity: identity))
-    if case let hits = await stored.hits, hits > 0 {
+    let stored = try withStoredFeatures(backend)
+    try await folder.run(predictor(on: stored ?? backend, identity: identity))
+    if let hits = await stored?.hits, hits > 0 {
       reporter.info("the features of \(hits) images were reused from the student's run")
     }
   }

@@ -50,6 +50,11 @@ extension Verdict {
   }
 
   var reasons: [String] {
+    if let review, review.isDeciding {
+      return review.sentences + doubts + [
+        "The two agree on \(text(agreement.student)) of the validation images."
+      ]
+    }
     var all = [
       "It agrees with the teacher on \(text(agreement.student)) of \(agreement.student.total) "
         + "validation images"
@@ -74,7 +79,7 @@ extension Verdict {
         "Its agreement is not clearly better than always giving the most frequent answer, "
           + "which agrees on \(percent(agreement.majority.value)).")
     }
-    all += reservations
+    all += reservations + (review?.sentences ?? [])
     if let accuracy {
       let points = 100 * (accuracy.student.value - accuracy.teacher.value)
       let (low, high) = (100 * accuracy.difference.lowerBound, 100 * accuracy.difference.upperBound)
@@ -134,7 +139,7 @@ extension Verdict {
     }
     let weak = classes.filter { $0.student.interval.upperBound < Self.agreementMin }
     if outcome == .goodEnough {
-      if weak.isEmpty || restsOnLabels { return all }
+      if weak.isEmpty || restsOnLabels || review?.isDeciding == true { return all }
       let names = weak.prefix(Self.rowsMax).map { "\($0.name) (\(percent($0.student.value)))" }
       return all + [
         "It often disagrees where the teacher answers " + names.joined(separator: ", ")
@@ -161,16 +166,19 @@ extension Verdict {
       classifier.map(nextStudents) ?? [
         "If that does not help, try a larger --student, which is slower."
       ]
-    if !restsOnLabels, moreImages != nil || agreement.student.total < Self.labelsMin {
+    if !restsOnLabels, review?.isDeciding != true,
+      moreImages != nil || agreement.student.total < Self.labelsMin
+    {
       let size = max(Self.labelsMin, agreement.student.total + (moreImages ?? 0))
       all.append(
         "To decide, give the next run more images and requests, and --validation-size \(size).")
     }
-    if !restsOnLabels, agreement.student.total >= Self.labelsMin {
+    if !restsOnLabels, review?.isDeciding != true, agreement.student.total >= Self.labelsMin {
       all.append(
-        "Where they disagree, the teacher may be the one that is wrong. To measure both, fill in "
-          + "`label` in the first \(Self.labelsMin) or more rows of the run's review.csv, also "
-          + "where the teacher is right, and pass it as --labels.")
+        "Where they disagree, the teacher may be the one that is wrong: `comd review` with the "
+          + "run's folder lets you decide. To measure both accuracies, fill in `label` in the "
+          + "first \(Self.labelsMin) or more rows of the run's review.csv, and pass it as --labels."
+      )
     }
     if classifier != nil { return all }
     return all + [

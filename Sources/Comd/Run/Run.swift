@@ -32,7 +32,7 @@ public struct Run: Sendable {
   }
 
   package let settings: ClusterSettings
-  let folder: String
+  package let folder: String
   let resultsFrom: String?
   let reporter: Reporter
   /// The path of the config file, and its text for the run's manifest.
@@ -224,7 +224,7 @@ extension RunOptions {
   }
 
   /// Until a task's run has started, as after a preview, its options may change. Budget and
-  /// prices always may.
+  /// prices always may, and so may the target and the limit of `comd label`.
   private func requireReplaceable(
     _ saved: ClusterSettings, by settings: ClusterSettings, at path: String, in folder: String
   ) throws {
@@ -233,7 +233,9 @@ extension RunOptions {
     if try settings.task != nil && isUnedited && store?.phase() == .preparing { return }
     let (old, new) = try (settingsByKey(saved.redacted), settingsByKey(settings.redacted))
     let keys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
-    if isUnedited, keys.allSatisfy({ $0 == "budget" || $0.contains(".price") }) { return }
+    let isLabeling = saved.task?.agreement != nil && settings.task?.agreement != nil
+    let free = ["budget"] + (isLabeling ? ["task.agreement", "task.max_teacher_requests"] : [])
+    if isUnedited, keys.allSatisfy({ free.contains($0) || $0.contains(".price") }) { return }
     let changes = keys.sorted().prefix(3).map {
       "\($0) was \(old[$0] ?? "not set"), and is now \(new[$0] ?? "not set")"
     }
@@ -243,6 +245,8 @@ extension RunOptions {
     throw ComdError.invalidInput(
       "\(path) has other settings than these options"
         + (changes.isEmpty ? "" : " (\(changes.joined(separator: "; ")))")
-        + ". To resume the run, pass `--config \(path)`" + (settings.task == nil ? "" : next))
+        + (settings.task?.agreement == nil
+          ? ". To resume the run, pass `--config \(path)`" : ". To resume it, pass its options")
+        + (settings.task == nil ? "" : next))
   }
 }

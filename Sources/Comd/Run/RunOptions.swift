@@ -52,6 +52,9 @@ public struct RunOptions: Hashable, Sendable {
   /// For a classifier: whether its encoder is fine-tuned after the heads are fitted.
   public var finetunesEncoder = false
 
+  /// See `TaskSettings.agreement`.
+  package var agreement: Double?
+
   /// Without a prompt: a dataset of instructions, or else how many the teacher generates per image.
   public var instructions: String?
   public var instructionsPerImage: Int?
@@ -110,7 +113,10 @@ extension RunOptions {
     settings.data.validationSize = validationSize ?? settings.data.validationSize
     if var task = settings.task {
       task.labels += labels.map { absolutePath($0) }.filter { !task.labels.contains($0) }
-      task.maxTeacherRequests = maxTeacherRequests ?? (base == nil ? task.maxTeacherRequests : 0)
+      let usual =
+        agreement == nil ? task.maxTeacherRequests : TaskSettings.maxTeacherRequestsRange.upperBound
+      task.maxTeacherRequests = maxTeacherRequests ?? (base == nil ? usual : 0)
+      task.agreement = agreement
       task.resolution = resolution ?? (student == nil ? task.resolution : .auto)
       task.teacherResolution = teacher.resolution ?? task.teacherResolution
       task.grouping = grouping ?? task.grouping
@@ -126,6 +132,9 @@ extension RunOptions {
       settings.finetune.trained = .all
     } else if learningRate != nil, settings.finetune.trained == .heads {
       throw ComdError.invalidInput("for a classifier, --learning-rate needs --finetune-encoder")
+    }
+    if agreement != nil, settings.classifier != nil {
+      (settings.method.iterations, settings.method.selection) = (LabelingPlan.iterations, .margin)
     }
     settings.method.iterations = iterations ?? settings.method.iterations
     settings.method.selection = selection ?? settings.method.selection

@@ -36,6 +36,12 @@ static const unsigned char page_css[] = {
 static const unsigned char page_js[] = {
 #embed "files/page.js"
 };
+static const unsigned char review_html[] = {
+#embed "files/review.html"
+};
+static const unsigned char review_js[] = {
+#embed "files/review.js"
+};
 static const unsigned char run_js[] = {
 #embed "files/run.js"
 };
@@ -63,6 +69,8 @@ static const struct comd_page pages[] = {
     PAGE("learning.js", learning_js),
     PAGE("page.css", page_css),
     PAGE("page.js", page_js),
+    PAGE("review.html", review_html),
+    PAGE("review.js", review_js),
     PAGE("run.js", run_js),
     PAGE("server.js", server_js),
     PAGE("words.js", words_js),

@@ -124,7 +124,7 @@ actor BackgroundTasks {
     guard let step = try prober?.value?.advance(without: failed) else {
       preconditionFailure("a recipe that probes has a prober")
     }
-    if case .fitted = step { prober = nil }
+    if case .needs = step {} else { prober = nil }
     return try inputs.probed(step, iteration: iteration)
   }
 

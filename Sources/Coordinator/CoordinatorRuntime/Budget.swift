@@ -75,6 +75,17 @@ package struct Budget: Sendable {
     LedgerBackend(backend, as: role, ledger: ledger) { try check($0, for: role) }
   }
 
+  /// About how many more answers the teacher's endpoint may be asked for, and the mean cost of one
+  /// so far. Each is nil if nothing limits or prices them.
+  package func outlook() throws -> (answers: Int?, cost: Double?) {
+    guard let total = try ledger.totals()[.teacher] else { return (nil, nil) }
+    let spent = prices[.teacher]?.cost(of: total.usage)
+    let each = spent.map { $0 / Double(max(1, total.answers)) }
+    var left = requests.limit.map { Double($0 - total.usage.requests) } ?? 1e12
+    if let amount, let spent, let each, each > 0 { left = min(left, (amount - spent) / each) }
+    return (left < 1e12 ? max(0, Int(0.97 * left) - 4) : nil, each)
+  }
+
   /// For the run's status and report; nil if no endpoint was called.
   func servers() throws -> [ServerTokens]? {
     let totals = try ledger.totals()

@@ -40,7 +40,9 @@ extension Preparation {
       }
       (pool, plan) = (Pools(imported: first).cache, later)
     }
-    if let plan, !plan.candidates.isEmpty {
+    if settings.task?.agreement != nil {
+      // The classifier decides how many images each iteration takes.
+    } else if let plan, !plan.candidates.isEmpty {
       let rule =
         settings.method.selection == .margin
         ? "by margin" : "at random; `selection: margin` lets the student choose"

@@ -44,6 +44,8 @@ package protocol Prober {
 
 package enum ProbeStep {
   case needs(FeatureJobs)
+  /// The teacher is to answer these of the `RequestPlan`'s candidates first.
+  case selected([Int])
   /// The classifier is stored. Its encoder may be fine-tuned on these samples.
   case fitted(Digest, [TrainingSample])
 }

@@ -30,6 +30,7 @@ struct RequestHandler: Sendable {
   func probed(_ step: ProbeStep, iteration: Int) throws -> Event {
     switch step {
     case .needs(let jobs): return .probed(iteration: iteration, needs: jobs)
+    case .selected(let candidates): return .selected(iteration: iteration, candidates: candidates)
     case .fitted(let model, let samples):
       let dataset = try store.blobs.put(encode(samples))
       try store.setFact(Fact.model("student"), model.hex)

@@ -1,6 +1,6 @@
 import CoordinatorCore
 import CoordinatorRuntime
-import Foundation
+public import Foundation
 import HTTP
 public import Settings
 import Store
@@ -12,6 +12,10 @@ import Locks
 /// On a loopback address, local clients have read access. The operator key is required for
 /// commands, for proxied requests, and for all requests if other machines can connect.
 public final class StatusServer: Sendable {
+  /// Answers a request below `/review/`, which has a body if it is a POST. Nil is "not found".
+  public typealias Review = @Sendable (_ route: String, _ body: Data?) async throws -> Data?
+
+  private let review: Review?
   private let server: HTTPServer
   private let source: RunSource
   private let recent: RecentStatus
@@ -28,8 +32,10 @@ public final class StatusServer: Sendable {
 
   /// - Parameter runFolder: the folder of the run whose examples are served.
   /// - Throws: if the folder cannot be written.
-  public init(_ endpoint: Endpoint, runFolder: String, source: RunSource) throws {
-    self.source = source
+  public init(_ endpoint: Endpoint, runFolder: String, source: RunSource, review: Review? = nil)
+    throws
+  {
+    (self.source, self.review) = (source, review)
     self.runFolder = runFolder
     recent = RecentStatus(source)
     examples = RunExamples(runFolder: runFolder)
@@ -37,7 +43,8 @@ public final class StatusServer: Sendable {
     host = ["localhost": "127.0.0.1", "*": "0.0.0.0"][endpoint.host] ?? endpoint.host
     isLocal = host.hasPrefix("127.") || host == "::1"
     server = HTTPServer(
-      host: host, port: UInt16(endpoint.port), bodyBytesMax: Self.commandBytesMax)
+      host: host, port: UInt16(endpoint.port),
+      bodyBytesMax: (review == nil ? 1 : 16) * Self.commandBytesMax)
   }
 
   /// Serves until cancelled.
@@ -68,21 +75,25 @@ public final class StatusServer: Sendable {
     let name = String(request.path.dropFirst())
     if request.method == .get {
       // These reveal nothing about the run.
-      let page = ["", "examples", "workers", "history"].contains(name) ? "index.html" : name
+      let views = ["", "examples", "workers", "history"]
+      let page = views.contains(name) ? "index.html" : name == "review" ? "review.html" : name
       if let file = pageFiles[page] { return reply(file, mediaType(of: page)) }
       if name == "healthz" { return await health() }
     }
     let isOperator = key.admits(request["authorization"])
-    guard isOperator || (isLocal && request.sender == .thisMachine) else {
+    let changes = request.method == .post && (name == "command" || name.hasPrefix("review/"))
+    guard isOperator || (isLocal && request.sender == .thisMachine && !changes) else {
       return problem("operator key required: `comd dashboard` prints it", 401)
     }
     do {
       switch (request.method, name) {
-      case (.post, "command"):
-        guard isOperator else {
-          return problem("operator key required: `comd dashboard` prints it", 401)
+      case (.post, "command"): return try await perform(request)
+      case (.get, _) where name.hasPrefix("review/"), (.post, _) where changes:
+        let route = String(name.dropFirst("review/".count))
+        guard let body = try await review?(route, changes ? request.body : nil) else {
+          return problem("not found: is `comd review` running?", 404)
         }
-        return try await perform(request)
+        return reply(body, route.contains("image/") ? imageType(body) : "application/json")
       case (.get, "status.json"): return try json(await recent.status())
       case (.get, "metrics"):
         let text = metrics(try await recent.status())
@@ -174,9 +185,11 @@ public final class StatusServer: Sendable {
       images[digest] = bytes
     }
     // The URL is content-addressed, so the response never changes.
-    return reply(
-      bytes, bytes.starts(with: [0xff]) ? "image/jpeg" : "image/png",
-      caching: "private, max-age=604800, immutable")
+    return reply(bytes, imageType(bytes), caching: "private, max-age=604800, immutable")
+  }
+
+  private func imageType(_ bytes: Data) -> String {
+    bytes.first == 0xff ? "image/jpeg" : "image/png"
   }
 
   // MARK: - Replies

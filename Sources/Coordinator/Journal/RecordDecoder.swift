@@ -44,7 +44,7 @@ public struct RecordDecoder {
       return .fingerprint(
         StateFingerprint(values: try reader.list { reader in try reader.word() }))
     case .tick, .message, .reports, .disconnected, .lookedUp, .recalled, .prepared,
-      .datasetBuilt, .evaluationScored, .command, .manifestWritten, .probed:
+      .datasetBuilt, .evaluationScored, .command, .manifestWritten, .probed, .selected:
       moment = try reader.number(after: moment, in: Self.moments)
       return .event(try event(kind, &reader), at: Moment(nanoseconds: moment))
     }
@@ -96,6 +96,9 @@ public struct RecordDecoder {
     case .probed:
       return try .probed(
         iteration: reader.count(in: .iterations), needs: json(FeatureJobs?.self, &reader))
+    case .selected:
+      return try .selected(
+        iteration: reader.count(in: .iterations), candidates: json([Int].self, &reader))
     case .manifestWritten:
       let training = TrainingID(iteration: try reader.count(in: .iterations))
       let step = try reader.count(in: .steps)

@@ -8,7 +8,7 @@ import WireFormat
 enum RecordKind: UInt8 {
   case start = 1
   case tick, message, reports, disconnected, lookedUp, recalled, prepared
-  case datasetBuilt, evaluationScored, command, fingerprint, manifestWritten, probed
+  case datasetBuilt, evaluationScored, command, fingerprint, manifestWritten, probed, selected
 }
 
 /// Encodes the records since a coordinator's start. Messages are as on the wire; a worker's name is
@@ -90,6 +90,10 @@ public struct RecordEncoder {
       begin(.probed, now)
       writer.count(iteration)
       try json(needs)
+    case .selected(let iteration, let candidates):
+      begin(.selected, now)
+      writer.count(iteration)
+      try json(candidates)
     case .manifestWritten(let training, let checkpoint):
       begin(.manifestWritten, now)
       writer.count(training.iteration)

@@ -118,6 +118,14 @@ public struct Ledger: Sendable {
     }
   }
 
+  /// Those of these addresses that have a result.
+  public func known(_ addresses: [Digest]) throws(StoreError) -> Set<Digest> {
+    try read { db in
+      try Set(
+        addresses.filter { try db.count("SELECT 1 FROM results WHERE address = ?", [$0]) > 0 })
+    }
+  }
+
   /// Stores results that have cost nothing. An address keeps its first result.
   public func keep(_ results: [(address: Digest, result: GenerationResult)]) throws(StoreError) {
     try record(results.map { .result($0, $1, isBilled: false) }, as: .student, within: { _ in })

@@ -8,6 +8,8 @@ public enum Completion: Hashable, Sendable, CustomStringConvertible {
   case noGain(inIteration: Int)
   /// No request or no candidate is left for another iteration.
   case exhausted(afterIteration: Int)
+  /// The classifier has selected no further images.
+  case enoughAnswers(afterIteration: Int)
 
   public var description: String {
     switch self {
@@ -19,6 +21,8 @@ public enum Completion: Hashable, Sendable, CustomStringConvertible {
         + "set has stopped rising; the best iteration's student is kept"
     case .exhausted(let iteration):
       "no request or no candidate is left after iteration \(iteration)"
+    case .enoughAnswers(let iteration):
+      "after iteration \(iteration), more answers would not save requests, or none are left"
     }
   }
 }

@@ -96,11 +96,15 @@ public struct EncoderSearch: Sendable {
     return own > least + max(least, 0.05)
   }
 
+  private var choice: Trial { choice(among: Array(finals.joined())) }
+
   /// Of two that are equally fast, the one with fewer feature layers comes first: it may have a
   /// class in `transformers`.
-  private var choice: Trial {
-    let best = best(finals.joined())
-    let good = finals.joined().filter { trial in
+  ///
+  /// - Parameter trials: on the same images; not empty.
+  public func choice(among trials: [Trial]) -> Trial {
+    let best = best(trials)
+    let good = trials.filter { trial in
       let (gain, error) = difference(trial, from: best)
       return -gain <= min(max(error, Self.tolerance.lowerBound), Self.tolerance.upperBound)
     }

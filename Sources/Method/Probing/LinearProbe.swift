@@ -114,6 +114,9 @@ public struct LinearProbe: Sendable {
     heads.reduce(0) { $0 + $1.calibration.uncertainty } / Double(heads.count)
   }
 
+  /// For each head, the estimated fraction of the answers that are random.
+  public var noise: [Double] { heads.map(\.calibration.noise) }
+
   /// Fits the heads with these settings, to any number of images.
   ///
   /// - Returns: weight (classes of all heads, `columns`) and bias, for features as they are.
@@ -156,7 +159,7 @@ public struct LinearProbe: Sendable {
 }
 
 /// Features with mean 0 and equal variances, whose sum is 1.
-private struct Standardized {
+struct Standardized {
   let values: Matrix
   let means: FloatBuffer
   let scales: [Float]
@@ -185,6 +188,8 @@ struct Calibration: Sendable {
   private(set) var loss = Double.infinity
   /// The mean probability of the classes other than the most probable one.
   private(set) var uncertainty = 1.0
+  /// The probability that an answer is noise.
+  private(set) var noise = 0.0
 
   /// From 1.5 to 100. A grid, so that no machine's rounding of `exp` reaches the weights.
   private static let scales = Array(sequence(first: 1.5) { $0 * 1.25 }.prefix(20))
@@ -212,7 +217,7 @@ struct Calibration: Sendable {
       let loss =
         zip(likelihoods, priors).reduce(0) { $0 - log(noise * $1.1 + (1 - noise) * $1.0) } / count
       guard loss < self.loss else { continue }
-      (self.scale, self.loss) = (scale, loss)
+      (self.scale, self.loss, self.noise) = (scale, loss, noise)
       uncertainty = sums.reduce(0) { $0 + 1 - 1 / $1 } / count
     }
   }

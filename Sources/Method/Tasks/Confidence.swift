@@ -84,6 +84,8 @@ public struct PlattScaling: Hashable, Sendable {
   public func callAsFunction(_ confidence: Double) -> Double {
     sigmoid(slope * logit(confidence) + offset)
   }
+
+  public func inverse(_ scaled: Double) -> Double { sigmoid((logit(scaled) - offset) / slope) }
 }
 
 private func sigmoid(_ x: Double) -> Double { 1 / (1 + exp(-x)) }

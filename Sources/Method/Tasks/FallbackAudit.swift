@@ -23,6 +23,9 @@ public struct FallbackAudit: Sendable {
     case fallen(errors: Int, of: Int)
     /// With the new threshold, the teacher gets this fraction of the images.
     case measured(share: Double)
+    /// The teacher corrects this fraction of all images, and did `usual` of the validation set. The
+    /// agreement may hold all the same. It is found once.
+    case worse(corrected: Double, usual: Double)
   }
 
   /// Images whose confidence, before Platt scaling, is below this go to the teacher.
@@ -40,6 +43,9 @@ public struct FallbackAudit: Sendable {
   /// The sample since the evidence was last zero, and since the last measurement.
   private var (evidence, errors, recent, audits) = (0.0, 0, 0, 0)
   private var measurement: ConfidenceRecord?
+  /// All images so far, and the unsure ones that the teacher has corrected; nil once they have been
+  /// reported, or the threshold has been measured again.
+  private var corrections: (images: Int, count: Int)? = (0, 0)
 
   /// Nil if the validation set is too small for this agreement.
   public init?(_ record: ConfidenceRecord, agreement: Double) {
@@ -61,10 +67,16 @@ public struct FallbackAudit: Sendable {
     return random.below(size) == slot ? .audit : confidence < threshold ? .unsure : nil
   }
 
+  /// Counts an image that the teacher did not get.
+  public mutating func addKept() { corrections?.images += 1 }
+
   /// Takes in the teacher's answer about an image.
   public mutating func add(_ reason: Reason, confidence: Double, agrees: Bool) -> Finding? {
+    corrections?.images += 1
+    corrections?.count += !agrees && confidence < threshold ? 1 : 0
     switch (reason, measurement) {
     case (.audit, nil): return audit(isError: !agrees && confidence >= threshold)
+    case (.unsure, nil): return checkCorrections()
     case (.measurement, var sample?):
       if agrees { sample.agreed.append(confidence) } else { sample.disagreed.append(confidence) }
       measurement = sample
@@ -74,10 +86,25 @@ public struct FallbackAudit: Sendable {
       let errors = sample.disagreed.count { $0 >= original }
       let isAsBefore = Double(errors) <= (1 - agreement) * Double(sample.count)
       (record, threshold, measurement) = (sample, isAsBefore ? original : needed, nil)
-      (evidence, self.errors, recent, audits) = (0, 0, 0, 0)
+      (evidence, self.errors, recent, audits, corrections) = (0, 0, 0, 0, nil)
       return .measured(share: sample.share(below: threshold))
     default: return nil
     }
+  }
+
+  /// A one-sided test of two proportions. It is repeated, but always with the same validation set,
+  /// so 1.8 standard errors give about 5 % false findings.
+  private mutating func checkCorrections() -> Finding? {
+    let size = record.effective ?? Double(record.count)
+    guard let (images, count) = corrections, Double(images) >= max(1_000, 5 * size) else {
+      return nil
+    }
+    let now = Double(count) / Double(images)
+    let usual = Double(record.disagreed.count { $0 < threshold }) / Double(record.count)
+    let error = (now * (1 - now) * (1 / size + 1 / Double(images))).squareRoot()
+    guard now - usual > max(0.05, 1.8 * error) else { return nil }
+    corrections = nil
+    return .worse(corrected: now, usual: usual)
   }
 
   private mutating func audit(isError: Bool) -> Finding? {

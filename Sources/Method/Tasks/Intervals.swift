@@ -34,6 +34,31 @@ func pairedInterval(wins: Double, losses: Double, of count: Double, tail: Double
   return lower...max(lower, bisect(-1...1) { score($0) < -z })
 }
 
+/// Like `pairedInterval`, but valid however often it is looked at while the sample grows.
+///
+/// It has every difference against which a fixed mixture of bets has not won 1 / `risk` times its
+/// stake; see `CountBound` for the idea.
+/// - Source: the diversified Kelly bets of Waudby-Smith & Ramdas 2024, appendix B.
+func sequentialPairedInterval(wins: Int, losses: Int, of count: Int, risk: Double) -> ClosedRange<
+  Double
+> {
+  let (stakes, ties) = ([0.1, 0.3, 0.5, 0.7, 0.85], Double(count - wins - losses))
+  // Each end bets in one direction, with half of the risk.
+  func lower(_ wins: Double, _ losses: Double) -> Double {
+    bisect(-1...1) { difference in
+      var wealth = 0.0
+      for stake in stakes {
+        let bet = stake / (1 + difference)
+        let (won, tied) = (log(1 + bet * (1 - difference)), log(1 - bet * difference))
+        wealth += exp(wins * won + ties * tied + losses * log(1 - stake))
+      }
+      return wealth < 2 / risk * Double(stakes.count)
+    }
+  }
+  let start = lower(Double(wins), Double(losses))
+  return start...max(start, -lower(Double(losses), Double(wins)))
+}
+
 /// How many independent images are as informative as these, if those of a group are all alike; nil
 /// if no two share a group.
 ///

@@ -11,7 +11,8 @@ import Foundation
 ///                                    └──────────── next iteration ──────────┘
 ///
 /// The pools have one instruction for each training image. There is no judge and no augmentor. For
-/// a classifier, `probing` comes before fine-tuning.
+/// a classifier, `probing` comes before fine-tuning. Its heads are refitted in seconds, so it may
+/// select the next images there, and is then fine-tuned and evaluated only once, at the end.
 public struct TaskRecipe: Recipe {
   /// Most of the teacher's answers are invalid.
   public struct UnusableTeacher: Error, CustomStringConvertible {
@@ -25,6 +26,8 @@ public struct TaskRecipe: Recipe {
   public let studentPrecision: Precision
   /// Whether the student is a vision encoder with heads, and not a vision-language model.
   public let isClassifier: Bool
+  /// Whether the classifier selects the next training images in the phase `probing`.
+  public var selectsInProbing = false
   /// See `TaskSplit`.
   private let validation: [TaskSplit.Item]
   private let labeled: [TaskSplit.Item]
@@ -61,8 +64,10 @@ extension TaskRecipe {
       isClassifier ? .probing(iteration: iteration) : .fineTuning(iteration: iteration)
 
     // The answers and labels so far, and the images' features → an encoder and its heads: see the
-    // module `Probing`.
-    case .probing(let iteration): .fineTuning(iteration: iteration)
+    // module `Probing`. Or, by their margins, the next training images.
+    case .probing(let iteration):
+      state.begunIterations > iteration
+        ? .answering(iteration: iteration + 1) : .fineTuning(iteration: iteration)
 
     // The answers and labels of all iterations so far → the next student. A classifier stays as it
     // is, unless its encoder is to be trained.
@@ -70,7 +75,7 @@ extension TaskRecipe {
 
     // The validation set → agreement with the teacher, for early stopping and the verdict.
     case .evaluating(let iteration):
-      iteration < state.method.iterations && input.hasCandidates
+      iteration < state.method.iterations && input.hasCandidates && !selectsInProbing
         && !state.hasPlateaued(input, in: iteration) ? .selecting(iteration: iteration) : .finished
 
     // Unused images → the student's margins → the next training images (`SelectionRule`).
@@ -84,6 +89,7 @@ extension TaskRecipe {
   public func completion(of input: RunInput, in state: RunState) -> Completion {
     let last = state.begunIterations
     if last >= state.method.iterations { return .allIterations }
+    if selectsInProbing { return .enoughAnswers(afterIteration: last) }
     return state.hasPlateaued(input, in: last)
       ? .noGain(inIteration: last) : .exhausted(afterIteration: last)
   }

@@ -30,6 +30,8 @@ public struct TaskSampler {
   public var trainedBefore: Set<Digest> = []
   /// With several iterations, images that the limit does not cover become candidates.
   public var method = Method(iterations: 1)
+  /// If set, all requests are for the first iteration, and this many other images are candidates.
+  public var candidateCount: Int?
 
   /// The images that were read but are not used, in the order in which they were met.
   public private(set) var excluded: [(name: String, reason: Exclusion)] = []
@@ -190,7 +192,8 @@ public struct TaskSampler {
       }
     let compared = grouping == .auto ? Set(sample) : []
     let left = requestsMax - split.requests
-    let shares = RequestShares(left, given: .max, method: method)
+    var shares = RequestShares(left, given: .max, method: method)
+    if let candidateCount { (shares.first, shares.candidates) = (max(0, left), candidateCount) }
     let wanted = shares.first + shares.candidates
     var paid: [TaskSplit.Item] = []
     for (candidates, isFree) in [(free, true), (others, false)] {
@@ -329,13 +332,15 @@ public struct TaskSampler {
   private func content(_ name: String) -> Content? { contents[name] ?? nil }
 
   private func shuffled(_ names: [String]) -> [String] {
-    names.map { name in
-      let key = name.utf8.reduce(seed) { state, byte in
-        var random = SeededRandom(seed: state ^ UInt64(byte))
-        return random.next()
-      }
-      return (key, name)
-    }.sorted(by: <).map(\.1)
+    names.map { (randomKey(of: $0, seed: seed), $0) }.sorted(by: <).map(\.1)
+  }
+}
+
+/// An image's place in a random order, which does not depend on the other images.
+public func randomKey(of name: String, seed: UInt64) -> UInt64 {
+  name.utf8.reduce(seed) { state, byte in
+    var random = SeededRandom(seed: state ^ UInt64(byte))
+    return random.next()
   }
 }
 

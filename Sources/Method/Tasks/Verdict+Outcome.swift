@@ -38,8 +38,7 @@ extension Verdict {
   ///   - doubts: reservations that make every figure doubtful.
   ///   - missed: from `ImageTask.missedClasses`.
   mutating func decide(doubts: [String], missed: [String], isMissedWithFallback: Bool) {
-    let names = missed.prefix(20).joined(separator: ", ") + (missed.count > 20 ? ", …" : "")
-    reservations = doubts + (missed.isEmpty ? [] : ["The student often misses \(names)."])
+    reservations = doubts + (missed.isEmpty ? [] : [Self.misses(missed)])
     let lead = lead()
     // A student that has learned the corrections of a poor teacher rarely agrees with it.
     let labels = restsOnLabels ? accuracy.map { ($0.student, $0.majority?.value ?? 1) } : nil
@@ -65,6 +64,15 @@ extension Verdict {
     }
     moreImages = scale < 0.99 * most ? Int(((scale - 1) * images).rounded(.up)) : nil
   }
+
+  private static let missesPrefix = "The student often misses "
+
+  static func misses(_ classes: [String]) -> String {
+    missesPrefix + classes.prefix(20).joined(separator: ", ") + (classes.count > 20 ? ", …." : ".")
+  }
+
+  /// The reservations that do not rest on the teacher being right.
+  public var doubts: [String] { reservations.filter { !$0.hasPrefix(Self.missesPrefix) } }
 
   /// The images that the teacher gave no valid answer about may all be of one kind.
   var unansweredClasses: [String] {

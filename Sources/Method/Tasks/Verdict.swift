@@ -128,6 +128,9 @@ public struct Verdict: Codable, Equatable, Sendable {
   /// (teacher's class, student's class), in the order of `classes`.
   public var confusion: [[Int]] = []
   public var accuracy: Accuracy?
+  /// From `comd review`, and the outcome that the verdict had without it.
+  public internal(set) var review: Review?
+  var outcomeBeforeReview: Outcome?
   /// The fraction of the validation set that a fallback sends to the teacher; absent if the set is
   /// too small to choose a threshold.
   public var fallbackShare: Double?

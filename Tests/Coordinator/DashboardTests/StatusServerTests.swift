@@ -27,7 +27,9 @@ final class StatusServerTests {
   }
 
   /// - Parameter workers: the number of workers in the status, or nil for no status.
-  private func server(workers: Int? = 2, host: String = "127.0.0.1") throws -> StatusServer {
+  private func server(
+    workers: Int? = 2, host: String = "127.0.0.1", review: StatusServer.Review? = nil
+  ) throws -> StatusServer {
     try StatusServer(
       Endpoint(host: host, port: 0), runFolder: folder,
       source: RunSource(
@@ -36,7 +38,7 @@ final class StatusServerTests {
           return try StatusServerTests.status(workers: workers)
         },
         explain: { ["why \($0 ?? "the run") waits"] },
-        perform: { [performed] in performed.add($0) }))
+        perform: { [performed] in performed.add($0) }), review: review)
   }
 
   private static func status(workers: Int) throws -> StatusReport {
@@ -102,6 +104,15 @@ final class StatusServerTests {
     #expect(try await page.ask("/metrics").body.contains("# TYPE comd_jobs gauge\n"))
   }
 
+  @Test("takes a review's decisions only with the operator key")
+  func review() async throws {
+    let page = try await start(server { route, body in Data("\(route) \(body?.count ?? -1)".utf8) })
+    #expect(try await page.ask("/review").body.contains("review.js"))
+    #expect(try await page.ask("/review/state") == (200, "state -1"))
+    #expect(try await page.ask("/review/undo", body: "{}").status == 401)
+    #expect(try await page.ask("/review/undo", key: page.key, body: "{}") == (200, "undo 2"))
+  }
+
   @Test("omits per-worker series for a thousand workers")
   func series() async throws {
     let page = try await start(server(workers: 1000))
@@ -128,7 +139,7 @@ final class StatusServerTests {
     ])
   func foreign(host: String, field: String) async throws {
     let page = try await start(server())
-    for path in ["/status.json", "/examples.json", "/explain.json"] {
+    for path in ["/status.json", "/examples.json", "/explain.json", "/review/state"] {
       #expect(try await page.ask(path, host: host, fields: field).status == 401)
     }
     #expect(try await page.ask("/", host: host, fields: field).status == 200)

@@ -115,7 +115,7 @@ struct SimulatedRunTests {
           results[known.job] = AcceptedResult(
             address: Digest(words: (0, 0, 0, 0)), attempt: 0, givenTo: [], result: known.result)
         }
-      case .received, .disconnected, .tick, .datasetBuilt, .probed, .manifestWritten,
+      case .received, .disconnected, .tick, .datasetBuilt, .probed, .selected, .manifestWritten,
         .evaluationScored,
         .command:
         break

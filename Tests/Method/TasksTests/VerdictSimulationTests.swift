@@ -174,6 +174,28 @@ struct FallbackAuditTests {
     #expect(right >= World.draws * 9 / 10)
   }
 
+  @Test(
+    "reports that the teacher corrects 10 points more of the images, and rarely anything otherwise",
+    arguments: [(0.0, 0.0...0.07), (0.1, 0.85...1.0)])
+  func corrections(rise: Double, rate: ClosedRange<Double>) throws {
+    var random = SeededRandom(seed: 1)
+    let found = try (0..<World.draws).count { _ in
+      // Half of the images are unsure, and only those are ever wrong.
+      let wrong = (0..<200).count { _ in random.unit() < 0.25 }
+      let record = ConfidenceRecord(
+        agreed: Array(repeating: 0.9, count: 200 - wrong),
+        disagreed: Array(repeating: 0.6, count: wrong))
+      var audit = try #require(FallbackAudit(record, agreement: 0.95))
+      return (0..<1_500).contains { _ in
+        audit.addKept()
+        return audit.add(.unsure, confidence: 0.6, agrees: random.unit() >= 2 * (0.25 + rise))
+          != nil
+      }
+    }
+    print("simulation: corrections rise by \(rise): reported in \(found) of \(World.draws)")
+    #expect(rate.contains(Double(found) / Double(World.draws)))
+  }
+
   @Test("takes 30 of the first 300 images, and at most 3 % afterwards")
   func share() throws {
     var stream = try Stream(seed: 1, validationErrors: 0)

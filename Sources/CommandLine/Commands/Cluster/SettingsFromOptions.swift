@@ -33,7 +33,7 @@ struct SettingsFromOptions: ParsableArguments {
     help: ArgumentHelp(
       "The most requests that the teacher gets in the whole run, with previews and retries "
         + "(with --prompt, default: "
-        + "\(TaskSettings.defaultMaxTeacherRequests)).",
+        + "\(TaskSettings.defaultMaxTeacherRequests); for `comd label`, no limit).",
       valueName: "count"))
   var maxTeacherRequests: Int?
   @Option(

@@ -16,7 +16,7 @@ export const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(location.hos
 /** The operator key is missing or invalid. */
 export class KeyRequired extends Error {}
 
-async function request(path, options = {}) {
+export async function request(path, options = {}) {
   const headers = hasKey() ? { Authorization: `Bearer ${sessionStorage.getItem(stored)}` } : {}
   const answer = await fetch(path, {
     cache: "no-store", signal: AbortSignal.timeout(10_000), ...options, headers })
@@ -33,9 +33,9 @@ export async function ask(path) {
 }
 
 /** Loads an image into an element, or shows a message on failure. */
-export async function loadImage(element, digest, alt) {
+export async function loadImage(element, digest, alt, folder = "/picture") {
   try {
-    const answer = await request(`/picture/${digest}`, { cache: "default" })
+    const answer = await request(`${folder}/${digest}`, { cache: "default" })
     if (!answer.ok) throw new Error(answer.status)
     const image = Object.assign(new Image(), { alt, src: URL.createObjectURL(await answer.blob()) })
     await image.decode()

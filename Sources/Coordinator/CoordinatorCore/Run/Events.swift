@@ -30,6 +30,9 @@ public enum Event: Hashable, Sendable {
   case datasetBuilt(TrainingID, dataset: Digest, samples: Int, classifier: Digest? = nil)
   /// The answer to `Request.probe`: the features that it needs next, or nil if it has finished.
   case probed(iteration: Int, needs: FeatureJobs?)
+  /// Also an answer to `Request.probe`: before a classifier is stored, the teacher is to answer
+  /// these of the `RequestPlan`'s candidates.
+  case selected(iteration: Int, candidates: [Int])
   /// The answer to `Request.writeManifest`.
   case manifestWritten(TrainingID, TrainingCheckpoint)
   /// The answer to `Request.scoreEvaluation`.

@@ -28,6 +28,16 @@ extension RunMachine {
     persistPool(of: iteration + 1, &effects)
   }
 
+  /// Ends the phase `probing` with the next tuning pool, instead of a classifier.
+  mutating func selected(_ iteration: Int, _ indices: [Int], _ effects: inout Effects) {
+    guard state.phase == .probing(iteration: iteration), state.probing.isAwaited,
+      let all = input?.requestPlan?.candidates, indices.allSatisfy(all.indices.contains)
+    else { return }
+    (state.probing.isAwaited, state.probing.isDone) = (false, true)
+    state.pools.refresh(with: indices.map { all[$0] })
+    persistPool(of: iteration + 1, &effects)
+  }
+
   private mutating func persistPool(of iteration: Int, _ effects: inout Effects) {
     if state.pools.tuning.isEmpty { return }
     state.begunIterations = iteration

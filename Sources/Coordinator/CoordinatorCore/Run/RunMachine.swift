@@ -80,6 +80,7 @@ public struct RunMachine: Sendable {
     case .datasetBuilt(let training, let dataset, let samples, let classifier):
       datasetBuilt(training, dataset, samples: samples, classifier, at: now, &effects)
     case .probed(let iteration, let needs): probed(iteration, needs)
+    case .selected(let iteration, let candidates): selected(iteration, candidates, &effects)
     case .manifestWritten(let id, let checkpoint):
       if training?.plan.training == id { training?.saved(checkpoint, &effects) }
     case .evaluationScored(let score): evaluationScored(score, &effects)

@@ -1,0 +1,324 @@
+import BlobStore
+import CoordinatorRuntime
+import Datasets
+import Domain
+import Executors
+package import Foundation
+import Kernels
+import Locations
+import RecipeFiles
+import Settings
+import Store
+import Tasks
+
+/// `comd review`: a person decides where a run's student and its teacher disagree, and the verdict
+/// follows. It holds the run's lock.
+package actor ReviewSession {
+  private let executor = ThreadExecutor(label: "review")
+  package nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  /// What the page shows. Nothing in `item` tells whose answer is which.
+  private struct Page: Encodable {
+    struct Item: Encodable {
+      var id: String
+      var answers: [String]
+    }
+
+    var prompt: String
+    var choices: [String]?
+    var isDocument: Bool
+    var item: Item?
+    var decided: Int
+    var open: Int
+    /// Whether more images will come.
+    var isBusy: Bool
+    /// Whether the sample shows which model is better.
+    var isClear: Bool
+    var result: [String]
+  }
+
+  private struct Order: Decodable {
+    var id: String
+    /// Whether the first answer is right, and whether the second is.
+    var right: [Bool]
+    /// The correct answer, if neither is.
+    var label: String?
+  }
+
+  /// Images are drawn in rounds of this many, until as many disagreements wait.
+  private static let (round, ahead) = (8, 4)
+
+  private let folder: String
+  private let store: RunStore
+  private let answers: RunAnswers
+  private let task: ImageTask
+  private let card: TaskCard
+  private let reporter: Reporter
+  private var report: RunReport
+  private var state: ReviewState
+  private var (mayDraw, wantsSuspects, isPublished) = (false, false, true)
+  private var student: Predictor?
+
+  package init(run folder: String, _ reporter: Reporter) throws {
+    report = try RunReport(runFolder: folder)
+    guard report.finished == true,
+      let (card, task) = try TaskCard.read(inModel: folder + "/student")
+    else {
+      throw ComdError.invalidInput(
+        "\(folder) is not a finished run of `comd run --prompt` or `comd label`")
+    }
+    store = try RunStore(folder: folder)
+    guard let answers = try RunAnswers.read(from: store) else {
+      throw ComdError.invalidInput("\(folder) does not list its answers yet: rerun its command")
+    }
+    let path = folder + "/review.json"
+    try requireRegularOrAbsent("the run", path)
+    do {
+      state =
+        try FileManager.default.contents(atPath: path).map {
+          try JSONDecoder().decode(ReviewState.self, from: $0)
+        } ?? ReviewState()
+    } catch {
+      throw ComdError.failed("\(path) is damaged; to start again, delete it")
+    }
+    self.task = task.knowingWords(of: answers.validation.compactMap(\.teacher))
+    (self.folder, self.answers, self.card, self.reporter) = (folder, answers, card, reporter)
+  }
+
+  private var review: Verdict.Review {
+    Verdict.Review(task, state.sample(of: answers, task).map(\.1))
+  }
+
+  private func open(amongSuspects: Bool = false) -> [RunAnswers.Image] {
+    state.open(of: answers, task, amongSuspects: amongSuspects)
+  }
+
+  private func path(of name: String) -> String {
+    name.hasPrefix("/") ? name : answers.folder + "/" + name
+  }
+
+  // MARK: The page
+
+  /// Answers a request of the page.
+  ///
+  /// - Parameter route: `state`, `decide`, `undo` or `image/DIGEST`; with `suspects/` before it for
+  ///   the answers that are most likely wrong. Only `decide` and `undo` have a body.
+  /// - Returns: JSON or an image; nil for another route.
+  package func answer(_ route: String, body: Data?) throws -> Data? {
+    let amongSuspects = route.hasPrefix("suspects/")
+    let name = route.trimmingPrefix("suspects/")
+    func find(_ id: some StringProtocol) -> RunAnswers.Image? {
+      open(amongSuspects: amongSuspects).first { $0.digest.hex == id }
+    }
+    switch (name, body) {
+    case ("state", nil): wantsSuspects = wantsSuspects || amongSuspects
+    case ("undo", _?): try change { _ = $0.decisions.popLast() }
+    case ("decide", let body?):
+      guard let order = try? JSONDecoder().decode(Order.self, from: body), order.right.count == 2
+      else { return nil }
+      // Otherwise another tab has decided it, or a key was pressed twice.
+      if let image = find(order.id) {
+        let decision = try decision(order, about: image)
+        try change { $0.decisions.append(decision) }
+      }
+    case (_, nil) where name.hasPrefix("image/"):
+      guard let image = find(name.dropFirst("image/".count)),
+        let file = try? InputImage(file: path(of: image.name)),
+        file.digest == image.digest
+      else { return nil }
+      return try Data(thumbnail(file.read(), name: image.name, edge: 1_280))
+    default: return nil
+    }
+    let waiting = open(amongSuspects: amongSuspects)
+    let item = waiting.first.map { image in
+      let both = [image.teacher ?? "", image.student ?? ""]
+      return Page.Item(
+        id: image.digest.hex, answers: image.showsTeacherFirst ? both : both.reversed())
+    }
+    return try JSONEncoder().encode(
+      Page(
+        prompt: task.prompt, choices: task.choices?.names, isDocument: task.schema != nil,
+        item: item,
+        decided: state.decisions.count, open: waiting.count,
+        isBusy: amongSuspects ? state.suspects == nil : mayDraw,
+        isClear: review.better != nil, result: result))
+  }
+
+  private func decision(_ order: Order, about image: RunAnswers.Image) throws
+    -> ReviewState.Decision
+  {
+    var (teacher, student) =
+      image.showsTeacherFirst ? (order.right[0], order.right[1]) : (order.right[1], order.right[0])
+    var label = teacher == student ? nil : teacher ? image.teacher : image.student
+    if let text = order.label, !text.isEmpty {
+      guard let own = task.canonical(text) else {
+        throw ComdError.invalidInput(
+          task.choices == nil
+            ? "That is not a valid answer to this task." : "That is not one of the choices.")
+      }
+      (label, teacher, student) = (
+        own, task.agree(own, image.teacher ?? ""), task.agree(own, image.student ?? "")
+      )
+    }
+    return .init(image: image, teacherIsRight: teacher, studentIsRight: student, label: label)
+  }
+
+  /// The state in memory changes only once it is on disk.
+  private func change(_ edit: (inout ReviewState) -> Void) throws {
+    var next = state
+    edit(&next)
+    try write(JSONEncoder().encode(next), toFile: folder + "/review.json")
+    (state, isPublished) = (next, false)
+    try write(state.labels(task), toFile: folder + "/review-labels.jsonl")
+  }
+
+  // MARK: The verdict
+
+  /// The verdict's headline, what the decisions show, and what to do next.
+  package var result: [String] {
+    let review = review
+    var verdict = report.verdict
+    verdict?.setReview(review)
+    var lines = [verdict?.headline].compactMap(\.self) + review.sentences + (verdict?.doubts ?? [])
+    if review.better == nil, !mayDraw, open().isEmpty {
+      lines.append(
+        "For a larger sample, rerun with --teacher, or with a higher --max-teacher-requests."
+      )
+    }
+    if state.decisions.contains(where: { $0.label != nil }) {
+      lines.append(
+        "To train the next student on the decisions: comd run --results-from "
+          + "\(shellWord(folder)) --dir NEW --labels \(shellWord(folder + "/review-labels.jsonl"))"
+      )
+    }
+    return lines
+  }
+
+  /// Puts the review into the run's report and into the student's model card.
+  package func publish() throws {
+    if isPublished { return }
+    let review: Verdict.Review? = state.decisions.isEmpty ? nil : review
+    let before = report.verdict?.modelCardLine
+    report.verdict?.setReview(review)
+    try store.setValue(RunStore.reviewFact, review)
+    try write(RunReport.encoder().encode(report), toFile: folder + "/report.json")
+    let file = folder + "/student/README.md"
+    if let before, let now = report.verdict?.modelCardLine,
+      let text = try? String(contentsOfFile: file, encoding: .utf8)
+    {
+      try write(Data(text.replacing(before, with: now).utf8), toFile: file)
+    }
+    try writeReportPage(report, runFolder: folder, toFile: folder + "/report.html")
+    isPublished = true
+  }
+
+  // MARK: More images
+
+  /// Until it is cancelled: draws images while few disagreements wait, and publishes the verdict.
+  ///
+  /// - Parameter limit: the most images that are drawn, over all calls.
+  package func work(teacher: Teacher?, limit: Int) async throws {
+    isPublished = state.decisions.isEmpty
+    mayDraw = teacher != nil
+    try await race(
+      {
+        while true {
+          try await self.publish()
+          try await self.findSuspects()
+          try await Task.sleep(for: .milliseconds(500))
+        }
+      },
+      {
+        if let teacher { try await self.draw(from: teacher, limit: limit) }
+        while true { try await Task.sleep(for: .seconds(3_600)) }
+      })
+  }
+
+  private func predictor() throws -> Predictor {
+    if let student { return student }
+    let plan = try PredictionPlan(
+      student: folder + "/student", options: InferenceOptions(), fallback: nil, Reporter { _ in })
+    let backend = try plan.load()
+    let predictor = try plan.predictor(on: plan.withStoredFeatures(backend) ?? backend)
+    student = predictor
+    return predictor
+  }
+
+  private func draw(from teacher: Teacher, limit: Int) async throws {
+    defer { mayDraw = false }
+    var random = SeededRandom(seed: answers.seed, "review")
+    let known = Set((answers.all + state.drawn).map(\.name))
+    var names = try ImageListing.sample(
+      known.count + 2 * limit, of: answers.folder, seed: random.next()
+    ).names.filter { !known.contains($0) }[...]
+    var seen = Set((answers.all + state.drawn).map(\.digest))
+    let sent = try store.ledger.totals()[.teacher]?.usage.requests ?? 0
+    let budget = Budget(
+      store.ledger, amount: teacher.budget, price: teacher.price,
+      requestsMax: sent + limit + max(8, limit / 25))
+    let connection = try TeacherConnection(
+      teacher, for: task, card, budget, on: InferenceOptions().compute(), reporter)
+    var images: [InputImage] = []
+    while images.count < limit - state.drawn.count, let name = names.popFirst() {
+      guard var image = try? InputImage(file: path(of: name)), seen.insert(image.digest).inserted
+      else { continue }
+      image.name = name
+      images.append(image)
+    }
+    do {
+      try await connection.watching(reporter) { [images] in
+        try await self.draw(images, from: connection.model)
+      }
+    } catch let end as Budget.End {
+      reporter.warning("no more images are drawn: \(end)")
+    }
+  }
+
+  private func draw(_ images: [InputImage], from teacher: TaskModel) async throws {
+    let (student, reporter) = (try predictor(), reporter)
+    for start in stride(from: 0, to: images.count, by: Self.round) {
+      // Once the result is clear, only a person who continues causes requests.
+      while open().count >= (review.better == nil ? Self.ahead : 1) {
+        try await Task.sleep(for: .milliseconds(200))
+      }
+      let drawn = try await Reporter { _ in }.map(
+        Array(images[start...].prefix(Self.round)), "", unit: ""
+      ) { image in
+        var row = RunAnswers.Image(name: image.name, digest: image.digest)
+        do {
+          row.teacher = try await teacher.answer(image).answer.text
+          row.student = try? await student.predict(image).get().answer
+          try Task.checkCancellation()
+        } catch ComdError.unanswered(let problem) {
+          reporter.warning("skipped \(problem)")
+        }
+        return row
+      }
+      try change { $0.drawn += drawn }
+    }
+  }
+
+  private func findSuspects() async throws {
+    guard wantsSuspects, state.suspects == nil else { return }
+    let images = (answers.training + answers.evaluated).filter {
+      $0.label == nil && $0.teacher != nil
+    }
+    let student = try predictor()
+    let predictions = try await reporter.map(
+      images.map { path(of: $0.name) }, "predicting", unit: "images"
+    ) {
+      try? await student.predict(file: $0).get()
+    }
+    try Task.checkCancellation()
+    let suspects = zip(images, predictions).compactMap {
+      image, prediction -> (Double, RunAnswers.Image)? in
+      guard let prediction, !task.agree(prediction.answer, image.teacher ?? "") else { return nil }
+      var image = image
+      image.student = prediction.answer
+      return (prediction.confidence ?? 0, image)
+    }
+    try change { $0.suspects = suspects.sorted { $0.0 > $1.0 }.map(\.1) }
+  }
+}

@@ -1,0 +1,68 @@
+import Domain
+import Foundation
+import JSON
+import RecipeFiles
+import Tasks
+
+/// What `comd review` has drawn and what has been decided: `review.json` in the run's folder.
+struct ReviewState: Codable, Sendable {
+  struct Decision: Codable, Sendable {
+    var image: RunAnswers.Image
+    var teacherIsRight: Bool
+    var studentIsRight: Bool
+    /// The correct answer, if there is one and it is known.
+    var label: String?
+  }
+
+  /// Random images beyond the validation set, in the order in which they were drawn.
+  var drawn: [RunAnswers.Image] = []
+  /// The other images on which the models disagree, the student's most confident answer first. Nil
+  /// until they are asked for.
+  var suspects: [RunAnswers.Image]?
+  /// In the order in which they were made.
+  var decisions: [Decision] = []
+
+  /// The random sample. A label that the run was given is a decision, too.
+  func sample(of run: RunAnswers, _ task: ImageTask) -> [(
+    image: RunAnswers.Image, Verdict.Review.Image
+  )] {
+    let decided = Dictionary(
+      decisions.map { ($0.image.digest, ($0.teacherIsRight, $0.studentIsRight)) }
+    ) { $1 }
+    return (run.validation + drawn).compactMap { image in
+      guard let teacher = image.teacher else { return nil }
+      let student = image.student ?? ""
+      let given = image.label.map { (task.agree($0, teacher), task.agree($0, student)) }
+      let isRight = task.agree(teacher, student) ? nil : decided[image.digest] ?? given
+      return (image, .init(teacher: teacher, student: student, isRight: isRight))
+    }
+  }
+
+  /// The disagreements that are not decided yet, in order.
+  func open(of run: RunAnswers, _ task: ImageTask, amongSuspects: Bool) -> [RunAnswers.Image] {
+    if amongSuspects {
+      let decided = Set(decisions.map(\.image.digest))
+      return (suspects ?? []).filter { !decided.contains($0.digest) }
+    }
+    return sample(of: run, task).filter { $1.isRight == nil && !task.agree($1.teacher, $1.student) }
+      .map(\.image)
+  }
+
+  /// The decisions as a file for `--labels`.
+  func labels(_ task: ImageTask) -> Data {
+    let lines = decisions.compactMap { decision in
+      decision.label.map { label in
+        JSONValue.members([
+          ("image", .string(decision.image.name)), ("label", task.value(of: label)),
+          ("digest", decision.image.digest.json),
+        ]).encoded(indented: false) + "\n".utf8
+      }
+    }
+    return Data(lines.joined())
+  }
+}
+
+extension RunAnswers.Image {
+  /// Whether the page shows the teacher's answer first. It is the same after a reload.
+  var showsTeacherFirst: Bool { digest.bytes[31].isMultiple(of: 2) }
+}

@@ -1,0 +1,110 @@
+import ArgumentParser
+import Comd
+import Executors
+import Foundation
+import Logging
+import Settings
+import Tasks
+
+struct Label: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Label every image of a folder, at a certified agreement and with few requests.",
+    discussion: """
+      A student learns the task from a few hundred answers of the teacher, about images that it \
+      chooses. It then answers the whole folder. The teacher replaces the answers that are most \
+      likely wrong, and checks a random sample, until the agreement holds at 90 % confidence. \
+      Every answer of the teacher is part of the output.
+
+      Rerun the same command after an interruption, after adding images, or with a higher limit or \
+      target: no answer is paid for twice. At a limit, the file is complete all the same, and the \
+      summary says which agreement is certified. See docs/labeling.md.
+
+      Example:
+        comd label --teacher http://gpu-box:8000/v1 --images photos --out answers.jsonl \\
+          --prompt "Which material is this?" --choices glass,paper,metal --agreement 0.95
+        comd label … --out answers.csv --recall glass=0.9 --teacher-price 2,8 --budget 20
+      """)
+
+  @OptionGroup(title: "The task, as for `comd run`") var task: SettingsFromOptions
+  @Option(
+    help: ArgumentHelp(
+      "The file to write: JSON Lines, or CSV if it ends in .csv.", valueName: "file"))
+  var out: String
+  @Option(
+    help: ArgumentHelp(
+      "The fraction of the images on which the teacher has to agree.", valueName: "fraction"))
+  var agreement = Verdict.fallbackAgreement
+  @Option(
+    help: ArgumentHelp(
+      "The fraction of a rare class that has to be found. May be repeated.",
+      valueName: "class=fraction"))
+  var recall: [String] = []
+  @Option(
+    name: .customLong("dir"),
+    help: ArgumentHelp(
+      "The run's folder (default: beside --out, ending in .run).", valueName: "run"),
+    completion: .directory)
+  var folder: String?
+  @Option(help: "Number of worker processes for training.")
+  var workers = 2
+  @Option(
+    help: ArgumentHelp(
+      "Predict the folder on a cluster, as `comd predict` does.", valueName: "config"),
+    completion: .file())
+  var cluster: String?
+  @OptionGroup var others: OtherResults
+  @OptionGroup var facts: FactOptions
+
+  private var recallTargets: [String: Double] {
+    get throws {
+      try recall.reduce(into: [:]) { targets, text in
+        guard let parts = text.wholeMatch(of: /(.+)=([0-9.]+)/), let target = Double(parts.2),
+          TaskSettings.agreementRange.contains(target)
+        else { throw ValidationError("--recall takes a class and a fraction, such as glass=0.9.") }
+        targets[String(parts.1)] = target
+      }
+    }
+  }
+
+  func validate() throws {
+    guard task.teacher != nil, task.images != nil, task.asked.prompt != nil else {
+      throw ValidationError("Pass --teacher, --images and --prompt.")
+    }
+    guard TaskSettings.agreementRange.contains(agreement) else {
+      throw ValidationError("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95.")
+    }
+    _ = try recallTargets
+    try require("--workers", workers, in: 1...256)
+    if let cluster { try requireFile("--cluster", cluster) }
+  }
+
+  func run() async throws {
+    defer { liveLine.clear() }
+    let labeling = try Labeling(
+      task.options, agreement: agreement, recall: recallTargets, folder: folder,
+      resultsFrom: others.resultsFrom, out: out, terminal)
+    let threads = min(256, availableProcessors())
+    let summary: LabelSummary
+    do {
+      summary = try await untilStopped {
+        try await withDashboard(
+          at: labeling.run.settings.coordinator.dashboard, allowsOtherPort: true,
+          runFolder: labeling.run.folder
+        ) {
+          if !labeling.hasStudent {
+            _ = try await labeling.run.start(
+              .processes(workers), threads: max(1, threads / workers))
+          }
+          return try await labeling.label(
+            on: cluster.map { .cluster(config: $0) } ?? .thisProcess, threads: threads)
+        }
+      }
+    } catch is CancellationError {
+      throw ComdError.stopped("stopped; rerun the same command to resume")
+    }
+    if !summary.certificates.allSatisfy(\.isMet) {
+      log("comd: the target is not reached", .warning)
+    }
+    if facts.json { try printJSON(summary) } else { printFact(summary.text(out: out)) }
+  }
+}

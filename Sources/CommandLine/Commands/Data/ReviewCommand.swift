@@ -1,0 +1,59 @@
+import ArgumentParser
+import Comd
+import Dashboard
+import Executors
+import Foundation
+import Settings
+
+struct ReviewCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "review",
+    abstract: "Decide in a browser who is right where student and teacher disagree.",
+    discussion: """
+      The page shows one image at a time, with both answers but not whose they are. The images are \
+      a random sample of those that the student was not trained on, so a few dozen decisions show \
+      which model is better, and you may stop at any time. Each decision is saved at once. The \
+      run's verdict follows, and the decisions are labels for the next student. Stop with Ctrl-C.
+
+      The sample begins with the validation set. With --teacher, more images are drawn as needed.
+
+      Example:
+        comd review runs/first
+        comd review runs/first --teacher http://gpu-box:8000/v1
+      """)
+
+  @Argument(
+    help: ArgumentHelp("A finished run with a prompt.", valueName: "run"), completion: .directory)
+  var folder: String
+  @Option(help: "The run's teacher, to answer further images: a model or a URL.")
+  var teacher: String?
+  @Option(help: ArgumentHelp("The most further images, over all reruns.", valueName: "count"))
+  var maxTeacherRequests = 500
+  @OptionGroup var endpoint: EndpointOptions
+  @Option(help: "The address to listen on; hosts other than 127.0.0.1 require the operator key.")
+  var listen: Endpoint = Endpoint(host: "127.0.0.1", port: 0)
+
+  func validate() throws {
+    try requireFile("the run", folder + "/run.sqlite")
+    if let teacher, !Teacher(teacher).isEndpoint { try requireModel("--teacher", teacher) }
+    try require("--max-teacher-requests", maxTeacherRequests, in: 1...10_000)
+  }
+
+  func run() async throws {
+    defer { liveLine.clear() }
+    let session = try ReviewSession(run: folder, terminal)
+    let server = try StatusServer(listen, runFolder: folder, source: RunSource(runFolder: folder)) {
+      try await session.answer($0, body: $1)
+    }
+    let (teacher, limit) = (teacher.map { endpoint.teacher($0, "--teacher") }, maxTeacherRequests)
+    do {
+      try await untilStopped {
+        try await race(
+          { try await server.run { printFact($0.replacing("/#", with: "/review#")) } },
+          { try await session.work(teacher: teacher, limit: limit) })
+      }
+    } catch is CancellationError {}
+    try await session.publish()
+    printFact(await session.result.joined(separator: "\n"))
+  }
+}

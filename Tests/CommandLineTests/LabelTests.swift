@@ -1,0 +1,231 @@
+import Foundation
+import Locks
+import Store
+import Tasks
+import TestSupport
+import Testing
+
+@testable import Comd
+@testable import CommandLineTool
+
+extension TaskTrial {
+  private static let task = ["--prompt", "is there a circle ?", "--choices", "yes,no"]
+
+  /// The student is half of the teacher's encoder, which agrees on about 85 %.
+  @discardableResult
+  fileprivate func label(
+    _ out: String, _ more: String..., teacher: String = models + "/teacher",
+    student: String = models + "/teacher:48:2", status: Int32 = 0, reaction: Reaction? = nil
+  ) async throws -> (output: String, log: String) {
+    try await comd(
+      "label", "--teacher", teacher, "--images", images, "--student", student, "--out",
+      folder.path(out),
+      "--workers", "1", more: Self.task + more, status: status, reaction: reaction)
+  }
+
+  fileprivate func summary(_ run: String) throws -> LabelSummary {
+    try RunReport.decoder().decode(
+      LabelSummary.self, from: Data(text(run + "/label/summary.json").utf8))
+  }
+
+  /// The fraction of a file's answers that are the teacher's.
+  fileprivate func agreement(of out: String) async throws -> Double {
+    try await comd(
+      "predict", Self.models + "/teacher", images, "--out", folder.path("all.jsonl"),
+      more: Self.task)
+    let (own, all) = try (lines(out), lines("all.jsonl"))
+    let answers = Dictionary(
+      uniqueKeysWithValues: all.map { ("\($0["image"] ?? "")", $0["answer"] as? String) })
+    #expect(own.count == all.count)
+    return Double(own.count { answers["\($0["image"] ?? "")"] == $0["answer"] as? String })
+      / Double(all.count)
+  }
+}
+
+/// An endpoint whose answer is a function of the request, which a student cannot learn.
+private func unlearnable() throws -> ScriptedServer {
+  try ScriptedServer { _, body in
+    .json(completion(body.utf8.reduce(0) { $0 &* 31 &+ Int($1) } % 7 == 0 ? "yes" : "no"))
+  }
+}
+
+@Suite("comd label", .timeLimit(.minutes(5)))
+struct LabelTests {
+  @Test(
+    "reaches its agreement with far fewer answers than images, and gives the same file after kill -9"
+  )
+  func certifies() async throws {
+    let trial = try await TaskTrial(images: 1_000)
+    let (output, log) = try await trial.label("a.jsonl", "--agreement", "0.9")
+    let (summary, lines) = try (trial.summary("a.run"), trial.lines("a.jsonl"))
+    #expect(log.contains("forecast after") && output.contains("At 90 % confidence"))
+    #expect(summary.certificates.map(\.isMet) == [true] && summary.certificates[0].drawn > 0)
+    #expect(try await trial.agreement(of: "a.jsonl") >= 0.9)
+    #expect(lines.count { $0["source"] as? String == "teacher" } == summary.sources["teacher"])
+    #expect(
+      summary.sources["student"] ?? 0 > 300 && lines.allSatisfy { $0["confidence"] is Double })
+    #expect(try trial.report("a.run").iterations.count > 1)
+    try await trial.comd("replay", trial.folder.path("a.run"))
+
+    for moment in ["durable: phase probing 2", "wrote 1000 answers"] {
+      try await trial.label(
+        "b.jsonl", "--agreement", "0.9", status: -SIGKILL,
+        reaction: Reaction(texts: [moment]) { kill($0, SIGKILL) })
+    }
+    try await trial.label("b.jsonl", "--agreement", "0.9")
+    #expect(try trial.text("b.jsonl") == trial.text("a.jsonl"))
+  }
+
+  @Test("certifies new images on their own, forgets removed ones, and leaves an edited file alone")
+  func newImages() async throws {
+    let trial = try await TaskTrial(images: 700)
+    let (files, names) = try (
+      FileManager.default, FileManager.default.contentsOfDirectory(atPath: trial.images).sorted()
+    )
+    func move(_ names: ArraySlice<String>, from: String, to: String) throws {
+      for name in names { try files.moveItem(atPath: from + "/" + name, toPath: to + "/" + name) }
+    }
+    try move(names[..<200], from: trial.images, to: trial.folder.path)
+    try await trial.label("a.jsonl")
+    let before = try trial.text("a.jsonl")
+    try move(names[..<200], from: trial.folder.path, to: trial.images)
+    try await trial.label("a.jsonl")
+    // An earlier line changes only if the teacher was asked about a copy of its image.
+    let after = try trial.text("a.jsonl").split(separator: "\n")
+    let copied = Set(after.dropFirst(500).map { $0.suffix(20) })
+    let changed = zip(before.split(separator: "\n"), after).filter { $0 != $1 }
+    #expect(
+      after.count == 700
+        && changed.allSatisfy { copied.contains($1.suffix(20)) && $1.contains("teacher") })
+    #expect(try trial.summary("a.run").certificates.map { $0.isMet ? $0.images : 0 } == [500, 200])
+
+    try move(names[..<1], from: trial.images, to: trial.folder.path)
+    try await trial.label("a.csv", "--dir", trial.folder.path("a.run"), "--recall", "yes=0.9")
+    let rows = try trial.text("a.csv").split(separator: "\n")
+    #expect(rows.count == 700 && rows[0] == "image,answer,confidence,source")
+    #expect(try trial.summary("a.run").certificates.allSatisfy { $0.recall["yes"] ?? 0 >= 0.9 })
+
+    try trial.folder.write("a.jsonl", before + "mine\n")
+    #expect(try await trial.label("a.jsonl", status: 2).log.contains("has been edited"))
+    #expect(try trial.text("a.jsonl") == before + "mine\n")
+  }
+
+  @Test(
+    "ends at a limit or a budget with a complete file, and continues when it is raised",
+    arguments: [("--max-teacher-requests", "400", "5000"), ("--budget", "3600", "1e6")])
+  func limits(option: String, low: String, high: String) async throws {
+    let (trial, server) = try await (TaskTrial(images: 800), unlearnable())
+    defer { server.close() }
+    // Each request costs 9.
+    func label(_ limit: String) async throws -> String {
+      try await trial.label(
+        "a.jsonl", option, limit, "--teacher-model", "m", "--teacher-price", "1e6,1e6",
+        teacher: server.url
+      ).output
+    }
+    #expect(try await label(low).contains("short of the target"))
+    let short = try trial.summary("a.run")
+    #expect(server.requests.count <= 400 && short.requests == server.requests.count)
+    #expect(
+      try trial.lines("a.jsonl").count == 800
+        && (0.75..<0.95).contains(short.certificates[0].agreement))
+    #expect(short.cost == 9 * Double(server.requests.count))
+    _ = try await label(high)
+    #expect(try trial.summary("a.run").certificates[0].isMet)
+    #expect(Set(server.questions).count == server.questions.count)
+    let sent = server.requests.count
+    _ = try await label(high)
+    #expect(server.requests.count == sent)
+  }
+
+  @Test("does not take its run's files for images if it writes into their folder")
+  func inside() async throws {
+    let trial = try await TaskTrial(images: 60)
+    try await trial.label("data/images/a.jsonl")
+    #expect(try trial.lines("data/images/a.jsonl").count == 60)
+    try await trial.label("b.jsonl", "--dir", trial.images + "/run", status: 2)
+  }
+
+  @Test("says early that little can be saved if the teacher cannot be predicted")
+  func hopeless() async throws {
+    let (trial, server) = try await (TaskTrial(images: 800), unlearnable())
+    defer { server.close() }
+    let stop = Reaction(texts: ["little will be saved"]) { kill($0, SIGKILL) }
+    try await trial.label(
+      "a.jsonl", "--teacher-model", "m", "--agreement", "0.99", teacher: server.url,
+      status: -SIGKILL, reaction: stop)
+    #expect(server.requests.count < 500)
+  }
+
+  @Test("trains a vision-language student once, and certifies it")
+  func visionLanguage() async throws {
+    let trial = try await TaskTrial(images: 400)
+    try await trial.label(
+      "a.jsonl", "--learning-rate", "1e-3", student: TaskTrial.models + "/student")
+    #expect(
+      try trial.report("a.run").iterations.count == 1
+        && trial.summary("a.run").certificates[0].isMet)
+    #expect(try await trial.agreement(of: "a.jsonl") >= 0.95)
+  }
+}
+
+@Suite("comd review", .timeLimit(.minutes(5)))
+struct ReviewTests {
+  private struct Page: Decodable {
+    struct Item: Decodable {
+      var id: String
+      var answers: [String]
+    }
+    var item: Item?
+    var decided: Int
+    var isClear: Bool
+  }
+
+  @Test(
+    "finds that the student is better than a teacher that errs, and changes the verdict everywhere")
+  func decides() async throws {
+    let (trial, server) = try await (TaskTrial(images: 1_000), unlearnable())
+    defer { server.close() }
+    let run = trial.folder.path("a.run")
+    try await trial.label(
+      "a.jsonl", "--teacher-model", "m", "--agreement", "0.5", teacher: server.url)
+    var session = Optional(try ReviewSession(run: run, Reporter { _ in }))
+    func send(_ route: String, _ body: String? = nil) async throws -> Page {
+      let reply = try await session?.answer(route, body: body.map { Data($0.utf8) })
+      return try JSONDecoder().decode(Page.self, from: #require(reply))
+    }
+    let work = Task { [session] in
+      try await session?.work(teacher: Teacher(server.url, servedModel: "m"), limit: 500)
+    }
+    var (page, orders) = (try await send("state"), Set<Bool>())
+    while !page.isClear {
+      guard let item = page.item else {
+        try await Task.sleep(for: .milliseconds(50))
+        page = try await send("state")
+        continue
+      }
+      #expect(try await session?.answer("image/" + item.id, body: nil)?.isEmpty == false)
+      // The right answer is always no, which the student has learned.
+      let order = #"{"id": "\#(item.id)", "right": \#(item.answers.map { $0 == "no" })}"#
+      orders.insert(item.answers[0] == "no")
+      page = try await send("decide", order)
+      #expect(try await send("decide", order).decided == page.decided)
+    }
+    work.cancel()
+    _ = await work.result
+    try await session?.publish()
+    let verdict = try #require(try trial.report("a.run").verdict)
+    #expect(verdict.review?.better == .student && page.decided <= 60 && orders.count == 2)
+    for file in ["report.html", "student/README.md"] {
+      #expect(try trial.text("a.run/" + file).contains("The student is the more accurate model"))
+    }
+    #expect(try trial.lines("a.run/review-labels.jsonl").count == page.decided)
+    #expect(try await send("undo", "{}").decided == page.decided - 1)
+    #expect(try trial.lines("a.run/review-labels.jsonl").count == page.decided - 1)
+    #expect(try await session?.answer("image/../../run.sqlite", body: nil) == nil)
+    session = nil
+    try await trial.comd(
+      "run", "--results-from", run, "--dir", trial.folder.path("next"), "--labels",
+      run + "/review-labels.jsonl")
+  }
+}
