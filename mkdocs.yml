@@ -31,6 +31,7 @@ nav:
   - How-to guides:
       - tasks.md
       - classifier.md
+      - labeling.md
       - Batch inference: predict.md
       - Python and Swift: library.md
       - serving.md

@@ -1,0 +1,226 @@
+#!/usr/bin/env python3
+"""The requests that it takes to label a folder at a stated agreement, and whether that holds.
+
+usage: labeling.py DATA [--comd FILE] [--work DIR] [--student ENCODER] [--scores FILE] RUN...
+
+A RUN is METHOD:AGREEMENT:SEEDS, or METHOD:AGREEMENT:SEEDS:FOLDER, such as margin:0.95:1-10.
+  margin    comd label
+  random    comd label --selection random
+  fixed     comd run with 1,000 requests, then comd predict --fallback for the other images
+The teacher answers with the labels of DATA/catalogue, and counts every request, also probes.
+FOLDER is `all` of its 6,000 images, or 1,500 of them: `balanced` (no class has over 7 %), `skewed`
+(two classes have 97 %) or `noisy` (5 % of the answers are those of another image).
+
+The first run computes the features of all images; the others reuse them, but no answer. Each result
+is appended to labeling.jsonl. Without a RUN, docs/labeling.md and its plot are updated.
+--scores writes the scores of the last student in --work, which `CertifierTests` replays.
+"""
+
+import argparse
+import collections
+import contextlib
+import csv
+import json
+import pathlib
+import random
+import re
+import shutil
+import sqlite3
+import statistics
+import subprocess
+import time
+
+import stored_teacher
+from shrink import read_lines
+
+HERE = pathlib.Path(__file__).resolve().parent
+DOCS, RESULTS = HERE.parent.parent / "docs", HERE / "labeling.jsonl"
+MARKS = re.compile(r"(<!-- labeling.py -->\n).*?(<!-- end -->)", re.S)
+METHODS = {"margin": "comd label", "random": "random iterations", "fixed": "fixed split, fallback"}
+
+
+class Counting(dict):
+    """The answers of `stored_teacher`, which counts the requests with an image."""
+
+    requests = 0
+
+    def get(self, *arguments):
+        self.requests += 1
+        return super().get(*arguments)
+
+
+class Experiment:
+    def __init__(self, chosen):
+        self.chosen, self.data, self.work = chosen, chosen.data / "catalogue", chosen.work
+        self.rows = read_lines(self.data / "train.jsonl")
+        task = json.loads((self.data / "task.json").read_text())
+        self.task = ["--prompt", task["prompt"], "--choices", ",".join(task["choices"])]
+        self.work.mkdir(parents=True, exist_ok=True)
+
+    def comd(self, *arguments):
+        with (self.work / "log").open("a") as log:
+            command = [self.chosen.comd, *map(str, arguments)]
+            subprocess.run(command, stdout=log, stderr=log, check=True)
+
+    def link(self, folder, rows):
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir()
+        for row in rows:
+            (folder / pathlib.Path(row["image"]).name).symlink_to(self.data / row["image"])
+        return folder
+
+    def sample(self, kind, draw):
+        """The folder's rows, with the answers that its teacher gives."""
+        if kind == "all":
+            return self.rows
+        counts = collections.Counter(row["answer"] for row in self.rows)
+        common = [name for name, _ in counts.most_common(2)]
+        rare = sum(counts.values()) - sum(counts[name] for name in common)
+        weight = {
+            "balanced": lambda name: 1 / counts[name] ** 2,
+            "skewed": lambda name: 1 if name in common else 40 / rare,
+            "noisy": lambda name: 1,
+        }[kind]
+        keyed = sorted(self.rows, key=lambda row: draw.expovariate(weight(row["answer"])))
+        return [
+            row | {"answer": draw.choice(self.rows)["answer"]}
+            if kind == "noisy" and draw.random() < 0.05
+            else row
+            for row in keyed[:1500]
+        ]
+
+    def keep_features(self, run):
+        """Keeps a run's features for the next one, but not its split."""
+        (self.work / "shared").mkdir(exist_ok=True)
+        shutil.copy(run / "run.sqlite", self.work / "shared")
+        with contextlib.closing(sqlite3.connect(self.work / "shared/run.sqlite")) as db, db:
+            db.execute("DELETE FROM facts WHERE key = 'task'")
+            db.execute("DELETE FROM results WHERE coalesce(length(probabilities), 0) < 1000")
+
+    def fixed(self, options, rows, teacher, target):
+        """Returns the answers by name, and nothing certified."""
+        run, out = self.work / "run", self.work / "out/a.jsonl"
+        self.comd("run", *options, "--dir", run)
+        with (run / "review.csv").open() as file:
+            answers = {row["image"]: row["teacher"] for row in csv.DictReader(file)}
+        rest = [row for row in rows if pathlib.Path(row["image"]).name not in answers]
+        # The answers of the run count as agreeing, so the others need a little less.
+        needed = 1 - (1 - target) * len(rows) / len(rest)
+        fallback = ["--fallback", *teacher[1:], "--agreement", round(needed, 4)]
+        folder = self.link(self.work / "rest", rest)
+        self.comd("predict", run / "student", folder, "--out", out, *fallback)
+        return answers | {line["image"]: line["answer"] for line in read_lines(out)}, {}
+
+    def label(self, options, method, target):
+        run, out = self.work / "run", self.work / "out/a.jsonl"
+        options = [*options, "--selection", method, "--agreement", target]
+        self.comd("label", *options, "--dir", run, "--out", out)
+        self.keep_features(run)
+        certificate = json.loads((run / "label/summary.json").read_text())["certificates"][0]
+        found = {"certified": round(100 * certificate["agreement"], 2)}
+        found |= {name: certificate[name] for name in ("chosen", "drawn")}
+        return {line["image"]: line["answer"] for line in read_lines(out)}, found
+
+    def scores(self):
+        """For each image that the last run has not used."""
+        truth = {pathlib.Path(row["image"]).name: row["answer"] for row in self.rows}
+        ranks = [name for name, _ in collections.Counter(truth.values()).most_common()]
+        with (self.work / "run/review.csv").open() as file:
+            used = {row["image"] for row in csv.DictReader(file)}
+        yield "# Generated by Benchmarks/experiments/labeling.py: class, confidence, is right.\n"
+        for line in read_lines(self.work / "run/label/student.jsonl"):
+            if (name := line["image"]) not in used:
+                right, confidence = line["answer"] == truth[name], line["probabilities"]
+                yield f"{ranks.index(truth[name])} {max(confidence.values())} {right:d}\n"
+
+    def run(self, method, target, seed, kind):
+        rows = self.sample(kind, random.Random(seed))
+        answers = Counting({(self.data / x["image"]).read_bytes(): x["answer"] for x in rows})
+        for name in ("run", "out"):
+            shutil.rmtree(self.work / name, ignore_errors=True)
+        options = [*self.task, "--images", self.link(self.work / "images", rows), "--seed", seed]
+        options += ["--student", self.chosen.student]
+        if (self.work / "shared").exists():
+            options += ["--results-from", self.work / "shared"]
+        start = time.monotonic()
+        with stored_teacher.serving(answers, otherwise=rows[0]["answer"]) as url:
+            teacher = ["--teacher", url, "--teacher-model", "labels"]
+            if method == "fixed":
+                given, found = self.fixed(options + teacher, rows, teacher, target)
+            else:
+                given, found = self.label(options + teacher, method, target)
+        agreed = sum(given[pathlib.Path(row["image"]).name] == row["answer"] for row in rows)
+        verdict = json.loads((self.work / "run/report.json").read_text())["verdict"]
+        return {"method": method, "target": target, "folder": kind, "seed": seed} | {
+            "asked_for": self.chosen.student,
+            "student": verdict["classifier"]["chosen"]["student"],
+            "requests": answers.requests,
+            "agreement": round(100 * agreed / len(rows), 2),
+            "trained": verdict["training_images"],
+            **found,
+            "seconds": round(time.monotonic() - start),
+        }
+
+
+def groups():
+    """The latest result of each seed."""
+    found = collections.defaultdict(dict)
+    for row in read_lines(RESULTS):
+        found[row["folder"], row["target"], row["method"], row["asked_for"]][row["seed"]] = row
+    return {key: list(rows.values()) for key, rows in sorted(found.items())}
+
+
+def table():
+    lines = ["| folder | target | method | student | seeds | requests | agreement | missed |"]
+    lines.append("|---|---:|---|---|---:|---:|---:|---:|")
+    for (kind, target, method, student), rows in groups().items():
+        requests, agreements = ([row[name] for row in rows] for name in ("requests", "agreement"))
+        missed = sum(row["agreement"] < row.get("certified", 100 * target) for row in rows)
+        cells = [kind, f"{target:.0%}", METHODS[method], student.rpartition("/")[2], len(rows)]
+        cells.append(f"{statistics.median(requests):,.0f} ({min(requests):,}–{max(requests):,})")
+        cells.append(f"{statistics.median(agreements):.1f} (from {min(agreements):.1f})")
+        lines.append("| " + " | ".join(map(str, [*cells, missed])) + " |")
+    return "\n".join(lines)
+
+
+def plot(path):
+    import matplotlib.pyplot
+
+    figure, axes = matplotlib.pyplot.subplots(figsize=(6.4, 3.6), layout="constrained")
+    for (method, name), marker in zip(METHODS.items(), "os^", strict=True):
+        own = [rows for key, rows in groups().items() if key[::2] == ("all", method)]
+        rows = [row for part in own for row in part]
+        x, y = ([row[key] for row in rows] for key in ("agreement", "requests"))
+        axes.scatter(x, y, marker=marker, label=name, alpha=0.75)
+    axes.set(xlabel="agreement reached on 6,000 images, %", ylabel="requests", ylim=(0, None))
+    axes.legend(frameon=False)
+    figure.savefig(path, dpi=110, metadata={"Software": "Benchmarks/experiments/labeling.py"})
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("data", type=lambda path: pathlib.Path(path).resolve())
+    parser.add_argument("--comd", default=HERE.parent.parent / ".build/release/comd")
+    parser.add_argument("--work", type=pathlib.Path, default=pathlib.Path("labeling-runs"))
+    parser.add_argument("--student", default="auto")
+    parser.add_argument("--scores", type=pathlib.Path)
+    parser.add_argument("runs", nargs="*")
+    chosen = parser.parse_intermixed_args()
+    for run in chosen.runs:
+        method, target, seeds, kind = [*run.split(":"), "all"][:4]
+        first, _, last = seeds.partition("-")
+        for seed in range(int(first), int(last or first) + 1):
+            line = json.dumps(Experiment(chosen).run(method, float(target), seed, kind))
+            print(line, flush=True)
+            with RESULTS.open("a") as file:
+                file.write(line + "\n")
+    if chosen.scores:
+        chosen.scores.write_text("".join(Experiment(chosen).scores()))
+    elif not chosen.runs:
+        page = DOCS / "labeling.md"
+        page.write_text(MARKS.sub(lambda mark: f"{mark[1]}{table()}\n{mark[2]}", page.read_text()))
+        plot(DOCS / "images/labeling.png")
+
+
+if __name__ == "__main__":
+    main()
