@@ -13,7 +13,7 @@ import Tasks
 ///
 /// 1. A task's run trains a student; a classifier selects its own training images.
 /// 2. The frozen student predicts the folder, as in `comd predict`.
-/// 3. The teacher replaces its likeliest errors and checks a random sample: see
+/// 3. The teacher replaces its most likely errors and checks a random sample: see
 /// `FolderCertification`.
 ///
 /// Each step is deterministic and keeps what it has paid for, so the same call resumes it.

@@ -26,7 +26,7 @@ public struct Certificate: Codable, Equatable, Sendable {
 /// Decides which of a frozen student's answers the teacher replaces, until a `Certificate` holds
 /// for the others.
 ///
-/// In each round, it either *chooses* the likeliest errors, which lowers their number, or *draws*
+/// In each round, it either *chooses* the most likely errors, which lowers their number, or *draws*
 /// images at random, which bounds it. The student's confidence only steers that: if it is wrong,
 /// the certificate takes more requests, but holds all the same. See `CountBound`.
 public struct Certifier: Sendable {

@@ -51,7 +51,7 @@ struct CountBound: Sendable {
 }
 
 /// The fewest requests that are expected to show that a set has at most so many hits left: first
-/// for the likeliest hits, and then for a random sample of the rest.
+/// for the most likely hits, and then for a random sample of the rest.
 struct RequestForecast: Sendable {
   private(set) var chosen: Int
   private(set) var drawn = 0
