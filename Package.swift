@@ -244,7 +244,7 @@ let package = Package(
         "Hub", "Inference", "JSON", "Kernels", "Locations", "Locks", "ModelTypes", "PromptEncoding",
         "RecipeFiles", "Schemas", "Settings", "Store", "Tasks", "Transformer", "Transport",
         "WireFormat", "WorkerRuntime", logging,
-      ], settings: strict + unoptimized),
+      ], settings: strict),
 
     .target(
       name: "CommandLineTool",
@@ -421,7 +421,8 @@ let package = Package(
     .testTarget(
       name: "CommandLineTests",
       dependencies: [
-        "Comd", "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "Domain",
+        "Comd", "CommandLineTool", "ClusterFixtures", "TestSupport", "CoordinatorRuntime", "JSON",
+        "Domain",
         "ChatTemplates",
         "BlobStore",
         "WireFormat", "Settings", "Store", "Transport", "Formats", "Kernels", "Transformer",

@@ -56,8 +56,8 @@ data:
 #   agreement: 0.95                     # set by `comd label`: docs/labeling.md
 #   group_by: auto                      # what stays on one side of the split; folder, none
 #   calibration: true                   # correct the teacher's bias toward some choices
-#   resolution: auto                    # of the student: original, or a number of pixels
-#   teacher_resolution: auto            # of a local teacher: the same
+#   resolution: auto                    # of the student: original, pixels, or as in 512:padded
+#   teacher_resolution: auto            # of a local teacher: original, or pixels
 
 method:
   iterations: 4

@@ -2,10 +2,11 @@
 """Checks the memory of `comd label`, and that it gives the same file after kill -9.
 
 Labels folders of tiny, distinct images with the built-in models: a fifth of --images, and then all.
-Fails if the peak memory of the command, after its run, grows by more than 100 bytes an image. The
-larger folder is then labeled again from its student's predictions, with kills on the way.
+Fails if the peak memory of the command, in its run or after it, grows by more than 100 bytes an
+image. The larger folder is then labeled again from its student's predictions, with kills on the
+way. The run samples 40,000 names, so its memory is constant only for more images than that.
 
-example: scripts/label_scale.py --comd .build/release/comd --images 1000000
+example: scripts/label_scale.py --comd .build/release/comd
 """
 
 import argparse
@@ -25,27 +26,32 @@ BYTES_MAX = 100
 TASK = ["--prompt", "what covers the ground ?", "--choices", "sand,water,grass,stars"]
 
 
+def command(comd, images, out):
+    models = ["--teacher", TEACHER, "--student", f"{TEACHER}:16:1"]
+    return [comd, "label", *models, *TASK, "--images", images, "--out", out]
+
+
 def label(comd, folder, name, stops=lambda: False):
-    """Returns the peak of the resident memory since the student was saved, in bytes."""
-    command = [comd, "label", "--teacher", TEACHER, "--student", f"{TEACHER}:16:1", *TASK]
-    command += ["--images", folder / "images", "--out", folder / f"{name}.jsonl"]
-    peak, start = 0, time.monotonic()
-    with subprocess.Popen([*command, "--agreement", "0.9"], stderr=subprocess.DEVNULL) as process:
+    """Returns the peak resident memory in bytes: until the student is saved, and after that."""
+    words = [*command(comd, folder / "images", folder / f"{name}.jsonl"), "--agreement", "0.9"]
+    peaks, start = [0, 0], time.monotonic()
+    with subprocess.Popen(words, stderr=subprocess.DEVNULL) as process:
         while process.poll() is None:
-            if (folder / f"{name}.run/label").exists():
-                pages = pathlib.Path(f"/proc/{process.pid}/statm").read_text().split()[1]
-                peak = max(peak, int(pages) * resource.getpagesize())
+            pages = pathlib.Path(f"/proc/{process.pid}/statm").read_text().split()[1]
+            stage = (folder / f"{name}.run/label").exists()
+            peaks[stage] = max(peaks[stage], int(pages) * resource.getpagesize())
             if stops():
                 process.kill()
             time.sleep(0.02)
-    print(f"exit code {process.returncode}, {time.monotonic() - start:.0f} s, {peak >> 20} MiB")
-    return peak
+    seconds, (run, rest) = time.monotonic() - start, (peak >> 20 for peak in peaks)
+    print(f"exit code {process.returncode}, {seconds:.0f} s, {run} and {rest} MiB", flush=True)
+    return peaks
 
 
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--comd", required=True)
-    parser.add_argument("--images", type=int, default=200_000)
+    parser.add_argument("--images", type=int, default=1_000_000)
     chosen = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
         folder, sizes, peaks = pathlib.Path(scratch), [0, chosen.images // 5, chosen.images], []
@@ -56,7 +62,8 @@ def main():
                 # An odd factor permutes the colors.
                 path.write_bytes(bitmap(number * 10_368_889 % (1 << 24)))
             peaks.append(label(chosen.comd, folder, name))
-        growth = (peaks[1] - peaks[0]) / (sizes[2] - sizes[1])
+        growth = max(large - small for small, large in zip(*peaks, strict=True))
+        growth /= sizes[2] - sizes[1]
         print(f"{growth:.0f} bytes for each further image")
 
         shutil.move(folder / "b.jsonl", folder / "expected")

@@ -100,7 +100,7 @@ class Experiment:
     def fixed(self, options, rows, teacher, target):
         """Returns the answers by name, and nothing certified."""
         run, out = self.work / "run", self.work / "out/a.jsonl"
-        self.comd("run", *options, "--dir", run)
+        self.comd("run", *options, "--iterations", 1, "--dir", run)
         with (run / "review.csv").open() as file:
             answers = {row["image"]: row["teacher"] for row in csv.DictReader(file)}
         rest = [row for row in rows if pathlib.Path(row["image"]).name not in answers]

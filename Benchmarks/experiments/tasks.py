@@ -54,7 +54,7 @@ TASKS = {
     ],
     "pasted_words": ["--prompt", shrink.PROMPT],
 }
-VLM = ("--student", "HuggingFaceTB/SmolVLM-256M-Instruct")
+VLM = ("--student", "HuggingFaceTB/SmolVLM-256M-Instruct", "--resolution", "256")
 MEASURES = ("run", "test", "fallback", "speed", "probe", "endpoint")
 LLAMA_PORT = 8099  # fixed, so that an interrupted run can resume
 

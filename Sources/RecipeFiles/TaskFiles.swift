@@ -89,8 +89,32 @@ extension TaskResults {
 
           comd predict THIS_FOLDER photos --out answers.jsonl
           comd serve THIS_FOLDER
-      \(encoder.map { classifierUse(side: $0.2) } ?? "")
+      \(encoder.map { classifierUse(side: $0.2) } ?? task.paddedTiles.map(paddingUse) ?? "")
       """
+  }
+
+  private func paddingUse(tiles: Int) -> String {
+    """
+
+    This student was trained on padded images, which `transformers` and other servers would \
+    stretch. comd pads them by itself. Elsewhere, pass each image through this function first:
+
+    ```python
+    from PIL import Image, ImageOps, ImageStat
+
+    def pad(image, tiles=\(tiles)):
+        image = ImageOps.exif_transpose(image).convert("RGBA")
+        image = Image.alpha_composite(Image.new("RGBA", image.size, "white"), image).convert("RGB")
+        cell = -(-max(image.size) // tiles)
+        short = -(-min(image.size) // cell) * cell
+        size = (tiles * cell, short) if image.width >= image.height else (short, tiles * cell)
+        color = tuple(int(mean) for mean in ImageStat.Stat(image).mean)
+        padded = Image.new("RGB", size, color)
+        padded.paste(image, ((size[0] - image.width) // 2, (size[1] - image.height) // 2))
+        return padded
+    ```
+
+    """
   }
 
   private func classifierUse(side: Substring) -> String {

@@ -18,14 +18,21 @@ package final class TaskPreview: Sendable {
   private let store: RunStore
   private let fileDigests: FileDigestCache
 
-  /// - Parameter resultsFrom: as for `CoordinatorService`.
+  /// - Parameters:
+  ///   - resultsFrom: as for `CoordinatorService`.
+  ///   - isQuiet: the run follows at once, and will log its plan itself.
   /// - Precondition: the settings have a task.
-  package init(_ settings: ClusterSettings, runFolder: String, resultsFrom: String?, log: Logger)
+  package init(
+    _ settings: ClusterSettings, runFolder: String, resultsFrom: String?, isQuiet: Bool = false,
+    log: Logger
+  )
     throws
   {
     guard let task = settings.task else { preconditionFailure("a preview needs a task") }
     let io = TaskIO(task, in: settings)
-    let preparation = try Preparation(settings, io: io, runFolder: runFolder, log: log)
+    var own = log
+    if isQuiet { own.logLevel = .error }
+    let preparation = try Preparation(settings, io: io, runFolder: runFolder, log: own)
     (store, fileDigests) = (preparation.store, preparation.fileDigests)
     if let resultsFrom { try store.inherit(from: resultsFrom, io, log) }
     teacher = try preparation.read().input.teacher
@@ -35,5 +42,12 @@ package final class TaskPreview: Sendable {
 
   package func close() { store.close() }
 
-  package func content(of image: Digest) throws -> [UInt8] { try fileDigests.content(of: image) }
+  package func image(_ item: TaskSplit.Item) -> InputImage {
+    InputImage(name: item.name, digest: item.digest) { [fileDigests] in
+      try fileDigests.content(of: item.digest)
+    }
+  }
 }
+
+/// The fact with a run's `InputTrial`.
+package let inputTrialFact = "input_trial"

@@ -81,7 +81,8 @@ extension TaskResults {
     verdict.classifier = classifierReport(examples: training.count)
     verdict.unusedImages = split.unused
     verdict.setReview(try store.value(RunStore.reviewFact))
-    if case .pixels(let side) = task.resolution, side < plan.imageSide ?? .max {
+    verdict.input = try store.value(inputTrialFact)
+    if let side = task.resolution.side, side < plan.imageSide ?? .max {
       verdict.fullResolution = task.fullResolution
     }
     verdict.notes = [recipe.teacherPrior(self.teacher).note].compactMap(\.self)

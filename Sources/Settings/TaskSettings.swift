@@ -9,29 +9,41 @@ import Yams
 public struct TaskSettings: Hashable, Sendable {
   /// The side of the student's input.
   public enum Resolution: Hashable, Sendable, CustomStringConvertible {
-    /// Half the model's own, if its vision encoder can be distilled for that; else `original`.
+    /// It is chosen by measurement: see `InputTrial` and `EncoderSearch`.
     case auto
     /// The student is not changed, and keeps its tiles.
     case original
+    /// A vision-language model is shrunk to fewer pixels than one tile has, and limited to more.
     case pixels(Int)
+    /// The same, but images are padded instead of stretched: `512:padded`.
+    case padded(Int)
+
+    public init(side: Int, pads: Bool) { self = pads ? .padded(side) : .pixels(side) }
 
     public init?(_ text: String) {
-      switch (text, Int(text)) {
+      let pads = text.hasSuffix(":padded")
+      switch (text, Int(text.dropLast(pads ? ":padded".count : 0))) {
       case ("auto", _): self = .auto
       case ("original", _): self = .original
-      case (_, let pixels?) where (1...16_384).contains(pixels): self = .pixels(pixels)
+      case (_, let pixels?) where (1...16_384).contains(pixels):
+        self = Self(side: pixels, pads: pads)
       default: return nil
       }
     }
 
+    public var side: Int? {
+      switch self {
+      case .auto, .original: nil
+      case .pixels(let pixels), .padded(let pixels): pixels
+      }
+    }
+
+    public var pads: Bool { if case .padded = self { true } else { false } }
+
     /// As the limit on a teacher's images; nil for none. `auto` is 512 pixels for answers that are
     /// classes, and otherwise 1,024, which reading needs.
     public func teacherSide(for task: ImageTask?) -> Int? {
-      switch self {
-      case .auto: task?.heads == nil ? 1_024 : 512
-      case .original: nil
-      case .pixels(let pixels): pixels
-      }
+      self == .auto ? (task?.heads == nil ? 1_024 : 512) : side
     }
 
     public var description: String {
@@ -39,6 +51,7 @@ public struct TaskSettings: Hashable, Sendable {
       case .auto: "auto"
       case .original: "original"
       case .pixels(let pixels): "\(pixels)"
+      case .padded(let pixels): "\(pixels):padded"
       }
     }
   }
@@ -70,6 +83,8 @@ public struct TaskSettings: Hashable, Sendable {
   /// precision in which it answers, which may be too low to train in.
   public var fullResolution: Int?
   public var studentPrecision: Precision?
+  /// Set when the models are resolved, if the student pads images: its `paddedTiles`.
+  public var paddedTiles: Int?
 
   public init(_ definition: ImageTask, schemaFile: String? = nil) {
     (self.definition, self.schemaFile) = (definition, schemaFile)
@@ -145,13 +160,16 @@ func readTask(_ section: Section, _ places: PathResolver) -> TaskSettings? {
     "group_by", ValueParser(allowed: "auto, folder or none") { Grouping(rawValue: $0) },
     into: &task.grouping)
   section.take("calibration", .flag, into: &task.calibrates)
-  section.take("resolution", .resolution, into: &task.resolution)
+  section.take("resolution", .studentResolution, into: &task.resolution)
   section.take("teacher_resolution", .resolution, into: &task.teacherResolution)
   return prompt == nil ? nil : task
 }
 
 extension ValueParser<TaskSettings.Resolution> {
   static let resolution = ValueParser(allowed: "auto, original, or a number of pixels") {
-    TaskSettings.Resolution($0)
+    TaskSettings.Resolution($0).flatMap { $0.pads ? nil : $0 }
   }
+  static let studentResolution = ValueParser(
+    allowed: "auto, original, or a number of pixels, as in 512 or 512:padded"
+  ) { TaskSettings.Resolution($0) }
 }

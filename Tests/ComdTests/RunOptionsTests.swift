@@ -31,6 +31,27 @@ struct RunOptionsTests {
     }
   }
 
+  @Test(
+    "let a classifier select its images by default if there are four for each of 1,000 requests")
+  func selection() throws {
+    let folder = try TemporaryFolder()
+    func method(_ change: (inout RunOptions) -> Void = { _ in }) throws -> String {
+      var options = RunOptions(
+        teacher: Teacher(model), images: folder.path, prompt: "What?", choices: ["a", "b"])
+      change(&options)
+      let method = try options.settings(in: "/runs/a", saved: nil, Reporter { _ in }).method
+      return "\(method.iterations) \(method.selection)"
+    }
+    let image = Array("GIF89a".utf8) + [UInt8](repeating: 0, count: 32)
+    for number in 1..<4_000 { try folder.write("\(number).png", image) }
+    #expect(try method() == "1 random")
+    try folder.write("0.png", image)
+    #expect(try method() == "4 margin")
+    #expect(try method { $0.iterations = 2 } == "2 random")
+    #expect(try method { $0.maxTeacherRequests = 999 } == "1 random")
+    #expect(try method { $0.student = model } == "1 random")
+  }
+
   @Test("of a task mean what the same keys of a config file mean")
   func task() throws {
     try expect("data: { images: /photos }\ntask: { prompt: Why? }") { $0.prompt = "Why?" }

@@ -1,3 +1,4 @@
+import Formats
 import Foundation
 import Locks
 import Store
@@ -105,6 +106,12 @@ struct LabelTests {
     #expect(rows.count == 700 && rows[0] == "image,answer,confidence,source")
     #expect(try trial.summary("a.run").certificates.allSatisfy { $0.recall["yes"] ?? 0 >= 0.9 })
 
+    for (number, name) in names[300..<310].enumerated() {
+      try trial.folder.write("data/images/" + name, priorImage(100 + 8 * number + 6).png())
+    }
+    try await trial.label("a.jsonl")
+    #expect(try trial.summary("a.run").certificates.map(\.images) == [490, 199, 10])
+
     try trial.folder.write("a.jsonl", before + "mine\n")
     #expect(try await trial.label("a.jsonl", status: 2).log.contains("has been edited"))
     #expect(try trial.text("a.jsonl") == before + "mine\n")
@@ -138,6 +145,33 @@ struct LabelTests {
     #expect(server.requests.count == sent)
   }
 
+  @Test("does not send an image again that the teacher has rejected, and refuses edited labels")
+  func rerun() async throws {
+    let trial = try await TaskTrial(images: 500)
+    let server = try ScriptedServer { _, body in
+      let image = body.firstMatch(of: /base64,[^"]+/)?.output ?? ""
+      let key = image.utf8.reduce(0) { ($0 * 31 + Int($1)) % 1_000_003 }
+      return !image.isEmpty && key % 25 == 0
+        ? .json("{}", status: 400) : .json(completion(key % 7 == 0 ? "yes" : "no"))
+    }
+    defer { server.close() }
+    let name = try #require(try FileManager.default.contentsOfDirectory(atPath: trial.images).min())
+    let labels = try trial.folder.write("labels.csv", "image,label\n\(name),yes\n")
+    func label(status: Int32 = 0) async throws -> String {
+      try await trial.label(
+        "a.jsonl", "--teacher-model", "m", "--labels", labels, "--agreement", "0.9",
+        teacher: server.url, status: status
+      ).log
+    }
+    _ = try await label()
+    let (sent, first) = (server.requests.count, try trial.summary("a.run").certificates)
+    _ = try await label()
+    #expect(first[0].unanswered > 0 && server.requests.count == sent)
+    #expect(try trial.summary("a.run").certificates == first)
+    try trial.folder.write("labels.csv", "image,label\n\(name),no\n")
+    #expect(try await label(status: 1).contains("other labels"))
+  }
+
   @Test("does not take its run's files for images if it writes into their folder")
   func inside() async throws {
     let trial = try await TaskTrial(images: 60)
@@ -155,6 +189,34 @@ struct LabelTests {
       "a.jsonl", "--teacher-model", "m", "--agreement", "0.99", teacher: server.url,
       status: -SIGKILL, reaction: stop)
     #expect(server.requests.count < 500)
+  }
+
+  @Test("has the teacher answer where the student's reply is invalid, and so does the fallback")
+  func invalid() async throws {
+    let trial = try await TaskTrial(images: 260)
+    let server = try ScriptedServer { _, _ in .json(completion(#"{\"a\": \"yes\"}"#)) }
+    defer { server.close() }
+    // The decoder does not enforce a pattern, and this student does not learn it.
+    let schema = try trial.folder.write(
+      "schema.json",
+      #"{"type": "object", "properties": {"a": {"type": "string", "pattern": "^yes$"}}, "required": ["a"]}"#
+    )
+    func label(_ more: String...) async throws -> [[String: Any]] {
+      try await trial.comd(
+        "label", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images,
+        "--student", fixture("Transformer/smolvlm"), "--prompt", "What?", "--schema", schema,
+        "--max-new-tokens", "16", "--agreement", "0.5", "--workers", "1", "--out",
+        trial.folder.path("a.jsonl"), more: more)
+      return try trial.lines("a.jsonl")
+    }
+    #expect(
+      try await label().map { $0["source"] as? String } == Array(repeating: "teacher", count: 260))
+    #expect(try trial.lines("a.run/label/student.jsonl").allSatisfy { $0["invalid"] != nil })
+    try await trial.comd(
+      "predict", trial.folder.path("a.run/student"), trial.images, "--out",
+      trial.folder.path("b.jsonl"),
+      "--fallback", server.url, "--teacher-model", "m", "--agreement", "0.5")
+    #expect(try trial.lines("b.jsonl").count { $0["source"] as? String == "teacher" } == 260)
   }
 
   @Test("trains a vision-language student once, and certifies it")

@@ -1,5 +1,7 @@
+import Domain
 import Formats
 import Foundation
+import JSON
 import Locks
 import Tasks
 import TestSupport
@@ -98,6 +100,33 @@ struct PredictTests {
       "--prompt", "What?", "--choices", "red,blue",
     ])
     #expect(try status == .done && lines().count == 111)
+  }
+
+  @Test("writes a probability with four significant digits")
+  func digits() {
+    var random = SeededRandom(seed: 1)
+    let drawn = (0..<10_000).map { _ in exp(-40 * random.unit() * random.unit()) }
+    for value in [0, 1, 0.5, 0.99996, 0.099996, 1e-4, 9.9996e-5, 1e-5, 1e-100] + drawn {
+      #expect(JSONValue.probability(value) == .literal(String(format: "%.4g", value)))
+    }
+  }
+
+  @Test("does not send a refused parameter again when it resumes")
+  func refusedBefore() async throws {
+    let server = try ScriptedServer { _, body in
+      body.contains(#""max_tokens""#)
+        ? .json(#"{"error": "max_tokens is unsupported"}"#, status: 400) : .json(completion("red"))
+    }
+    defer { server.close() }
+    for number in 0..<2 {
+      try add("new-\(number).png", priorImage(200 + number).png())
+      let status = await execute([
+        "predict", server.url, folder.path("photos"), "--out", out, "--teacher-model", "m",
+        "--prompt", "What?",
+      ])
+      #expect(try status == .done && lines().count == 4 + number)
+    }
+    #expect(server.requests.count { $0.contains(#""max_tokens""#) } == 1)
   }
 
   @Test("asks an endpoint about the other images while the reply about one does not come")

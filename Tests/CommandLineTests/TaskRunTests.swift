@@ -194,7 +194,8 @@ struct TaskRunTests {
     let first = trial.folder.path("first")
     let (output, log) = try await trial.comd("run", "--dir", first, more: options)
     #expect(
-      log.contains("18 training images are probably too few") && output.contains("--resolution 16"))
+      log.contains("18 training images are probably too few")
+        && output.contains("--resolution auto"))
     let report = try trial.report("first")
     #expect(report.pretraining?.steps == 25 && report.verdict?.fields.map(\.name) == ["red"])
     #expect(log.contains("distills the vision encoder on 18 images (25 steps)"))
@@ -248,6 +249,48 @@ struct TaskRunTests {
     try weights.write(to: URL(filePath: model + "/model.safetensors"))
     let replaced = try await log("weights", "", next)
     #expect(replaced.contains("differs in the student") && !replaced.contains("distilled already"))
+  }
+
+  @Test(
+    "measures which input its student needs, asks no question twice, and resumes with that input")
+  func input() async throws {
+    let trial = try await TaskTrial(images: 1)
+    var generator = SeededRandom(seed: 1)
+    for number in 0..<40 {
+      let pixels = (0..<3 * 40 * 10).map { _ in UInt8.random(in: 0...255, using: &generator) }
+      try trial.folder.write(
+        "lines/\(number).png", Image(width: 40, height: 10, pixels: pixels).png())
+    }
+    let server = try ScriptedServer { _, _ in .json(completion("a red line")) }
+    defer { server.close() }
+    func run(_ name: String, _ more: String..., reaction: Reaction? = nil) async throws -> (
+      output: String, log: String
+    ) {
+      try await trial.comd(
+        "run", "--teacher", server.url, "--teacher-model", "m", "--images",
+        trial.folder.path("lines"),
+        "--student", fixture("Transformer/smolvlm"), "--prompt", "What?", "--max-new-tokens", "8",
+        "--workers", "1", "--dir", trial.folder.path(name), more: more,
+        status: reaction == nil ? 0 : -SIGKILL, reaction: reaction)
+    }
+    let first = try await run(
+      "a", reaction: Reaction(texts: ["durable: phase answering 1"]) { kill($0, SIGKILL) })
+    let (output, log) = try await run("a")
+    let measured = try #require(try trial.report("a").verdict?.input)
+    let chosen = try #require(measured.chosen)
+    #expect(measured.inputs.map(\.name).starts(with: ["16", "16:padded", "32", "32:padded"]))
+    #expect(Set(measured.inputs.map(\.loss)).count == measured.inputs.count)
+    #expect(
+      first.log.contains("the student gets --resolution \(chosen.name);") && !log.contains("nats"))
+    #expect(output.contains("\(chosen.name) (chosen)") && output.contains("character error rate"))
+    #expect(server.questions.count == 40)
+
+    _ = try await run("b", "--resolution", chosen.name)
+    #expect(try Student(of: trial.folder.path("a")) == Student(of: trial.folder.path("b")))
+    _ = try await run("c", "--resolution", "32:padded")
+    let processor = try ImageProcessor.find(in: trial.folder.path("c/student"))
+    #expect(processor?.pads == true && processor?.paddedTiles == 2)
+    #expect(try trial.text("c/student/README.md").contains("def pad(image, tiles=2)"))
   }
 
   @Test("does not blame the resolution if the images are no larger than the student's input")

@@ -28,7 +28,10 @@ final class FolderCertification: Sendable {
     private var texts: [String] = []
     private var places: [String: Int32] = [:]
 
-    var count: Int { indices.count }
+    /// The images without a valid answer.
+    var refused: Set<String> = []
+
+    var count: Int { indices.count + refused.count }
 
     subscript(digest: String) -> String? {
       UInt64(digest, radix: 16).flatMap { indices[$0] }.map { texts[Int($0)] }
@@ -69,9 +72,9 @@ final class FolderCertification: Sendable {
   ) throws {
     (self.task, self.images, self.targets, self.reporter) = (task, images, targets, reporter)
     let lines = try StudentLines(predictions, isDocument: task.schema != nil)
-    let earlier: [Int] = try store.value("label_batches") ?? []
+    let earlier: [Int] = try store.value(Self.batchesFact) ?? []
     let ends = Set(earlier.filter { (1..<lines.count + 1).contains($0) } + [lines.count]).sorted()
-    try store.setValue("label_batches", ends)
+    try store.setValue(Self.batchesFact, ends)
     (self.lines, batches) = (lines, zip([0] + ends, ends).map { $0..<$1 })
     var random = SeededRandom(seed: run.seed, "certificate")
     (seed, scaling) = (random.next(), card.features.map { _ in PlattScaling(card.validation) })
@@ -85,7 +88,11 @@ final class FolderCertification: Sendable {
       guard let line = StudentLines.Line(members, isDocument: task.schema != nil) else {
         return false
       }
-      asked.add(line.answer, line.digest)
+      if line.isValid {
+        asked.add(line.answer, line.digest)
+      } else {
+        asked.refused.insert(line.digest)
+      }
       return true
     }
     requestsMax = max(0, min(limit.all - taught.count, limit.left.map { $0 + asked.count } ?? .max))
@@ -93,10 +100,25 @@ final class FolderCertification: Sendable {
     self.asked = Mutex((asked, file))
   }
 
+  /// Where each batch ends, in lines of the predictions.
+  private static let batchesFact = "label_batches"
+
+  /// Takes the lines of changed images out of their batches: they now belong to a new one.
+  static func remove(lines: [Int], in folder: String) throws {
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    let ends: [Int] = try store.value(batchesFact) ?? []
+    try store.setValue(batchesFact, ends.map { end in max(0, end) - lines.count { $0 < end } })
+  }
+
   /// Nil for an image that has been removed since it was predicted.
   private func line(_ index: Int) throws -> StudentLines.Line? {
     let line = try lines[index]
     return access(images + "/" + line.image, F_OK) == 0 ? line : nil
+  }
+
+  private func confidence(of line: StudentLines.Line) -> Double {
+    scaling?.inverse(line.confidence) ?? line.confidence
   }
 
   // MARK: Certifying
@@ -151,7 +173,7 @@ final class FolderCertification: Sendable {
         continue
       }
       indices.append(Int32(index))
-      errors.append(Float(1 - (scaling?.inverse(line.confidence) ?? line.confidence)))
+      errors.append(line.isValid ? Float(1 - confidence(of: line)) : Certifier.invalid)
       keys.append(randomKey(of: line.image, seed: seed))
       for (own, name) in recalls.map(\.name).enumerated() {
         recalls[own].probabilities.append(
@@ -171,8 +193,9 @@ final class FolderCertification: Sendable {
   {
     let line = try lines[index]
     if let known = asked.withLock({ $0.answers[line.digest] }) {
-      return .answer(known, agrees: task.agree(known, line.answer))
+      return .answer(known, agrees: line.isValid && task.agree(known, line.answer))
     }
+    if asked.withLock({ $0.answers.refused.contains(line.digest) }) { return .unanswered }
     guard let teacher else { throw TeacherNeeded() }
     do {
       guard let image = try? InputImage(file: images + "/" + line.image),
@@ -188,9 +211,17 @@ final class FolderCertification: Sendable {
         try $0.file.append(.members(members))
         $0.answers.add(answer, line.digest)
       }
-      return .answer(answer, agrees: task.agree(answer, line.answer))
+      return .answer(answer, agrees: line.isValid && task.agree(answer, line.answer))
     } catch ComdError.unanswered(let problem) {
       reporter.warning("the teacher gave no answer about \(problem)")
+      let members: [(String, JSONValue)] = [
+        ("image", .string(line.image)), ("answer", .null), ("invalid", .bool(true)),
+        ("digest", .string(line.digest)),
+      ]
+      try asked.withLock {
+        try $0.file.append(.members(members))
+        $0.answers.refused.insert(line.digest)
+      }
       return .unanswered
     } catch Budget.End.spent, Budget.End.requests {
       return nil
@@ -211,14 +242,15 @@ final class FolderCertification: Sendable {
       let (label, teacher) = (labels[line.digest], taught[line.digest] ?? asked[line.digest])
       let (answer, isOwn) = (label ?? teacher ?? line.answer, label == nil && teacher == nil)
       let source = isOwn ? "student" : label == nil ? "teacher" : "human"
+      let isMissing = isOwn && !line.isValid
       try append(
         [
-          ("image", .string(line.image)), ("answer", task.value(of: answer)),
-          ("confidence", isOwn ? line.members["confidence"] ?? .null : .literal("1")),
+          ("image", .string(line.image)), ("answer", isMissing ? .null : task.value(of: answer)),
+          ("confidence", .probability(isMissing ? 0 : isOwn ? confidence(of: line) : 1)),
           ("source", .string(source)), ("digest", .string(line.digest)),
         ] + (isOwn && line.members["truncated"] != nil ? [("truncated", .bool(true))] : []))
       summary.sources[source, default: 0] += 1
-      guard hasClasses else { continue }
+      guard hasClasses, !isMissing else { continue }
       let classes = task.fieldValues(of: answer)
       for name in classes {
         summary.classes[name, default: .init()].images += 1

@@ -89,8 +89,9 @@ extension Certificate {
       text += " It gave no valid answer about \(unanswered), which count against that."
     }
     if isMet { return text }
-    return text + " That is short of the target: "
-      + (unanswered > 0 ? "lower --agreement, change the prompt, or " : "")
-      + "raise --max-teacher-requests or --budget, and rerun the command."
+    return text + " That is short of the target"
+      + (isHopeless
+        ? ", and they are too many to reach it: lower --agreement, or change the prompt."
+        : ": raise --max-teacher-requests or --budget, and rerun the command.")
   }
 }

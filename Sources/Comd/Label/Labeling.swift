@@ -52,6 +52,11 @@ package struct Labeling: Sendable {
     run = try Run(.options(options), folder: folder, resultsFrom: resultsFrom, reporter)
     options.teacher.servedModel = run.settings.endpoints[.teacher]?.model
     teacher = options.teacher
+    if hasStudent {
+      // Like a run that resumes, this refuses labels that have been edited.
+      let (settings, log) = (run.settings, reporter.serviceLog("coordinator"))
+      try Preparation(settings, io: settings.recipeIO, runFolder: folder, log: log).store.close()
+    }
   }
 
   /// Whether step 1 is done.
@@ -70,8 +75,10 @@ package struct Labeling: Sendable {
       run.settings, run.reporter, InferenceOptions(threads: threads)
     )
     let (images, predictions) = (settings.data.images, run.folder + "/label/student.jsonl")
-    try await PredictionPlan(student: student, options: options, fallback: nil, reporter)
-      .predict(folder: images, to: predictions, on: placement)
+    var plan = try PredictionPlan(student: student, options: options, fallback: nil, reporter)
+    plan.keepsInvalid = true
+    plan.onRemovedLines = { try FolderCertification.remove(lines: $0, in: run.folder) }
+    try await plan.predict(folder: images, to: predictions, on: placement)
 
     let store = try RunStore(folder: run.folder)
     defer { store.close() }

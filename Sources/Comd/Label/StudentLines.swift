@@ -23,6 +23,8 @@ struct StudentLines: Sendable {
       confidence = Self.fraction(members["confidence"])
     }
 
+    var isValid: Bool { members["invalid"] == nil }
+
     func probability(of choice: String) -> Double {
       Self.fraction(members["probabilities"]?[choice])
     }

@@ -117,12 +117,17 @@ extension LedgerBackend {
     case .answer, .refused, .unusable, .incomplete, .busy, .trouble: break
     }
     return try await race(work) {
-      var reported: String?
+      var (reported, answers, silence) = (String?.none, 0, 0)
       while true {
         try await Task.sleep(for: .seconds(1))
         let trouble = await client.trouble
         if trouble != reported { reporter.warning(trouble ?? "the endpoint is responding again") }
         reported = trouble
+        let (count, waiting) = await (client.answers, client.waiting)
+        (answers, silence) = (count, count == answers && waiting != nil ? silence + 1 : 0)
+        if silence == 45, trouble == nil, let waiting {
+          reporter.warning("no answer for 45 seconds, still waiting: \(waiting)")
+        }
       }
     }
   }

@@ -14,6 +14,8 @@ struct FolderPrediction: Sendable {
   private let file: PredictionFile
   private let answered: Int
   let missing: Int
+  /// The indices that the lines of changed images had.
+  let removedLines: [Int]
   /// Entries of the folder that are not images.
   private let unlisted: Int
   private let reporter: Reporter
@@ -36,29 +38,32 @@ struct FolderPrediction: Sendable {
     }
     if let failure { throw failure }
     for warning in listing.warnings { reporter.warning("\(warning)") }
-    var (answered, changed) = (0, (count: 0, example: ""))
+    var (answered, lines, changed, example) = (0, 0, [Int](), "")
     // Renaming a file, or copying one with its date, sets the time of its last status change.
     let begun =
       (try? FileManager.default.attributesOfItem(atPath: out + ".settings"))
       .flatMap { ($0[.modificationDate] as? Date)?.timeIntervalSince1970 } ?? 0
     file = try PredictionFile(out, settings: settings) { name, line in
+      defer { lines += 1 }
       let path = folder + "/" + name
       if let digest = line["digest"], !name.contains("../"), Double(changeTime(path) + 1) >= begun,
         let now = try? InputImage(file: path),
         now.digest.json != digest
       {
-        changed = (changed.count + 1, name)
+        changed.append(lines)
+        example = name
         return false
       }
       if try names.remove(name) { answered += 1 }
       return true
     }
     if answered > 0 { reporter.info("\(out) already has \(answered) of the images") }
-    if changed.count > 0 {
+    if !changed.isEmpty {
       reporter.warning(
-        "\(changed.count) images, such as \(changed.example), have changed since they were "
+        "\(changed.count) images, such as \(example), have changed since they were "
           + "answered; their lines in \(out) are replaced")
     }
+    removedLines = changed
     (self.folder, self.out, self.names, self.reporter) = (folder, out, names, reporter)
     (self.answered, missing, unlisted) = (answered, listed - answered, listing.files - listed)
   }
@@ -82,8 +87,9 @@ struct FolderPrediction: Sendable {
       var (last, started, window, early) = ("", 0, 0, [Int: Ended]())
       while true {
         if tally.images % 64 == 0 { window = max(256, await predictor.model.backend.capacity) }
-        while awaited <= 0, started - tally.images < window, let name = try names.name(after: last)
-        {
+        // Many at a time, so that threads are not woken for each.
+        let room = awaited > 0 ? 0 : window - (started - tally.images)
+        for name in room < 64 ? [] : try names.names(after: last, count: room) {
           group.addTask { [started, known = sampled[name]] in
             if let known { return (started, known) }
             return (

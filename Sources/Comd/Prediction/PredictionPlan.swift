@@ -56,6 +56,10 @@ package struct PredictionPlan: Sendable {
   private let compute: Compute
   private let fallback: (options: Fallback, teacher: FallbackTeacher)?
   private let reporter: Reporter
+  /// Whether an image gets a line even if the reply about it is invalid.
+  var keepsInvalid = false
+  /// Receives the indices that the lines of changed images had, when they have been removed.
+  var onRemovedLines: @Sendable ([Int]) throws -> Void = { _ in }
 
   package init(
     _ named: Teacher, asked request: Request = Request(), options: InferenceOptions,
@@ -116,7 +120,8 @@ package struct PredictionPlan: Sendable {
     let model = TaskModel(
       task, prompt, identity: identity ?? self.identity, on: backend,
       calibrates: calibrates && card == nil, reporter)
-    return Predictor(model, card: card, fallback: fallback?.teacher, reporter)
+    return Predictor(
+      model, card: card, fallback: fallback?.teacher, keepsInvalid: keepsInvalid, reporter)
   }
 
   /// Appends a line to `out` for each image of the folder that it does not have yet.
@@ -129,6 +134,7 @@ package struct PredictionPlan: Sendable {
     defer { try? FileManager.default.removeItem(atPath: scratch) }
     let folder = try FolderPrediction(
       of: images, to: out, settings: settings(images), scratch: scratch, reporter)
+    if !folder.removedLines.isEmpty { try onRemovedLines(folder.removedLines) }
     if folder.missing == 0 { return }
     switch (model, placement) {
     case (.endpoint(let endpoint, let amount, let maxRequests), _):

@@ -35,16 +35,18 @@ public struct Prediction: Hashable, Sendable {
   package var reply: GenerationResult
   /// Of the image, in a file of predictions.
   var digest: Digest?
+  /// False if the reply is not of the task's type. Only `comd label` gets such a prediction.
+  let isValid: Bool
 
-  init(_ answer: TaskAnswer, _ reply: GenerationResult, from source: Source, to task: ImageTask) {
-    (self.answer, isTruncated) = (answer.text, answer.isTruncated)
-    (self.reply, self.source) = (reply, source)
-    probabilities = Dictionary(zip(task.choices?.names ?? [], answer.probabilities)) { $1 }
+  init(_ answer: TaskAnswer?, _ reply: GenerationResult, from source: Source, to task: ImageTask) {
+    (self.answer, isTruncated) = (answer?.text ?? "", answer?.isTruncated ?? false)
+    (self.reply, self.source, isValid) = (reply, source, answer != nil)
+    probabilities = Dictionary(zip(task.choices?.names ?? [], answer?.probabilities ?? [])) { $1 }
   }
 
   /// Its line in a file of predictions.
   package func json(image: String, _ task: ImageTask) -> JSONValue {
-    func number(_ value: Double) -> JSONValue { .literal(String(format: "%.4g", value)) }
+    let number = JSONValue.probability
     let choices = (task.choices?.names ?? []).compactMap { name in
       probabilities[name].map { (name, number($0)) }
     }
@@ -53,9 +55,27 @@ public struct Prediction: Hashable, Sendable {
       ("confidence", confidence.map(number)), ("source", .string(source.rawValue)),
       ("fallback", fallback.map { .string($0.rawValue) }),
       ("probabilities", choices.isEmpty ? nil : .members(choices)),
+      ("invalid", isValid ? nil : .bool(true)),
       ("truncated", isTruncated ? .bool(true) : nil), ("digest", digest?.json),
     ]
     return .members(members.compactMap { name, value in value.map { (name, $0) } })
+  }
+}
+
+extension JSONValue {
+  /// A number from 0 to 1 as `%.4g` prints it, but without the slow `String(format:)`.
+  static func probability(_ value: Double) -> JSONValue {
+    guard value > 1e-300, value < 0.99995 else { return .literal(value > 0.5 ? "1" : "0") }
+    var exponent = Int(log10(value).rounded(.down))
+    var digits = Int((value * pow(10, Double(3 - exponent))).rounded(.toNearestOrEven))
+    if digits >= 10_000 { exponent += 1 }
+    while digits % 10 == 0 { digits /= 10 }
+    var text = String(digits)
+    if exponent >= -4 {
+      return .literal("0." + String(repeating: "0", count: -1 - exponent) + text)
+    }
+    if digits > 9 { text.insert(".", at: text.index(after: text.startIndex)) }
+    return .literal(text + (exponent > -10 ? "e-0" : "e-") + String(-exponent))
   }
 }
 
@@ -69,12 +89,18 @@ package final class Predictor: Sendable {
   private let scaling: PlattScaling?
   private let drift: Mutex<Drift?>
   private let started = Mutex(0)
+  private let keepsInvalid: Bool
 
   package var task: ImageTask { model.task }
   package var hasFallback: Bool { fallback != nil }
 
-  init(_ model: TaskModel, card: TaskCard?, fallback: FallbackTeacher?, _ reporter: Reporter) {
+  /// - Parameter keepsInvalid: whether an invalid reply is a prediction, and not a failure.
+  init(
+    _ model: TaskModel, card: TaskCard?, fallback: FallbackTeacher?, keepsInvalid: Bool = false,
+    _ reporter: Reporter
+  ) {
     (self.model, self.fallback, self.reporter) = (model, fallback, reporter)
+    self.keepsInvalid = keepsInvalid
     scaling = card.map { PlattScaling($0.validation) }
     drift = Mutex(card.map { Drift(expecting: $0.validation, $0.appearance) })
   }
@@ -116,7 +142,15 @@ package final class Predictor: Sendable {
   }
 
   private func prediction(for image: InputImage, at position: Int) async throws -> Prediction {
-    let (answer, reply) = try await model.answer(image)
+    let (answer, reply) = try await model.attempt(image)
+    guard let answer else {
+      // Its confidence is below every threshold.
+      let own = Prediction(nil, reply, from: .student, to: task)
+      let found =
+        try await fallback?.prediction(for: image, at: position, own, confidence: -1) ?? own
+      guard found.isValid || keepsInvalid else { throw ComdError(invalid: reply, about: image) }
+      return found
+    }
     guard let confidence = scaling?(answer.confidence ?? 0) else {
       var prediction = Prediction(answer, reply, from: .teacher, to: task)
       prediction.confidence = task.zeroShotConfidence(of: answer)

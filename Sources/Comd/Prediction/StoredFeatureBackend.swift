@@ -35,13 +35,21 @@ actor StoredFeatureBackend: Backend {
 
   var capacity: Int { get async { await backend.capacity } }
 
-  func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply {
+  /// Not isolated, so that the many images without stored features do not change threads.
+  nonisolated func answer(_ request: GenerationRequest, images: [InputImage]) async throws -> Reply
+  {
     var wanted = request
     (wanted.model, wanted.form) = (stored.extractor, .features(count: stored.count))
     let found = try? ledger.results(for: [Digest(of: wanted)]).values.first
     guard let features = found?.features, features.count == stored.count else {
       return try await backend.answer(request, images: images)
     }
+    return try await answer(request, images, from: features)
+  }
+
+  private func answer(_ request: GenerationRequest, _ images: [InputImage], from features: [Float])
+    async throws -> Reply
+  {
     let own = Array(features.dropFirst(stored.offset).prefix(heads.featureCount))
     let outcome = JobOutcome.success(try heads.result(for: own, in: request.form, on: compute))
     let check =

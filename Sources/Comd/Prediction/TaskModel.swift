@@ -37,19 +37,18 @@ actor TaskModel {
   nonisolated func answer(_ image: InputImage) async throws -> (
     answer: TaskAnswer, reply: GenerationResult
   ) {
+    let (answer, reply) = try await attempt(image)
+    guard let answer else { throw ComdError(invalid: reply, about: image) }
+    return (answer, reply)
+  }
+
+  /// Like `answer`, but the answer is nil if the reply is not of the task's type.
+  nonisolated func attempt(_ image: InputImage) async throws -> (TaskAnswer?, GenerationResult) {
     let reply = try await ask(about: image)
     // Without probabilities there is nothing to correct, and calibration would be paid for in vain.
     let prior = reply.choiceLogprobs.isEmpty ? nil : try await prior()
-    guard let answer = task.answer(in: reply, prior: prior) else {
-      let text = String(reply.text.prefix(100)).debugDescription
-      let problem =
-        reply.text.isEmpty
-        ? "the model gave no answer"
-        : isRefusal(reply.text)
-          ? "the reply \(text) is a refusal" : "the reply \(text) is not a valid answer"
-      throw ComdError.unanswered("\(image.name): \(problem)")
-    }
-    if reply.choiceLogprobs.isEmpty { await warnOfMissingProbabilities() }
+    let answer = task.answer(in: reply, prior: prior)
+    if answer != nil, reply.choiceLogprobs.isEmpty { await warnOfMissingProbabilities() }
     return (answer, reply)
   }
 
@@ -116,6 +115,15 @@ actor TaskModel {
     let prior = choices.prior(from: logprobs)
     if prior == nil { await warnOfMissingProbabilities() }
     return prior
+  }
+}
+
+extension ComdError {
+  init(invalid reply: GenerationResult, about image: InputImage) {
+    let text = String(reply.text.prefix(100)).debugDescription
+    let kind = isRefusal(reply.text) ? "a refusal" : "not a valid answer"
+    let problem = reply.text.isEmpty ? "the model gave no answer" : "the reply \(text) is \(kind)"
+    self = .unanswered("\(image.name): \(problem)")
   }
 }
 

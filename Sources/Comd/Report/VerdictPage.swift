@@ -24,6 +24,7 @@ extension Verdict {
       \(htmlTable("Accuracy on human labels", accuracyTable))
       \(htmlTable("Speed, memory and cost", speedTable))
       \(htmlTable("The choice of the classifier", trialTable))\(trialChart)
+      \(htmlTable("The choice of the input", inputTable))
       \(remarks.map { "<p>\(withCode($0))</p>" }.joined())
       \(confusionMatrix)
       \(cards.isEmpty ? "" : "<h2>The most confident disagreements</h2>")

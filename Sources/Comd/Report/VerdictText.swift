@@ -31,7 +31,7 @@ extension Verdict {
     }
     let tables = [
       agreementTable(rowsMax: Self.rowsMax), accuracyTable, confusionTable, disagreementTable,
-      trialTable, speedTable,
+      trialTable, inputTable, speedTable,
     ]
     for table in tables where !table.rows.isEmpty {
       parts.append(textTable(table.header, table.rows))
@@ -153,9 +153,19 @@ extension Verdict {
     }
     if let fullResolution {
       all.append(
-        "The student was shrunk, which loses small details such as text. If they matter, pass "
-          + "--resolution \(fullResolution)."
+        "The student was shrunk from \(fullResolution) pixels. `--resolution auto` measures "
+          + "whether the task needs more."
       )
+    }
+    if let side = input?.nextSide {
+      all.append("The largest input that was tried was the best: try --resolution \(side).")
+    }
+    if let rate = ([agreement] + fields).compactMap(\.characterErrorRate).min(), rate > 0,
+      rate < 0.25
+    {
+      all.append(
+        "If the task is only to transcribe printed text, an OCR engine is likely to be more "
+          + "accurate, and much faster: see docs/tasks.md.")
     }
     all.append(
       unusedImages > 0
@@ -216,13 +226,24 @@ extension Verdict {
     }
     let notes = notes + [other].compactMap(\.self)
     guard let teacher, outcome == .goodEnough || outcome == .needsFallback else { return notes }
-    let isSlower = student?.imagesPerSecond ?? .infinity <= teacher.imagesPerSecond ?? 0
+    let speedup = (student?.imagesPerSecond ?? .infinity) / (teacher.imagesPerSecond ?? 0)
+    let slow =
+      speedup <= 1
+      ? "The student is not faster than the teacher."
+      : speedup < 2 && !teacher.isEndpoint
+        ? "The student is less than twice as fast as the teacher." : nil
+    let shrinking = input?.shrinking.map {
+      "Half the resolution made the teacher's answers no less likely. With `--resolution "
+        + "\($0.input.name)`, the student would take \(short($0.input.gigaflops)) GFLOP an image "
+        + "instead of \(short(input?.chosen?.gigaflops ?? 0)). Training it takes roughly "
+        + "\(clock($0.seconds)), which is repaid after \(grouped($0.breakEvenImages)) images."
+    }
     let payback =
       breakEvenImages.map {
         "The run has paid for itself after the student has answered \(grouped($0)) images, in "
           + (teacher.isEndpoint ? "requests to the teacher." : "compute time.")
       }
-    return [payback, isSlower ? "The student is not faster than the teacher." : nil]
+    return [payback, slow, shrinking]
       .compactMap(\.self) + notes
   }
 
@@ -235,15 +256,17 @@ extension Verdict {
           rowsMax))
     }
     func cell(_ share: Proportion) -> String { share.total == 0 ? "–" : percent(share.value) }
+    let isText = ([agreement] + parts).contains { $0.characterErrorRate != nil }
     let rows = ([agreement] + parts).map {
       [
         shortened($0.name), "\($0.student.total)", text($0.student), $0.untrained.map(cell),
-        cell($0.majority),
+        cell($0.majority), isText ? $0.characterErrorRate.map { percent($0) } ?? "–" : nil,
       ].compactMap(\.self)
     }
     let header = [
       "agreement", "images", "student (95 % interval)",
       agreement.untrained.map { _ in "before fine-tuning" }, "majority answer",
+      isText ? "character error rate" : nil,
     ]
     return (header.compactMap(\.self), rows)
   }
@@ -260,11 +283,28 @@ extension Verdict {
     return (["students tried (model:pixels:layers)", title, "images", "images/s"], rows ?? [])
   }
 
-  var accuracyTable: Table {
-    let rows = accuracy.map {
-      [["\($0.student.total) labels", text($0.student), text($0.teacher)]]
+  /// The inputs that were tried, with the untrained student.
+  var inputTable: Table {
+    let chosen = input?.chosen
+    let rows = input?.inputs.map {
+      [$0.name + ($0 == chosen ? " (chosen)" : ""), short($0.loss), short($0.gigaflops)]
     }
-    return (["accuracy", "student", "teacher"], rows ?? [])
+    return (["resolutions tried", "loss before fine-tuning", "GFLOP"], rows ?? [])
+  }
+
+  var accuracyTable: Table {
+    guard let accuracy else { return ([], []) }
+    var rows = [
+      ["\(accuracy.student.total) labels", text(accuracy.student), text(accuracy.teacher)]
+    ]
+    for part in (accuracy.parts ?? []).prefix(Self.rowsMax) {
+      let name = shortened(part.name)
+      if !name.isEmpty { rows.append([name, text(part.student), text(part.teacher)]) }
+      guard let rates = part.characterErrorRates, rates.count == 2 else { continue }
+      rows.append(
+        [(name.isEmpty ? "" : name + ": ") + "character error rate"] + rates.map { percent($0) })
+    }
+    return (["accuracy", "student", "teacher"], rows)
   }
 
   /// Classes are numbered, so that the columns fit into a terminal.

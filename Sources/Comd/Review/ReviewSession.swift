@@ -117,7 +117,7 @@ package actor ReviewSession {
     case ("undo", _?): try change { _ = $0.decisions.popLast() }
     case ("decide", let body?):
       guard let order = try? JSONDecoder().decode(Order.self, from: body), order.right.count == 2
-      else { return nil }
+      else { throw ComdError.invalidInput("expected `id`, and two flags in `right`") }
       // Otherwise another tab has decided it, or a key was pressed twice.
       if let image = find(order.id) {
         let decision = try decision(order, about: image)

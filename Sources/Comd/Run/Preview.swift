@@ -25,6 +25,40 @@ extension Run {
   }
 }
 
+extension TaskPreview {
+  /// Calls `body` with the teacher, which is loaded into this process unless it is an endpoint.
+  ///
+  /// - Returns: also the requests that were not in the ledger, and the time for them.
+  func asking<Value: Sendable>(
+    _ settings: ClusterSettings, _ reporter: Reporter,
+    _ body: @escaping @Sendable (TaskModel) async throws -> Value
+  ) async throws -> (value: Value, requests: Int, seconds: Double) {
+    guard let task = settings.task else { preconditionFailure("a preview has a task") }
+    let local = settings.models.teacher
+    let client = try settings.endpoints[.teacher].map {
+      try budget.client(of: $0) { reporter.warning($0) }
+    }
+    let backend = budget.backend(
+      try client
+        ?? LocalBackend(loading: local.path, local.precision, on: InferenceOptions().compute()),
+      as: .teacher)
+    let model = TaskModel(
+      task.definition, task.definition.prompt(in: local.chatTemplate, local.precision),
+      identity: teacher, on: backend, calibrates: task.calibrates, reporter)
+    let start = ContinuousClock.now
+    @Sendable func ask() async throws -> Value {
+      try await model.prepare()
+      return try await body(model)
+    }
+    // Without requests, the endpoint need not be up.
+    let value =
+      if let client, task.maxTeacherRequests != 0 {
+        try await backend.watching(client, reporter, ask)
+      } else { try await ask() }
+    return (value, await backend.misses, (.now - start) / .seconds(1))
+  }
+}
+
 /// The teacher's answers about a few images, and a forecast.
 private struct Preview: Sendable {
   /// What `--json` prints.
@@ -72,26 +106,8 @@ private struct Preview: Sendable {
 
   func run() async throws -> (Findings, String) {
     defer { stored.close() }
-    let teacher = settings.models.teacher
-    let client = try settings.endpoints[.teacher].map {
-      try stored.budget.client(of: $0) { reporter.warning($0) }
-    }
-    let backend = stored.budget.backend(
-      try client
-        ?? LocalBackend(loading: teacher.path, teacher.precision, on: InferenceOptions().compute()),
-      as: .teacher)
-    let model = TaskModel(
-      task.definition, task.definition.prompt(in: teacher.chatTemplate, teacher.precision),
-      identity: stored.teacher, on: backend, calibrates: task.calibrates, reporter)
-    let start = ContinuousClock.now
-    let answers =
-      if let client {
-        try await backend.watching(client, reporter) { try await ask(model) }
-      } else {
-        try await ask(model)
-      }
-    let findings = try forecast(
-      answers, requests: await backend.misses, seconds: (.now - start) / .seconds(1))
+    let (answers, requests, seconds) = try await stored.asking(settings, reporter, ask)
+    let findings = try forecast(answers, requests: requests, seconds: seconds)
     let path = runFolder + "/preview.html"
     try write(Data(page(findings).utf8), toFile: path)
     reporter.info(
@@ -111,14 +127,10 @@ private struct Preview: Sendable {
   }
 
   private func ask(_ model: TaskModel) async throws -> [Findings.Answer] {
-    try await model.prepare()
-    return try await reporter.map(shown, "answering", unit: "images") { item in
+    try await reporter.map(shown, "answering", unit: "images") { item in
       var row = Findings.Answer(image: item.name, label: item.label?.text)
-      let image = InputImage(name: item.name, digest: item.digest) {
-        try stored.content(of: item.digest)
-      }
       do {
-        let (answer, reply) = try await model.answer(image)
+        let (answer, reply) = try await model.answer(stored.image(item))
         row.promptTokens = reply.promptTokens
         (row.answer, row.confidence) = (answer.text, task.definition.zeroShotConfidence(of: answer))
         if answer.isTruncated { row.problem = "it reached --max-new-tokens" }
@@ -200,7 +212,7 @@ private struct Preview: Sendable {
   private func page(_ findings: Findings) -> String {
     let cards = zip(shown, findings.answers).map { item, row in
       imageCard(
-        try? thumbnail(stored.content(of: item.digest), name: item.name), name: item.name,
+        try? thumbnail(stored.image(item).read(), name: item.name), name: item.name,
         [
           ("teacher", row.answer), ("confidence", row.confidence.map(percent)),
           ("label", row.label),

@@ -31,9 +31,9 @@ public struct Run: Sendable {
     package var report: RunReport
   }
 
-  package let settings: ClusterSettings
+  package internal(set) var settings: ClusterSettings
   package let folder: String
-  let resultsFrom: String?
+  var resultsFrom: String?
   let reporter: Reporter
   /// The path of the config file, and its text for the run's manifest.
   private let config: (path: String, text: String)
@@ -126,9 +126,10 @@ public struct Run: Sendable {
   package func start(_ workers: LocalCluster.Workers, threads: Int) async throws -> Result {
     var local = LocalCluster(folder: folder, workers: workers, threads: threads, reporter: reporter)
     (local.engine, local.keyVariables) = (settings.engine, settings.keyVariables)
-    var settings = settings
-    settings.coordinator = try local.prepare(settings.coordinator)
-    let service = coordinator(settings, keys: local.keysFolder, allowsOtherPorts: true)
+    let addresses = try local.prepare(settings.coordinator)
+    var run = try await choosingInput()
+    run.settings.coordinator = addresses
+    let service = run.coordinator(keys: local.keysFolder, allowsOtherPorts: true)
     let result = try result(
       await local.run { try await service.run(onListening: $0, onProgress: reporter.onStatus) })
     local.removeCaches()
@@ -139,13 +140,13 @@ public struct Run: Sendable {
   ///
   /// - Parameter keys: the cluster's keys folder; nil for the one beside the config file.
   package func coordinate(keys: String?, onListening: @Sendable () -> Void) async throws -> Result {
-    let service = coordinator(
-      settings, keys: keys ?? keysFolder(beside: config.path), allowsOtherPorts: false)
+    let service = try await choosingInput().coordinator(
+      keys: keys ?? keysFolder(beside: config.path), allowsOtherPorts: false)
     return try result(
       await service.run(onListening: { _, _ in onListening() }, onProgress: reporter.onStatus))
   }
 
-  private func coordinator(_ settings: ClusterSettings, keys: String, allowsOtherPorts: Bool)
+  private func coordinator(keys: String, allowsOtherPorts: Bool)
     -> CoordinatorService
   {
     let io = settings.recipeIO { [reporter] in

@@ -66,19 +66,35 @@ func runForecast(_ settings: ClusterSettings) throws -> [String] {
 }
 
 /// Roughly how long this machine takes to train and validate a task's student, in seconds.
-func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> Double {
+///
+/// - Parameters:
+///   - shapes: of typical samples, if they are known.
+///   - model: in place of the student of the settings.
+func studentSeconds(
+  _ settings: ClusterSettings, _ split: TaskSplit, like shapes: [SampleShape] = [],
+  as model: ModelOutline? = nil
+) throws -> Double {
   if let classifier = settings.classifier {
     // Usually, one encoder sees all images, and the others only the pilot's.
     let each = try classifier.encoders.map { try ClassifierConfig($0).forwardOperations }
     let (largest, images) = (each.max() ?? 0, split.training.count)
     let features =
       Double(min(images, 250)) * (each.reduce(0, +) - largest)
-      + Double(images + split.evaluation.count) * largest
+      + Double(images + split.evaluation.count + (split.candidates?.count ?? 0)) * largest
     let trained = settings.finetune.trained == .heads ? 0 : settings.finetune.epochs * images
     return features / operationsPerSecond(settings.task?.studentPrecision ?? .f32)
       + 3 * Double(trained) * largest / operationsPerSecond(settings.models.student.precision)
   }
-  let student = try ModelOutline(settings.models.student.path).cost(of: photo)
+  var outline = try model ?? ModelOutline(settings.models.student.path)
+  // Until the input is chosen, the forecast is for the cheapest.
+  if model == nil, settings.task?.resolution == .auto,
+    let limited = outline.imageProcessor?.limited(toSide: outline.tileSide ?? 384)
+  {
+    outline = ModelOutline(outline.config, limited)
+  }
+  let costs = (shapes.isEmpty ? [(photo, 40)] : shapes).map { (outline.cost(of: $0), $1) }
+  let tower = costs.reduce(0) { $0 + $1.0.tower } / Double(costs.count)
+  let decoder = costs.reduce(0) { $0 + $1.0.decoder(tokens: $1.1) } / Double(costs.count)
   let (validation, candidates) = (split.evaluation.count, split.candidates?.count ?? 0)
   var (trained, answered) = (0, validation + candidates)
   for iteration in 0..<(candidates > 0 ? settings.method.iterations : 1) {
@@ -87,21 +103,23 @@ func studentSeconds(_ settings: ClusterSettings, _ split: TaskSplit) throws -> D
     trained += arguments.epochs * samples
     answered += validation
   }
-  let (tokens, training) = (40, split.training.count + candidates)
+  let training = split.training.count + candidates
   // The outputs of a frozen vision encoder are cached.
   let encoded = settings.finetune.trained == .all ? trained + answered : training + validation
   var operations =
-    Double(encoded) * student.tower + Double(3 * trained + answered)
-    * student.decoder(tokens: tokens)
+    Double(encoded) * tower + Double(3 * trained + answered) * decoder
   if let distillation = settings.encoderDistillation {
     let images = min(training, distillation.maxImages)
     let teacher = try ModelOutline(distillation.teacher.path).cost(of: photo)
     let epochs = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images).epochs
     let targets = teacher.tower / Double(max(1, teacher.tiles))
-    operations += Double(images) * (Double(3 * epochs) * student.tower + targets)
+    operations += Double(images) * (Double(3 * epochs) * tower + targets)
   }
   return operations / operationsPerSecond(settings.models.student.precision)
 }
+
+/// An image's size, and the text tokens of its prompt and answer.
+typealias SampleShape = (size: ImageProcessor.Size, tokens: Int)
 
 /// The size of a typical image.
 private let photo = ImageProcessor.Size(height: 480, width: 640)

@@ -97,6 +97,9 @@ extension ClusterSettings {
   private mutating func resolveClassifier(in store: RunStore?, _ reporter: Reporter) throws
     -> Precision?
   {
+    if task?.resolution.pads == true {
+      throw ComdError.invalidInput("--resolution: a classifier does not pad images")
+    }
     var encoders: [ClassifierSettings.Encoder] = []
     for var encoder in classifier?.encoders ?? [] {
       if case .pixels(let pixels) = task?.resolution { encoder.pixels = pixels }

@@ -5,6 +5,7 @@ import Formats
 import Foundation
 import Locations
 public import Settings
+import Store
 public import Tasks
 import Transformer
 
@@ -26,7 +27,7 @@ public struct RunOptions: Hashable, Sendable {
   public var selection: SelectionRule?
   /// The token limit of an answer.
   public var maxNewTokens: Int?
-  /// The image resolution to which the student is shrunk.
+  /// The student's input. For a task, the default is chosen by measurement.
   public var resolution: TaskSettings.Resolution?
   /// The peak learning rate of fine-tuning.
   public var learningRate: Double?
@@ -91,7 +92,7 @@ extension ImageTask {
 // MARK: - From options to settings
 
 extension RunOptions {
-  var pixels: Int? { if case .pixels(let pixels) = resolution { pixels } else { nil } }
+  var pixels: Int? { resolution?.side }
 
   /// - Parameters:
   ///   - saved: the settings in the run's folder, if there are any. A resumed run keeps what was
@@ -135,6 +136,15 @@ extension RunOptions {
     }
     if agreement != nil, settings.classifier != nil {
       (settings.method.iterations, settings.method.selection) = (LabelingPlan.iterations, .margin)
+    } else if base?.classifier != nil, settings.classifier == nil {
+      (settings.method.iterations, settings.method.selection) = (1, .random)
+    } else if base == nil, iterations == nil, selection != .random, settings.classifier != nil,
+      selectionPays(settings, in: folder, saved: saved)
+    {
+      (settings.method.iterations, settings.method.selection) = (4, .margin)
+      reporter.info(
+        "the classifier chooses its training images, which takes longer but makes it more "
+          + "accurate; for a random sample, pass --iterations 1")
     }
     settings.method.iterations = iterations ?? settings.method.iterations
     settings.method.selection = selection ?? settings.method.selection
@@ -142,6 +152,23 @@ extension RunOptions {
     settings.task?.definition.maxTokens = settings.maxTokens.answer
     settings.finetune.learningRate = learningRate ?? settings.finetune.learningRate
     return settings
+  }
+
+  /// Whether a classifier's run is like those in which selection by margin has paid: see
+  /// docs/results.md. A run that has started keeps its choice, even if images were added.
+  private func selectionPays(
+    _ settings: ClusterSettings, in folder: String, saved: ClusterSettings?
+  ) -> Bool {
+    if let saved, let phase = try? RunStore(reading: folder).phase(), phase != .preparing {
+      return saved.method.iterations > 1
+    }
+    guard let requests = settings.task?.maxTeacherRequests, requests >= 1_000 else { return false }
+    var count = 0
+    _ = try? ImageListing(folder: settings.data.images) { _ in
+      count += 1
+      return count < 4 * requests
+    }
+    return count >= 4 * requests
   }
 
   private func newSettings(in folder: String, saved: ClusterSettings?, _ reporter: Reporter) throws
@@ -225,6 +252,9 @@ extension RunOptions {
     if prompt == nil, !labels.isEmpty || grouping != nil || !calibrates {
       throw ComdError.invalidInput("--labels, --group-by and --no-calibration need --prompt")
     }
+    if prompt == nil, resolution?.pads == true {
+      throw ComdError.invalidInput("--resolution \(resolution ?? .auto) needs --prompt")
+    }
     if prompt == nil, !teacher.isEndpoint, teacher.resolution != nil {
       throw ComdError.invalidInput("for a local teacher, --teacher-resolution needs --prompt")
     }
@@ -259,7 +289,7 @@ extension RunOptions {
     // The student is shrunk when the run starts: see `prepareStudent`.
     guard let pixels else { return }
     let path = try ModelSource.path(of: settings.models.student.path, weights: false, reporter)
-    if try !distillsEncoder(of: path), try pixels < ModelOutline(path).vlm?.tower.imageSize ?? 0 {
+    if try !distillsEncoder(of: path), try pixels < ModelOutline(path).tileSide ?? 0 {
       settings.fineTuneAllWeights()
     }
   }

@@ -3,6 +3,7 @@ import Datasets
 import Domain
 import Formats
 import Foundation
+import RecipeFiles
 import Settings
 import Store
 import Tasks
@@ -30,7 +31,8 @@ extension ClusterSettings {
     }
   }
 
-  /// Shrinks the student of a task into the run's folder, and sets up its encoder distillation.
+  /// Gives the student of a task its input. If that is less than a tile, it is shrunk into the
+  /// run's folder, and its encoder distillation is set up.
   ///
   /// - Parameter earlier: a run whose distilled encoder is used, if it was made in the same way.
   /// - Precondition: the student's path is local.
@@ -39,8 +41,34 @@ extension ClusterSettings {
   {
     guard task != nil, !isExternal(.student) else { return }
     let (original, isNew) = (models.student, try store.phase() == .preparing)
-    guard let own = try ModelOutline(original.path).vlm?.tower.imageSize else { return }
-    guard let pixels = try resolution(own: own) else { return }
+    if isNew, let chosen = try store.fact(Self.resolutionFact),
+      chosen != task?.resolution.description
+    {
+      // The options have changed since a trial.
+      try store.setValue(inputTrialFact, InputTrial())
+    }
+    if !isNew, task?.resolution == .auto, let chosen = try store.fact(Self.resolutionFact) {
+      task?.resolution = TaskSettings.Resolution(chosen) ?? .auto
+    }
+    let (outline, pads) = (try ModelOutline(original.path), task?.resolution.pads == true)
+    defer {
+      let processor = try? ModelOutline(models.student.path).imageProcessor
+      task?.paddedTiles = processor?.pads == true ? processor?.paddedTiles : nil
+    }
+    guard outline.vlm != nil, let pixels = task?.resolution.side else { return }
+    let limited = outline.imageProcessor?.limited(toSide: pixels)
+    if pads, (limited ?? outline.imageProcessor)?.paddedTiles == nil {
+      throw ComdError.invalidInput(
+        "--resolution: this student follows the aspect ratio without padding")
+    }
+    let own = outline.tileSide ?? 0
+    if pixels >= own, limited != nil || pixels == own, outline.imageProcessor?.resolutions == nil,
+      (try? ImageProcessor.find(in: original.path)) != nil
+    {
+      models.student.path =
+        try limitedModel(original.path, toSide: pixels, pads: pads) ?? original.path
+      return
+    }
     let distills =
       try pixels < own && !hasPretraining && canDistillEncoder(of: original.path, at: pixels)
     guard
@@ -54,7 +82,7 @@ extension ClusterSettings {
     let shrunk = shrunkFolder(
       of: original.hubName?.repository ?? original.path, at: pixels, in: store.folder)
     if isNew {
-      let identity = distills ? try encoderIdentity(at: pixels) : ""
+      let identity = distills ? try encoderIdentity() : ""
       let distilled =
         distills ? try earlier.flatMap { try distilledStudent(of: $0, identity, reporter) } : nil
       // An earlier start may have written it from another model of the same name.
@@ -68,13 +96,14 @@ extension ClusterSettings {
         try FileManager.default.copyItem(atPath: distilled, toPath: shrunk)
       } else {
         reporter.info("the student sees one tile of \(pixels) pixels; see --resolution")
-        try shrunkModel(original.path, resolution: pixels, reporter).save(folder: shrunk)
+        var model = try shrunkModel(original.path, resolution: pixels, reporter)
+        if pads { model.imageProcessor?.pads = true }
+        try model.save(folder: shrunk)
       }
       try store.setFact(Self.identityFact, identity)
       try store.setFact(Self.inheritedFact, "\(distilled != nil)")
     }
     (models.student.path, models.student.hubName) = (shrunk, nil)
-    task?.resolution = .pixels(pixels)
     task?.fullResolution = pixels < own ? own : nil
     if distills, try store.fact(Self.inheritedFact) != "true" {
       encoderDistillation = EncoderDistillationSettings(teacher: original)
@@ -87,29 +116,20 @@ extension ClusterSettings {
     "shrunk_student", "shrunk_from", "shrunk_inherited"
   )
 
-  /// Nil if the student stays as it is.
-  private func resolution(own: Int) throws -> Int? {
-    switch task?.resolution {
-    case .pixels(let pixels): return pixels
-    case .original, nil: return nil
-    case .auto:
-      // A student that was shrunk before, or that pretrains on something else, is left alone.
-      let isShrunk = try TaskCard.read(inModel: models.student.path) != nil
-      return try !isShrunk && !hasPretraining && own > 256
-        && canDistillEncoder(of: models.student.path, at: own / 2) ? own / 2 : nil
-    }
-  }
+  /// The resolution that a run has chosen for `auto`.
+  static let resolutionFact = "chosen_resolution"
 
   /// What a distilled encoder depends on, with a line for each part. Images may be added to their
   /// folder: the encoder has learned no answers.
-  private func encoderIdentity(at pixels: Int) throws -> String {
+  private func encoderIdentity() throws -> String {
     let files = try ModelFiles(models.student.path).paths.map { try Digest(ofFile: $0).hex }
     let training = pinnedValues.filter {
       $0.key.hasPrefix("pretrain.") || ["method.seed", "models.student.precision"].contains($0.key)
     }
     return
       ([
-        "the student: \(Digest(hashing: files.joined().utf8).hex)", "the resolution: \(pixels)",
+        "the student: \(Digest(hashing: files.joined().utf8).hex)",
+        "the resolution: \(task?.resolution ?? .auto)",
         "data.images: \(data.images)",
       ] + training.map { "\($0): \($1)" }.sorted()).joined(separator: "\n")
   }
@@ -133,6 +153,11 @@ extension ClusterSettings {
     return FileManager.default.fileExists(atPath: "\(run)/\(name)/config.json")
       ? "\(run)/\(name)" : nil
   }
+}
+
+extension ModelOutline {
+  /// The side of the vision encoder's input, in pixels; nil if it takes any size.
+  var tileSide: Int? { vlm.flatMap { $0.tower.traits.takesAnySize ? nil : $0.tower.imageSize } }
 }
 
 /// Whether a model that is shrunk to this resolution can learn the image tokens of its original.

@@ -57,7 +57,13 @@ struct EndpointOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "Reduce the teacher's images to this longer side, or `original` (default: 512 for classes, "
-        + "otherwise 1024).", valueName: "pixels"))
+        + "otherwise 1024).", valueName: "pixels"),
+    transform: {
+      guard let resolution = TaskSettings.Resolution($0), !resolution.pads else {
+        throw ValidationError("It takes auto, original, or a number of pixels.")
+      }
+      return resolution
+    })
   var teacherResolution: TaskSettings.Resolution?
 
   /// - Parameter option: the one that has named the model.

@@ -96,12 +96,47 @@ func posixError(_ path: String) -> any Error {
   return BlobError.io(path: path, reason: String(cString: strerror(code)))
 }
 
+/// A regular file that is open for reading. `FileHandle` takes several times as long for an image.
+private struct OpenFile: ~Copyable {
+  private let descriptor: Int32
+  private let path: String
+  private let size: Int64
+
+  init(_ path: String) throws {
+    // Without blocking: the name may be that of a pipe.
+    let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+    guard descriptor >= 0 else { throw posixError(path) }
+    var status = stat()
+    guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
+      close(descriptor)
+      throw BlobError.io(path: path, reason: "it is not a regular file")
+    }
+    (self.descriptor, self.path, size) = (descriptor, path, Int64(status.st_size))
+  }
+
+  deinit { close(descriptor) }
+
+  /// Fewer bytes only at the end of the file.
+  func read(at offset: Int64, length: Int) throws -> [UInt8] {
+    let wanted = max(0, min(length, Int(size - offset)))
+    return try [UInt8](unsafeUninitializedCapacity: wanted) { bytes, count in
+      while count < wanted, let start = bytes.baseAddress {
+        let more = pread(descriptor, start + count, wanted - count, Int(offset) + count)
+        if more == 0 { return }
+        if more < 0, errno != EINTR { throw posixError(path) }
+        count += max(0, more)
+      }
+    }
+  }
+}
+
 /// Calls `body` with each chunk of the file, in order.
 func forEachChunk(of path: String, _ body: ([UInt8]) throws -> Void) throws {
-  let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
-  defer { try? handle.close() }
-  while let chunk = try handle.read(upToCount: chunkBytes), !chunk.isEmpty {
-    try body(Array(chunk))
+  let file = try OpenFile(path)
+  var offset: Int64 = 0
+  while case let chunk = try file.read(at: offset, length: chunkBytes), !chunk.isEmpty {
+    try body(chunk)
+    offset += Int64(chunk.count)
   }
 }
 
@@ -109,12 +144,7 @@ func forEachChunk(of path: String, _ body: ([UInt8]) throws -> Void) throws {
 public func readFile(
   _ path: String, offset: Int64, length: Int
 ) throws(BlobError) -> [UInt8] {
-  try naming(path) {
-    let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
-    defer { try? handle.close() }
-    try handle.seek(toOffset: UInt64(offset))
-    return Array(try handle.read(upToCount: length) ?? Data())
-  }
+  try naming(path) { try OpenFile(path).read(at: offset, length: length) }
 }
 
 /// Size in bytes of a regular file, following links; nil when there is none.

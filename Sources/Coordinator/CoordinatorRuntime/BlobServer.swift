@@ -83,9 +83,12 @@ actor BlobServer {
 
   /// Answers requests until the socket is closed.
   func run() async {
-    await queues.serve(
-      server, take: { await self.take($0) }, left: { await self.left($0) },
-      work: { await self.answer($0, on: $1) })
+    // Otherwise each request would change threads six times.
+    await withTaskExecutorPreference(executor) {
+      await queues.serve(
+        server, take: { await self.take($0) }, left: { await self.left($0) },
+        work: { await self.answer($0, on: $1) })
+    }
   }
 
   /// Tells all peers to refuse a worker whose key was revoked, and stops naming it as a source.
@@ -199,7 +202,7 @@ actor BlobServer {
     case .query(let query):
       switch query.what {
       case .range(let offset, let length):
-        answers = [chunk(query, offset: offset, length: length)]
+        answers = [chunk(query, at: place(of: query.blob), offset: offset, length: length)]
       case .sources: answers = [await found(query)]
       }
     }
@@ -226,7 +229,7 @@ actor BlobServer {
     guard let (path, size) = place(of: blob) else { return query.refused(.unknownBlob) }
     if ChunkList.count(ofSize: size) == 1 {
       switch tracker.want(blob, isSmall: true, by: query.name) {
-      case .coordinator: return chunk(query, offset: 0, length: chunkBytes)
+      case .coordinator: return chunk(query, at: (path, size), offset: 0, length: chunkBytes)
       case .workers(let names): return (sources(names, for: query, size: size), [])
       }
     }
@@ -255,8 +258,10 @@ actor BlobServer {
       request: query.request, blob: query.blob, size: size, sources: named.map(\.source))
   }
 
-  private func chunk(_ query: BlobRequest, offset: Int64, length: Int) -> Answer {
-    guard let (path, size) = place(of: query.blob) else { return query.refused(.unknownBlob) }
+  private func chunk(
+    _ query: BlobRequest, at place: (path: String, size: Int64)?, offset: Int64, length: Int
+  ) -> Answer {
+    guard let (path, size) = place else { return query.refused(.unknownBlob) }
     guard offset >= 0, offset <= size else { return query.refused(.range) }
     do {
       let bytes = try readFile(path, offset: offset, length: length)

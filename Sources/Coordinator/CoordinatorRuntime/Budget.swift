@@ -1,7 +1,9 @@
+import BlobStore
 import CoordinatorCore
 import Distillation
 package import Domain
 package import Endpoints
+import Locations
 package import Settings
 package import Store
 
@@ -67,6 +69,11 @@ package struct Budget: Sendable {
     (options.stopsEarly, options.hasAnswered) = (true, total.answers > 0)
     // Each start also sends up to four probes.
     options.retriesMax = max(0, spareRequests - max(0, total.usage.requests - total.answers) - 4)
+    // Another server of the same model may take other parameters.
+    let server = Digest(hashing: "\(RedactedURL(url)) \(endpoint.model)".utf8)
+    options.refused = try ledger.refusals(of: server)
+    // If that fails, so does counting the next request.
+    options.onRefusal = { [ledger] in try? ledger.keep(refusal: $0, of: server) }
     return ChatClient(address, options)
   }
 

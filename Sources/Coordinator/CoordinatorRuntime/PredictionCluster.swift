@@ -23,6 +23,10 @@ package actor PredictionCluster: Backend, WorkerHost {
     var waiting: [CheckedContinuation<JobOutcome, any Error>]
   }
 
+  /// Messages are collected for this long: waking the threads for each would cost as much as
+  /// handling it. Workers hold enough jobs to stay busy meanwhile.
+  private static let batchDelay = Duration.milliseconds(15)
+
   /// The digest by which a request names the model.
   package nonisolated let model: Digest
   private let store: RunStore
@@ -93,6 +97,7 @@ package actor PredictionCluster: Backend, WorkerHost {
         {
           while case let events = await control.events.nextBatch(max: 256), !events.isEmpty {
             try await self.receive(events)
+            if events.count < 64 { try await Task.sleep(for: Self.batchDelay) }
           }
         },
         {
@@ -159,9 +164,11 @@ package actor PredictionCluster: Backend, WorkerHost {
   private func drop(_ what: String, of name: String) { connections.drop(what, of: name) }
 
   private func receive(_ events: [ServerEvent]) throws {
-    for event in events {
+    for (index, event) in events.enumerated() {
+      let isFollowed = index + 1 < events.count
       switch connections.receive(event) {
-      case .message(let message, let worker): handle(.received(message, from: worker))
+      case .message(let message, let worker):
+        handle(.received(message, from: worker), isFollowed: isFollowed)
       case .disconnected(let worker): handle(.disconnected(worker))
       case .invalid(let what, let name): drop(what, of: name)
       case .refused(let note): warn(note.description)
@@ -176,8 +183,9 @@ package actor PredictionCluster: Backend, WorkerHost {
     if let end { throw end }
   }
 
-  private func handle(_ event: PredictionScheduler.Event) {
-    for effect in scheduler.handle(event, at: Moment(measured: .now - start)) {
+  private func handle(_ event: PredictionScheduler.Event, isFollowed: Bool = false) {
+    let now = Moment(measured: .now - start)
+    for effect in scheduler.handle(event, at: now, isFollowed: isFollowed) {
       switch effect {
       case .send(let worker, let message): connections.send(message, to: worker)
       case .note(.invalidMessage(let worker, let invalid)):

@@ -15,6 +15,12 @@ public final class StatusServer: Sendable {
   /// Answers a request below `/review/`, which has a body if it is a POST. Nil is "not found".
   public typealias Review = @Sendable (_ route: String, _ body: Data?) async throws -> Data?
 
+  /// What `Review` throws for a request that is the client's mistake.
+  public struct BadRequest: Error {
+    let reason: String
+    public init(_ reason: String) { self.reason = reason }
+  }
+
   private let review: Review?
   private let server: HTTPServer
   private let source: RunSource
@@ -110,6 +116,8 @@ public final class StatusServer: Sendable {
       case (.get, _): return problem("not found", 404)
       case _: return problem("method not allowed", 405)
       }
+    } catch let error as BadRequest {
+      return problem(error.reason, 400)
     } catch {
       return problem("\(error)", 503)
     }

@@ -35,7 +35,8 @@ public struct Ledger: Sendable {
   }
 
   /// `charges` has a row for each request to an endpoint that has ended. `totals` has their sums,
-  /// and the requests that are in flight, or were when a process was killed.
+  /// and the requests that are in flight, or were when a process was killed. `refusals` has
+  /// the parameters that an endpoint does not take.
   static let tables = """
     CREATE TABLE results (
       id INTEGER PRIMARY KEY, address BLOB NOT NULL UNIQUE, job INTEGER, attempt INTEGER,
@@ -50,10 +51,13 @@ public struct Ledger: Sendable {
       role TEXT PRIMARY KEY, answers INTEGER NOT NULL, requests INTEGER NOT NULL,
       prompt_tokens INTEGER NOT NULL, reply_tokens INTEGER NOT NULL, uncounted INTEGER NOT NULL,
       max_prompt_tokens INTEGER NOT NULL, max_reply_tokens INTEGER NOT NULL) WITHOUT ROWID;
+
+    CREATE TABLE refusals (
+      endpoint BLOB NOT NULL, parameter TEXT NOT NULL, PRIMARY KEY (endpoint, parameter));
     """
 
   /// SQLite's `application_id` ("cmdl") and `user_version` of a ledger's own file.
-  private static let (applicationID, formatVersion) = (0x636d_646c, 2)
+  private static let (applicationID, formatVersion) = (0x636d_646c, 3)
 
   private enum Storage {
     case run(RunStore)
@@ -133,6 +137,18 @@ public struct Ledger: Sendable {
 
   /// A role is absent until its endpoint has been sent a request.
   public func totals() throws(StoreError) -> [ModelRole: Total] { try read { try $0.totals() } }
+
+  /// The parameters that an endpoint has refused, in its client's words.
+  public func refusals(of endpoint: Digest) throws(StoreError) -> Set<String> {
+    let sql = "SELECT parameter FROM refusals WHERE endpoint = ? LIMIT 100"
+    return try read { db in try Set(db.rows(sql, [endpoint]) { try $0.text(0) }) }
+  }
+
+  public func keep(refusal parameter: String, of endpoint: Digest) throws(StoreError) {
+    try write {
+      _ = try $0.run("INSERT OR IGNORE INTO refusals VALUES (?, ?)", [endpoint, parameter])
+    }
+  }
 
   /// Writes one transaction, which is durable on return. An address keeps its first result.
   func record(_ entries: [Entry], as role: ModelRole, within limit: Limit) throws(StoreError) {

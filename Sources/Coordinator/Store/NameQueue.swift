@@ -35,14 +35,13 @@ public final class NameQueue: Sendable {
     }
   }
 
-  /// The next name in byte order; nil after the last, and the first after "".
-  public func name(after last: String) throws(StoreError) -> String? {
-    let found = try naming(db.path) {
-      try db.rows("SELECT name FROM names WHERE name > ? ORDER BY name LIMIT 1", [Array(last.utf8)])
-      {
-        try $0.data(0)
+  /// The next names in byte order; the first ones come after "".
+  public func names(after last: String, count: Int) throws(StoreError) -> [String] {
+    let sql = "SELECT name FROM names WHERE name > ? ORDER BY name LIMIT ?"
+    return try naming(db.path) {
+      try db.rows(sql, [Array(last.utf8), count]) {
+        String(decoding: try $0.data(0), as: UTF8.self)
       }
     }
-    return found.first.map { String(decoding: $0, as: UTF8.self) }
   }
 }

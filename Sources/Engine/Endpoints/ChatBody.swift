@@ -39,6 +39,11 @@ enum ScoreRequest: Int, Comparable {
 
   static func < (a: ScoreRequest, b: ScoreRequest) -> Bool { a.rawValue < b.rawValue }
 
+  /// Names it among a server's refusals. A server may refuse one schema, and take another.
+  func name(for form: ReplyForm) -> String {
+    "\(self) " + (form == .text ? "text" : form.responseSchema ?? "scores")
+  }
+
   /// The next, more widely supported fallback; nil if it would not change the request.
   func simpler(for form: ReplyForm) -> ScoreRequest? {
     switch form {
@@ -52,8 +57,17 @@ enum ScoreRequest: Int, Comparable {
 
 /// The sampling parameters that a server takes. Hosted APIs refuse some, depending on the model.
 struct RequestParameters: Equatable {
-  private var refused: Set<String> = []
+  private var refused: Set<String>
   private var accepted: Set<String> = []
+  /// Those that a server may refuse.
+  static let names = ["max_tokens", "top_p", "seed", "temperature"]
+
+  init(refused: Set<String> = []) { self.refused = refused }
+
+  /// How requests change without one of them.
+  static func change(without name: String) -> String {
+    name == "max_tokens" ? "with `max_completion_tokens`" : "without `\(name)`"
+  }
 
   /// Those that change the result of this request, unless the server has refused them.
   func members(for sampling: Sampling) -> [String: Any] {
@@ -77,7 +91,7 @@ struct RequestParameters: Equatable {
     let words = Set(message.split { !$0.isLetter && $0 != "-" })
     // Without a token limit that the server knows, an answer could cost any amount.
     let isUnknown = message.contains(/maxcompletiontokens|support|unknown|unrecognized|permitted/)
-    let name = ((isUnknown ? ["max_tokens"] : []) + ["top_p", "seed", "temperature"]).first {
+    let name = Self.names.dropFirst(isUnknown ? 0 : 1).first {
       sent.contains($0) && !accepted.contains($0)
         && words.contains($0.replacing("_", with: "")[...])
     }

@@ -89,6 +89,13 @@ extension ChatClient: Backend {
     throw stop("\(count) requests in a row got no valid answer: \(reason)")
   }
 
+  func answersProbe() async -> Bool {
+    switch await check() {
+    case .answer, .unusable: return true
+    case .refused, .incomplete, .busy, .trouble, .away, .denied: return false
+    }
+  }
+
   func stop(_ reason: String) -> EndpointFailing {
     let first = failure ?? EndpointFailing(description: reason)
     failure = first

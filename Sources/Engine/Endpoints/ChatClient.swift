@@ -13,7 +13,7 @@ public actor ChatClient {
   private let endpoint: ChatEndpoint
   var options: Options
   private var imageURLs: ImageURLs
-  private var parameters = RequestParameters()
+  private var parameters: RequestParameters
   var streak = FailureStreak()
   /// Why no further request is sent.
   var failure: EndpointFailing?
@@ -59,6 +59,11 @@ public actor ChatClient {
     (self.endpoint, self.options) = (endpoint, options)
     imageURLs = ImageURLs(side: endpoint.imageSide)
     limit = ConcurrencyLimit(first: min(8, options.requestsMax), most: options.requestsMax)
+    parameters = RequestParameters(refused: options.refused)
+    for name in RequestParameters.names where options.refused.contains(name) {
+      let change = RequestParameters.change(without: name)
+      options.onNotice("the endpoint is asked \(change), because it has refused `\(name)` before")
+    }
   }
 
   /// Where requests are sent, without secrets.
@@ -77,6 +82,11 @@ public actor ChatClient {
   private func minutes(_ time: Duration) -> String { "\(time.components.seconds / 60) minutes" }
   private static let silenceMax = Duration.seconds(300)
 
+  /// What requests are waiting for; nil if there is none.
+  public var waiting: String? {
+    busy?.reason ?? (inFlight > 0 ? "\(address) has not replied to \(inFlight) requests" : nil)
+  }
+
   /// The current concurrency limit.
   public var capacity: Int { limit.value }
 
@@ -89,7 +99,12 @@ public actor ChatClient {
     var refusals = RequestRefusals()
     let (isText, isTask) = (request.form == .text, request.form.responseSchema != nil)
     var scores = ScoreRequest(first: request.form)
-    var lastError: String?
+    var (lastError, refused) = (String?.none, [ScoreRequest]())
+    while !options.refused.isEmpty, options.refused.contains(scores.name(for: request.form)),
+      let simpler = scores.simpler(for: request.form)
+    {
+      (scores, lastError) = (simpler, "it has refused that before")
+    }
     while true {
       try await takeRoom()
       if let reason = failures.verdict(outages: outages) {
@@ -113,6 +128,7 @@ public actor ChatClient {
         if isNew, let lastError, scores != ScoreRequest(first: request.form) {
           let dropped = scores.hasProbabilities ? "`response_format`" : "logprobs"
           notify("the endpoint is asked without \(dropped) from now on: \(lastError)")
+          for format in refused { options.onRefusal(format.name(for: request.form)) }
         }
         if isText {
           acceptsLogprobs = acceptsLogprobs ?? scores.hasProbabilities
@@ -133,6 +149,7 @@ public actor ChatClient {
         guard let simpler = scores.simpler(for: request.form), !isAccepted, !skipsRetries else {
           return reply
         }
+        refused.append(scores)
         (scores, lastError) = (simpler, reason)
       case .unusable, .incomplete:
         served()
@@ -191,13 +208,6 @@ public actor ChatClient {
   private func isAnsweringOthers() async -> Bool {
     if let servedAt, now - servedAt < .seconds(30) { return true }
     return await answersProbe()
-  }
-
-  func answersProbe() async -> Bool {
-    switch await check() {
-    case .answer, .unusable: return true
-    case .refused, .incomplete, .busy, .trouble, .away, .denied: return false
-    }
   }
 
   private var now: Moment { Moment(sinceStart: ContinuousClock.now - start) }
@@ -289,8 +299,9 @@ public actor ChatClient {
       guard case .refused(let reason, _) = reply,
         let name = parameters.refuse(oneOf: body.parameters, namedIn: reason)
       else { return reply }
-      let change = name == "max_tokens" ? "with `max_completion_tokens`" : "without `\(name)`"
-      notify("the endpoint is asked \(change) from now on: \(reason)")
+      options.onRefusal(name)
+      notify(
+        "the endpoint is asked \(RequestParameters.change(without: name)) from now on: \(reason)")
     }
   }
 

@@ -65,6 +65,10 @@ extension ChatClient {
     /// Whether the endpoint has answered an earlier process, so that rejections at the start may be
     /// those of the images that were left over.
     public var hasAnswered = false
+    /// What `onRefusal` has received in earlier processes, so that it is not sent again.
+    public var refused: Set<String> = []
+    /// Receives each parameter or request format that the server refuses.
+    public var onRefusal: @Sendable (String) -> Void = { _ in }
     /// Receives, once each, what the user should know about the endpoint.
     public var onNotice: @Sendable (String) -> Void = { _ in }
 

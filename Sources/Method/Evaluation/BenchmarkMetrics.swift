@@ -1,4 +1,5 @@
 import Datasets
+import Distillation
 
 // The metrics of published benchmarks. They reproduce VLMEvalKit's results, including its quirks,
 // so that scores are comparable; `scripts/compare_scorers.py` checks this. Like Python, they work
@@ -53,17 +54,7 @@ private func levenshteinSimilarity(_ reply: String, _ reference: String) -> Doub
   let wanted = Scalars(words(lower(reference)).joined(separator: [" "]))
   let length = [reply, reference].map { $0.uppercased().unicodeScalars.count }.max() ?? 0
   guard length > 0, 2 * abs(said.count - wanted.count) <= length else { return 0 }
-  var row = Array(0...wanted.count)
-  for scalar in said {
-    var diagonal = row[0]
-    row[0] += 1
-    for column in wanted.indices {
-      let replaced = diagonal + (wanted[column] == scalar ? 0 : 1)
-      diagonal = row[column + 1]
-      row[column + 1] = min(replaced, diagonal + 1, row[column] + 1)
-    }
-  }
-  let similarity = 1 - Double(row[wanted.count]) / Double(length)
+  let similarity = 1 - Double(levenshteinDistance(said, wanted)) / Double(length)
   return similarity < 0.5 ? 0 : similarity
 }
 

@@ -17,6 +17,8 @@ public struct Certificate: Codable, Equatable, Sendable {
   public var drawn: Int
   /// Those of them without a valid answer, which count as disagreements.
   public var unanswered: Int
+  /// Whether they are too many for the target, so that no further image was asked about.
+  public var isHopeless: Bool
 
   static func errorsAllowed(_ agreement: Double, of images: Int) -> Int {
     Int((1 - agreement) * Double(images) + 1e-6)
@@ -65,7 +67,7 @@ public struct Certifier: Sendable {
 
     /// The scores of the unseen images, corrected by the draws among images like them.
     var probabilities: [Float] {
-      let own = order.map { max(1e-6, scores[Int($0)]) }
+      let own = order.map { max(1e-6, min(1, scores[Int($0)])) }
       let expected = Float(own.reduce(0) { $0 + Double($1) }) / Float(own.count)
       // The student's own estimate counts as much as 150 draws.
       let alike = sample.filter { $0.score <= own[0] }
@@ -73,6 +75,10 @@ public struct Certifier: Sendable {
       return own.map { rate > expected ? min(1, $0 + rate - expected) : $0 * rate / expected }
     }
   }
+
+  /// In place of the probability of an error: the student has no valid answer, so the teacher gets
+  /// the image even if the certificate holds without that.
+  public static let invalid: Float = 2
 
   private let (images, agreement): (Int, Double)
   private var recalls: [Recall]
@@ -112,16 +118,27 @@ public struct Certifier: Sendable {
 
   private var risk: Double { Certificate.risk / Double(claims.count) }
 
-  /// The next round's images; none if the certificate is met, cannot be, or no request is left.
-  /// Their outcomes have to be added in this order, but may end early.
+  /// The draws without an answer, less those that the target allows for.
+  private var excessUnanswered: Double { Double(unansweredDraws) - (1 - agreement) * Double(drawn) }
+
+  /// Whether too many images get no answer: already, or by two standard deviations in the sample.
+  private var isHopeless: Bool {
+    allowed[0] < 0 || drawn >= 200 && excessUnanswered > 2 * Double(unansweredDraws).squareRoot()
+  }
+
+  /// The next round's images; none if nothing is left to ask, the certificate cannot be met, or no
+  /// request is left. Their outcomes have to be added in this order, but may end early.
   public mutating func nextRound() -> [Int] {
     shuffled.removeAll { isSeen[Int($0)] }
     for index in claims.indices { claims[index].order.removeAll { isSeen[Int($0)] } }
     let (allowed, risk) = (allowed, risk)
     let open = claims.indices.filter { claims[$0].count.bound(risk: risk) > allowed[$0] }
-    let isHopeless =
-      allowed[0] < 0 || drawn >= 200 && Double(unansweredDraws) > (1 - agreement) * Double(drawn)
-    if open.isEmpty || isHopeless || shuffled.isEmpty || requestsLeft <= 0 { return [] }
+    if isHopeless || shuffled.isEmpty || requestsLeft <= 0 { return [] }
+    let invalid = claims[0].order.prefix { claims[0].scores[Int($0)] == Self.invalid }
+    if open.isEmpty {
+      (isDrawing, forecast) = (false, invalid.count)
+      return invalid.prefix(requestsLeft).map(Int.init)
+    }
 
     let predicted = shuffled.filter { image in recalls.contains { $0.probabilities[Int(image)] < 0 }
     }
@@ -143,7 +160,8 @@ public struct Certifier: Sendable {
       claims[index].bet = min(0.8, max(0.05, 1 - expected / Double(most + 1), last / (1 + last)))
     }
     // Many failures of the teacher call for a sample, which shows whether there is any hope.
-    isDrawing = wanted.isEmpty || requestsLeft <= reserve || unanswered >= 10 && drawn < 200
+    let isDoubtful = unanswered >= 10 && (drawn < 200 || excessUnanswered > 0)
+    isDrawing = wanted.isEmpty || requestsLeft <= reserve || isDoubtful
     let round =
       isDrawing
       ? shuffled.prefix(min(requestsLeft, max(12, drawn / 10)))
@@ -179,6 +197,6 @@ public struct Certifier: Sendable {
     return Certificate(
       images: images, agreement: 1 - Double(bounds[0] + unanswered) / Double(max(1, images)),
       recall: recall, isMet: zip(bounds, allowed).allSatisfy(<=), chosen: chosen, drawn: drawn,
-      unanswered: unanswered)
+      unanswered: unanswered, isHopeless: isHopeless)
   }
 }

@@ -1,5 +1,6 @@
 import Distillation
 import Domain
+import JSON
 
 // When two answers in free text say the same.
 
@@ -19,6 +20,25 @@ extension ImageTask {
     var task = self
     task.frequentWords = Set(counts.filter { 10 * $0.value > answers.count }.keys)
     return task
+  }
+
+  /// The edits that turn the answers into their references, for each character of those. Runs of
+  /// whitespace count as one space, and only the first 2,000 characters are compared.
+  ///
+  /// - Parameter field: of the schema; empty for the whole answer.
+  /// - Returns: nil unless the references are free text.
+  func characterErrorRate(_ pairs: [(answer: String?, reference: String?)], at field: [String])
+    -> Double?
+  {
+    func characters(_ answer: String?) -> [Character] {
+      guard case .string(let text)? = answer.map({ value(of: $0, at: field) }) else { return [] }
+      return Array(text.split(whereSeparator: \.isWhitespace).joined(separator: " ").prefix(2_000))
+    }
+    guard heads == nil else { return nil }
+    let texts = pairs.map { (characters($0.answer), characters($0.reference)) }
+    let length = texts.reduce(0) { $0 + $1.1.count }
+    if length == 0 { return nil }
+    return Double(texts.reduce(0) { $0 + levenshteinDistance($1.0, $1.1) }) / Double(length)
   }
 
   /// Longer texts agree if they have the same numbers and negations, and nearly the same

@@ -49,6 +49,8 @@ public struct Verdict: Codable, Equatable, Sendable {
     public var majority: Proportion
     /// For a class: its images in the training set.
     public var examples: Int?
+    /// For free text: the student's character error rate against the teacher.
+    public var characterErrorRate: Double?
   }
 
   /// On the validation images that have a human label.
@@ -62,6 +64,16 @@ public struct Verdict: Codable, Equatable, Sendable {
     /// False if the labeled images seem to have been chosen for a model's mistakes, so that these
     /// accuracies say nothing about the other images.
     public var isRepresentative: Bool
+    /// The same by the schema's field or, for free text, in total; absent for choices.
+    public var parts: [Part]?
+
+    public struct Part: Codable, Equatable, Sendable {
+      public var name: String
+      public var teacher: Proportion
+      public var student: Proportion
+      /// For free text: (student, teacher).
+      public var characterErrorRates: [Double]?
+    }
 
     /// The 95 % confidence interval of the student's accuracy minus the teacher's.
     public var difference: ClosedRange<Double> { difference(scaledBy: 1) }
@@ -144,6 +156,8 @@ public struct Verdict: Codable, Equatable, Sendable {
   /// The resolution that the student had before it was shrunk; absent if it was not, or if the
   /// images are so small that it still sees all their pixels.
   public var fullResolution: Int?
+  /// How the input of a vision-language student was chosen; absent if it was given.
+  public var input: InputTrial?
   public var teacher: Speed?
   public var student: Speed?
   /// Absent if the student is a vision-language model.
@@ -182,7 +196,9 @@ extension Verdict {
       return Agreement(
         name: name, student: share(\.student?.text),
         untrained: hasBaseline ? share(\.untrained) : nil,
-        majority: share { _ in majority })
+        majority: share { _ in majority },
+        characterErrorRate: task.characterErrorRate(
+          rows.map { ($0.student?.text, $0.teacher) }, at: field))
     }
     let different = rows.filter { !task.agree($0.student?.text, $0.teacher) }.map {
       Disagreement(
@@ -269,6 +285,22 @@ extension Verdict.Accuracy {
       majority: proportion(of: labeled) { task.agree(majority, $0.label) },
       isRepresentative: agreement[0].overlaps(agreement[1])
         && !areCorrections(teacher, unlabeled: others.count))
+    guard task.choices == nil else { return }
+    parts = (task.fields.isEmpty ? [[]] : task.fields).map { field in
+      let models: [(EvaluatedImage) -> String?] = [{ $0.student?.text }, { $0.teacher }]
+      let shares = models.map { answer in
+        proportion(of: labeled) { row in
+          guard let given = answer(row), let label = row.label else { return false }
+          return task.agree(task.value(of: given, at: field), task.value(of: label, at: field))
+        }
+      }
+      let rates = models.compactMap { answer in
+        task.characterErrorRate(labeled.map { (answer($0), $0.label) }, at: field)
+      }
+      return Part(
+        name: field.joined(separator: "."), teacher: shares[1], student: shares[0],
+        characterErrorRates: rates.isEmpty ? nil : rates)
+    }
   }
 }
 

@@ -28,11 +28,13 @@ struct TrainingLoader: Sendable {
       // W8A8 halves the time for the targets, and changes them far less than the final error.
       let precision: Precision = plan.arguments.precision == .bf16 ? .w8a8 : .f32
       let teacher = try await library.model(digest, for: .generation(precision, on: compute))
+      var original = teacher.singleTileProcessor
+      original?.pads = student.imageProcessor?.pads == true
       let images = try samples.map { sample in
         guard let image = sample.images.first else { throw InputError.empty }
         return EncoderDistiller.Sample(
           student: modelImage(image, student.singleTileProcessor, pin),
-          teacher: modelImage(image, teacher.singleTileProcessor, pin))
+          teacher: modelImage(image, original, pin))
       }
       state = try TrainingState(
         plan: plan, model: student, teacher: teacher, images: images, compute: compute)

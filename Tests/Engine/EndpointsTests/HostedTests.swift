@@ -77,6 +77,31 @@ struct HostedTests {
     #expect(kept.allSatisfy(server.requests[30].contains))
   }
 
+  @Test(
+    "is not sent again by the next process what it has refused",
+    arguments: ["max_tokens", "temperature", "logprobs", "response_format"])
+  func resumed(name: String) async throws {
+    let server = try ScriptedServer { _, body in
+      body.contains("\"\(name)\"")
+        ? .json(#"{"error": "\#(name) is not supported"}"#, status: 400)
+        : .json(completion("glass"))
+    }
+    defer { server.close() }
+    let kept = Tally()
+    var options = tally.options
+    options.onRefusal = kept.options.onNotice
+    let endpoint = ChatEndpoint(url: server.url, model: "m")
+    try await texts(ChatClient(endpoint, options), count: 1, form: classes)
+    let sent = server.requests.count
+    options.refused = Set(kept.notices)
+    #expect(
+      try await texts(ChatClient(endpoint, options), count: 3, form: classes).allSatisfy {
+        $0 != nil
+      })
+    #expect(sent > 1 && server.requests.count == sent + 3)
+    #expect(tally.notices.count == 2 && tally.notices[1].contains("before"))
+  }
+
   @Test("keeps a parameter that it has accepted before, when it refuses one value")
   func value() async throws {
     let server = try ScriptedServer { number, _ in

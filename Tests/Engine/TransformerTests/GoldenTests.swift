@@ -41,6 +41,14 @@ struct GoldenTests {
     }
   }
 
+  @Test("has the same loss without a gradient", arguments: Golden.cases.map(\.name))
+  func loss(name: String) throws {
+    let golden = try Golden(name)
+    let trainer = Trainer(model: golden.model, trained: .projector, compute: try Compute())
+    let sum = try trainer.loss(of: [golden.sample])
+    #expect(abs(sum.loss / Double(sum.tokens) - Double(try golden.store.floats("loss")[0])) < 1e-4)
+  }
+
   @Test("follows PyTorch's loss over 20 AdamW steps within 1e-4", arguments: Golden.cases)
   func curve(name: String, trained: TrainedParts) throws {
     let golden = try Golden(name, trained)

@@ -147,13 +147,30 @@ struct CertifierSimulationTests {
     #expect(poor.isMet && poor.chosen > poor.drawn && poor.chosen + poor.drawn < 2_200)
   }
 
+  @Test("asks about every image without a valid answer, even if the certificate holds without them")
+  func invalid() {
+    var folder = Folder(images: 10_000, shape: 200)
+    for image in 0..<30 {
+      (folder.errors[image], folder.truth[image].agrees) = (Certifier.invalid, false)
+    }
+    let (certificate, kept) = folder.certify(0.95, seed: 1)
+    #expect(certificate.isMet && kept.allSatisfy { $0 >= 30 } && certificate.chosen < 60)
+  }
+
+  @Test("does not give up on a target that the teacher's refusals still allow")
+  func fewRefusals() {
+    var folder = Folder(images: 800, shape: 8)
+    for image in 0..<31 { folder.truth[image].answer = nil }
+    #expect((0..<100).count { folder.certify(0.95, seed: $0).certificate.isMet } >= 98)
+  }
+
   @Test("counts the teacher's refusals against itself, and gives up early if they are too many")
   func refusals() {
     var folder = Folder(images: 10_000, shape: 200)
     for image in 0..<2_000 { folder.truth[image].answer = nil }
     let certificate = folder.certify(0.95, seed: 1).certificate
     #expect(
-      !certificate.isMet && certificate.agreement < 0.8
+      !certificate.isMet && certificate.isHopeless && certificate.agreement < 0.8
         && certificate.chosen + certificate.drawn < 600)
   }
 }

@@ -25,10 +25,10 @@ struct RunCommand: AsyncParsableCommand {
       keeps the options, answers and features of that run, so another student takes no requests.
 
       With --selection margin, the teacher answers the items on which the student is least sure. \
-      On synthetic images, that saved a quarter of the teacher's answers, and took more CPU time; \
-      with real models, no gain has been shown. It needs several --iterations, and more images \
-      (with --prompt) or instructions than --max-teacher-requests covers. By default, the judge's \
-      scores only go into the report: choosing by them did not help. See docs/results.md.
+      It needs several --iterations, and more data than --max-teacher-requests covers. A \
+      classifier does that by default, from 1,000 requests and four times as many images on; for \
+      a vision-language model, no gain has been shown. By default, the judge's scores only go into \
+      the report: choosing by them did not help. See docs/results.md.
 
       Example:
         comd run --teacher http://gpu-box:8000/v1 --images photos \\

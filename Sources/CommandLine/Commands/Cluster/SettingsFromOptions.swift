@@ -39,11 +39,12 @@ struct SettingsFromOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "Rounds of asking the teacher and fine-tuning (default: \(Method().iterations); with "
-        + "--prompt, 1).", valueName: "count"))
+        + "--prompt, 1, or 4 for a classifier with many images).", valueName: "count"))
   var iterations: Int?
   @Option(
     help: ArgumentHelp(
-      "How later iterations choose from the data that the limit does not cover (default: random).",
+      "How later iterations choose from the data that the limit does not cover (default: random, "
+        + "unless comd has chosen the iterations).",
       valueName: "rule"))
   var selection: SelectionRule?
   @Option(
@@ -70,8 +71,9 @@ struct SettingsFromOptions: ParsableArguments {
   var instructionsPerImage: Int?
   @Option(
     help: ArgumentHelp(
-      "The student's image resolution, or `original`. A vision-language model is shrunk to it; "
-        + "with --prompt, the default is half its own, where possible.",
+      "The student's image resolution, or `original`. A vision-language model is shrunk to less "
+        + "than one tile. With --prompt, it may also be more, or like 512:padded, and the default "
+        + "is chosen by measurement.",
       valueName: "pixels"))
   var resolution: TaskSettings.Resolution?
   @Option(

@@ -43,7 +43,10 @@ struct ReviewCommand: AsyncParsableCommand {
     defer { liveLine.clear() }
     let session = try ReviewSession(run: folder, terminal)
     let server = try StatusServer(listen, runFolder: folder, source: RunSource(runFolder: folder)) {
-      try await session.answer($0, body: $1)
+      do { return try await session.answer($0, body: $1) } catch ComdError.invalidInput(let reason)
+      {
+        throw StatusServer.BadRequest(reason)
+      }
     }
     let (teacher, limit) = (teacher.map { endpoint.teacher($0, "--teacher") }, maxTeacherRequests)
     do {

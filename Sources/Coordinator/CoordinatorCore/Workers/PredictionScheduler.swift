@@ -30,6 +30,8 @@ public struct PredictionScheduler: Sendable {
     // An image that cannot be decoded should not be tried six times.
     var limits = Limits()
     limits.failuresMax = 2
+    // Two batches: a worker computes one while the next is on its way.
+    limits.heldJobsMax = 64
     scheduler = Scheduler(
       name: "predict",
       registry: WorkerRegistry(revoked: [], kernelSet: nil, protocolVersion: protocolVersion),
@@ -41,7 +43,12 @@ public struct PredictionScheduler: Sendable {
   public var demand: Int { 4 * scheduler.board.limits.heldJobsMax * scheduler.registry.names.count }
 
   /// Handles an event. Returns its effects, in the order in which to perform them.
-  public mutating func handle(_ event: Event, at moment: Moment) -> [Effect] {
+  ///
+  /// - Parameter isFollowed: another event follows at once, so that workers can be sent their next
+  ///   jobs in one message.
+  public mutating func handle(_ event: Event, at moment: Moment, isFollowed: Bool = false)
+    -> [Effect]
+  {
     var effects = Effects()
     let now = scheduler.advance(to: moment, &effects)
     switch event {
@@ -62,7 +69,7 @@ public struct PredictionScheduler: Sendable {
       ends.append(.fail(.model(model, failures)))
     }
     scheduler.releaseDrainedWorkers(isRunOver: false, &effects) { _ in false }
-    scheduler.dispatch(at: now, &effects)
+    if !isFollowed { scheduler.dispatch(at: now, &effects) }
     return effects.list.compactMap { effect -> Effect? in
       switch effect {
       case .send(let worker, let message): .send(worker, message)

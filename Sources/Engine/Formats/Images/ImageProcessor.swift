@@ -91,6 +91,9 @@ public struct ImageProcessor: Hashable, Sendable {
   public var resolutions: [Size]?
   /// How other models cut the resized image into tiles; nil: they do not.
   public var tileRule: TileRule?
+  /// Whether an image is first padded, so that it is neither stretched nor cropped: see
+  /// `paddedSize`. `transformers` ignores this setting.
+  public var pads = false
 
   /// The default `resolutions`, for tiles of 336 pixels.
   public static let usualResolutions = [
@@ -145,6 +148,19 @@ public struct ImageProcessor: Hashable, Sendable {
   public func pixelValues(
     of image: Image, name: String = "image"
   ) throws(FormatError) -> PixelValues {
+    func requireFit(_ size: Size) throws(FormatError) {
+      let (pixels, overflow) = size.height.multipliedReportingOverflow(by: size.width)
+      guard overflow || pixels > Image.pixelsMax else { return }
+      throw FormatError(
+        file: name, subject: "image",
+        problem: .overLimit(
+          found: overflow ? .max : UInt64(pixels), limit: UInt64(Image.pixelsMax)),
+        expected: "an image that fits when resized to \(size.width)×\(size.height)",
+        remedy: "crop or remove the image")
+    }
+    let padded = paddedSize(of: Size(height: image.height, width: image.width))
+    if pads { try requireFit(padded) }
+    let image = image.padded(to: padded)
     if let resolutions, let crop {
       let tiles = tiles(of: image, edge: crop.height, resolutions)
       return PixelValues(
@@ -153,15 +169,7 @@ public struct ImageProcessor: Hashable, Sendable {
         imageSize: Size(height: image.height, width: image.width))
     }
     let target = resize.size(of: Size(height: image.height, width: image.width))
-    let (pixels, overflow) = target.height.multipliedReportingOverflow(by: target.width)
-    guard !overflow && pixels <= Image.pixelsMax else {
-      throw FormatError(
-        file: name, subject: "image",
-        problem: .overLimit(
-          found: overflow ? .max : UInt64(pixels), limit: UInt64(Image.pixelsMax)),
-        expected: "an image that fits when resized to \(target.width)×\(target.height)",
-        remedy: "crop or remove the image")
-    }
+    try requireFit(target)
     var result = image.resized(width: target.width, height: target.height, filter)
     if let tileRule {
       let (tiles, grid) = tileRule.tiles(of: result, filter)
@@ -205,9 +213,23 @@ extension Image {
     region(top: cropStart(height, size.height), left: cropStart(width, size.width), size)
   }
 
-  /// The region of this size at `top` and `left`. Pixels beyond the image's bounds are black.
-  func region(top: Int, left: Int, _ size: ImageProcessor.Size) -> Image {
+  /// The image in the middle of a larger one, whose border has its mean color, rounded down.
+  public func padded(to size: ImageProcessor.Size) -> Image {
+    if (size.height, size.width) == (height, width) { return self }
+    let mean = (0..<3).map { channel in
+      let sum = stride(from: channel, to: pixels.count, by: 3).reduce(0) { $0 + Int(pixels[$1]) }
+      return UInt8(sum / (width * height))
+    }
+    return region(
+      top: (height - size.height) / 2, left: (width - size.width) / 2, size, border: mean)
+  }
+
+  /// The region of this size at `top` and `left`.
+  ///
+  /// - Parameter border: the color of pixels beyond the image's bounds; nil for black.
+  func region(top: Int, left: Int, _ size: ImageProcessor.Size, border: [UInt8]? = nil) -> Image {
     var pixels = [UInt8](repeating: 0, count: 3 * size.height * size.width)
+    if let border { for index in pixels.indices { pixels[index] = border[index % 3] } }
     let first = max(0, -left)
     let columns = first..<max(first, min(size.width, width - left))
     for y in 0..<size.height where (0..<height).contains(y + top) {

@@ -59,6 +59,7 @@ extension ImageProcessor {
         deviation: try channelValues(
           config, "image_std", default: usual.deviation, in: 1e-9...1e6))
       : nil
+    pads = try config.bool("comd_pad", default: false)
     try checkOutput(config)
   }
 
@@ -102,6 +103,7 @@ extension ImageProcessor {
         ("min_patches", .int(tiles.lowerBound)), ("max_patches", .int(tiles.upperBound)),
       ]
     }
+    if pads { members.append(("comd_pad", .bool(true))) }
     members.append(("do_center_crop", .bool(crop != nil)))
     if let crop { members.append(("crop_size", json(crop))) }
     if let resolutions {

@@ -103,8 +103,29 @@ extension ImageProcessor {
     return output(for: Size(height: 1, width: 1)).tiles
   }
 
+  /// The tiles along the longer side of a padded image; nil if this processor cannot pad, because
+  /// it follows the aspect ratio by itself.
+  public var paddedTiles: Int? {
+    switch (resize, tileRule) {
+    case (.longestEdge(let longest), .covering(let edge)): (longest + edge - 1) / edge
+    case (_, .closestRatio(_, let tiles)): tiles.upperBound == 1 ? 1 : nil
+    case (.area, _), (.none, nil): nil
+    case _: resolutions == nil ? 1 : nil
+    }
+  }
+
+  /// With `pads`, the smallest grid of square cells that has `paddedTiles` along the longer side,
+  /// and covers the image. Otherwise the image's own size.
+  public func paddedSize(of image: Size) -> Size {
+    guard pads, let tiles = paddedTiles else { return image }
+    let cell = (max(image.width, image.height) + tiles - 1) / tiles
+    let short = (min(image.width, image.height) + cell - 1) / cell
+    return image.oriented(short: short * cell, long: tiles * cell)
+  }
+
   /// How many tiles an image of this size becomes, with the whole image, and their size.
   public func output(for image: Size) -> (tiles: Int, size: Size) {
+    let image = paddedSize(of: image)
     if let resolutions, let crop {
       let best = image.best(of: resolutions)
       return (1 + best.height / crop.height * (best.width / crop.width), crop)

@@ -115,6 +115,17 @@ public final class Trainer {
     return .scratch(room)
   }
 
+  /// The loss of samples, without a gradient. The model may be one for inference only.
+  ///
+  /// - Throws: `InputError`, and errors from loading an image.
+  public func loss(of samples: [TrainingInput]) throws -> LossSum {
+    try forEachPass(samples, passes(samples)) { pass, _ in
+      let (x, rows) = embed(pass)
+      decoder.forward(x, pass.packed.layout, rows)
+      return decoder.loss(x, pass.packed.targets, dx: nil, gradient: nil)
+    }
+  }
+
   /// Logits of every position of a sample, branches after the prefix.
   /// - Returns: (tokens, vocabulary), newly allocated.
   public func logits(of sample: TrainingInput) throws -> FloatBuffer {

@@ -1,0 +1,253 @@
+import BlobStore
+import ChatTemplates
+import CoordinatorCore
+import Datasets
+import Distillation
+import Domain
+import Formats
+import Foundation
+import Kernels
+import PromptEncoding
+import RecipeFiles
+import Settings
+import Store
+import Tasks
+import Transformer
+
+// `resolution: auto` for a vision-language student: performs an `InputTrial` in this process.
+
+extension Run {
+  /// The run with the input that its student needs. The teacher's answers go into the ledger, so
+  /// the run does not ask for them again.
+  func choosingInput() async throws -> Run {
+    guard let task = settings.task, task.resolution == .auto, settings.classifier == nil,
+      !settings.isExternal(.student), !settings.hasPretraining,
+      try RunStore(reading: folder).phase() == .preparing,
+      // A task's student has been trained for its input.
+      try TaskCard.read(inModel: settings.models.student.path) == nil,
+      let choice = try InputChoice(settings, reporter), try choice.isOpen
+    else { return self }
+    let stored = try TaskPreview(
+      settings, runFolder: folder, resultsFrom: resultsFrom, isQuiet: true,
+      log: reporter.serviceLog("coordinator"))
+    let examples: [InputChoice.Example]
+    do {
+      defer { stored.close() }
+      examples = try await choice.examples(from: stored)
+    }
+    let trial = try choice.trial(on: examples, stored.split)
+    var run = self
+    run.resultsFrom = nil
+    let resolution =
+      trial.chosen.map { TaskSettings.Resolution(side: $0.side, pads: $0.pads) }
+      ?? choice.unmeasured
+    run.settings.task?.resolution = resolution
+    let store = try RunStore(folder: folder)
+    defer { store.close() }
+    try store.setFact(ClusterSettings.resolutionFact, resolution.description)
+    try store.setValue(inputTrialFact, trial)
+    try run.settings.prepareStudent(in: store, after: nil, reporter)
+    let seconds = try studentSeconds(run.settings, stored.split, like: examples.map(\.shape))
+    reporter.info(
+      "the student gets --resolution \(resolution); training and validating it takes roughly "
+        + "\(clock(seconds)) on this machine")
+    return run
+  }
+}
+
+private struct InputChoice: Sendable {
+  struct Example: Sendable {
+    var image: InputImage
+    var answer: String
+    var size: ImageProcessor.Size
+
+    var shape: SampleShape { (size, tokens: 20 + answer.utf8.count / 3) }
+  }
+
+  private let settings: ClusterSettings
+  private let task: TaskSettings
+  private let outline: ModelOutline
+  private let processor: ImageProcessor
+  /// Ascending, each with another input. The last of `sidesMax` + 1 is not tried.
+  private let sides: [Int]
+  private let reporter: Reporter
+
+  /// Three tiles along the longer side cost up to ten times as much as one.
+  private static let sidesMax = 3
+
+  /// Nil if the student has no image processor that can be changed.
+  init?(_ settings: ClusterSettings, _ reporter: Reporter) throws {
+    guard let task = settings.task,
+      let processor = try? ImageProcessor.find(in: settings.models.student.path),
+      processor.resolutions == nil
+    else { return nil }
+    (self.settings, self.task, self.processor, self.reporter) = (
+      settings, task, processor, reporter
+    )
+    outline = try ModelOutline(settings.models.student.path)
+    let all =
+      outline.tileSide.map { tile in (1...4).map { $0 * tile } } ?? [384, 768, 1_280, 2_048]
+    sides = all.indices.filter {
+      $0 == 0 || processor.limited(toSide: all[$0]) != processor.limited(toSide: all[$0 - 1])
+    }.map { all[$0] }
+  }
+
+  private func processor(side: Int, pads: Bool) -> ImageProcessor {
+    var limited = processor.limited(toSide: side) ?? processor
+    limited.pads = pads
+    return limited
+  }
+
+  /// Whether padding adds more than a tenth to a quarter of the images.
+  private func isChangedByPadding(_ sizes: [ImageProcessor.Size], side: Int) -> Bool {
+    let padding = processor(side: side, pads: true)
+    let changed = sizes.count { size in
+      let padded = padding.paddedSize(of: size)
+      return 10 * padded.width * padded.height > 11 * size.width * size.height
+    }
+    return changed > 0 && 4 * changed >= sizes.count
+  }
+
+  /// False if there is only one input: a model of one size, and square images.
+  var isOpen: Bool {
+    get throws {
+      if sides.count > 1 { return true }
+      var (sizes, tried) = ([ImageProcessor.Size](), 0)
+      _ = try ImageListing(folder: settings.data.images) { name in
+        let image = try? InputImage(file: settings.data.images + "/" + name.text)
+        sizes += [image.flatMap(Self.size)].compactMap(\.self)
+        tried += 1
+        return tried < InputTrial.images
+      }
+      return isChangedByPadding(sizes, side: sides[0])
+    }
+  }
+
+  private static func size(of image: InputImage) -> ImageProcessor.Size? {
+    (try? Image.decode(image.read(), name: image.name, downTo: 1).fullSize)
+      .map { .init(height: $0.height, width: $0.width) }
+  }
+
+  /// For lack of answers: as much as the teacher sees.
+  var unmeasured: TaskSettings.Resolution {
+    let side = TaskSettings.Resolution.auto.teacherSide(for: task.definition) ?? 0
+    return .pixels(sides.last { $0 <= side } ?? sides[0])
+  }
+
+  /// The first training images, with their labels or the teacher's answers.
+  func examples(from stored: TaskPreview) async throws -> [Example] {
+    let items = Array(stored.split.training.prefix(InputTrial.images))
+    var answers = items.map(\.label?.text)
+    let canAsk = !settings.isExternal(.teacher) || settings.endpoints[.teacher] != nil
+    if canAsk, answers.contains(nil) {
+      do {
+        answers = try await stored.asking(settings, reporter) { model in
+          try await reporter.map(items, "answering", unit: "images") { item -> String? in
+            if let label = item.label { return label.text }
+            do { return try await model.answer(stored.image(item)).answer.text } catch ComdError
+              .unanswered
+            { return nil }
+          }
+        }.value
+      } catch let shortage as MemoryShortage {
+        reporter.warning("the teacher cannot be loaded here: \(shortage)")
+      }
+    }
+    return zip(items, answers).compactMap { item, answer in
+      let image = stored.image(item)
+      guard let answer, let size = Self.size(of: image) else { return nil }
+      return Example(image: image, answer: answer, size: size)
+    }
+  }
+
+  /// It is empty if there are too few examples.
+  func trial(on examples: [Example], _ split: TaskSplit) throws -> InputTrial {
+    var trial = InputTrial()
+    guard examples.count >= InputTrial.imagesMin else {
+      reporter.warning("too few answers to measure which input the student needs; see --resolution")
+      return trial
+    }
+    let (student, compute) = (settings.models.student, try InferenceOptions().compute())
+    let model = try Model.load(
+      student.path, for: .generation(task.studentPrecision ?? student.precision, on: compute))
+    let trainer = Trainer(model: model, trained: .projector, compute: compute)
+    let sizes = examples.map(\.size)
+    let longest =
+      sizes.map { max($0.width, $0.height) }.sorted().dropLast(sizes.count / 10).last ?? 0
+    for (index, side) in sides.enumerated() {
+      guard index == 0 || trial.needsLargerSide && sides[index - 1] < longest else { break }
+      guard index < Self.sidesMax else {
+        trial.nextSide = side
+        break
+      }
+      for pads in isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
+        do {
+          trial.inputs.append(try measure(side: side, pads: pads, on: examples, trainer))
+        } catch InputError.tooLong {
+          return trial
+        }
+      }
+    }
+    guard let chosen = trial.chosen, chosen.side == outline.tileSide,
+      try canDistillEncoder(of: student.path, at: chosen.side / 2),
+      let config = try outline.vlm?.shrunk(toResolution: chosen.side / 2)
+    else { return trial }
+    var half =
+      try longest <= chosen.side / 2
+      ? chosen : measure(side: chosen.side, pads: chosen.pads, halves: true, on: examples, trainer)
+    guard half.isAsGood(as: chosen) else { return trial }
+    let shrunk = ModelOutline(
+      .visionLanguage(config), processor.oneTile(of: chosen.side / 2, insteadOf: chosen.side))
+    (half.side, half.gigaflops) = (chosen.side / 2, gigaflops(of: shrunk, examples))
+    var next = settings
+    next.encoderDistillation = EncoderDistillationSettings(teacher: student)
+    let seconds = try studentSeconds(next, split, like: examples.map(\.shape), as: shrunk)
+    let saved =
+      1e9 * (chosen.gigaflops - half.gigaflops)
+      / operationsPerSecond(task.studentPrecision ?? student.precision)
+    trial.shrinking = .init(
+      half, seconds: seconds, breakEvenImages: Int(min(1e15, seconds / max(1e-9, saved))))
+    return trial
+  }
+
+  private func gigaflops(of model: ModelOutline, _ examples: [Example]) -> Double {
+    examples.reduce(0) { $0 + model.cost(of: $1.size).forward(tokens: $1.shape.tokens) } / 1e9
+      / Double(examples.count)
+  }
+
+  /// - Parameter halves: first reduces an image to what a shrunk student would see of it.
+  private func measure(
+    side: Int, pads: Bool, halves: Bool = false, on examples: [Example], _ trainer: Trainer
+  ) throws -> InputTrial.Input {
+    let (processor, encoder) = (processor(side: side, pads: pads), try PromptEncoder(trainer.model))
+    let name = "--resolution \(TaskSettings.Resolution(side: halves ? side / 2 : side, pads: pads))"
+    let progress = reporter.progress("trying " + name, unit: "images", total: examples.count)
+    let losses = try examples.enumerated().map { number, example in
+      try Task.checkCancellation()
+      defer { progress.update(number + 1) }
+      var image = try Image.decode(example.image.read(), name: example.image.name)
+      if halves {
+        image = image.padded(to: processor.paddedSize(of: example.size))
+        image = image.resized(
+          width: min(image.width, side / 2), height: min(image.height, side / 2), processor.filter)
+      }
+      let question = Message.user(task.definition.prompt, images: [example.image.digest])
+      let (prefix, branches, _) = try encoder.read(
+        settings.models.student.chatTemplate.singleTurnSample([
+          Turn(prompt: [question], answer: example.answer)
+        ]))
+      let pixels = ModelImage(try processor.pixelValues(of: image, name: example.image.name))
+      let loss = try trainer.loss(of: [
+        TrainingInput(images: [pixels], prefix: prefix, branches: branches)
+      ]).loss
+      // The run reports corrupt weights.
+      return loss.isFinite ? loss : 0
+    }
+    progress.finish(examples.count)
+    let input = InputTrial.Input(
+      side: side, pads: pads,
+      gigaflops: gigaflops(of: ModelOutline(outline.config, processor), examples), losses: losses)
+    reporter.info("\(name): the untrained student's loss is \(short(input.loss)) nats an answer")
+    return input
+  }
+}

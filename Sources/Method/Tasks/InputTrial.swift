@@ -1,0 +1,70 @@
+import Foundation
+
+/// Which input a vision-language student needs for a task, measured before it is trained.
+///
+/// An input is judged by how likely the untrained student finds the teacher's answers about a few
+/// training images. The differences are paired, so the answers' style, which the student has yet to
+/// learn, cancels out.
+public struct InputTrial: Codable, Equatable, Sendable {
+  public struct Input: Codable, Equatable, Sendable {
+    /// The longer side in pixels, and whether images are padded instead of stretched.
+    public var side: Int
+    public var pads: Bool
+    /// Of a forward pass, for the mean image.
+    public var gigaflops: Double
+    /// For each image, the cross-entropy of the teacher's whole answer, in nats.
+    public var losses: [Double]
+
+    public init(side: Int, pads: Bool, gigaflops: Double, losses: [Double]) {
+      (self.side, self.pads, self.gigaflops, self.losses) = (side, pads, gigaflops, losses)
+    }
+
+    public var loss: Double { losses.reduce(0, +) / Double(max(1, losses.count)) }
+    /// As `--resolution` takes it.
+    public var name: String { "\(side)" + (pads ? ":padded" : "") }
+
+    /// Whether its loss exceeds the other's by at most a standard error (Breiman et al. 1984), or
+    /// by too little to matter.
+    public func isAsGood(as other: Input) -> Bool {
+      let (excess, count) = (loss - other.loss, Double(losses.count))
+      let squares = zip(losses, other.losses).reduce(0) { $0 + pow($1.0 - $1.1 - excess, 2) }
+      return excess <= max(sqrt(squares / max(1, count * (count - 1))), 0.02 * other.loss, 0.05)
+    }
+  }
+
+  /// What shrinking the student would give. It is forecast from FLOPs.
+  public struct Shrinking: Codable, Equatable, Sendable {
+    public var input: Input
+    /// The time of encoder distillation and of fine-tuning again, on the machine of the run.
+    public var seconds: Double
+    /// The images after which the faster student has saved that time.
+    public var breakEvenImages: Int
+
+    public init(_ input: Input, seconds: Double, breakEvenImages: Int) {
+      (self.input, self.seconds, self.breakEvenImages) = (input, seconds, breakEvenImages)
+    }
+  }
+
+  /// The images of a trial, and the fewest with a valid answer.
+  public static let (images, imagesMin) = (24, 8)
+
+  /// In the order in which they were tried; all on the same images.
+  public var inputs: [Input] = []
+  /// A larger side that was not tried, because it costs too much for a default.
+  public var nextSide: Int?
+  /// Absent unless the answers are as likely at half the resolution.
+  public var shrinking: Shrinking?
+
+  public init() {}
+
+  /// The cheapest input that is as good as the best. Of two with the same side, that is the
+  /// stretched one, which other programs reproduce.
+  public var chosen: Input? {
+    guard let best = inputs.min(by: { $0.loss < $1.loss }) else { return nil }
+    return inputs.filter { $0.isAsGood(as: best) }
+      .min { ($0.side, $0.pads ? 1 : 0) < ($1.side, $1.pads ? 1 : 0) }
+  }
+
+  /// Whether the largest side so far has paid, so that a larger one may.
+  public var needsLargerSide: Bool { chosen?.side == inputs.last?.side }
+}
