@@ -35,7 +35,7 @@ extension Run {
       defer { stored.close() }
       examples = try await choice.examples(from: stored)
     }
-    let trial = try choice.trial(on: examples, stored.split)
+    let trial = try choice.trial(on: examples, stored.split, longestEdge: stored.longestEdge)
     var run = self
     run.resultsFrom = nil
     let resolution =
@@ -161,7 +161,7 @@ private struct InputChoice: Sendable {
   }
 
   /// It is empty if there are too few examples.
-  func trial(on examples: [Example], _ split: TaskSplit) throws -> InputTrial {
+  func trial(on examples: [Example], _ split: TaskSplit, longestEdge: Int) throws -> InputTrial {
     var trial = InputTrial()
     guard examples.count >= InputTrial.imagesMin else {
       reporter.warning("too few answers to measure which input the student needs; see --resolution")
@@ -172,6 +172,12 @@ private struct InputChoice: Sendable {
       student.path, for: .generation(task.studentPrecision ?? student.precision, on: compute))
     let trainer = Trainer(model: model, trained: .projector, compute: compute)
     let sizes = examples.map(\.size)
+    // An image is padded before it is resized, and one that cannot be would end the run.
+    let squareEdge = longestEdge + Self.sidesMax
+    let canPad = squareEdge * squareEdge <= Image.pixelsMax
+    if !canPad {
+      reporter.warning("padding is not tried: an image of \(longestEdge) pixels is too long for it")
+    }
     let longest =
       sizes.map { max($0.width, $0.height) }.sorted().dropLast(sizes.count / 10).last ?? 0
     for (index, side) in sides.enumerated() {
@@ -180,7 +186,7 @@ private struct InputChoice: Sendable {
         trial.nextSide = side
         break
       }
-      for pads in isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
+      for pads in canPad && isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
         do {
           trial.inputs.append(try measure(side: side, pads: pads, on: examples, trainer))
         } catch InputError.tooLong {
