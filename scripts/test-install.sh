@@ -41,7 +41,7 @@ for package in "$dist"/comd-*.whl "$dist"/comd_*.deb; do
   inside 0 "$install"
   installing=$(since "$start")
   inside 1000 'comd shapes tutorial --out first; cd first
-    comd run --teacher teacher --student student --images photos --learning-rate 1e-3 \
+    comd run --teacher teacher --student student --images photos \
       --prompt "what covers the ground ?" --choices sand,water,grass,stars
     comd predict runs/first/student new-photos --out answers.jsonl; rm -r ../first'
   answering=$(since "$start")

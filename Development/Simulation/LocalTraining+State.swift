@@ -62,9 +62,9 @@ extension Simulator {
     return digest
   }
 
-  func export(_ id: TrainingID, _ worker: SimulatedWorker) {
+  func export(_ id: TrainingID, steps: Int, _ worker: SimulatedWorker) {
     guard let local = worker.training, local.plan.training == id, let member = local.member,
-      member.isWhole, member.step == local.plan.stepsTotal
+      member.isWhole, member.step == steps
     else { return }
     schedule(.exported(id), for: worker, after: .milliseconds(50 + random.below(1000)))
   }

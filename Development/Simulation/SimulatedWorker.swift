@@ -148,7 +148,7 @@ extension Simulator {
     case .openStep(let plan): open(plan, worker)
     case .commitStep(let id, let step, let totals, let isSaved):
       commit(id, step: step, totals, isSaved: isSaved, worker)
-    case .export(let id): export(id, worker)
+    case .export(let id, let steps): export(id, steps: steps, worker)
     case .testLinks(let id, let peers):
       if worker.peers == nil { schedule(.links, for: worker, after: .milliseconds(20)) }
       worker.peers = (id, peers.map(\.worker))

@@ -30,6 +30,8 @@ public struct SimulationCounts: Hashable, Sendable {
   public var stepTimeouts = 0
   /// Rollbacks of a training run to an older state.
   public var stepsBack = 0
+  /// Training runs that their validation loss ended.
+  public var earlyStops = 0
   /// Checkpoints that workers loaded.
   public var statesLoaded = 0
   /// Cells of weights, and of moments, that workers received from others.
@@ -60,7 +62,7 @@ public struct SimulationCounts: Hashable, Sendable {
       ("twins", twins),
       ("speculated", speculated), ("stuck", stuck),
       ("steps aborted", stepsAborted), ("step time-outs", stepTimeouts),
-      ("steps back", stepsBack), ("states loaded", statesLoaded),
+      ("steps back", stepsBack), ("early stops", earlyStops), ("states loaded", statesLoaded),
       ("weights sent", weightsSent), ("moments sent", momentsSent),
       ("changes sent", changesSent), ("training failures", trainingFailures),
       ("runs aborted", aborted), ("forged", forged),
@@ -92,6 +94,7 @@ public struct SimulationCounts: Hashable, Sendable {
     a.stepsAborted += b.stepsAborted
     a.stepTimeouts += b.stepTimeouts
     a.stepsBack += b.stepsBack
+    a.earlyStops += b.earlyStops
     a.statesLoaded += b.statesLoaded
     a.weightsSent += b.weightsSent
     a.momentsSent += b.momentsSent
@@ -113,6 +116,7 @@ public struct SimulationCounts: Hashable, Sendable {
     case .slowMember: membersSlow += 1
     case .stepAborted: stepsAborted += 1
     case .steppedBack: stepsBack += 1
+    case .validated(_, _, _, let stops): earlyStops += stops ? 1 : 0
     case .trainingFailed: trainingFailures += 1
     case .aborted: aborted += 1
     case .corruptsResults: faultyWorkers += 1

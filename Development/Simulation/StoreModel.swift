@@ -271,5 +271,8 @@ struct StoreModel {
     }
     if trainings[id]?.position != nil { trainings[id]?.position = step + 1 }
     trainings[id]?.lastTotals = totals
+    guard let plan = trainings[id]?.plan else { return }
+    let validated = losses[id, default: []].enumerated().filter { plan.isValidation(step: $0.0) }
+    trainings[id]?.validationLosses = validated.map(\.element)
   }
 }

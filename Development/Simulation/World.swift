@@ -92,6 +92,8 @@ struct World: Sendable {
     for part in [\RunSettings.pretrain, \.finetune] where draw.below(3) == 0 {
       settings[keyPath: part].gradientFormat = .bf16
     }
+    draw = SeededRandom(seed: seed, "early stopping")
+    if draw.below(4) == 0 { (settings.finetune.stopsEarly, settings.finetune.epochs) = (true, 3) }
     draw = SeededRandom(seed: seed, "scores")
     switch draw.below(8) {
     case 0: settings.scores = .expected

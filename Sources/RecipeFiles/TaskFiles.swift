@@ -1,6 +1,7 @@
 import CoordinatorRuntime
 import Distillation
 import Domain
+import Formats
 import Foundation
 import Settings
 import Store
@@ -105,6 +106,9 @@ extension TaskResults {
     def pad(image, tiles=\(tiles)):
         image = ImageOps.exif_transpose(image).convert("RGBA")
         image = Image.alpha_composite(Image.new("RGBA", image.size, "white"), image).convert("RGB")
+        longest, limit = max(image.size), \(ImageProcessor.paddedSideMax)
+        if longest > limit:
+            image = image.resize([max(1, side * limit // longest) for side in image.size])
         cell = -(-max(image.size) // tiles)
         short = -(-min(image.size) // cell) * cell
         size = (tiles * cell, short) if image.width >= image.height else (short, tiles * cell)

@@ -88,10 +88,12 @@ extension Preparation {
       plan = kept
       // The inventory was lost.
       let items = kept.split.evaluation + kept.split.training + (kept.split.candidates ?? [])
-      _ = fileDigests.digests(ofImages: items.map(\.name), in: imageFolder(of: task))
+      _ = fileDigests.digests(
+        ofImages: (items + (kept.split.unanswered ?? [])).map(\.name), in: imageFolder(of: task))
     } else {
       plan = try makePlan(io, skipping: &skipped)
       try store.setLargeValue(TaskPlan.fact, plan)
+      try store.setLargeValue(Fact.unansweredImages, plan.split.unanswered?.map(\.digest) ?? [])
     }
     try fileDigests.save()
     func draft(_ image: Digest, name: String = "", label: String? = nil) -> InstructionDraft {
@@ -178,6 +180,7 @@ extension Preparation {
     sampler.trainedBefore = trained ?? []
     (sampler.validationSize, sampler.method) = (settings.data.validationSize, settings.method)
     if isRefitted { sampler.candidateCount = LabelingPlan.candidates }
+    sampler.distilledCount = settings.encoderDistillation?.maxImages ?? 0
     progress.begin("reading images", unit: "images")
     defer { progress.end() }
     var split = try sampler.split(isAnswered: isAnswered)
@@ -285,21 +288,21 @@ extension Preparation {
         what: "\(training) images for training are too few to learn from: \(more)"
           + (split.candidates == nil ? "" : ", or lower --iterations"))
     }
-    let steps = settings.finetune.extended(to: settings.minSteps.finetune, samples: training)
-      .steps(samples: training)
+    let arguments = settings.finetune.extended(to: settings.minSteps.finetune, samples: training)
+    let (steps, bound) = (arguments.steps(samples: training), arguments.stopsEarly ? "up to " : "")
     let labeled = [
       split.training.count { $0.label != nil },
       split.evaluation.count { $0.label?.isHuman == true },
     ]
     log.info(
       """
-      \(training) images for training\(steps > 0 ? " (\(steps) steps)" : ""), \
+      \(training) images for training\(steps > 0 ? " (\(bound)\(steps) steps)" : ""), \
       \(validation) for validation\
       \(split.labeled.isEmpty ? "" : ", \(split.labeled.count) more for their labels"); \
       the teacher gets \(split.requests) requests
       """)
     if let distillation = settings.encoderDistillation {
-      let images = min(training + (split.candidates?.count ?? 0), distillation.maxImages)
+      let images = min(training + split.unused, distillation.maxImages)
       let arguments = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images)
       log.info(
         """

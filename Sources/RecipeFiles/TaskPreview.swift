@@ -40,9 +40,6 @@ package final class TaskPreview: Sendable {
     budget = Budget(settings, store: store)
   }
 
-  /// Of all images of the plan, in pixels.
-  package var longestEdge: Int { fileDigests.imageEdges.max() ?? 0 }
-
   package func close() { store.close() }
 
   package func image(_ item: TaskSplit.Item) -> InputImage {

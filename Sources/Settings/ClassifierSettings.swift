@@ -63,6 +63,7 @@ public struct ClassifierSettings: Hashable, Sendable, CustomStringConvertible {
 extension ClusterSettings {
   /// Makes the student a classifier with a frozen encoder, with the defaults for that.
   public mutating func useClassifier(_ classifier: ClassifierSettings) {
+    removeLoRA()
     (self.classifier, models.student) = (classifier, .student(path: ""))
     (finetune, minSteps.finetune) = (Self.classifierFinetuneDefault(seed: method.seed), nil)
   }

@@ -43,6 +43,8 @@ public struct ClusterSettings: Hashable, Sendable {
   public var encoderDistillation: EncoderDistillationSettings?
   /// The fine-tuning in every iteration.
   public var finetune: TrainingArguments
+  /// Whether the adapters of `finetune` are a task's default, which a small student does without.
+  public var usesDefaultLoRA = false
   public var minSteps = MinSteps()
   public var nounPhrases: NounPhraseSource
   /// A folder whose files override the built-in prompts; `loadPrompts` reads it.

@@ -51,6 +51,12 @@ extension ClusterSettings {
           ("target_modules", training.adapters.map { list($0.orderedTargets.map(\.rawValue)) }),
         ])
     }
+    pin(
+      "finetune",
+      [
+        ("projector_learning_rate", finetune.projectorLearningRate),
+        ("early_stopping", finetune.stopsEarly), ("save_bf16", finetune.savesBF16),
+      ])
     pin("finetune.augmentation", finetune.augmentation.members)
     pin("models.student", [("encoder", classifier.map { list($0.encoders.map { name("\($0)") }) })])
     pin("pretrain", [("max_images", encoderDistillation?.maxImages)])

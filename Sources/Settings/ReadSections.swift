@@ -169,23 +169,27 @@ private func readMethod(_ section: Section, into settings: inout ClusterSettings
   method.maxTeacherRequests = section.value(
     "max_teacher_requests", .integer(TaskSettings.maxTeacherRequestsRange))
   readSelection(section, into: &method)
-  if section.value("preset", .oneOf) == MethodPreset.paper {
+  let isPaper = section.value("preset", .oneOf) == MethodPreset.paper
+  if isPaper {
     (settings.trainOn, settings.samples) = (.new, .multiTurn)
     (settings.images, settings.turns) = (.same, .split)
     method.minNewInstructions = method.minNewInstructions ?? 0
   }
-  settings.method = method
-  if method.maxTeacherRequests != nil { settings.scores = .agreement }
+  // Under a limit, requests go to a judge only if the user asks for one.
+  if method.maxTeacherRequests != nil, !isPaper { settings.scores = .agreement }
   section.take("scores", .oneOf, into: &settings.scores)
-  if method.maxTeacherRequests != nil, settings.scores != .agreement {
-    let problem = "a run with max_teacher_requests spends none on a judge; remove one"
-    section.note(.conflict(problem), "scores", line: section.line(of: "scores"))
-  }
+  method.paysJudge = method.maxTeacherRequests != nil && settings.scores != .agreement
+  if method.paysJudge, section.entry("judge_attempts") == nil { method.judgeAttempts = 1 }
+  settings.method = method
   section.take("train_on", .oneOf, into: &settings.trainOn)
   section.take("samples", .oneOf, into: &settings.samples)
   section.take("images", .oneOf, into: &settings.images)
   section.take("turns", .oneOf, into: &settings.turns)
   section.take("answers", .oneOf, into: &settings.answers)
+  if method.paysJudge, settings.answers == .references {
+    let problem = "max_teacher_requests cannot cover judging all references: set scores: agreement"
+    section.note(.conflict(problem), "answers", line: section.line(of: "answers"))
+  }
 }
 
 private func readSelection(_ section: Section, into method: inout Method) {
@@ -252,11 +256,28 @@ private func readFineTuning(_ section: Section, into settings: inout ClusterSett
     settings.finetune = readTraining(section, defaults: settings.finetune, among: [.heads, .all])
     return readAugmentation(section, into: &settings.finetune.augmentation)
   }
-  let defaults =
-    settings.task == nil ? ClusterSettings.finetuneDefault : ClusterSettings.taskFinetuneDefault
-  settings.finetune = readTraining(section, defaults: defaults(settings.method.seed))
-  guard section.entry("lora") != nil else { return }
-  settings.finetune.adapters = section.section("lora", readAdapters)
+  let (lora, isExternal) = (section.entry("lora"), settings.engine?.train != nil)
+  let isOff = lora?.node.scalar?.string == "false"
+  var defaults = ClusterSettings.finetuneDefault(seed: settings.method.seed)
+  if settings.task != nil {
+    let trainable = section.entry("trainable")?.node.scalar?.string ?? defaults.trained.written
+    defaults = ClusterSettings.taskFinetuneDefault(
+      seed: settings.method.seed,
+      usesLoRA: lora == nil ? trainable == defaults.trained.written && !isExternal : !isOff)
+    defaults.stopsEarly = section.value("early_stopping", .flag) ?? !isExternal
+    section.take("save_bf16", .flag, into: &defaults.savesBF16)
+    if isExternal, defaults.stopsEarly {
+      let problem = "an external trainer does not report its validation loss; set it to false"
+      section.note(.conflict(problem), "early_stopping", line: section.line(of: "early_stopping"))
+    }
+  }
+  settings.finetune = readTraining(section, defaults: defaults)
+  settings.usesDefaultLoRA = lora == nil && defaults.adapters != nil
+  if lora != nil, !isOff { settings.finetune.adapters = section.section("lora", readAdapters) }
+  guard settings.finetune.adapters != nil else { return }
+  if let rate = section.value("projector_learning_rate", .number(above: 0, to: 1)) {
+    settings.finetune.projectorLearningRate = rate
+  }
   if settings.finetune.trained != .projectorAndLanguage {
     let problem =
       "LoRA trains the projector and the adapters: set trainable: projector-and-language,"

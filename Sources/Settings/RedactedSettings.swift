@@ -43,8 +43,14 @@ extension ClusterSettings {
     if let steps = minSteps.finetune { lines.append("  min_steps: \(steps)") }
     if classifier != nil {
       lines.append("  augmentation: " + mapping(finetune.augmentation.members))
+    } else if task != nil {
+      lines += ["  early_stopping: \(finetune.stopsEarly)", "  save_bf16: \(finetune.savesBF16)"]
+      if finetune.adapters == nil { lines.append("  lora: false") }
     }
-    if let adapters = finetune.adapters {
+    if let rate = finetune.projectorLearningRate {
+      lines.append("  projector_learning_rate: \(rate)")
+    }
+    if let adapters = finetune.adapters, !usesDefaultLoRA {
       let targets = adapters.orderedTargets.map(\.rawValue).joined(separator: ", ")
       lines.append(
         "  lora: "

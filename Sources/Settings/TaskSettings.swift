@@ -103,19 +103,29 @@ extension ClusterSettings {
     self.init(models: models, data: data, method: Method(iterations: 1, temperature: 0))
     (self.task, scores, answers, minSteps) = (task, .agreement, .references, Self.taskMinSteps)
     maxTokens.answer = task.definition.maxTokens
-    finetune = Self.taskFinetuneDefault(seed: method.seed)
+    (finetune, usesDefaultLoRA) = (Self.taskFinetuneDefault(seed: method.seed), true)
     // The encoder's teacher is set when the student is shrunk.
     if !data.hasTextForPretraining { pretrain = Self.encoderDistillationDefault(seed: method.seed) }
   }
 
-  /// Measured with SmolVLM-256M: docs/results.md.
-  static func taskFinetuneDefault(seed: UInt64) -> TrainingArguments {
-    TrainingArguments(
-      batch: 8, learningRate: 2e-5, warmupRatio: 0.05, trained: .projectorAndLanguage,
-      virtualRanks: 4, seed: seed)
+  /// Measured with SmolVLM-256M: docs/log/method.md.
+  ///
+  /// - Parameter usesLoRA: false trains the language model's weights.
+  static func taskFinetuneDefault(seed: UInt64, usesLoRA: Bool = true) -> TrainingArguments {
+    var arguments = TrainingArguments(
+      batch: 8, learningRate: usesLoRA ? 1e-3 : 5e-5, warmupRatio: 0.05,
+      trained: .projectorAndLanguage, virtualRanks: 4, seed: seed)
+    (arguments.stopsEarly, arguments.savesBF16) = (true, true)
+    if usesLoRA { (arguments.adapters, arguments.projectorLearningRate) = (LoRAConfig(), 1e-4) }
+    return arguments
   }
 
-  static let taskMinSteps = MinSteps(pretrain: 150, finetune: 60)
+  /// Trains the weights themselves, instead of adapters.
+  public mutating func removeLoRA() {
+    (finetune.adapters, finetune.projectorLearningRate, usesDefaultLoRA) = (nil, nil, false)
+  }
+
+  static let taskMinSteps = MinSteps(pretrain: 150, finetune: 150)
 
   /// The requests that are kept back from a limit: an endpoint is also sent probes, and is
   /// asked again after an invalid answer.

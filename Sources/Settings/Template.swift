@@ -90,7 +90,7 @@ extension ClusterSettings {
       # min_new_instructions: 6000
       # A limit on the requests of the whole run. If there are more instructions, each iteration
       # selects some: at random, or those on which the student is least sure. See docs/selection.md.
-      # max_teacher_requests: 5000          # needs scores: agreement
+      # max_teacher_requests: 5000          # to teacher, judge and augmentor together
       # selection: margin                   # default: random
       # candidates_per_answer: 8            # that the student scores for each one that is selected
       # An instruction is difficult if (|teacher score - student score| + 1) / higher score reaches

@@ -205,7 +205,8 @@ struct LabelTests {
       try await trial.comd(
         "label", "--teacher", server.url, "--teacher-model", "m", "--images", trial.images,
         "--student", fixture("Transformer/smolvlm"), "--prompt", "What?", "--schema", schema,
-        "--max-new-tokens", "16", "--agreement", "0.5", "--workers", "1", "--out",
+        "--max-new-tokens", "16", "--learning-rate", "1e-9", "--agreement", "0.5", "--workers", "1",
+        "--out",
         trial.folder.path("a.jsonl"), more: more)
       return try trial.lines("a.jsonl")
     }

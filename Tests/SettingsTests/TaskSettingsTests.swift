@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 import Settings
 import Tasks
@@ -33,8 +34,42 @@ struct TaskSettingsTests {
       let settings = try ClusterSettings.parse(freeText + more, file: "/cluster.yaml")
       return settings.finetune.extended(to: settings.minSteps.finetune, samples: samples).epochs
     }
-    #expect(try [16, 150, 800].map { try epochs("", samples: $0) } == [5, 4, 1])
+    #expect(try [16, 400, 800, 1_200].map { try epochs("", samples: $0) } == [5, 3, 2, 1])
     #expect(try epochs("finetune: { num_train_epochs: 1 }", samples: 150) == 1)
+    let settings = try ClusterSettings.parse(freeText, file: "/cluster.yaml")
+    #expect(
+      [127, 128].map { settings.finetune.extended(to: 150, samples: $0).stopsEarly } == [
+        false, true,
+      ])
+  }
+
+  @Test(
+    "train LoRA adapters, unless something else is asked for, and keep that when written again",
+    arguments: [
+      ("", true), ("finetune: { lora: { r: 4 } }", true), ("finetune: { lora: false }", false),
+      ("finetune: { trainable: all, early_stopping: false }", false),
+    ])
+  func lora(more: String, usesLoRA: Bool) throws {
+    let settings = try ClusterSettings.parse(freeText + more, file: "/cluster.yaml")
+    #expect((settings.finetune.adapters != nil) == usesLoRA)
+    #expect((settings.finetune.learningRate > 2e-4) == usesLoRA)
+    #expect(
+      try ClusterSettings.parse(settings.redacted, file: "/b.yaml").finetune == settings.finetune)
+  }
+
+  @Test("differ from those of the loop, whose limit may cover a judge")
+  func judgeUnderLimit() throws {
+    let loop = """
+      models: { teacher: { path: ./t }, student: { path: ./s } }
+      data: { images: photos, instructions: q.json }
+      method: { max_teacher_requests: 1000, preset: paper
+      """
+    let settings = try ClusterSettings.parse(loop + " }", file: "/a.yaml")
+    #expect(settings.method.paysJudge && settings.scores != .agreement)
+    #expect(try ClusterSettings.parse(settings.redacted, file: "/b.yaml").method == settings.method)
+    #expect(throws: SettingsError.self) {
+      try ClusterSettings.parse(loop + ", answers: references }", file: "/a.yaml")
+    }
   }
 
   @Test("refuse what a task would ignore")

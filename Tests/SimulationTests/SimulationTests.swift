@@ -80,7 +80,7 @@ struct SimulationTests {
     let first = simulate(seed: 7, faults: .all, fingerprinted: true)
     let second = simulate(seed: 7, faults: .all, fingerprinted: true)
     #expect(first.fingerprint == second.fingerprint)
-    #expect(first.fingerprint == 14_066_575_266_807_411_100)
+    #expect(first.fingerprint == 5_371_106_239_696_280_871)
     #expect(first.fingerprint != simulate(seed: 8, faults: .all, fingerprinted: true).fingerprint)
     #expect(first.replayCommand == "comd-dev simulate --seeds 7..7")
   }

@@ -35,7 +35,7 @@ extension Run {
       defer { stored.close() }
       examples = try await choice.examples(from: stored)
     }
-    let trial = try choice.trial(on: examples, stored.split, longestEdge: stored.longestEdge)
+    let trial = try choice.trial(on: examples, stored.split)
     var run = self
     run.resultsFrom = nil
     let resolution =
@@ -49,7 +49,7 @@ extension Run {
     try run.settings.prepareStudent(in: store, after: nil, reporter)
     let seconds = try studentSeconds(run.settings, stored.split, like: examples.map(\.shape))
     reporter.info(
-      "the student gets --resolution \(resolution); training and validating it takes roughly "
+      "the student gets --resolution \(resolution); training and validating it takes up to roughly "
         + "\(clock(seconds)) on this machine")
     return run
   }
@@ -103,7 +103,8 @@ private struct InputChoice: Sendable {
     let padding = processor(side: side, pads: true)
     let changed = sizes.count { size in
       let padded = padding.paddedSize(of: size)
-      return 10 * padded.width * padded.height > 11 * size.width * size.height
+      let aspects = [padded, size].map { Double($0.width) / Double($0.height) }
+      return max(aspects[0] / aspects[1], aspects[1] / aspects[0]) > 1.1
     }
     return changed > 0 && 4 * changed >= sizes.count
   }
@@ -161,7 +162,7 @@ private struct InputChoice: Sendable {
   }
 
   /// It is empty if there are too few examples.
-  func trial(on examples: [Example], _ split: TaskSplit, longestEdge: Int) throws -> InputTrial {
+  func trial(on examples: [Example], _ split: TaskSplit) throws -> InputTrial {
     var trial = InputTrial()
     guard examples.count >= InputTrial.imagesMin else {
       reporter.warning("too few answers to measure which input the student needs; see --resolution")
@@ -172,12 +173,6 @@ private struct InputChoice: Sendable {
       student.path, for: .generation(task.studentPrecision ?? student.precision, on: compute))
     let trainer = Trainer(model: model, trained: .projector, compute: compute)
     let sizes = examples.map(\.size)
-    // An image is padded before it is resized, and one that cannot be would end the run.
-    let squareEdge = longestEdge + Self.sidesMax
-    let canPad = squareEdge * squareEdge <= Image.pixelsMax
-    if !canPad {
-      reporter.warning("padding is not tried: an image of \(longestEdge) pixels is too long for it")
-    }
     let longest =
       sizes.map { max($0.width, $0.height) }.sorted().dropLast(sizes.count / 10).last ?? 0
     for (index, side) in sides.enumerated() {
@@ -186,7 +181,7 @@ private struct InputChoice: Sendable {
         trial.nextSide = side
         break
       }
-      for pads in canPad && isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
+      for pads in isChangedByPadding(sizes, side: side) ? [false, true] : [false] {
         do {
           trial.inputs.append(try measure(side: side, pads: pads, on: examples, trainer))
         } catch InputError.tooLong {
@@ -233,7 +228,7 @@ private struct InputChoice: Sendable {
       defer { progress.update(number + 1) }
       var image = try Image.decode(example.image.read(), name: example.image.name)
       if halves {
-        image = image.padded(to: processor.paddedSize(of: example.size))
+        image = processor.padded(image)
         image = image.resized(
           width: min(image.width, side / 2), height: min(image.height, side / 2), processor.filter)
       }

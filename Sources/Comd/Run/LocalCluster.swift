@@ -33,6 +33,8 @@ package struct LocalCluster: Sendable {
   var keyVariables: Set<String> = []
 
   var keysFolder: String { folder + "/keys" }
+  /// See `WorkerOptions.sharedFolder`.
+  var sharedFolder: String { folder + "/workers/shared" }
 
   /// Creates the keys.
   ///
@@ -71,7 +73,9 @@ package struct LocalCluster: Sendable {
 
   /// Removes the workers' copies of models and images, which a finished run does not need.
   func removeCaches() {
-    for name in workerNames(workers.count) {
+    try? FileManager.default.removeItem(atPath: sharedFolder)
+    // An earlier start may have had more workers.
+    for name in workerNames(256) {
       for part in ["blobs", "models"] {
         try? FileManager.default.removeItem(atPath: "\(folder)/workers/\(name)/\(part)")
       }
@@ -85,7 +89,7 @@ package struct LocalCluster: Sendable {
   }
 
   private func runProcesses(_ names: [String]) async throws {
-    var options = ["--threads", "\(threads)"]
+    var options = ["--threads", "\(threads)", "--shared", sharedFolder]
     let commands = ["serve": engine?.serve, "train": engine?.train].compactMapValues(\.self)
     if engine != nil {
       // JSON is valid YAML.
@@ -108,10 +112,13 @@ package struct LocalCluster: Sendable {
   private func runTasks(_ names: [String]) async throws {
     try await withThrowingDiscardingTaskGroup { group in
       for name in names {
-        let options = WorkerOptions(
+        var options = WorkerOptions(
           access: try AccessFile(reading: "\(keysFolder)/workers/\(name).access"),
           folder: "\(folder)/workers/\(name)", threads: threads, engine: engine)
-        group.addTask { _ = try await WorkerService(options, log: reporter.serviceLog(name)).run() }
+        options.sharedFolder = sharedFolder
+        group.addTask { [options] in
+          _ = try await WorkerService(options, log: reporter.serviceLog(name)).run()
+        }
       }
     }
   }

@@ -127,11 +127,18 @@ public struct Run: Sendable {
     var local = LocalCluster(folder: folder, workers: workers, threads: threads, reporter: reporter)
     (local.engine, local.keyVariables) = (settings.engine, settings.keyVariables)
     let addresses = try local.prepare(settings.coordinator)
+    try requireDiskSpace(workers: workers.count)
     var run = try await choosingInput()
     run.settings.coordinator = addresses
-    let service = run.coordinator(keys: local.keysFolder, allowsOtherPorts: true)
-    let result = try result(
-      await local.run { try await service.run(onListening: $0, onProgress: reporter.onStatus) })
+    var service = run.coordinator(keys: local.keysFolder, allowsOtherPorts: true)
+    // An external engine might write to the files that it is given.
+    if settings.engine == nil { service.sharedFolder = local.sharedFolder }
+    let end = try await stoppingGracefully { [local, service] stop in
+      try await local.run {
+        try await service.run(stop: stop, onListening: $0, onProgress: reporter.onStatus)
+      }
+    }
+    let result = try result(end)
     local.removeCaches()
     return result
   }
@@ -139,11 +146,16 @@ public struct Run: Sendable {
   /// Runs only the coordinator; the workers are started on their own machines.
   ///
   /// - Parameter keys: the cluster's keys folder; nil for the one beside the config file.
-  package func coordinate(keys: String?, onListening: @Sendable () -> Void) async throws -> Result {
+  package func coordinate(keys: String?, onListening: @escaping @Sendable () -> Void) async throws
+    -> Result
+  {
     let service = try await choosingInput().coordinator(
       keys: keys ?? keysFolder(beside: config.path), allowsOtherPorts: false)
     return try result(
-      await service.run(onListening: { _, _ in onListening() }, onProgress: reporter.onStatus))
+      await stoppingGracefully {
+        try await service.run(
+          stop: $0, onListening: { _, _ in onListening() }, onProgress: reporter.onStatus)
+      })
   }
 
   private func coordinator(keys: String, allowsOtherPorts: Bool)
@@ -160,8 +172,7 @@ public struct Run: Sendable {
 
   private func result(_ end: RunEnd) throws -> Result {
     guard case .finished(let file) = end else {
-      throw ComdError.stopped(
-        "stopped; rerun the same command to resume (training restarts from its last checkpoint)")
+      throw ComdError.stopped("stopped; rerun the same command to resume")
     }
     let (report, page) = (try RunReport(runFolder: folder), folder + "/report.html")
     do {

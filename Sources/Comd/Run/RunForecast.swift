@@ -106,16 +106,21 @@ func studentSeconds(
   let training = split.training.count + candidates
   // The outputs of a frozen vision encoder are cached.
   let encoded = settings.finetune.trained == .all ? trained + answered : training + validation
+  let (precision, inference) = (settings.models.student.precision, settings.task?.studentPrecision)
+  let speedup = operationsPerSecond(inference ?? precision) / operationsPerSecond(precision)
+  // Frozen weights need no gradient.
+  let passes = settings.finetune.adapters == nil ? 3 : 2
   var operations =
-    Double(encoded) * tower + Double(3 * trained + answered) * decoder
+    Double(encoded) * tower / (settings.finetune.trained == .all ? 1 : speedup)
+    + Double(passes * trained + answered) * decoder
   if let distillation = settings.encoderDistillation {
-    let images = min(training, distillation.maxImages)
+    let images = min(split.training.count + split.unused, distillation.maxImages)
     let teacher = try ModelOutline(distillation.teacher.path).cost(of: photo)
     let epochs = settings.pretrain.extended(to: settings.minSteps.pretrain, samples: images).epochs
     let targets = teacher.tower / Double(max(1, teacher.tiles))
     operations += Double(images) * (Double(3 * epochs) * tower + targets)
   }
-  return operations / operationsPerSecond(settings.models.student.precision)
+  return operations / operationsPerSecond(precision)
 }
 
 /// An image's size, and the text tokens of its prompt and answer.

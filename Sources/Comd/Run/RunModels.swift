@@ -83,6 +83,7 @@ extension ClusterSettings {
     }
     if let encoder { settings.encoderDistillation?.teacher.path = try encoder.path() }
     settings.task?.studentPrecision = answering
+    settings.fitFineTuningToStudent(reporter)
     try settings.limitTeacher(reporter)
     if let store, classifier == nil {
       try settings.prepareStudent(in: store, after: earlier, reporter)

@@ -285,6 +285,7 @@ extension RunOptions {
     (settings.classifier, settings.finetune, settings.minSteps) = (
       nil, usual.finetune, usual.minSteps
     )
+    settings.usesDefaultLoRA = true
     settings.models.student = named(name ?? TaskSettings.defaultStudent, ModelSettings.student)
     // The student is shrunk when the run starts: see `prepareStudent`.
     guard let pixels else { return }
@@ -367,6 +368,7 @@ extension ClusterSettings {
   fileprivate mutating func fineTuneAllWeights() {
     (finetune.trained, finetune.batch, finetune.learningRate) = (.all, 8, 5e-5)
     (finetune.epochs, minSteps.finetune) = (2, nil)
+    removeLoRA()
   }
 }
 

@@ -31,6 +31,21 @@ extension ClusterSettings {
     }
   }
 
+  /// A small student has little to adapt, and its weights take little memory to train, so it gets
+  /// no LoRA by default. For a larger one, warns of a learning rate that suits the other method.
+  mutating func fitFineTuningToStudent(_ reporter: Reporter) {
+    guard task != nil, classifier == nil, let outline = try? ModelOutline(models.student.path)
+    else { return }
+    if ParameterLayout(outline.config).count < 100_000_000 {
+      if usesDefaultLoRA { removeLoRA() }
+    } else if finetune.adapters == nil
+      ? finetune.learningRate >= 5e-4 : finetune.learningRate < 1e-4
+    {
+      let usual = finetune.adapters == nil ? "without LoRA, 5e-5" : "with LoRA, 1e-3"
+      reporter.warning("the learning rate is \(finetune.learningRate); \(usual) is usual")
+    }
+  }
+
   /// Gives the student of a task its input. If that is less than a tile, it is shrunk into the
   /// run's folder, and its encoder distillation is set up.
   ///
@@ -151,7 +166,7 @@ extension ClusterSettings {
       try store.fact(Self.inheritedFact) == "true"
       ? URL(filePath: shrunk).lastPathComponent : "students/0"
     return FileManager.default.fileExists(atPath: "\(run)/\(name)/config.json")
-      ? "\(run)/\(name)" : nil
+      ? URL(filePath: "\(run)/\(name)").resolvingSymlinksInPath().path : nil
   }
 }
 

@@ -49,8 +49,27 @@ public struct BlobFolder: Sendable {
     return found.sorted { ($0.used, $0.blob) < ($1.used, $1.blob) }.map { ($0.blob, $0.size) }
   }
 
-  /// Updates a blob's last-used time on disk; does nothing if the blob is absent.
-  public func touch(_ digest: Digest) { utimensat(AT_FDCWD, path(digest), nil, 0) }
+  /// Updates a blob's last-used time on disk; does nothing if the blob is absent or linked.
+  public func touch(_ digest: Digest) {
+    if !isLinked(digest) { utimensat(AT_FDCWD, path(digest), nil, 0) }
+  }
+
+  /// Makes a file a blob without copying it, if the file system allows a hard link. Its owner may
+  /// still overwrite it: see `removeIfChanged`.
+  public func link(_ file: String, as digest: Digest) {
+    try? makeFolder("\(path)/\(digest.hex.prefix(2))")
+    linkat(AT_FDCWD, file, AT_FDCWD, path(digest), AT_SYMLINK_FOLLOW)
+  }
+
+  /// Removes a linked blob whose content no longer has its digest.
+  public func removeIfChanged(_ digest: Digest) {
+    if isLinked(digest), (try? Digest(ofFile: path(digest))) != digest { unlink(path(digest)) }
+  }
+
+  private func isLinked(_ digest: Digest) -> Bool {
+    var status = stat()
+    return stat(path(digest), &status) == 0 && status.st_nlink > 1
+  }
 
   public func path(_ digest: Digest) -> String {
     let name = digest.hex

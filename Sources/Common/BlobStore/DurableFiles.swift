@@ -148,8 +148,13 @@ public func readFile(
 }
 
 /// Size in bytes of a regular file, following links; nil when there is none.
-func fileSize(_ path: String) -> Int64? {
+public func fileSize(_ path: String) -> Int64? {
   var status = stat()
   guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
   return Int64(status.st_size)
+}
+
+/// The free space on the file system that contains `path`; 0 if unknown.
+public func freeBytes(at path: String) -> Int64 {
+  (try? FileManager.default.attributesOfFileSystem(forPath: path)[.systemFreeSize] as? Int64) ?? 0
 }

@@ -250,6 +250,8 @@ public struct RestoredTraining: Hashable, Sendable {
   public var position: Int?
   /// The totals of the last of these steps; nil if no step was committed since the rollback.
   public var lastTotals: StepTotals?
+  /// The losses of the committed validation steps, in order.
+  public var validationLosses: [Double] = []
   public var export: TrainingExport?
   /// The first committed step whose gradients only one worker has computed, if any.
   public var firstUnconfirmed: Int?

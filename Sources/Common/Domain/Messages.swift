@@ -151,15 +151,15 @@ public enum CoordinatorMessage: Hashable, Sendable {
   case openStep(StepPlan)
   /// The step is durable: apply it. Then, if `isSaved`, upload the shards that you own.
   case commitStep(TrainingID, step: Int, StepTotals, isSaved: Bool)
-  /// All steps are committed: save the student, upload it and report its digests.
-  case export(TrainingID)
+  /// Training ends after these steps: save the student, upload it and report its digests.
+  case export(TrainingID, steps: Int)
   case endTraining(TrainingID)
   /// Accept no more work, finish the current jobs and leave.
   case drain(isRunOver: Bool)
 }
 
 /// The wire protocol version; incremented with every incompatible change.
-public let protocolVersion = 16
+public let protocolVersion = 17
 
 /// The maximum number of workers that the coordinator lists as sources of one blob.
 public let blobSourcesMax = 4

@@ -39,6 +39,16 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
   public var encoderTeacher: Digest?
   /// How a classifier's images are varied from epoch to epoch.
   public var augmentation = ImageAugmentation()
+  /// With `adapters`, the learning rate of the projector; nil for `learningRate`.
+  public var projectorLearningRate: Double?
+  /// Whether each epoch has its own learning rate cycle and ends with a validation step, after
+  /// which training may stop: see `TrainingPlan.steps(after:)`.
+  public var stopsEarly = false
+  /// The precision in which the student will answer. Unless that is f32, a frozen vision encoder
+  /// runs in it, so that training sees the features that inference will.
+  public var inferencePrecision = Precision.f32
+  /// Whether the student is saved in bf16 if that costs nothing: see `TrainingState.encoding`.
+  public var savesBF16 = false
   public var seed: UInt64
   /// f32 or bf16.
   public var precision: Precision
@@ -66,17 +76,19 @@ public struct TrainingArguments: Hashable, Codable, Sendable {
     self.precision = precision
   }
 
-  /// Optimizer steps over `samples` samples: the last batch of an epoch may be smaller.
+  /// The most steps over `samples` samples: the last batch of an epoch may be smaller.
   public func steps(samples: Int) -> Int {
-    trained == .heads ? 0 : epochs * ((samples + batch - 1) / batch)
+    trained == .heads ? 0 : epochs * ((samples + batch - 1) / batch + (stopsEarly ? 1 : 0))
   }
 
   /// More epochs on a small dataset would only memorize it.
   public static let extendedEpochsMax = 5
 
   /// These arguments with enough epochs for `minSteps` steps, or else with `extendedEpochsMax`.
+  /// Epochs of fewer than 16 steps then do not stop early: they would stop on the first plateau.
   public func extended(to minSteps: Int?, samples: Int) -> TrainingArguments {
     var arguments = self
+    if minSteps != nil, samples < 16 * batch { arguments.stopsEarly = false }
     while arguments.steps(samples: samples) < minSteps ?? 0,
       arguments.epochs < Self.extendedEpochsMax
     {

@@ -20,6 +20,9 @@ public struct TrainingSample: Hashable, Sendable {
   /// For a classifier, the target probability of each class of each head; otherwise empty.
   public var classProbabilities: [Float] = []
 
+  /// Whether it measures the validation loss, and is not trained on.
+  public var isValidation = false
+
   public init(_ parts: [SamplePart], branches: [[SamplePart]] = []) {
     self.parts = parts
     self.branches = branches

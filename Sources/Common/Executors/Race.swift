@@ -31,3 +31,17 @@ public func running<Result: Sendable>(
     throw CancellationError()
   }
 }
+
+/// Runs work that a cancellation does not reach: it raises the signal instead, so that the work can
+/// finish what it has begun.
+public func stoppingGracefully<Result: Sendable>(
+  _ work: @escaping @Sendable (_ stop: Signal) async throws -> Result
+) async throws -> Result {
+  let stop = Signal()
+  let task = Task { try await work(stop) }
+  return try await withTaskCancellationHandler {
+    try await task.value
+  } onCancel: {
+    stop.raise()
+  }
+}

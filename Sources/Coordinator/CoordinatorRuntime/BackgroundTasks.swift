@@ -145,8 +145,8 @@ actor BackgroundTasks {
   /// leave while the run is ending.
   func writeLastReport() throws { try report?.write() }
 
-  /// Writes every iteration's student to its own folder, and the best one, or the last, also to
-  /// `student`.
+  /// Writes the best student, or the last, to `student`, and every other to its iteration's folder.
+  /// That of the best is a link.
   ///
   /// - Parameters:
   ///   - files: further files for `student`, by name.
@@ -175,8 +175,14 @@ actor BackgroundTasks {
       guard let export = training.export else { continue }
       let manifest = try adding(
         template, to: ModelManifest(parsing: store.blobs.read(export.model)))
-      try save(manifest, at: folder.student(iteration: training.plan.training.iteration))
-      if export == best { try save(adding(files, to: manifest), at: folder.student) }
+      let place = folder.student(iteration: training.plan.training.iteration)
+      guard export == best else {
+        try save(manifest, at: place)
+        continue
+      }
+      try save(adding(files, to: manifest), at: folder.student)
+      try makeFolder(folder.path + "/students")
+      if symlink("../student", place) != 0, errno != EEXIST { try save(manifest, at: place) }
     }
   }
 }

@@ -19,6 +19,9 @@ actor BlobServer {
   private let blobs: BlobFolder
   private let fileDigests: FileDigestCache
   private let chunkLists: ChunkLists
+  private let shared: BlobFolder?
+  /// Weights are shared, but images are copied: training has to survive an edit of one.
+  private static let sharedBytesMin: Int64 = 64 << 20
   private let log: Logger
   /// Called with a reported problem and the name of the worker that caused it.
   private let onComplaint: @Sendable (String, String) async -> Void
@@ -69,14 +72,14 @@ actor BlobServer {
   init(
     server: MessageServer, blobs: BlobFolder, uploads: Uploads,
     uploadBytesMax: @escaping @Sendable () -> Int64, fileDigests: FileDigestCache,
-    chunkLists: ChunkLists, log: Logger,
+    chunkLists: ChunkLists, shared: BlobFolder? = nil, log: Logger,
     onComplaint: @escaping @Sendable (String, String) async -> Void = { _, _ in }
   ) {
     self.server = server
     self.blobs = blobs
     self.uploads = IncomingUploads(into: uploads, bytesMax: uploadBytesMax)
     self.fileDigests = fileDigests
-    self.chunkLists = chunkLists
+    (self.chunkLists, self.shared) = (chunkLists, shared)
     self.log = log
     self.onComplaint = onComplaint
   }
@@ -237,6 +240,7 @@ actor BlobServer {
     if size > listed { return query.refused(.tooLarge(limit: listed)) }
     do {
       let list = try await chunkLists.list(of: blob, size: size, at: path)
+      if size > Self.sharedBytesMin { shared?.link(path, as: blob) }
       guard case .workers(let names) = tracker.want(blob, isSmall: false, by: query.name) else {
         preconditionFailure("peers, if any, are named for a large blob")
       }

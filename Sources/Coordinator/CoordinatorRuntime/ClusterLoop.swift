@@ -180,6 +180,15 @@ package actor ClusterLoop: WorkerHost {
     inProcess[worker] = deliver
   }
 
+  var isTrainingBusy: Bool { machine.isTrainingBusy }
+  /// The run is paused only until the process ends, so its status is not worth showing.
+  private(set) var isStopping = false
+
+  func pauseToStop() throws {
+    isStopping = true
+    try handle(.command(.pause))
+  }
+
   /// The model role that an open job needs.
   func role(of job: JobID) -> ModelRole? { machine.role(of: job) }
 

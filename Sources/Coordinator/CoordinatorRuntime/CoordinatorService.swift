@@ -2,7 +2,7 @@ import BlobStore
 import ChatTemplates
 public import CoordinatorCore
 import Domain
-import Executors
+public import Executors
 import Foundation
 package import Logging
 package import Settings
@@ -31,6 +31,8 @@ public struct CoordinatorService: Sendable {
   /// Whether a port that is in use is replaced by a free one, instead of being an error.
   private let allowsOtherPorts: Bool
   private let log: Logger
+  /// Where large files are linked for workers on this machine, which then need no copy.
+  package var sharedFolder: String?
 
   package init(
     settings: ClusterSettings, io: any RecipeIO, configText: String, runFolder: String,
@@ -49,10 +51,12 @@ public struct CoordinatorService: Sendable {
   /// Runs until the run finishes or the task is cancelled.
   ///
   /// - Parameters:
+  ///   - stop: when raised, the open training step is finished and saved, and the run stops.
   ///   - onListening: called with the control and bulk endpoints for workers on this machine; not
   ///     called if the run is already finished.
   ///   - onProgress: called about once a second with the run's status.
   public func run(
+    stop: Signal = Signal(),
     onListening: @Sendable (_ control: String, _ bulk: String) -> Void = { _, _ in },
     onProgress: @escaping @Sendable (StatusReport) -> Void = { _ in }
   ) async throws -> RunEnd {
@@ -111,7 +115,8 @@ public struct CoordinatorService: Sendable {
     let blobServer = BlobServer(
       server: bulk, blobs: store.blobs,
       uploads: store.uploads, uploadBytesMax: { store.uploadBytesMax },
-      fileDigests: fileDigests, chunkLists: ChunkLists(folder: folder.chunks), log: log,
+      fileDigests: fileDigests, chunkLists: ChunkLists(folder: folder.chunks),
+      shared: sharedFolder.map(BlobFolder.init(reading:)), log: log,
       onComplaint: { await loop.drop($0, of: $1) })
     let updates = KeyUpdates(
       keys, allowList: allowList, revoked: revoked, control: control, host: loop,
@@ -158,6 +163,12 @@ public struct CoordinatorService: Sendable {
             }
           }
           group.addTask { try await background.run(requests) }
+          group.addTask {
+            await stop.wait()
+            try Task.checkCancellation()
+            try await saveTraining(loop)
+            return .stopped
+          }
           defer { group.cancelAll() }
           while let end = try await group.next() {
             if let end { return end }
@@ -185,6 +196,19 @@ public struct CoordinatorService: Sendable {
     await loop.finishRecording()
     store.close()
     return try result.get()
+  }
+
+  /// Pauses the run, and waits for the checkpoint that this starts: up to 80 seconds, as systemd
+  /// allows 90.
+  private func saveTraining(_ loop: ClusterLoop) async throws {
+    guard await loop.isTrainingBusy else { return }
+    log.info("saving a checkpoint after this training step")
+    try await loop.pauseToStop()
+    let deadline = ContinuousClock.now + .seconds(80)
+    while await loop.isTrainingBusy {
+      if .now > deadline { return log.warning("no checkpoint came; an earlier one is kept") }
+      try await Task.sleep(for: .milliseconds(50))
+    }
   }
 
   private func listen(
@@ -220,7 +244,7 @@ public struct CoordinatorService: Sendable {
   private func watch(
     _ loop: ClusterLoop, _ onProgress: @Sendable (StatusReport) -> Void
   ) async {
-    while !Task.isCancelled {
+    while !Task.isCancelled, await !loop.isStopping {
       onProgress(await loop.status())
       try? await Task.sleep(for: .seconds(1))
     }
@@ -275,6 +299,8 @@ package enum Fact {
   static let validation = "validation"
   /// Digest of the blob with the digests of the images for new instructions.
   static let freshImages = "fresh_images"
+  /// Digest of the blob with further images for encoder distillation.
+  package static let unansweredImages = "unanswered_images"
   /// The digest of the model in this role.
   static func model(_ role: String) -> String { "model_\(role)" }
   static func classifier(iteration: Int) -> String { "classifier_\(iteration)" }

@@ -223,7 +223,7 @@ package final class FileDigestCache: Sendable {
   var count: Int { state.withLock { $0.byPath.count } }
 
   /// The longer edge of every image, in pixels.
-  package var imageEdges: [Int] {
+  var imageEdges: [Int] {
     state.withLock {
       $0.byPath.values.compactMap { entry in
         if case .size(let width, let height) = entry.image { max(width, height) } else { nil }

@@ -84,7 +84,12 @@ extension Preparation {
     let generated: RunReport.FirstInstructions? = try store.value(Fact.firstInstructions)
     let first = firstInstructions ?? generated?.asked ?? 0
     let left = limit - settings.spareTeacherRequests - first - evaluated
-    let missing = Self.perIterationMin * settings.method.iterations - left
+    let method = settings.method
+    let least =
+      method.paysJudge
+      ? method.requestsWithJudge(first: Self.perIterationMin)
+      : Self.perIterationMin * method.iterations
+    let missing = least - left
     if missing <= 0 { return left }
     throw PreparationError.model(
       path: "method.max_teacher_requests",

@@ -61,7 +61,8 @@ struct RequestHandler: Sendable {
     log.info("\(training): \(samples.count) samples")
     if training == .pretraining { try store.setFact(Fact.pairs, "\(samples.count)") }
     if training.iteration == 1 { warnIfFewSteps(samples: samples.count) }
-    let blob = try store.blobs.put(encode(samples))
+    let blob = try store.blobs.put(
+      encode(samples + self.samples.validationSamples(for: training, input)))
     return .datasetBuilt(training, dataset: blob, samples: samples.count)
   }
 

@@ -21,6 +21,9 @@ extension RunSettings {
       // A GPU server handles hundreds of concurrent requests.
       limits.heldJobsMax = 512
     }
+    if settings.classifier == nil {
+      finetune.inferencePrecision = settings.task?.studentPrecision ?? .f32
+    }
     fineTuningCommand = settings.engine?.train
     dependsOnKernels = !settings.isExternal(.student)
     // A task's verdict accounts for the images that the teacher has not answered.

@@ -59,11 +59,31 @@ struct SampleBuilder: Sendable {
   func samples(of training: TrainingID, _ input: RunInput) throws -> [TrainingSample] {
     if training == .pretraining, settings.encoderDistillation != nil {
       let candidates = input.requestPlan?.candidates.map(\.instruction) ?? []
-      return try imageSamples(of: store.instructions(iteration: 1) + candidates)
+      return try imageSamples(
+        of: store.instructions(iteration: 1) + candidates,
+        and: store.largeValue(Fact.unansweredImages) ?? [])
     }
     var material =
       try training == .pretraining ? pretrainingMaterial() : answers(for: training, input)
     return try samples(from: &material)
+  }
+
+  /// The first items of the validation set with the teacher's answers, if they decide when
+  /// fine-tuning stops.
+  func validationSamples(for training: TrainingID, _ input: RunInput) throws -> [TrainingSample] {
+    guard training != .pretraining, settings.finetune.stopsEarly, let set = input.validation else {
+      return []
+    }
+    let replies = try store.results(of: .teacher, set: set, iteration: 0)
+    let candidates = input.recipe.validationExamples(replies)
+      .filter { $0.images.allSatisfy(reader.fileDigests.isAvailable) }
+      .prefix(TrainingPlan.validationSamplesMax).map { Candidate(turns: [$0], file: "") }
+    var unused = SkippedRecords(phase: "validation")
+    return fitting(candidates, in: settings.models.student.chatTemplate, &unused).map {
+      var sample = $0
+      sample.isValidation = true
+      return sample
+    }
   }
 
   /// What a classifier learns from in an iteration.
@@ -76,12 +96,15 @@ struct SampleBuilder: Sendable {
     return material.candidates.map { ($0.images[0], $0.turns[0].answer, $0.classProbabilities) }
   }
 
-  /// For encoder distillation: a seeded sample of the instructions' images, without any text.
+  /// For encoder distillation: a seeded sample of the instructions' images and others, without any
+  /// text.
   ///
   /// - Throws: `PreparationError` if there is no image.
-  func imageSamples(of instructions: [Instruction]) throws -> [TrainingSample] {
+  func imageSamples(of instructions: [Instruction], and others: [Digest] = []) throws
+    -> [TrainingSample]
+  {
     var random = SeededRandom(seed: settings.method.seed, "encoder distillation")
-    let images = random.shuffled(Set(instructions.flatMap(\.images)).sorted()).lazy
+    let images = random.shuffled(Set(instructions.flatMap(\.images) + others).sorted()).lazy
       .filter(reader.fileDigests.isAvailable).prefix(settings.encoderDistillation?.maxImages ?? 0)
     let samples = Array(images.map { TrainingSample([SamplePart(.image($0), trained: true)]) })
     if samples.isEmpty {

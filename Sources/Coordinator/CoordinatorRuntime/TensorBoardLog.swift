@@ -18,6 +18,7 @@ struct TensorBoardLog {
   private var hasFailed = false
   /// The steps of all earlier training runs, by iteration.
   private var offsets: [Int: Int] = [:]
+  private var plan: TrainingPlan?
 
   init(store: RunStore, log: Logger) { (self.store, self.log) = (store, log) }
 
@@ -32,11 +33,17 @@ struct TensorBoardLog {
 
   private mutating func write(_ changes: [Change], input: RunInput) throws {
     for change in changes {
+      if case .trainingPlanned = change { plan = nil }
       if case .stepCommitted(let training, let step, let totals) = change {
+        if plan?.training != training {
+          plan = try store.trainings().map(\.plan).first { $0.training == training }
+        }
         let group = training.iteration == 0 ? "pretrain" : "train"
         let norm = totals.sumOfSquares.squareRoot() / Double(max(1, totals.tokens))
         try write(
-          [("\(group)/loss", totals.loss), ("\(group)/grad_norm", norm)],
+          plan?.isValidation(step: step) == true
+            ? [("eval/loss", totals.loss)]
+            : [("\(group)/loss", totals.loss), ("\(group)/grad_norm", norm)],
           step: steps(before: training.iteration) + step + 1)
       } else if case .evaluated(let score) = change, score.items > 0 {
         let isAgreement = score.set == input.validation

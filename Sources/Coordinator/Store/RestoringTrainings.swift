@@ -43,6 +43,12 @@ extension Database {
         stepsCommitted: try fields.integer(10, in: .steps),
         lastTotals: try lastTotals(training), export: export)
       if !fields.isNull(12) { restored.firstUnconfirmed = try fields.integer(12, in: .steps) }
+      if plan.arguments.stopsEarly {
+        restored.validationLosses = try rows(
+          "SELECT loss FROM steps WHERE training = ? AND (step + 1) % ? = 0 ORDER BY step",
+          [training.iteration, plan.epochSteps]
+        ) { try $0.real(0) }
+      }
       restored.workers = workers
       restored.isVoid = try fields.flag(13)
       if plan.rollbackGeneration > 0 {

@@ -75,7 +75,8 @@ private func copy(_ path: String, to target: String) throws {
   var isFolder: ObjCBool = false
   // A listed file may be gone: reports are written to temporary files, which are then renamed.
   guard files.fileExists(atPath: path, isDirectory: &isFolder) else { return }
-  if isFolder.boolValue {
+  // A link to a folder is copied as a link.
+  if isFolder.boolValue, (try? files.destinationOfSymbolicLink(atPath: path)) == nil {
     return try makeFolder(target)
   }
   try makeFolder((target as NSString).deletingLastPathComponent)

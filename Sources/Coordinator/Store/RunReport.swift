@@ -57,11 +57,13 @@ package struct RunReport: Codable, Equatable, Sendable {
     package var steps: Int
     package var lossFirst: Double?
     package var lossLast: Double?
+    /// After each epoch, in nats a token; absent without `early_stopping`.
+    package var validationLosses: [Double]?
     package var weightsSha256: String?
 
     /// The names in JSON, which other programs read.
     private enum CodingKeys: String, CodingKey {
-      case instructions, steps, lossFirst, lossLast, weightsSha256
+      case instructions, steps, lossFirst, lossLast, validationLosses, weightsSha256
       case answersTruncated = "answersCutOff"
     }
   }

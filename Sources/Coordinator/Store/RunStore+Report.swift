@@ -44,7 +44,8 @@ extension Database {
       jobs: try jobCounts(finished: phase == .finished), workers: try workers(now: now))
     if let first = trainings.first, first.plan.training == .pretraining {
       report.pretraining = try RunReport.Pretraining(
-        pairs: 0, steps: first.stepsCommitted, lossFirst: loss(0, "ASC"), lossLast: loss(0, "DESC"))
+        pairs: 0, steps: first.stepsCommitted, lossFirst: loss(first.plan, "ASC"),
+        lossLast: loss(first.plan, "DESC"))
     }
     for index in 1..<begun + 1 {
       var iteration = try iteration(index, trainings.first { $0.plan.training.iteration == index })
@@ -56,11 +57,14 @@ extension Database {
     return report
   }
 
-  private func loss(_ training: Int, _ order: String) throws -> Double? {
-    try rows("SELECT loss FROM steps WHERE training = ? ORDER BY step \(order) LIMIT 1", [training])
-    {
-      $0.isNull(0) ? nil : try $0.real(0)
-    }.first ?? nil
+  /// The loss of the first or the last step that trains.
+  private func loss(_ plan: TrainingPlan?, _ order: String) throws -> Double? {
+    guard let plan else { return nil }
+    return try rows(
+      "SELECT step, loss FROM steps WHERE training = ? ORDER BY step \(order) LIMIT 2",
+      [plan.training.iteration]
+    ) { (step: try $0.integer(0, in: .steps), loss: $0.isNull(1) ? nil : try $0.real(1)) }
+    .first { !plan.isValidation(step: $0.step) }?.loss
   }
 
   private func iteration(_ index: Int, _ training: RestoredTraining?) throws -> RunReport.Iteration
@@ -105,8 +109,11 @@ extension Database {
     let pool = try counted("SELECT count(*) FROM instructions WHERE tuning = ?")
     let cache = try counted("SELECT count(*) FROM instructions WHERE tuning <= ? + 1")
     let fineTuning = try RunReport.FineTuning(
-      instructions: pool, steps: training?.stepsCommitted ?? 0, lossFirst: loss(index, "ASC"),
-      lossLast: loss(index, "DESC"), weightsSha256: training?.export?.weights.hex)
+      instructions: pool, steps: training?.stepsCommitted ?? 0,
+      lossFirst: loss(training?.plan, "ASC"),
+      lossLast: loss(training?.plan, "DESC"),
+      validationLosses: training?.plan.arguments.stopsEarly == true
+        ? training?.validationLosses : nil, weightsSha256: training?.export?.weights.hex)
     return RunReport.Iteration(
       index: index, fineTuning: fineTuning, assessment: assessment, augmentation: augmentation,
       pools: RunReport.Pools(tuning: pool, cache: cache),

@@ -1,7 +1,7 @@
 /// The format version of a run's folder, kept as SQLite's `user_version`. It covers the tables, the
 /// facts and the blobs that they name: increment it whenever one of them changes. A run of another
 /// version is neither read nor modified. comd 1.x wrote 16 to 18.
-let schemaVersion = 21
+let schemaVersion = 22
 
 /// The instructions that were selected or generated in iteration `?1` or later.
 let isAddedSince = "tuning > max(1, ?1)"

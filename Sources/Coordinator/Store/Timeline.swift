@@ -114,6 +114,8 @@ extension Database {
 
   private func losses(points: Int) throws -> [RunTimeline.Step] {
     let count = try count("SELECT count(*) FROM steps")
+    let plans = try Dictionary(
+      uniqueKeysWithValues: trainings().map { ($0.plan.training.iteration, $0.plan) })
     return try rows(
       """
       SELECT training, step, loss FROM steps WHERE loss IS NOT NULL AND step % ? = 0
@@ -123,7 +125,7 @@ extension Database {
       RunTimeline.Step(
         training: try fields.integer(0, in: .iterations),
         step: try fields.integer(1, in: .steps), loss: try fields.real(2))
-    }
+    }.filter { plans[$0.training]?.isValidation(step: $0.step) != true }
   }
 }
 

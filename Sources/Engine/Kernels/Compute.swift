@@ -52,7 +52,7 @@ public final class Compute: Sendable {
 
   /// Identifies everything that determines the bits of a result, except the precision that the
   /// caller chooses; recorded in a run's manifest.
-  public var kernelSet: String { "comd-kernels-3+\(matMul.kernelSet(on: self))" }
+  public var kernelSet: String { "comd-kernels-4+\(matMul.kernelSet(on: self))" }
 }
 
 /// The thread pool, stopped with the last `Compute` that uses it.

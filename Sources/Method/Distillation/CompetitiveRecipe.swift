@@ -199,6 +199,9 @@ extension TrainingScope {
 // MARK: - Scoring
 
 extension CompetitiveRecipe {
+  /// None: the loop stops between iterations, not within one.
+  public func validationExamples(_ teacher: [Int: GenerationResult]) -> [Turn<Digest>] { [] }
+
   public func validationSubjects(after iteration: Int) -> [EvaluationSubject] {
     EvaluationSubject.allCases
   }

@@ -87,8 +87,11 @@ public struct Method: Hashable, Codable, Sendable {
 
   // The rest is not in the paper.
 
-  /// The most requests to teacher and augmentor together; nil for no limit. A task has its own.
+  /// The most requests to teacher, judge and augmentor together; nil for no limit. A task has its
+  /// own.
   public var maxTeacherRequests: Int?
+  /// Whether that limit has to cover a judge.
+  public var paysJudge = false
   public var selection = SelectionRule.random
   /// Candidates that the student answers for each one that is selected; nil for the default.
   public var candidatesPerAnswer: Int?

@@ -29,6 +29,11 @@ public protocol Recipe: Hashable, Codable, Sendable {
     validation: [Int: GenerationResult]
   ) -> [AnsweredInstruction?]
 
+  /// What the validation loss is measured on, in random order.
+  ///
+  /// - Parameter teacher: its replies to the validation set, by item.
+  func validationExamples(_ teacher: [Int: GenerationResult]) -> [Turn<Digest>]
+
   /// The models that answer the validation set after an iteration; 0 is before the first.
   func validationSubjects(after iteration: Int) -> [EvaluationSubject]
 

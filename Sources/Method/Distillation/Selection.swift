@@ -29,6 +29,9 @@ public enum SelectionRule: String, Hashable, Codable, Sendable, CaseIterable {
 /// If it covers the user's instructions, the first iteration takes them all, and the others share
 /// the rest for augmentation, unless a share is below a tenth of the first: that is not worth
 /// another round of fine-tuning. Otherwise every iteration takes an equal number of them.
+///
+/// With a judge, the first iteration takes as many as leave enough to judge them, and to augment as
+/// many in each later one. There are no candidates.
 public struct RequestShares: Hashable, Sendable {
   /// The user's instructions that the teacher answers in the first iteration.
   public var first: Int
@@ -42,7 +45,18 @@ public struct RequestShares: Hashable, Sendable {
   ///   - given: the user's instructions that have no answer yet.
   public init(_ requests: Int, given: Int, method: Method) {
     let (requests, later) = (max(0, requests), max(0, method.iterations - 1))
-    if given <= requests {
+    if method.paysJudge {
+      var (fits, exceeds) = (0, min(given, requests) + 1)
+      while exceeds - fits > 1 {
+        let count = (fits + exceeds) / 2
+        if method.requestsWithJudge(first: count) <= requests {
+          fits = count
+        } else {
+          exceeds = count
+        }
+      }
+      (first, perIteration, candidates) = (fits, 2 * fits, 0)
+    } else if given <= requests {
       let share = (requests - given) / max(1, later)
       (first, perIteration, candidates) = (given, 10 * share < given ? 0 : share, 0)
     } else {
@@ -72,6 +86,16 @@ extension Method {
   /// How many candidates the student scores to select this many.
   fileprivate func candidateCount(for answers: Int) -> Int {
     answers * (candidatesPerAnswer ?? Self.defaultCandidatesPerAnswer)
+  }
+
+  /// The most requests of a run that starts with this many instructions, and adds as many in each
+  /// later iteration. Every judgement takes one in each order.
+  public func requestsWithJudge(first: Int) -> Int {
+    let trial = checksJudge ? 2 * min(first, JudgeTrial.pairsRange.upperBound) : 0
+    return (0..<iterations).reduce(2 * trial) { sum, earlier in
+      sum + (earlier == 0 ? first : 2 * first)
+        + 2 * judgeAttempts * assessedCount(in: earlier + 1, cache: (earlier + 1) * first)
+    }
   }
 
   /// The augmentor's half of an iteration's requests; the teacher's answers need the other.

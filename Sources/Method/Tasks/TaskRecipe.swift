@@ -143,6 +143,16 @@ extension TaskRecipe {
     }
   }
 
+  /// As in training, a label takes the place of the teacher's answer.
+  public func validationExamples(_ teacher: [Int: GenerationResult]) -> [Turn<Digest>] {
+    let prior = teacherPrior(teacher).prior
+    return validation.enumerated().compactMap { item, image in
+      (image.label?.text ?? teacher[item].flatMap { task.answer(in: $0, prior: prior)?.text }).map {
+        Turn(prompt: [.user(task.prompt, images: [image.digest])], answer: $0)
+      }
+    }
+  }
+
   /// The prior by which the teacher's choices are corrected, and a sentence about that.
   ///
   /// - Parameter teacher: its replies to the validation set, by item.

@@ -32,6 +32,8 @@ public struct TaskSampler {
   public var method = Method(iterations: 1)
   /// If set, all requests are for the first iteration, and this many other images are candidates.
   public var candidateCount: Int?
+  /// The images that encoder distillation wants, with or without an answer.
+  public var distilledCount = 0
 
   /// The images that were read but are not used, in the order in which they were met.
   public private(set) var excluded: [(name: String, reason: Exclusion)] = []
@@ -194,7 +196,8 @@ public struct TaskSampler {
     let left = requestsMax - split.requests
     var shares = RequestShares(left, given: .max, method: method)
     if let candidateCount { (shares.first, shares.candidates) = (max(0, left), candidateCount) }
-    let wanted = shares.first + shares.candidates
+    let answerable = shares.first + shares.candidates
+    let wanted = max(answerable, distilledCount)
     var paid: [TaskSplit.Item] = []
     for (candidates, isFree) in [(free, true), (others, false)] {
       var rest = candidates.filter { name in
@@ -228,11 +231,18 @@ public struct TaskSampler {
         }
       }
     }
+    if paid.count > answerable {
+      let rest = Array(paid[answerable...])
+      split.training.removeAll(where: Set(rest).contains)
+      (split.unanswered, split.unused) = (rest, rest.count)
+      paid.removeLast(rest.count)
+    }
     split.requests += min(paid.count, max(0, left))
     guard paid.count > max(0, left) else { return }
     let later = Array(paid[shares.first...])
     split.training.removeAll(where: Set(later).contains)
-    (split.candidates, split.perIteration, split.unused) = (later, shares.perIteration, later.count)
+    (split.candidates, split.perIteration) = (later, shares.perIteration)
+    split.unused += later.count
   }
 
   /// Reads the images that the run is going to use. If groups will take many of them out of

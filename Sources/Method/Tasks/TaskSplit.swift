@@ -31,6 +31,8 @@ public struct TaskSplit: Hashable, Codable, Sendable {
   /// only one iteration.
   public var candidates: [Item]?
   public var perIteration: Int?
+  /// Further images for encoder distillation, which needs no answers.
+  public var unanswered: [Item]?
   /// The images of the folder, and how many of them are unused, including the candidates.
   public var images = 0
   public var unused = 0

@@ -1430,7 +1430,7 @@ const ProtobufCMessageDescriptor comd__low_rank_adapters__descriptor =
   (ProtobufCMessageInit) comd__low_rank_adapters__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[22] =
+static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[26] =
 {
   {
     "batch",
@@ -1696,6 +1696,54 @@ static const ProtobufCFieldDescriptor comd__training_recipe__field_descriptors[2
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "projector_learning_rate",
+    24,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_DOUBLE,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, projector_learning_rate),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "stops_early",
+    25,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, stops_early),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "inference_precision",
+    26,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, inference_precision),
+    &comd__precision__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "saves_bf16",
+    27,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Comd__TrainingRecipe, saves_bf16),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned comd__training_recipe__field_indices_by_name[] = {
   15,   /* field[15] = adapters */
@@ -1712,10 +1760,14 @@ static const unsigned comd__training_recipe__field_indices_by_name[] = {
   20,   /* field[20] = flips */
   13,   /* field[13] = gradient_checkpointing */
   17,   /* field[17] = gradient_format */
+  24,   /* field[24] = inference_precision */
   1,   /* field[1] = learning_rate */
   16,   /* field[16] = optimizer_replicas */
   14,   /* field[14] = precision */
+  22,   /* field[22] = projector_learning_rate */
+  25,   /* field[25] = saves_bf16 */
   12,   /* field[12] = seed */
+  23,   /* field[23] = stops_early */
   9,   /* field[9] = trained */
   10,   /* field[10] = virtual_ranks */
   2,   /* field[2] = warmup_ratio */
@@ -1725,7 +1777,7 @@ static const ProtobufCIntRange comd__training_recipe__number_ranges[2 + 1] =
 {
   { 1, 0 },
   { 20, 18 },
-  { 0, 22 }
+  { 0, 26 }
 };
 const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
 {
@@ -1735,7 +1787,7 @@ const ProtobufCMessageDescriptor comd__training_recipe__descriptor =
   "Comd__TrainingRecipe",
   "comd",
   sizeof(Comd__TrainingRecipe),
-  22,
+  26,
   comd__training_recipe__field_descriptors,
   comd__training_recipe__field_indices_by_name,
   2,  comd__training_recipe__number_ranges,

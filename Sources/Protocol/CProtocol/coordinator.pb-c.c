@@ -757,6 +757,51 @@ void   comd__commit_step__free_unpacked
   assert(message->base.descriptor == &comd__commit_step__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   comd__export_student__init
+                     (Comd__ExportStudent         *message)
+{
+  static const Comd__ExportStudent init_value = COMD__EXPORT_STUDENT__INIT;
+  *message = init_value;
+}
+size_t comd__export_student__get_packed_size
+                     (const Comd__ExportStudent *message)
+{
+  assert(message->base.descriptor == &comd__export_student__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t comd__export_student__pack
+                     (const Comd__ExportStudent *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &comd__export_student__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t comd__export_student__pack_to_buffer
+                     (const Comd__ExportStudent *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &comd__export_student__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Comd__ExportStudent *
+       comd__export_student__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Comd__ExportStudent *)
+     protobuf_c_message_unpack (&comd__export_student__descriptor,
+                                allocator, len, data);
+}
+void   comd__export_student__free_unpacked
+                     (Comd__ExportStudent *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &comd__export_student__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   comd__training_reference__init
                      (Comd__TrainingReference         *message)
 {
@@ -2118,6 +2163,57 @@ const ProtobufCMessageDescriptor comd__commit_step__descriptor =
   (ProtobufCMessageInit) comd__commit_step__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+static const ProtobufCFieldDescriptor comd__export_student__field_descriptors[2] =
+{
+  {
+    "training",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExportStudent, training),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "steps",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Comd__ExportStudent, steps),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned comd__export_student__field_indices_by_name[] = {
+  1,   /* field[1] = steps */
+  0,   /* field[0] = training */
+};
+static const ProtobufCIntRange comd__export_student__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor comd__export_student__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "comd.ExportStudent",
+  "ExportStudent",
+  "Comd__ExportStudent",
+  "comd",
+  sizeof(Comd__ExportStudent),
+  2,
+  comd__export_student__field_descriptors,
+  comd__export_student__field_indices_by_name,
+  1,  comd__export_student__number_ranges,
+  (ProtobufCMessageInit) comd__export_student__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 static const ProtobufCFieldDescriptor comd__training_reference__field_descriptors[1] =
 {
   {
@@ -2311,7 +2407,7 @@ static const ProtobufCFieldDescriptor comd__coordinator_message__field_descripto
     PROTOBUF_C_TYPE_MESSAGE,
     offsetof(Comd__CoordinatorMessage, kind_case),
     offsetof(Comd__CoordinatorMessage, export_student),
-    &comd__training_reference__descriptor,
+    &comd__export_student__descriptor,
     NULL,
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */

@@ -33,7 +33,8 @@ extension Wire {
     let commitStep = kind(
       "commit_step", CoordinatorMessage.commitStep, with: training, inner("step", integer(.steps)),
       inner("totals", required(totals)), inner("saved", flag))
-    let export = kind("export_student", CoordinatorMessage.export, with: training)
+    let export = kind(
+      "export_student", CoordinatorMessage.export, with: training, inner("steps", integer(.steps)))
     let endTraining = kind("end_training", CoordinatorMessage.endTraining, with: training)
     let drain = kind("drain", CoordinatorMessage.drain, with: inner("run_is_over", flag))
     return {
@@ -49,7 +50,7 @@ extension Wire {
       case .openStep(let value): openStep(value)
       case .commitStep(let training, let step, let totals, let isSaved):
         commitStep(training, step, totals, isSaved)
-      case .export(let training): export(training)
+      case .export(let training, let steps): export(training, steps)
       case .endTraining(let training): endTraining(training)
       case .drain(let isRunOver): drain(isRunOver)
       }

@@ -40,6 +40,13 @@ extension Wire {
       cropScale: field("crop_scale", \.augmentation.cropScale, real(0.05...1)),
       flips: field("flips", \.augmentation.flips, flag),
       colorJitter: field("color_jitter", \.augmentation.colorJitter, real(0...1)))
+    arguments.projectorLearningRate = try field(
+      "projector_learning_rate", \.projectorLearningRate,
+      real(0...1e6).map({ $0 == 0 ? nil : $0 }, { $0 ?? 0 }))
+    arguments.stopsEarly = try field("stops_early", \.stopsEarly, flag)
+    arguments.inferencePrecision = try field(
+      "inference_precision", \.inferencePrecision, enumeration(from: 0))
+    arguments.savesBF16 = try field("saves_bf16", \.savesBF16, flag)
     return arguments
   }
 

@@ -1,6 +1,6 @@
 public import Domain
 
-private let header = Array("comd-samples-3\n".utf8)
+private let header = Array("comd-samples-4\n".utf8)
 
 /// Encodes training data as a blob. Equal samples give equal bytes and so equal digests.
 public func encode(_ samples: [TrainingSample]) -> [UInt8] {
@@ -20,6 +20,7 @@ public func encode(_ samples: [TrainingSample]) -> [UInt8] {
     sample.branches.forEach(write)
     writer.count(sample.classProbabilities.count)
     for value in sample.classProbabilities { writer.bigEndian(UInt64(value.bitPattern), 4) }
+    writer.byte(sample.isValidation ? 1 : 0)
   }
   return writer.bytes
 }
@@ -40,6 +41,7 @@ public func decodeTrainingSamples(_ bytes: [UInt8]) throws(ProtocolError) -> [Tr
     let samples = try reader.list { reader in
       var sample = try TrainingSample(parts(&reader), branches: reader.list(parts))
       sample.classProbabilities = try reader.list(probability)
+      sample.isValidation = try reader.flag()
       return sample
     }
     guard reader.isAtEnd else { throw MalformedBytes("unexpected trailing bytes") }

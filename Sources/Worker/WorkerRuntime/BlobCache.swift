@@ -4,14 +4,11 @@ import BlobStore
 import Logging
 import Locks
 
-/// The free space on the file system that contains `path`; 0 if unknown.
-func freeBytes(at path: String) -> Int64 {
-  (try? FileManager.default.attributesOfFileSystem(forPath: path)[.systemFreeSize] as? Int64) ?? 0
-}
-
 /// A worker's disk cache of blobs, complete and partly received, with a size limit.
 final class BlobCache: Sendable {
   let folder: BlobFolder
+  /// Links to the files of a coordinator on this machine.
+  private let shared: BlobFolder?
   private let log: Logger
   private struct State {
     var ledger: CacheLedger
@@ -24,7 +21,8 @@ final class BlobCache: Sendable {
   private static let shareOfDisk = 0.8
 
   /// - Parameter bytesMax: if nil, the current contents plus most of the free disk space.
-  init(path: String, bytesMax: Int64? = nil, log: Logger) throws(BlobError) {
+  init(path: String, bytesMax: Int64? = nil, shared: String? = nil, log: Logger) throws(BlobError) {
+    self.shared = shared.map(BlobFolder.init(reading:))
     folder = try BlobFolder(path: path)
     self.log = log
     let contents = try folder.contents()
@@ -99,6 +97,15 @@ final class BlobCache: Sendable {
     let blob = try folder.put(file: file)
     try evictUnused(for: blob, bytes: folder.size(blob) ?? 0)
     return blob
+  }
+
+  /// Links a blob that the coordinator shares. It takes no space, so it is not counted.
+  /// - Returns: whether the blob is here now.
+  func link(_ blob: Digest) -> Bool {
+    guard let shared else { return false }
+    folder.link(shared.path(blob), as: blob)
+    folder.removeIfChanged(blob)
+    return has(blob)
   }
 
   func remove(_ blob: Digest) throws(BlobError) {

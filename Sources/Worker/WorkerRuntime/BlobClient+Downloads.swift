@@ -9,6 +9,10 @@ import WorkerCore
 extension BlobClient {
   func found(_ blob: Digest, size: Int64, _ sources: [BlobSource], _ list: [UInt8]) {
     guard downloads[blob] != nil else { return }
+    if downloads[blob]?.course == nil, cache.link(blob) {
+      downloads.removeValue(forKey: blob)?.waiting.forEach { $0.resume() }
+      return
+    }
     do {
       if downloads[blob]?.course == nil { try begin(blob, size: size, list) }
     } catch {

@@ -1,46 +1,43 @@
+import BlobStore
 import Domain
 import Formats
 import Foundation
-import BlobStore
 import Kernels
 import Locks
 import Transformer
 
-/// A disk cache for the outputs of frozen vision towers, which lasts as long as the process.
+/// A disk cache for the outputs of frozen vision towers. It outlasts a restart, and several
+/// processes may share it.
 ///
-/// Each tower has an unlinked file, so nothing is left after a crash. When the limit is reached,
-/// nothing more is added: a run cycles through its images, so LRU eviction would remove each entry
-/// just before it is needed. On a read or write error, the features are recomputed.
+/// Each output has a file: a checksum, then the values, in bf16 if that is exact. When the limit is
+/// reached, nothing more is added: a run cycles through its images, so LRU eviction would remove
+/// each entry just before it is needed. On a read or write error, the features are recomputed.
 final class FeatureFiles: TowerCache {
-  private struct Entry {
-    var offset: UInt64
-    var checksum: UInt64
-  }
-
-  private struct Tower {
-    var identity: String
-    var file: FileHandle
-    var bytes: UInt64 = 0
-    var entries: [Digest: Entry] = [:]
-  }
-
   private let folder: String
-  private let bytesMax: UInt64
-  /// Nothing is added while the disk has less free space: other workers may share it.
+  private let kernelSet: String
+  private let bytesMax: Int64
+  /// Nothing is added while the disk has less free space.
   private let freeBytesMin: Int64
-  /// Most recently used last.
-  private let towers = Mutex<[Tower]>([])
+  /// Of the files that were here at the start, and of those that this process has added.
+  private let bytes: Mutex<Int64>
 
-  /// One for each role of a model.
-  private static let towersMax = ModelRole.allCases.count
-
-  /// - Parameter bytesMax: if nil, a tenth of the free disk space, as long as half of it stays
+  /// - Parameter bytesMax: if nil, a quarter of the free disk space, as long as half of it stays
   ///   free.
-  init(folder: String, bytesMax: Int64?) {
-    let free = freeBytes(at: folder)
-    self.folder = folder
-    self.bytesMax = UInt64(clamping: bytesMax ?? free / 10)
+  init(folder: String, kernelSet: String, bytesMax: Int64?) {
+    try? makeFolder(folder)
+    let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    let here = names.reduce(0) { $0 + (fileSize(folder + "/" + $1) ?? 0) }
+    let free = freeBytes(at: folder) + here
+    (self.folder, self.kernelSet, self.bytesMax) = (folder, kernelSet, bytesMax ?? free / 4)
     freeBytesMin = bytesMax == nil ? free / 2 : 0
+    bytes = Mutex(here)
+  }
+
+  /// Leaves files of other names, which may be the user's.
+  func removeAll() {
+    let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    for name in names where Digest(hex: name) != nil { unlink(folder + "/" + name) }
+    rmdir(folder)
   }
 
   func digest(of weights: [Float]) -> [UInt8] {
@@ -51,54 +48,36 @@ final class FeatureFiles: TowerCache {
 
   func fill(_ output: FloatBuffer, tower: String, image: PixelValues, compute: () -> Void) {
     let key = Digest(
-      hashing: digest(of: image.values) + "\(image.height) \(image.width)".utf8)
-    if (try? read(key, of: tower, into: output)) == true { return }
+      hashing: digest(of: image.values)
+        + "\(image.height) \(image.width) \(kernelSet) \(tower)".utf8)
+    let file = URL(filePath: folder + "/" + key.hex)
+    if let data = try? Data(contentsOf: file), read(data, into: output) { return }
     compute()
-    try? keep(output, key, of: tower)
-  }
-
-  private func read(_ key: Digest, of identity: String, into output: FloatBuffer) throws -> Bool {
-    try towers.withLock { towers in
-      guard let place = towers.firstIndex(where: { $0.identity == identity }) else { return false }
-      towers.append(towers.remove(at: place))
-      guard let tower = towers.last, let entry = tower.entries[key] else { return false }
-      try tower.file.seek(toOffset: entry.offset)
-      let bytes = try tower.file.read(upToCount: 4 * output.count) ?? Data()
-      let count = output.withUnsafeMutableBufferPointer { bytes.copyBytes(to: $0) }
-      return count == 4 * output.count && checksum(output) == entry.checksum
+    let isExact = (0..<output.count).allSatisfy { output[$0].bitPattern & 0xFFFF == 0 }
+    let values = (isExact ? packBF16(output) : output).withUnsafeMutableBufferPointer {
+      Data(buffer: $0).prefix((isExact ? 2 : 4) * output.count)
     }
+    let size = Int64(8 + values.count)
+    guard freeBytes(at: folder) >= freeBytesMin, bytes.withLock({ $0 + size <= bytesMax }),
+      (try? (checksum(output) + values).write(to: file, options: .atomic)) != nil
+    else { return }
+    bytes.withLock { $0 += size }
   }
 
-  private func keep(_ output: FloatBuffer, _ key: Digest, of identity: String) throws {
-    try towers.withLock { towers in
-      if !towers.contains(where: { $0.identity == identity }) {
-        if towers.count == Self.towersMax { towers.removeFirst() }
-        towers.append(Tower(identity: identity, file: try unnamedFile()))
-      }
-      let size = UInt64(4 * output.count)
-      guard let place = towers.firstIndex(where: { $0.identity == identity }),
-        towers.reduce(size, { $0 + $1.bytes }) <= bytesMax, freeBytes(at: folder) >= freeBytesMin
-      else { return }
-      let (file, offset) = (towers[place].file, towers[place].bytes)
-      try file.seek(toOffset: offset)
-      try file.write(contentsOf: output.withUnsafeMutableBufferPointer { Data(buffer: $0) })
-      towers[place].entries[key] = Entry(offset: offset, checksum: checksum(output))
-      towers[place].bytes += size
+  /// False for a file that is damaged.
+  private func read(_ data: Data, into output: FloatBuffer) -> Bool {
+    let values = data.dropFirst(8)
+    switch values.count {
+    case 2 * output.count: output.copy(from: values.withUnsafeBytes { FloatBuffer(bf16: $0) })
+    case 4 * output.count: _ = output.withUnsafeMutableBufferPointer { values.copyBytes(to: $0) }
+    default: return false
     }
+    return checksum(output) == data.prefix(8)
   }
 
-  private func unnamedFile() throws -> FileHandle {
-    var path = Array("\(folder)/features-XXXXXX".utf8CString)
-    let descriptor = mkstemp(&path)
-    guard descriptor >= 0 else { throw CocoaError(.fileWriteUnknown) }
-    unlink(path)
-    _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-    return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
-  }
-
-  private func checksum(_ values: FloatBuffer) -> UInt64 {
+  private func checksum(_ values: FloatBuffer) -> Data {
     var checksum = Checksum()
     checksum.take(values)
-    return checksum.value
+    return withUnsafeBytes(of: checksum.value) { Data($0) }
   }
 }

@@ -73,12 +73,16 @@ actor ModelLibrary {
 
   /// A private copy of the model, for a training run that modifies its parameters. The inference
   /// copy is unloaded to make room.
-  func student(_ digest: Digest, _ arguments: TrainingArguments) async throws -> Model {
+  func student(_ digest: Digest, _ arguments: TrainingArguments, on compute: Compute) async throws
+    -> Model
+  {
     loaded.removeAll { $0.digest == digest }
+    let isFrozen =
+      arguments.inferencePrecision != .f32 && !TrainedParts(arguments).contains(.vision)
     return try Model.load(
       try await path(of: digest), adapters: arguments.adapters, seed: arguments.seed,
-      towerCache: features
-    )
+      towerCache: features,
+      frozenTower: isFrozen ? .generation(arguments.inferencePrecision, on: compute) : .anything)
   }
 
   /// The path of a model: its folder or, for GGUF, the first file of its language model.
@@ -88,7 +92,10 @@ actor ModelLibrary {
     pins.removeAll { $0.digest == digest }
     pins.append((digest, cache.pin([digest] + manifest.files.map(\.sha256))))
     if pins.count > loadedMax { pins.removeFirst() }
-    for file in manifest.files { try await blobs.fetch(file.sha256) }
+    for file in manifest.files {
+      cache.folder.removeIfChanged(file.sha256)
+      try await blobs.fetch(file.sha256)
+    }
     try cache.folder.materialize(manifest, at: place, as: .references)
     if let first = manifest.files.first, manifest.files.allSatisfy({ $0.path.hasSuffix(".gguf") }) {
       return place + "/" + (manifest.files.first { !$0.path.hasPrefix("mmproj") } ?? first).path

@@ -16,7 +16,7 @@ package struct SampleOrder {
     self.arguments = arguments
   }
 
-  private var stepsPerEpoch: Int { (samples + arguments.batch - 1) / arguments.batch }
+  private var stepsPerEpoch: Int { max(1, arguments.steps(samples: samples) / arguments.epochs) }
 
   /// The samples of the global batch of `step`, from 0, in the order of the ranks.
   package mutating func batch(step: Int) -> ArraySlice<Int> {
@@ -26,7 +26,7 @@ package struct SampleOrder {
       order = random.shuffled(Array(0..<samples))
       epoch = wanted
     }
-    let start = step % stepsPerEpoch * arguments.batch
+    let start = min(samples, step % stepsPerEpoch * arguments.batch)
     return order[start..<min(start + arguments.batch, samples)]
   }
 

@@ -19,7 +19,7 @@ struct TrainingLoader: Sendable {
     _ plan: TrainingPlan, compute: Compute
   ) async throws -> TrainingState {
     let samples = try decodeTrainingSamples(await blobs.bytes(of: plan.dataset))
-    let student = try await library.student(plan.model, plan.arguments)
+    let student = try await library.student(plan.model, plan.arguments, on: compute)
     let shown = Set(samples.flatMap(\.images))
     // Images are read when their sample is used, so they must stay cached until training ends.
     let pin = cache.pin(shown)
@@ -61,7 +61,14 @@ struct TrainingLoader: Sendable {
           images: images.map { modelImage($0, model.imageProcessor, pin) }, prefix: prefix,
           branches: branches)
       }
-      state = TrainingState(plan: plan, model: model, inputs: inputs, compute: compute)
+      let (training, validation) = (
+        zip(samples, inputs).filter { !$0.0.isValidation },
+        zip(samples, inputs).filter(\.0.isValidation)
+      )
+      if training.isEmpty { throw InputError.empty }
+      state = TrainingState(
+        plan: plan, model: model, inputs: training.map(\.1), validation: validation.map(\.1),
+        compute: compute)
     }
     try await blobs.fetch(shown)
     if let checkpoint = plan.checkpoint {

@@ -1,16 +1,16 @@
 import BlobStore
-import Domain
+package import Domain
 import Formats
 import Foundation
 import Inference
 import Kernels
-import Transformer
+package import Transformer
 
 /// What a worker needs to compute training steps: model, samples and arguments.
 /// `GradientExchange` keeps the moments and knows which member owns what.
 struct TrainingState {
   private enum Objective {
-    case nextToken(Trainer, [TrainingInput])
+    case nextToken(Trainer, [TrainingInput], validation: [TrainingInput])
     case imageTokens(EncoderDistiller, [EncoderDistiller.Sample])
     case classes(ClassifierTrainer, [ClassifierSample])
   }
@@ -32,12 +32,15 @@ struct TrainingState {
 
   /// - Parameter model: with the plan's LoRA adapters. Training modifies it in place, so nothing
   ///   else may use it.
-  init(plan: TrainingPlan, model: Model, inputs: [TrainingInput], compute: Compute) {
+  init(
+    plan: TrainingPlan, model: Model, inputs: [TrainingInput], validation: [TrainingInput] = [],
+    compute: Compute
+  ) {
     let model = model.with(matmul: plan.arguments.matmulFormat)
     let trainer = Trainer(
       model: model, trained: TrainedParts(plan.arguments), compute: compute,
       gradientCheckpointing: plan.arguments.gradientCheckpointing)
-    self.init(plan, model, .nextToken(trainer, inputs))
+    self.init(plan, model, .nextToken(trainer, inputs, validation: validation))
   }
 
   /// For encoder distillation.
@@ -63,9 +66,16 @@ struct TrainingState {
     let arguments = plan.arguments
     (self.plan, self.model, self.objective) = (plan, model, objective)
     switch objective {
-    case .nextToken(let trainer, let inputs):
+    case .nextToken(let trainer, let inputs, _):
       weights = model.parameters[trainer.trainedRange]
-      groups = [ParameterGroup(0..<weights.count)]
+      // The trained weights begin with the projector.
+      let factor = arguments.projectorLearningRate.map { $0 / arguments.learningRate }
+      let projector =
+        factor == nil ? 0 : model.layout.range(of: ParameterLayout.Part.projector).count
+      groups = [
+        ParameterGroup(0..<projector, learningRateFactor: factor ?? 1),
+        ParameterGroup(projector..<weights.count),
+      ]
       order = SampleOrder(samples: inputs.count, arguments: arguments)
     case .imageTokens(let distiller, let images):
       weights = model.parameters[distiller.trainedRange]
@@ -77,7 +87,8 @@ struct TrainingState {
       order = SampleOrder(samples: samples.count, arguments: arguments)
     }
     schedule = LearningRateSchedule(
-      base: arguments.learningRate, warmupRatio: arguments.warmupRatio, stepsTotal: plan.stepsTotal)
+      base: arguments.learningRate, warmupRatio: arguments.warmupRatio,
+      stepsTotal: arguments.stopsEarly ? max(1, plan.epochSteps - 1) : plan.stepsTotal)
     optimizer = Optimizer(
       betas: (arguments.beta1, arguments.beta2), epsilon: arguments.epsilon,
       weightDecay: arguments.weightDecay, maxGradNorm: arguments.maxGradNorm)
@@ -85,6 +96,13 @@ struct TrainingState {
 
   /// SHA-256 of the trained weights: equal on every worker after the same step.
   var weightsDigest: Digest { digest(of: weights) }
+
+  /// How the student is saved. In f32 inference, rounding it would change answers; in any other
+  /// precision, its weights are rounded at least as much when they are loaded.
+  var encoding: TensorEncoding {
+    plan.arguments.savesBF16 && plan.arguments.inferencePrecision != .f32
+      && model.adapterShareKeptInBF16 >= 0.9 ? .bf16 : .f32
+  }
 
   /// A checksum of the trained weights. It detects silent data corruption, not tampering.
   var weightsCheck: UInt64 {
@@ -100,9 +118,16 @@ struct TrainingState {
     finished: ((Range<Int>, FloatBuffer, LossSum) -> Void)? = nil
   ) throws -> LossSum {
     unreportedSince = unreportedSince ?? .now
+    if plan.isValidation(step: step), case .nextToken(let trainer, _, let validation) = objective {
+      let own = stride(from: rank, to: validation.count, by: plan.arguments.virtualRanks)
+      let sum = try trainer.loss(of: own.map { validation[$0] })
+      _ = try trainer.gradient(
+        of: [], into: gradient, finished: { range, zeros, _ in finished?(range, zeros, sum) })
+      return sum
+    }
     let chosen = order.samples(step: step, rank: rank)
     return switch objective {
-    case .nextToken(let trainer, let inputs):
+    case .nextToken(let trainer, let inputs, _):
       try trainer.gradient(of: chosen.map { inputs[$0] }, into: gradient, finished: finished)
     case .imageTokens(let distiller, let images):
       try distiller.gradient(of: chosen.map { images[$0] }, into: gradient, finished: finished)
@@ -119,7 +144,7 @@ struct TrainingState {
   mutating func takeCost(threads: Int) -> WorkCost {
     var cost = WorkCost()
     switch objective {
-    case .nextToken(let trainer, _): swap(&cost, &trainer.cost)
+    case .nextToken(let trainer, _, _): swap(&cost, &trainer.cost)
     case .imageTokens(let distiller, _): swap(&cost, &distiller.cost)
     case .classes(let trainer, _): swap(&cost, &trainer.cost)
     }
@@ -127,6 +152,14 @@ struct TrainingState {
     cost.exchangeSeconds = max(0, elapsed - cost.seconds)
     unreportedSince = .now
     return cost.withPeak(plan.arguments.precision == .bf16 ? .bf16 : .f32, threads: threads)
+  }
+
+  /// With early stopping, epoch n has its own cycle, at 1/√n of the rate: any may be the last. The
+  /// rate of its validation step is 0.
+  private func learningRate(step: Int) -> Double {
+    guard plan.arguments.stopsEarly else { return schedule.rate(step: step) }
+    let (epoch, place) = step.quotientAndRemainder(dividingBy: plan.epochSteps)
+    return schedule.rate(step: place) / Double(epoch + 1).squareRoot()
   }
 
   /// Applies one cell of a step's summed gradient.
@@ -145,7 +178,7 @@ struct TrainingState {
       optimizer.apply(
         update.gradient[part], to: (update.state.master ?? weights)[part],
         moments: update.state.moments.map { $0[part] }, step: step,
-        learningRate: schedule.rate(step: step) * group.learningRateFactor, scale: scale,
+        learningRate: learningRate(step: step) * group.learningRateFactor, scale: scale,
         on: compute)
     }
     return update.state.master.map { follow(weights, master: $0, on: compute) }
@@ -173,7 +206,7 @@ func digest(of values: FloatBuffer) -> Digest {
 }
 
 extension TrainedParts {
-  init(_ arguments: TrainingArguments) {
+  package init(_ arguments: TrainingArguments) {
     self =
       switch arguments.trained {
       case _ where arguments.adapters != nil: .projectorAndAdapters

@@ -130,13 +130,12 @@ actor TrainingWorker {
       let plan = await exchange.plan
       await apply(totals)
       if isSaved, let plan, plan.step == step { await save(plan) }
-    case .export(let training):
+    case .export(let training, let steps):
       // Requested every few seconds. No copy is needed: a rollback loads another model.
-      guard !outbox.hasExport, let state, state.plan.training == training,
-        step == state.plan.stepsTotal,
+      guard !outbox.hasExport, let state, state.plan.training == training, step == steps,
         await exchange.progress?.isWhole == true
       else { return }
-      outbox.put(.export(training, state.model, weights: state.weightsDigest))
+      outbox.put(.export(training, state.model, weights: state.weightsDigest, in: state.encoding))
     case .endTraining(let training):
       if state?.plan.training == training { await forget() }
     case .welcome, .refused, .helloWanted, .assign, .acknowledge, .cancel, .drain, .testLinks:

@@ -1,5 +1,6 @@
 import Domain
 import Executors
+import Formats
 import Foundation
 import BlobStore
 import Logging
@@ -50,11 +51,11 @@ actor UploadQueue {
     ///   wanted.
     case shard(
       TrainingID, step: Int, shard: Int, copy: @Sendable () async -> ShardCopy?)
-    case export(TrainingID, Model, weights: Digest)
+    case export(TrainingID, Model, weights: Digest, in: TensorEncoding = .f32)
 
     var training: TrainingID {
       switch self {
-      case .shard(let training, _, _, _), .export(let training, _, _): training
+      case .shard(let training, _, _, _), .export(let training, _, _, _): training
       }
     }
   }
@@ -136,12 +137,12 @@ actor UploadQueue {
         SavedShard(
           shard: shard, weights: try await store(copy.weights),
           moments: try await store(copy.moments)))
-    case .export(let training, let model, let weights):
+    case .export(let training, let model, let weights, let encoding):
       let place = "\(folder)/exports/\(training.iteration)"
       try? FileManager.default.removeItem(atPath: place)
       try FileManager.default.createDirectory(
         atPath: place, withIntermediateDirectories: true)
-      try model.save(folder: place)
+      try model.save(folder: place, precision: encoding)
       let digest = try await library.publish(folder: place)
       try? FileManager.default.removeItem(atPath: place)
       return .exported(TrainingExport(training: training, model: digest, weights: weights))

@@ -20,7 +20,7 @@ public struct WorkerOptions: Sendable {
   public var memoryBytes: Int64?
   /// Limit of the disk cache. Nil: most of the free disk space.
   public var cacheBytes: Int64?
-  /// Limit of the image feature cache on disk. Nil: a tenth of the free disk space.
+  /// Limit of the image feature cache on disk. Nil: a quarter of the free disk space.
   public var featureBytes: Int64?
   /// The worker listens for other workers on the first two free ports in this range.
   public var ports: ClosedRange<Int>
@@ -31,6 +31,9 @@ public struct WorkerOptions: Sendable {
   public var awayMax: Duration?
   /// This machine's commands for external inference and training.
   public var engine: EngineSettings?
+  /// The folder in which a coordinator on this machine links its large files, and its workers keep
+  /// their image features together.
+  public var sharedFolder: String?
 
   public static let defaultPorts = 7702...7799
 
@@ -136,7 +139,7 @@ public struct WorkerService: Sendable {
     let folder = options.folder
     try claim(
       folder, marker: "spool",
-      names: ["spool.new", "blobs", "models", "exports", "engine"])
+      names: ["spool.new", "blobs", "models", "exports", "engine", "features"])
     let lock = try held(folder)
     defer { withExtendedLifetime(lock) {} }
     let spool = try Spool(path: folder + "/spool")
@@ -158,7 +161,8 @@ public struct WorkerService: Sendable {
         endpoint: endpoint, security: .curve(peerKeys, guests), limits: .sharing)
     }
 
-    let cache = try BlobCache(path: folder + "/blobs", bytesMax: options.cacheBytes, log: log)
+    let cache = try BlobCache(
+      path: folder + "/blobs", bytesMax: options.cacheBytes, shared: options.sharedFolder, log: log)
     let blobs = BlobClient(
       client: bulk, cache: cache,
       peering: BlobPeering(
@@ -166,11 +170,14 @@ public struct WorkerService: Sendable {
         coordinator: { bulk.endpoint }, keys: peerKeys, guests: guests),
       log: log)
     let share = BlobShare(server: sharing, cache: cache, log: log)
+    let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
+    let features = FeatureFiles(
+      folder: (options.sharedFolder ?? folder) + "/features", kernelSet: compute.kernelSet,
+      bytesMax: options.featureBytes)
     let library = ModelLibrary(
       blobs: blobs, cache: cache,
       folder: URL(filePath: folder + "/models").standardizedFileURL.path,
-      features: FeatureFiles(folder: folder, bytesMax: options.featureBytes))
-    let compute = try Compute(threads: options.threads, isPinned: options.pinsThreads)
+      features: features)
     let me = WorkerID(name: access.worker, incarnation: .random(in: 1...UInt64.max))
     let fence = AttemptFence()
     let uploads = UploadQueue(
@@ -235,6 +242,7 @@ public struct WorkerService: Sendable {
       await bulk.close()
       await sharing.close()
       if let failure { throw failure }
+      if end == .runOver { features.removeAll() }
       return end ?? .stopped
     }
   }

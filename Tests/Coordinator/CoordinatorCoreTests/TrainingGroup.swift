@@ -14,11 +14,15 @@ struct Group {
   /// Batches of two.
   init(
     _ workers: [WorkerID], samples: Int = 4, checkpointEvery: Int = 50, replicaCount: Int = 2,
-    gradientFormat: FloatFormat = .f32, verification: Verification? = nil
+    gradientFormat: FloatFormat = .f32, verification: Verification? = nil,
+    validatedEpochs: Int? = nil
   ) {
     driver = Driver(input: testInput(captions: true)) {
       $0.pretrain.gradientFormat = gradientFormat
       $0.verification = verification
+      if let validatedEpochs {
+        ($0.pretrain.stopsEarly, $0.pretrain.epochs) = (true, validatedEpochs)
+      }
       $0.pretrain.checkpointEvery = checkpointEvery
       $0.pretrain.optimizerReplicas = replicaCount
     }

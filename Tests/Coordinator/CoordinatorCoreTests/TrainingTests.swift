@@ -310,7 +310,7 @@ struct TrainingTests {
     _ = group.vote(alice, plan)
     let last = try #require(group.vote(bob, plan).steps(to: alice).first)
     #expect(last.step == 1 && last.rankOwners.isEmpty)
-    #expect(group.ready(alice, 1).messages(to: alice).contains(.export(group.training)))
+    #expect(group.ready(alice, 1).messages(to: alice).contains(.export(group.training, steps: 1)))
     _ = group.ready(bob, 1)
     let student = TrainingExport(
       training: group.training, model: digest(300), weights: digest(301))
@@ -320,7 +320,7 @@ struct TrainingTests {
     #expect(awaited() == .student(student.model))
     let first = group.driver.say(.exported(student), alice)
     #expect(awaited() == nil)
-    #expect(first.messages(to: bob) == [.export(group.training)])
+    #expect(first.messages(to: bob) == [.export(group.training, steps: 1)])
     #expect(first.persisted.isEmpty)
     let effects = group.driver.say(.exported(student), bob)
     #expect(effects.persisted.contains(.trainingFinished(student)))

@@ -252,7 +252,7 @@ struct ClusterLoopTests {
       break
     }
     try await isReady(at: 1)
-    while let message = try await heard(by: client), message != .export(training) {}
+    while let message = try await heard(by: client), message != .export(training, steps: 1) {}
 
     let manifest = try ModelManifest(files: [
       .init(path: "weights", size: 1, sha256: Digest(hashing: [1]))

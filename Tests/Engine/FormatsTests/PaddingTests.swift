@@ -38,12 +38,15 @@ struct PaddingTests {
     }
   }
 
-  @Test("is saved and read again, and refuses an image whose square would be too large")
+  @Test("is saved and read again, and first scales down an image whose square would be too large")
   func limits() throws {
     let processor = try processor("llava-chat", side: 16)
     #expect(try ImageProcessor(json: processor.encoded(), name: "") == processor)
     let line = Image(width: 20_000, height: 1, pixels: .init(repeating: 0, count: 60_000))
-    #expect(throws: FormatError.self) { try processor.pixelValues(of: line) }
+    let (padded, size) = (
+      processor.padded(line), processor.paddedSize(of: .init(height: 1, width: 20_000))
+    )
+    #expect([padded.width, padded.height, size.width, size.height].allSatisfy { $0 == 4_096 })
     #expect(try self.processor("qwen3-vl", side: 16).paddedTiles == nil)
   }
 }

@@ -83,6 +83,21 @@ struct TowerCacheTests {
     #expect(try generationCost("fine-tuned", .f32).imagesCached == (changed == .vision ? 0 : 2))
   }
 
+  @Test(
+    "are the same in training as in inference, if the tower is loaded in its precision",
+    .enabled(if: (try? Compute())?.canReadQuantized == true), arguments: [Precision.w8a8, .bf16])
+  func inferencePrecision(precision: Precision) throws {
+    func student(_ cache: MemoryCache?) throws -> Model {
+      try Model.load(
+        folder.path("first"), adapters: nil, seed: 1, towerCache: cache,
+        frozenTower: .generation(precision, on: Compute()))
+    }
+    _ = try generationCost("first", precision)
+    let (cached, computed) = (try gradient(student(cache)), try gradient(student(nil)))
+    #expect(cached.cost.imagesCached == 2 && cached.values == computed.values)
+    #expect(try computed.values != gradient(Model.load(folder.path("first"))).values)
+  }
+
   @Test("are not shared between precisions")
   func precisions() throws {
     for precision in Precision.allCases {

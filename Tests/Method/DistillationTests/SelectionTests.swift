@@ -31,6 +31,18 @@ struct SelectionTests {
     if given > 100 { #expect(shares.first + later == 100 && shares.candidates >= later) }
   }
 
+  @Test("with a judge starts with as many instructions as it can judge and augment")
+  func judged() {
+    var method = Method(iterations: 2, minNewInstructions: 0, judgeAttempts: 1)
+    method.paysJudge = true
+    // The judge's trial 96; answers 167, judgements 334, new instructions and their answers 334;
+    // judgements of a tenth 66.
+    #expect(method.requestsWithJudge(first: 167) == 997)
+    let shares = RequestShares(1_000, given: 3_000, method: method)
+    #expect([shares.first, shares.perIteration, shares.candidates] == [167, 334, 0])
+    #expect(RequestShares(1_000, given: 50, method: method).first == 50)
+  }
+
   @Test("plans no later iteration that would add less than a tenth", arguments: [(83, 0), (76, 8)])
   func remainder(given: Int, share: Int) {
     #expect(RequestShares(100, given: given, method: Method(iterations: 4)).perIteration == share)

@@ -1,3 +1,4 @@
+import Distillation
 import Domain
 import Formats
 import ModelTypes
@@ -38,6 +39,21 @@ struct TaskSplitTests {
     #expect((split.validation.count, split.training.count, split.requests) == (25, 75, 100))
     #expect(read == 100 && split.unused == 4_900)
     #expect(split.validation.contains { Int($0.name) ?? 0 > 2_500 }, "a sample of all")
+  }
+
+  @Test("gives encoder distillation further images, without requests", arguments: [1, 3])
+  func distillation(iterations: Int) throws {
+    var splits: [TaskSplit] = []
+    for count in [0, 500] {
+      var sampler = sampler(names(0..<5_000), requests: 100)
+      (sampler.distilledCount, sampler.method.iterations) = (count, iterations)
+      splits.append(try sampler.split { _ in false })
+    }
+    let (split, more) = (splits[1], splits[1].unanswered ?? [])
+    #expect(split.training.count + (split.candidates?.count ?? 0) + more.count == 500)
+    #expect(Set(more).isDisjoint(with: split.evaluation + split.training))
+    splits[1].unanswered = nil
+    #expect(splits[0] == splits[1])
   }
 
   @Test("replaces unreadable images, and has no copy or other encoding on both sides")

@@ -54,7 +54,7 @@ struct RoundTripTests {
       ]
       return fnv1a(all.joined(), after: hash)
     }
-    #expect(hash == 3_070_610_710_493_194_220)
+    #expect(hash == 10_878_287_840_748_453_446)
   }
 
   @Test("is the same for the on-disk formats", arguments: 0..<100)

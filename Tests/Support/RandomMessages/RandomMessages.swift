@@ -161,6 +161,9 @@ package struct RandomMessages: RandomValues {
       nil, LoRAConfig(rank: pick([1, 65_536]), alpha: pick([0.5, 32])),
       LoRAConfig(rank: 8, targets: [pick(AdaptedLayer.allCases), .down]),
     ])
+    (arguments.stopsEarly, arguments.savesBF16) = (pick([false, true]), pick([false, true]))
+    arguments.projectorLearningRate = pick([nil, 5e-5])
+    arguments.inferencePrecision = pick(Precision.allCases)
     arguments.encoderTeacher = pick([nil, digest()])
     arguments.augmentation = ImageAugmentation(
       cropScale: pick([0.05, 1]), flips: upTo(1) == 0, colorJitter: pick([0, 1]))
@@ -250,7 +253,7 @@ package struct RandomMessages: RandomValues {
     case 8: .openStep(step())
     case 9:
       .commitStep(training(), step: number(.steps), totals(), isSaved: upTo(1) == 0)
-    case 10: .export(training())
+    case 10: .export(training(), steps: number(.steps))
     case 11: .endTraining(training())
     case 12: .testLinks(training(), step().members)
     default: .drain(isRunOver: upTo(1) == 0)

@@ -28,6 +28,28 @@ struct BlobCacheTests {
     #expect(cache.has(last))
   }
 
+  @Test("links a shared file without touching it, and drops it once it is overwritten")
+  func shared() throws {
+    let folder = try TemporaryFolder()
+    let (file, blob) = (folder.path("model"), Digest(hashing: bytes(1)))
+    let (manager, old) = (FileManager.default, Date(timeIntervalSince1970: 1_000))
+    try Data(bytes(1)).write(to: URL(filePath: file))
+    try manager.setAttributes([.modificationDate: old], ofItemAtPath: file)
+    let cache = try BlobCache(path: folder.path("own"), shared: folder.path("shared"), log: silent)
+    #expect(!cache.link(blob))
+    BlobFolder(reading: folder.path("shared")).link(file, as: blob)
+    #expect(try cache.link(blob) && cache.read(blob) == bytes(1))
+    let attributes = try manager.attributesOfItem(atPath: file)
+    #expect(attributes[.modificationDate] as? Date == old)
+    #expect(
+      (attributes[.referenceCount] as? NSNumber)?.intValue ?? attributes[.referenceCount] as? Int
+        == 3)
+
+    try FileHandle(forWritingTo: URL(filePath: file)).write(contentsOf: bytes(2))
+    cache.folder.removeIfChanged(blob)
+    #expect(!cache.has(blob) && !cache.link(blob) && manager.fileExists(atPath: file))
+  }
+
   @Test("keeps pinned blobs until they are unpinned, even above the limit")
   func pinned() throws {
     let folder = try TemporaryFolder()

@@ -235,10 +235,13 @@ struct ModelLibraryTests {
     #expect(try await workshop.library.model(workshop.model, for: .anything).parameters[0] == 1_234)
     // Training gets a private copy, which replaces the inference copy.
     let arguments = TrainingArguments(learningRate: 0, trained: .all, seed: 0)
-    let own = try await workshop.library.student(workshop.model, arguments).parameters
+    let own = try await workshop.library.student(workshop.model, arguments, on: Compute())
+      .parameters
     #expect(own[0] != 1_234)
     own[0] = 5_678
-    #expect(try await workshop.library.student(workshop.model, arguments).parameters[0] != 5_678)
+    #expect(
+      try await workshop.library.student(workshop.model, arguments, on: Compute()).parameters[0]
+        != 5_678)
     let again = try await workshop.library.model(workshop.model, for: .anything).parameters
     #expect(again[0] != 1_234 && again[0] != 5_678)
     again[0] = 1_234

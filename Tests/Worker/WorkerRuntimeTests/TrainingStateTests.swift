@@ -71,6 +71,64 @@ struct TrainingStateTests {
     }
   }
 
+  @Test("measures the validation loss at the end of each epoch, which changes no weight")
+  func validation() throws {
+    var plan = plan(LoRAConfig(rank: 2))
+    (plan.arguments.stopsEarly, plan.arguments.epochs, plan.stepsTotal) = (true, 2, 4)
+    let inputs = [[7, 8, 9], [10, 11, 12, 13, 14]].map { (tokens: [Int32]) in
+      TrainingInput(prefix: tokens.map { TrainingSegment(.token($0), trained: true) })
+    }
+    let model = try Model.load(path, adapters: plan.arguments.adapters, seed: 1)
+    var state = TrainingState(
+      plan: plan, model: model, inputs: [inputs[0]], validation: [inputs[1]], compute: compute)
+    let moments = ReplicaState(zeros: state.weights.count, moments: 2, .f32)
+    var moved: [Float] = []
+    for step in 0..<4 {
+      let before = state.weights.array
+      try advance(&state, moments, step: step)
+      moved.append(zip(before, state.weights.array).map { abs($0 - $1) }.max() ?? 0)
+    }
+    #expect(moved[1] == 0 && moved[3] == 0 && moved[2] > 0 && moved[2] < 0.8 * moved[0])
+    let expected = try Trainer(model: model, trained: .projectorAndAdapters, compute: compute)
+      .loss(of: [inputs[1]])
+    let sum = try state.gradient(step: 3, rank: 0, into: nil)
+    #expect(sum.loss == expected.loss && sum.tokens == 4)
+  }
+
+  @Test(
+    "is saved in bf16 only if its answers are rounded anyway, and its update survives",
+    arguments: [(Precision.w8a8, 1e-2, true), (.f32, 1e-2, false), (.w8a8, 1e-7, false)])
+  func encoding(inference: Precision, rate: Double, isBF16: Bool) throws {
+    var plan = plan(LoRAConfig(rank: 2))
+    (plan.arguments.savesBF16, plan.arguments.learningRate) = (true, rate)
+    plan.arguments.inferencePrecision = inference
+    var state = try state(plan)
+    // As in a published model.
+    roundToBF16(state.model.parameters, on: compute)
+    try advance(&state, ReplicaState(zeros: state.weights.count, moments: 2, .f32), step: 0)
+    #expect(state.encoding == (isBF16 ? .bf16 : .f32))
+  }
+
+  @Test("moves the projector at its own learning rate")
+  func projectorRate() throws {
+    var plan = plan(LoRAConfig(rank: 2))
+    plan.arguments.projectorLearningRate = 1e-3
+    let model = try Model.load(
+      fixture("Transformer/smolvlm"), adapters: plan.arguments.adapters, seed: 1)
+    let image = Image(width: 20, height: 20, pixels: (0..<1_200).map { UInt8($0 % 251) })
+    let input = TrainingInput(
+      images: [ModelImage(try #require(model.singleTileProcessor).pixelValues(of: image))],
+      prefix: [
+        TrainingSegment(.image(0), trained: false), TrainingSegment(.token(7), trained: true),
+      ])
+    var state = TrainingState(plan: plan, model: model, inputs: [input], compute: compute)
+    let before = model.parameters.array
+    try advance(&state, ReplicaState(zeros: state.weights.count, moments: 2, .f32), step: 0)
+    let moved = zip(before, model.parameters.array).map { abs($0 - $1) / 1e-3 }
+    let parts: [ParameterLayout.Part] = [.projector, .adapters]
+    #expect(parts.map { moved[model.layout.range(of: $0)].max()?.rounded() } == [1, 10])
+  }
+
   @Test("of encoder distillation moves only the position embeddings at 40 times the learning rate")
   func parameterGroups() throws {
     let teacher = try Model.load(fixture("Transformer/smolvlm"))

@@ -46,8 +46,8 @@ struct RunCommand: AsyncParsableCommand {
     name: .customLong("dir"), help: ArgumentHelp("The run's folder.", valueName: "run"),
     completion: .directory)
   var folder = "runs/first"
-  @Option(help: "Number of worker processes.")
-  var workers = 2
+  @Option(help: "Number of worker processes (default: by the models' size, cores and memory).")
+  var workers: Int?
   @Option(help: "Threads per worker (default: an equal share of the machine's cores).")
   var threads: Int?
   @Flag(help: "For a task: show the teacher's answers about 20 images and a forecast, and stop.")
@@ -56,7 +56,7 @@ struct RunCommand: AsyncParsableCommand {
   @OptionGroup var facts: FactOptions
 
   func validate() throws {
-    try require("--workers", workers, in: 1...256)
+    if let workers { try require("--workers", workers, in: 1...256) }
     if let threads { try require("--threads", threads, in: 1...256) }
   }
 
@@ -80,6 +80,7 @@ struct RunCommand: AsyncParsableCommand {
       let (findings, text) = try await untilStopped { try await run.preview() }
       return facts.json ? try printJSON(findings) : printFact(text)
     }
+    let workers = workers ?? run.defaultWorkers
     let threads = threads ?? max(1, availableProcessors() / workers)
     let result = try await untilStopped {
       try await withDashboard(

@@ -78,8 +78,8 @@ struct SettingsFromOptions: ParsableArguments {
   var resolution: TaskSettings.Resolution?
   @Option(
     help: ArgumentHelp(
-      "The peak learning rate of fine-tuning (default: 2e-5; 5e-5 if all weights are trained; 3e-5 "
-        + "for a classifier).",
+      "The peak learning rate of fine-tuning (default: 2e-5; for a task 1e-3; 5e-5 if all weights "
+        + "are trained; 3e-5 for a classifier).",
       valueName: "rate"))
   var learningRate: Double?
   @Option(help: "The seed of the split, of training and of sampling (default: 1).")
@@ -105,7 +105,7 @@ struct SettingsFromOptions: ParsableArguments {
     }
     if let iterations { try require("--iterations", iterations, in: 1...1_000) }
     if let learningRate, !(learningRate > 0 && learningRate <= 1) {
-      throw ValidationError("--learning-rate must be above 0 and at most 1, such as 2e-5.")
+      throw ValidationError("--learning-rate must be above 0 and at most 1, such as 1e-4.")
     }
     if let validationSize { try require("--validation-size", validationSize, in: 1...100_000) }
   }

@@ -42,7 +42,7 @@ struct Work: AsyncParsableCommand {
   var cache: Bytes?
   @Option(
     help: ArgumentHelp(
-      "Disk space for cached image features (default: a tenth of the free space).",
+      "Disk space for cached image features (default: a quarter of the free space).",
       discussion: "With this cache, a frozen vision tower encodes each image once per run."))
   var featureCache: Bytes?
   @Option(
@@ -78,6 +78,8 @@ struct Work: AsyncParsableCommand {
   var pinsThreads = false
   @Option(help: ArgumentHelp("The parent process ID.", visibility: .hidden))
   var exitWith: Int32?
+  @Option(help: ArgumentHelp("The folder that local workers share.", visibility: .hidden))
+  var shared: String?
 
   func validate() throws {
     try require("--threads", threads, in: 1...256)
@@ -156,14 +158,14 @@ struct Work: AsyncParsableCommand {
   }
 
   private func service(_ access: AccessFile, _ engine: EngineSettings?) -> WorkerService {
-    WorkerService(
-      WorkerOptions(
-        access: access, folder: folder, threads: threads,
-        pinsThreads: pinsThreads, memoryBytes: memory?.count, cacheBytes: cache?.count,
-        featureBytes: featureCache?.count,
-        ports: ports.ports, advertised: advertise, awayMax: stay ? nil : Self.awayMax,
-        engine: engine),
-      log: makeLogger("worker"))
+    var options = WorkerOptions(
+      access: access, folder: folder, threads: threads,
+      pinsThreads: pinsThreads, memoryBytes: memory?.count, cacheBytes: cache?.count,
+      featureBytes: featureCache?.count,
+      ports: ports.ports, advertised: advertise, awayMax: stay ? nil : Self.awayMax,
+      engine: engine)
+    options.sharedFolder = shared
+    return WorkerService(options, log: makeLogger("worker"))
   }
 }
 

@@ -45,8 +45,8 @@ struct Label: AsyncParsableCommand {
       "The run's folder (default: beside --out, ending in .run).", valueName: "run"),
     completion: .directory)
   var folder: String?
-  @Option(help: "Number of worker processes for training.")
-  var workers = 2
+  @Option(help: "Number of worker processes for training (default: as for comd run).")
+  var workers: Int?
   @Option(
     help: ArgumentHelp(
       "Predict the folder on a cluster, as `comd predict` does.", valueName: "config"),
@@ -74,7 +74,7 @@ struct Label: AsyncParsableCommand {
       throw ValidationError("--agreement takes a fraction from 0.01 to 0.9999, such as 0.95.")
     }
     _ = try recallTargets
-    try require("--workers", workers, in: 1...256)
+    if let workers { try require("--workers", workers, in: 1...256) }
     if let cluster { try requireFile("--cluster", cluster) }
   }
 
@@ -84,6 +84,7 @@ struct Label: AsyncParsableCommand {
       task.options, agreement: agreement, recall: recallTargets, folder: folder,
       resultsFrom: others.resultsFrom, out: out, terminal)
     let threads = min(256, availableProcessors())
+    let workers = workers ?? labeling.run.defaultWorkers
     let summary: LabelSummary
     do {
       summary = try await untilStopped {

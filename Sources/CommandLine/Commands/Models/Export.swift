@@ -19,7 +19,7 @@ struct Export: ParsableCommand {
       With --dir, it works while the run is in progress. Once a training run has finished, its \
       student is saved in the run's folder and needs no export. --model is the student that the \
       run started from. With --peft, the student of a LoRA run, finished or not, is written as a \
-      PEFT adapter for that model.
+      PEFT adapter for that model; that of a finished task only with `finetune.save_bf16: false`.
 
       Example:
         comd export runs/first/student --out student.onnx
@@ -105,7 +105,7 @@ struct Export: ParsableCommand {
     let step: Int
     if let export = training.export {
       student = try Model.load(folder(ofStudent: export.model))
-      step = plan.stepsTotal
+      step = training.stepsCommitted
     } else if let checkpoint = plan.checkpoint {
       // A checkpoint holds only the trained parts; the others are those of the previous student.
       let isStored = try ModelManifest(parsing: blobs.read(plan.model)).files

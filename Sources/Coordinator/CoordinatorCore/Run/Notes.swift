@@ -42,6 +42,8 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   /// need than the minimum, as a fraction.
   case membersChanged(
     TrainingID, step: Int, members: Int, excess: Double, new: [WorkerID], gone: [GoneMember])
+  /// The validation loss after an epoch, from 1, in nats a token.
+  case validated(TrainingID, epoch: Int, loss: Double, stops: Bool)
   case phase(RunPhase)
   /// This many of the teacher's first answers were truncated at the token limit.
   case answersTruncated(Int, of: Int)
@@ -63,7 +65,7 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
       true
     case .judgeChecked(let outcome): outcome.used != outcome.configured
     case .joined, .suspected, .disconnected, .recovered, .left, .observerStalled, .failed,
-      .speculated, .stepAborted, .reachable, .membersChanged, .phase:
+      .speculated, .stepAborted, .reachable, .membersChanged, .validated, .phase:
       false
     }
   }
@@ -71,6 +73,9 @@ public enum Note: Hashable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .joined(let worker): "\(worker) joined"
+    case .validated(let training, let epoch, let loss, let stops):
+      "\(training): validation loss \((loss * 1e4).rounded() / 1e4) after epoch \(epoch)"
+        + (stops ? "; it has stopped falling, so training ends" : "")
     case .refused(let worker, let refusal): "\(worker) was refused: \(text(of: refusal))"
     case .suspected(let worker, let silence): "\(worker) has been silent for \(text(of: silence))"
     case .disconnected(let worker): "\(worker) has lost its connection"

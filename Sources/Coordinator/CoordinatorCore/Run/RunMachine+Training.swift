@@ -4,6 +4,9 @@ import Domain
 // The two phases that make the next student: probing and training.
 
 extension RunMachine {
+  /// Whether stopping now would waste training. In a paused run, this ends with a checkpoint.
+  package var isTrainingBusy: Bool { !state.trainingDone && training?.isBusy == true }
+
   /// Asks the process what to do next, once the features that it has asked for are stored.
   ///
   /// - Returns: whether it has fitted the classifier.

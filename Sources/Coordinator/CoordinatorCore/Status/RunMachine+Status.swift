@@ -95,7 +95,7 @@ extension RunMachine {
     if let training, !state.trainingDone {
       let ranks = training.ranksMaxNow
       return training.patience.expected(ranksMax: ranks).map {
-        $0 * (training.plan.stepsTotal - training.position)
+        $0 * (training.stepsTotal - training.position)
       }
     }
     guard let rate, rate > 0 else { return nil }
@@ -140,7 +140,7 @@ extension TrainingMachine {
     let members: [StepMember] =
       if case .stepping(let round) = mode { round.plan.members } else { [] }
     return StatusReport.Training(
-      name: plan.training.name, steps: position, stepsTotal: plan.stepsTotal, loss: lastLoss,
+      name: plan.training.name, steps: position, stepsTotal: stepsTotal, loss: lastLoss,
       members: members.map(\.worker.name), doing: activity.description)
   }
 }

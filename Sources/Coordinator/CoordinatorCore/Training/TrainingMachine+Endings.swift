@@ -31,7 +31,7 @@ extension TrainingMachine {
         let exporter = finishers[after % finishers.count]
         export.exporter = exporter
         export.deadline = now + timing.uploadPatience
-        tell(exporter, .export(plan.training), at: now, &effects)
+        tell(exporter, .export(plan.training, steps: stepsTotal), at: now, &effects)
       }
       mode = .exporting(export)
       return nil
@@ -151,7 +151,7 @@ extension TrainingMachine {
         tell(worker, .openStep(round.plan), at: now, &effects)
       }
     case .exporting(let export):
-      if progress.step < plan.stepsTotal || !progress.isWhole {
+      if progress.step < stepsTotal || !progress.isWhole {
         if let last = export.plan, last.members.contains(where: { $0.worker == worker }) {
           tell(worker, .openStep(last), at: now, &effects)
         }
@@ -159,7 +159,7 @@ extension TrainingMachine {
       }
       let isAsked = export.exporter == worker || !export.results.isEmpty
       if isAsked, export.results[worker] == nil {
-        tell(worker, .export(plan.training), at: now, &effects)
+        tell(worker, .export(plan.training, steps: stepsTotal), at: now, &effects)
       }
     case .between, .finished: break
     }

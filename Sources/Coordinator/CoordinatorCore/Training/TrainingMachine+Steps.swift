@@ -9,12 +9,13 @@ extension TrainingMachine {
   mutating func advance(
     at now: Moment, isPaused: Bool, _ effects: inout Effects
   ) -> TrainingExport? {
+    self.isPaused = isPaused
     abortIfHopeless(at: now)
     tellPeers(at: now, &effects)
     while hopeless == nil, effects.wrong.isEmpty {
       switch mode {
       case .between:
-        guard decideNext(at: now, isPaused: isPaused, &effects) else { return nil }
+        guard decideNext(at: now, &effects) else { return nil }
       case .stepping(let round):
         guard judge(round, at: now, &effects) else { return nil }
       case .exporting(let export):
@@ -43,16 +44,15 @@ extension TrainingMachine {
   }
 
   /// - Returns: whether the mode changed.
-  mutating func decideNext(
-    at now: Moment, isPaused: Bool, _ effects: inout Effects
-  ) -> Bool {
+  mutating func decideNext(at now: Moment, _ effects: inout Effects) -> Bool {
     // The broken links may have been those of a worker that has left meanwhile.
     guard brokenLinks.isEmpty || now >= linksKnownAt else {
       waiting = .testingLinks
       return false
     }
     let quorum = quorum(at: now)
-    switch decide(quorum, at: now, isPaused: isPaused) {
+    // The last step has no checkpoint, so its export is not paused.
+    switch decide(quorum, at: now, isPaused: isPaused && position < stepsTotal) {
     case .wait(let reason):
       waiting = reason
       if case .stateMissing = reason {
@@ -75,7 +75,7 @@ extension TrainingMachine {
       waiting = nil
       stateMissingSince = nil
       let members = withoutDrained(all)
-      if position == plan.stepsTotal {
+      if position == stepsTotal {
         mode = .exporting(Export(exporter: nil, deadline: now))
       } else {
         open(members, at: now, &effects)
@@ -97,7 +97,10 @@ extension TrainingMachine {
     let ranksMax = shares.max() ?? 1
     // Times of earlier steps are too short if faster members computed them.
     let longest = zip(there, shares).map { ($0.1.pace ?? 0) * Double($1) }.max() ?? 0
-    let limit = patience.limit(ranksMax: ranksMax, timeouts: timeouts)
+    let batches =
+      plan.isValidation(step: position)
+      ? max(1, TrainingPlan.validationSamplesMax / plan.arguments.batch) : 1
+    let limit = patience.limit(ranksMax: ranksMax, timeouts: timeouts) * batches
     var stepPlan = newPlan(members, ranks: owners, shards: replicas, &effects)
     stepPlan.base = base
     stepPlan.isComputedAnew = check != nil || disagreements > 0
@@ -273,6 +276,13 @@ extension TrainingMachine {
     let step = round.plan.step
     effects.persist(.stepCommitted(plan.training, step: step, totals))
     position = step + 1
+    let isValidation = plan.isValidation(step: step)
+    if isValidation {
+      validationLosses = validationLosses.prefix(step / plan.epochSteps) + [totals.loss]
+      let stops = position == stepsTotal && position < plan.stepsTotal
+      effects.note(
+        .validated(plan.training, epoch: validationLosses.count, loss: totals.loss, stops: stops))
+    }
     // Steps that are repeated after a rollback do not show that the next one will work.
     if position > committed {
       forgive(Set(round.plan.rankOwners).sorted().map { round.plan.members[$0].worker })
@@ -286,10 +296,12 @@ extension TrainingMachine {
     }
     remember(round)
     lastVoters = Set(round.votes.keys)
-    excludeSlowest(round, at: now, &effects)
-    patience.took(now - round.openedAt, ranksMax: round.ranksMax)
+    if !isValidation {
+      excludeSlowest(round, at: now, &effects)
+      patience.took(now - round.openedAt, ranksMax: round.ranksMax)
+      lastLoss = totals.loss
+    }
     lastTotals = totals
-    lastLoss = totals.loss
     activeAttempt = nil
     timeouts = 0
     disagreements = 0
@@ -342,18 +354,15 @@ extension TrainingMachine {
 
   // MARK: Checkpoints
 
-  /// Begins a checkpoint every `save_steps` steps: the owners upload their shards while training
-  /// continues.
+  /// Begins a checkpoint every `save_steps` steps, and when the run is paused: the owners upload
+  /// their shards while training continues.
   mutating func beginSaving(_ round: Round, at now: Moment) -> Bool {
     if let saving {
-      let isLost = zip(saving.shards, saving.owners).contains { shard, owner in
-        shard == nil && participants[owner] == nil
-      }
-      guard isLost || now - saving.askedAt >= timing.uploadPatience else { return false }
+      guard isLost(saving) || now - saving.askedAt >= timing.uploadPatience else { return false }
       self.saving = nil
     }
-    let every = plan.arguments.checkpointEvery
-    guard every > 0, position < plan.stepsTotal, position / every > plan.baseStep / every else {
+    let every = isPaused ? 1 : plan.arguments.checkpointEvery
+    guard every > 0, position < stepsTotal, position / every > plan.baseStep / every else {
       return false
     }
     saving = Saving(
@@ -361,6 +370,19 @@ extension TrainingMachine {
       shards: Array(repeating: nil, count: round.plan.shards.count),
       owners: round.plan.shards.map { round.plan.members[$0.owner].worker })
     return true
+  }
+
+  private func isLost(_ saving: Saving) -> Bool {
+    zip(saving.shards, saving.owners).contains { $0 == nil && participants[$1] == nil }
+  }
+
+  /// Whether a step, a checkpoint or the student's upload is under way, which a stop would waste.
+  var isBusy: Bool {
+    switch mode {
+    case .stepping: true
+    case .exporting: !participants.isEmpty
+    case .between, .finished: saving.map { !isLost($0) } ?? false
+    }
   }
 }
 

@@ -182,6 +182,10 @@ struct TrainingMachine: Sendable {
   var hasNewPeers = false
   var peersToldAt: Moment?
   var lastLoss: Double?
+  /// By epoch. After a rollback, some are from beyond `position`.
+  var validationLosses: [Double]
+  /// While the run is paused, the open step ends with a checkpoint.
+  var isPaused = false
   var failures = RepeatedFailures()
   /// Why training cannot continue.
   var hopeless: RunFailure?
@@ -201,7 +205,7 @@ struct TrainingMachine: Sendable {
     attempt = restored.attempt
     committed = restored.stepsCommitted
     position = restored.position ?? restored.stepsCommitted
-    lastTotals = restored.lastTotals
+    (lastTotals, validationLosses) = (restored.lastTotals, restored.validationLosses)
     patience = StepTimeoutEstimator(first: timing.firstStepPatience, least: timing.stepPatienceMin)
     gatherUntil = now + (isNew ? timing.gatherPatience : timing.regatherPatience)
     reconnectUntil = isNew ? now : now + timing.reconnectAllPatience
@@ -209,6 +213,11 @@ struct TrainingMachine: Sendable {
 
   /// Number of shards; nil until the number of weights is known.
   var shards: Int? { elements.map(shardCount(of:)) }
+
+  /// The steps of the plan, or fewer once the validation loss has stopped falling.
+  var stepsTotal: Int {
+    plan.steps(after: Array(validationLosses.prefix(position / plan.epochSteps)))
+  }
 
   // MARK: Messages from workers
 
@@ -344,7 +353,7 @@ struct TrainingMachine: Sendable {
       present.deadline = now + timing.uploadPatience
       present.aloneUntil = now + timing.statePatience
       for other in participants.keys.sorted() where other != worker {
-        tell(other, .export(plan.training), at: now, &effects)
+        tell(other, .export(plan.training, steps: stepsTotal), at: now, &effects)
       }
     }
     mode = .exporting(present)
@@ -358,7 +367,7 @@ struct TrainingMachine: Sendable {
       guard let progress = participants[worker]?.progress, !record(of: worker).isExcluded else {
         return false
       }
-      return progress.step == plan.stepsTotal && progress.isWhole && progress.elements == elements
+      return progress.step == stepsTotal && progress.isWhole && progress.elements == elements
     }
   }
 

@@ -158,9 +158,7 @@ public struct ImageProcessor: Hashable, Sendable {
         expected: "an image that fits when resized to \(size.width)×\(size.height)",
         remedy: "crop or remove the image")
     }
-    let padded = paddedSize(of: Size(height: image.height, width: image.width))
-    if pads { try requireFit(padded) }
-    let image = image.padded(to: padded)
+    let image = padded(image)
     if let resolutions, let crop {
       let tiles = tiles(of: image, edge: crop.height, resolutions)
       return PixelValues(

@@ -114,10 +114,28 @@ extension ImageProcessor {
     }
   }
 
+  /// A longer image is scaled down to this many pixels before it is padded, to bound the memory.
+  public static let paddedSideMax = 4_096
+
+  private func sizeBeforePadding(_ image: Size) -> Size {
+    let (short, long) = (min(image.width, image.height), max(image.width, image.height))
+    guard pads, long > Self.paddedSideMax else { return image }
+    return image.oriented(
+      short: max(1, short * Self.paddedSideMax / long), long: Self.paddedSideMax)
+  }
+
+  /// The image at its `paddedSize`.
+  public func padded(_ image: Image) -> Image {
+    let size = sizeBeforePadding(Size(height: image.height, width: image.width))
+    return image.resized(width: size.width, height: size.height, .bicubic)
+      .padded(to: paddedSize(of: size))
+  }
+
   /// With `pads`, the smallest grid of square cells that has `paddedTiles` along the longer side,
   /// and covers the image. Otherwise the image's own size.
   public func paddedSize(of image: Size) -> Size {
     guard pads, let tiles = paddedTiles else { return image }
+    let image = sizeBeforePadding(image)
     let cell = (max(image.width, image.height) + tiles - 1) / tiles
     let short = (min(image.width, image.height) + cell - 1) / cell
     return image.oriented(short: short * cell, long: tiles * cell)

@@ -113,7 +113,8 @@ extension TensorEncoding {
 func encoded(_ values: [Float], _ precision: TensorEncoding) -> [UInt8] {
   func bytes<Word>(_ words: [Word]) -> [UInt8] { unsafe words.withUnsafeBytes { unsafe Array($0) } }
   return switch precision {
-  case .f32: bytes(values.map(\.bitPattern.littleEndian))
+  // A key path of two components would be interpreted for each value, which is 50 times slower.
+  case .f32: bytes(values.map { $0.bitPattern.littleEndian })
   case .f16: bytes(values.map { Float16($0).bitPattern.littleEndian })
   case .bf16: bytes(values.map { bfloat16($0).littleEndian })
   case .q40, .q41, .q50, .q51, .q80, .q4K, .q5K, .q6K, .other: preconditionFailure()

@@ -102,7 +102,7 @@ extension Model {
             problem: .unsupported(
               found: "a difference from the fine-tuned model that is not LoRA's"),
             expected: "the base model of a student that was trained with `finetune.lora` and "
-              + "saved in f32",
+              + "saved in f32 (`finetune.save_bf16: false`)",
             remedy: "name that base model, or use the student's merged weights")
         }
         found.withLock { $0.factors[parameter.name] = factors }

@@ -31,6 +31,8 @@ public struct Model: Sendable {
   let keyValues: FloatFormat
   /// The cache of the vision tower's outputs, used while the tower is frozen.
   var cachedTower: CachedTower?
+  /// The tower's matrices and matmul format for inference, in which training runs it while frozen.
+  var frozenTower: (coded: [String: PackedMatrix], matmulFormat: FloatFormat)?
 
   /// - Precondition: `parameters` has the layout's count.
   public init(

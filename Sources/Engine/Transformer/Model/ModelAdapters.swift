@@ -17,6 +17,26 @@ extension Model {
     }
   }
 
+  /// How much of the adapters' update is left when the merged weights are rounded to bf16: the
+  /// projection of the rounded update on the exact one. An update below half a unit in the last
+  /// place is lost. 0 without adapters.
+  public var adapterShareKeptInBF16: Double {
+    guard adapters != nil, let compute = try? Compute() else { return 0 }
+    var (kept, all) = (0.0, 0.0)
+    for parameter in layout.parameters
+    where tensor(parameter.name.dropLast("weight".count) + "lora_A.weight") != nil {
+      let (old, new) = (parameters[parameter.range], merged(parameter, on: compute))
+      let rounded = FloatBuffer(new.array)
+      roundToBF16(rounded, on: compute)
+      for index in 0..<old.count {
+        let update = Double(new[index] - old[index])
+        kept += update * Double(rounded[index] - old[index])
+        all += update * update
+      }
+    }
+    return all > 0 ? kept / all : 0
+  }
+
   /// A tensor W with its adapter, if it has one: `W + (alpha / rank)·B·A` in new memory, computed
   /// in f32.
   func merged(_ parameter: ParameterLayout.Parameter, on compute: Compute) -> FloatBuffer {

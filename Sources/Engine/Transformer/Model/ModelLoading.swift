@@ -26,10 +26,14 @@ extension Model {
 
   /// Loads a model for training, with new LoRA adapters for its language model if configured.
   ///
-  /// - Parameter seed: for initializing the adapters.
+  /// - Parameters:
+  ///   - seed: for initializing the adapters.
+  ///   - frozenTower: for inference, the vision tower gives the same outputs as in a model that is
+  ///     loaded for it; its weights must not be trained.
   /// - Throws: as `load(_:for:)`.
   public static func load(
-    _ path: String, adapters: LoRAConfig?, seed: UInt64, towerCache: (any TowerCache)? = nil
+    _ path: String, adapters: LoRAConfig?, seed: UInt64, towerCache: (any TowerCache)? = nil,
+    frozenTower: ModelPurpose = .anything
   ) throws(FormatError) -> Model {
     let files = try ModelFiles(path)
     let layout = ParameterLayout(files.config, adapters: adapters)
@@ -38,6 +42,9 @@ extension Model {
       parameters: try readParameters(layout, files.tensors), tokenizer: files.tokenizer,
       imageProcessor: files.imageProcessor)
     model.drawAdapters(seed: seed)
+    let tower = layout.parameters.filter { $0.part == .vision }
+    let coded = try readPacked(tower, files.config, files.tensors, frozenTower)
+    if !coded.isEmpty { model.frozenTower = (coded, frozenTower.matmulFormat) }
     model.generationConfig = files.generationConfig
     model.cachedTower = try CachedTower(files, in: towerCache)
     return model
@@ -49,7 +56,7 @@ extension Model {
     tokenizer: Tokenizer? = nil, imageProcessor: ImageProcessor? = nil
   ) throws(FormatError) -> Model {
     let all = ParameterLayout(config)
-    let coded = try readPacked(all, config, source, purpose)
+    let coded = try readPacked(all.parameters, config, source, purpose)
     guard !coded.isEmpty else {
       return Model(
         config: config, parameters: try readParameters(all, source), tokenizer: tokenizer,
@@ -91,7 +98,8 @@ private func readParameters(
 /// Reads the matrices one at a time, in the kernels' format; none unless the model is loaded for
 /// inference only.
 private func readPacked(
-  _ layout: ParameterLayout, _ config: ModelConfig, _ source: TensorStore, _ purpose: ModelPurpose
+  _ parameters: [ParameterLayout.Parameter], _ config: ModelConfig, _ source: TensorStore,
+  _ purpose: ModelPurpose
 ) throws(FormatError) -> [String: PackedMatrix] {
   guard case .generation(let precision, let compute) = purpose, compute.canReadQuantized else {
     return [:]
@@ -99,7 +107,7 @@ private func readPacked(
   let packing = compute.with(matmul: precision.matmulFormat)
   var packed: [String: PackedMatrix] = [:]
   let memory = Arena()
-  for parameter in layout.parameters
+  for parameter in parameters
   where parameter.part != .unused && !parameter.isLookedUp(config) {
     defer { source.release(parameter.name) }
     packed[parameter.name] = try source.matrix(

@@ -43,14 +43,20 @@ struct CachedTower: Sendable {
 
 extension VisionTower {
   /// As `forward` without keeping layers, but takes what it can from the model's `TowerCache`.
+  /// With bf16 matmuls, the output is rounded to bf16, which halves the cache.
   ///
   /// - Parameter cost: accumulates the FLOPs and the cache hits.
   func frozenForward(
     _ images: [PixelValues], grids: [ImageGrid], cost: inout WorkCost
   ) -> VisionState {
+    func rounded(_ images: [PixelValues], _ grids: [ImageGrid]) -> VisionState {
+      let state = forward(images, grids: grids, keepsLayers: false)
+      if compute.matmulFormat == .bf16 { roundToBF16(state.output, on: compute) }
+      return state
+    }
     guard let cached else {
       cost.operations += operations(grids)
-      return forward(images, grids: grids, keepsLayers: false)
+      return rounded(images, grids)
     }
     let counts = grids.map { $0.tileCount * rows($0.patches) * columns }
     let output = arena.floats(outputs.levels * counts.reduce(0, +))
@@ -64,8 +70,7 @@ extension VisionTower {
         let own = arena.floats(outputs.levels * count)
         cost.imagesCached += 1
         cached.cache.fill(own, tower: tower, image: images[index]) {
-          own.copy(
-            from: forward([images[index]], grids: [grids[index]], keepsLayers: false).output)
+          own.copy(from: rounded([images[index]], [grids[index]]).output)
           cost.imagesCached -= 1
           cost.operations += operations([grids[index]])
         }

@@ -55,9 +55,11 @@ struct VisionTower {
     else { return nil }
     (self.config, self.outputs, cached) = (config, outputs, model.cachedTower)
     allowsInt8Attention = model.config.classifier == nil
+    let compute = compute.with(matmul: model.frozenTower?.matmulFormat ?? compute.matmulFormat)
+    let coded = model.frozenTower?.coded ?? model.coded
     weights =
-      isPacked
-      ? tensors.packed(layersUsed: outputs.layers, model.coded, on: compute) : tensors
+      isPacked || !coded.isEmpty
+      ? tensors.packed(layersUsed: outputs.layers, coded, on: compute) : tensors
     shape = AttentionShape(
       heads: config.headCount, keyValueHeads: config.headCount,
       headSize: config.hiddenSize / config.headCount)

@@ -309,10 +309,23 @@ struct  Comd__TrainingRecipe
   double crop_scale;
   protobuf_c_boolean flips;
   double color_jitter;
+  /*
+   * 0: learning_rate
+   */
+  double projector_learning_rate;
+  /*
+   * each epoch ends with a validation step
+   */
+  protobuf_c_boolean stops_early;
+  /*
+   * unless f32, that of a frozen vision encoder
+   */
+  Comd__Precision inference_precision;
+  protobuf_c_boolean saves_bf16;
 };
 #define COMD__TRAINING_RECIPE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&comd__training_recipe__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, {0,NULL}, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, COMD__TRAINED_PART__TRAINED_UNSPECIFIED, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, NULL, 0, COMD__PRECISION__PRECISION_F32, {0,NULL}, 0, 0, 0, 0, 0, COMD__PRECISION__PRECISION_F32, 0 }
 
 
 struct  Comd__TrainingPlan

@@ -37,6 +37,7 @@ typedef struct Comd__TrainingBase Comd__TrainingBase;
 typedef struct Comd__StepPlan Comd__StepPlan;
 typedef struct Comd__TestLinks Comd__TestLinks;
 typedef struct Comd__CommitStep Comd__CommitStep;
+typedef struct Comd__ExportStudent Comd__ExportStudent;
 typedef struct Comd__TrainingReference Comd__TrainingReference;
 typedef struct Comd__Drain Comd__Drain;
 typedef struct Comd__CoordinatorMessage Comd__CoordinatorMessage;
@@ -336,6 +337,17 @@ struct  Comd__CommitStep
     , 0, 0, NULL, 0 }
 
 
+struct  Comd__ExportStudent
+{
+  ProtobufCMessage base;
+  uint32_t training;
+  uint64_t steps;
+};
+#define COMD__EXPORT_STUDENT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&comd__export_student__descriptor) \
+    , 0, 0 }
+
+
 struct  Comd__TrainingReference
 {
   ProtobufCMessage base;
@@ -391,7 +403,7 @@ struct  Comd__CoordinatorMessage
     Comd__TrainingPlan *prepare_training;
     Comd__StepPlan *open_step;
     Comd__CommitStep *commit_step;
-    Comd__TrainingReference *export_student;
+    Comd__ExportStudent *export_student;
     Comd__TrainingReference *end_training;
     Comd__Drain *drain;
     Comd__TestLinks *test_links;
@@ -721,6 +733,25 @@ Comd__CommitStep *
 void   comd__commit_step__free_unpacked
                      (Comd__CommitStep *message,
                       ProtobufCAllocator *allocator);
+/* Comd__ExportStudent methods */
+void   comd__export_student__init
+                     (Comd__ExportStudent         *message);
+size_t comd__export_student__get_packed_size
+                     (const Comd__ExportStudent   *message);
+size_t comd__export_student__pack
+                     (const Comd__ExportStudent   *message,
+                      uint8_t             *out);
+size_t comd__export_student__pack_to_buffer
+                     (const Comd__ExportStudent   *message,
+                      ProtobufCBuffer     *buffer);
+Comd__ExportStudent *
+       comd__export_student__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   comd__export_student__free_unpacked
+                     (Comd__ExportStudent *message,
+                      ProtobufCAllocator *allocator);
 /* Comd__TrainingReference methods */
 void   comd__training_reference__init
                      (Comd__TrainingReference         *message);
@@ -843,6 +874,9 @@ typedef void (*Comd__TestLinks_Closure)
 typedef void (*Comd__CommitStep_Closure)
                  (const Comd__CommitStep *message,
                   void *closure_data);
+typedef void (*Comd__ExportStudent_Closure)
+                 (const Comd__ExportStudent *message,
+                  void *closure_data);
 typedef void (*Comd__TrainingReference_Closure)
                  (const Comd__TrainingReference *message,
                   void *closure_data);
@@ -879,6 +913,7 @@ extern const ProtobufCMessageDescriptor comd__training_base__descriptor;
 extern const ProtobufCMessageDescriptor comd__step_plan__descriptor;
 extern const ProtobufCMessageDescriptor comd__test_links__descriptor;
 extern const ProtobufCMessageDescriptor comd__commit_step__descriptor;
+extern const ProtobufCMessageDescriptor comd__export_student__descriptor;
 extern const ProtobufCMessageDescriptor comd__training_reference__descriptor;
 extern const ProtobufCMessageDescriptor comd__drain__descriptor;
 extern const ProtobufCMessageDescriptor comd__coordinator_message__descriptor;

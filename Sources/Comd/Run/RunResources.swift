@@ -1,0 +1,44 @@
+import BlobStore
+import Distillation
+import Domain
+import Executors
+import Settings
+import Store
+import Transformer
+import WorkerRuntime
+
+// What a run needs of this machine. Unreadable models are reported later, when the run is prepared.
+
+extension Run {
+  /// Two workers for small models, whose work divides badly among threads. A large model gets a
+  /// worker for every eight cores, as far as half of the available memory holds their copies of it.
+  package var defaultWorkers: Int {
+    guard settings.classifier == nil, settings.engine == nil,
+      let memory = try? WorkerMemory(settings, rows: 0, workers: [1])
+    else { return 2 }
+    let bytes = (memory.training[1] ?? 0) + memory.student.least + (memory.teacher?.least ?? 0)
+    if bytes < 1 << 30 { return 2 }
+    let fitting = (availableMemoryBytes() ?? 0) / 2 / bytes
+    return max(1, min(availableProcessors() / 8, fitting, settings.finetune.virtualRanks))
+  }
+
+  /// Refuses to start if the students and checkpoints would fill the disk. Cached image features
+  /// are not counted: they leave most of the free space.
+  func requireDiskSpace(workers: Int) throws {
+    guard settings.classifier == nil, settings.engine == nil, settings.method.iterations > 0,
+      try RunStore(reading: folder).phase() == .preparing,
+      let outline = try? ModelOutline(settings.models.student.path)
+    else { return }
+    let arguments = settings.finetune
+    let layout = ParameterLayout(outline.config, adapters: arguments.adapters)
+    // Each student is stored once, exported once, and cached by each worker; a checkpoint has the
+    // trained weights and two moments, and two are kept while a third arrives.
+    let students = (settings.method.iterations + (settings.hasPretraining ? 1 : 0)) * (2 + workers)
+    let needed = 4 * (students * layout.count + 9 * layout.range(of: TrainedParts(arguments)).count)
+    let free = Int(freeBytes(at: folder))
+    guard free > 0, free < needed else { return }
+    throw ComdError.invalidInput(
+      "the run needs up to \(short(Double(needed) / 1e9)) GB for its students and checkpoints, but "
+        + "\(folder) has \(short(Double(free) / 1e9)) GB free: make room, or use another --dir")
+  }
+}
