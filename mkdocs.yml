@@ -28,37 +28,40 @@ nav:
   - Overview: index.md
   - Installation: install.md
   - Tutorial: tutorial.md
-  - How-to guides:
+  - A student for a task:
       - tasks.md
       - classifier.md
-      - labeling.md
       - Batch inference: predict.md
       - Python and Swift: library.md
       - serving.md
-      - endpoints.md
-      - servers.md
+  - A labeled folder: labeling.md
+  - Competitive distillation:
       - Open-ended instructions: open-ended.md
       - judging.md
       - Active learning: selection.md
-      - training.md
+  - Operations:
       - operations.md
+      - training.md
       - dashboard.md
-      - adding-a-model.md
-  - Explanations:
-      - results.md
-      - Benchmarks: repository/Benchmarks/RESULTS.md
-      - repository/ARCHITECTURE.md
-      - scheduling.md
-      - generation.md
-      - training-protocol.md
       - reliability.md
       - security.md
-      - log/README.md
   - Reference:
       - reference/commands.md
       - reference/settings.md
       - reference/python.md
       - models.md
+      - endpoints.md
+      - servers.md
       - data.md
       - glossary.md
       - repository/CHANGELOG.md
+  - Results:
+      - results.md
+      - Benchmarks: repository/Benchmarks/RESULTS.md
+      - log/README.md
+  - Design:
+      - repository/ARCHITECTURE.md
+      - scheduling.md
+      - generation.md
+      - training-protocol.md
+      - adding-a-model.md

@@ -35,7 +35,10 @@ def syntax(argument):
     return flag if argument["kind"] == "flag" else f"{flag} {value}"
 
 
-def command_blocks(command, name):
+def command_blocks(command, name, described):
+    """`described` has the first command of each option so far. A command that shares three or more
+    links to it.
+    """
     yield f"{'###' if name.count(' ') > 1 else '##'} {name}"
     yield prose(command["abstract"])
     for paragraph in filter(None, command.get("discussion", "").split("\n\n")):
@@ -43,20 +46,30 @@ def command_blocks(command, name):
         yield (
             prose(paragraph) if example == paragraph else f"```sh\n{textwrap.dedent(example)}\n```"
         )
-    groups = {}
+    by_command, groups, shared = {}, {}, {}
     for argument in manual.shown_arguments(command):
         text = manual.meaning(argument) + ("" if argument["isOptional"] else " Required.")
-        groups.setdefault(argument.get("sectionTitle"), []).append((syntax(argument), text))
+        row = syntax(argument), text
+        first = name if argument["kind"] == "positional" else described.setdefault(row, name)
+        by_command.setdefault(first, []).append((argument.get("sectionTitle"), row))
+    for first, rows in sorted(by_command.items(), key=lambda item: item[0] != name):
+        for title, row in rows:
+            if first == name or len(rows) < 3:
+                groups.setdefault(title, []).append(row)
+            else:
+                shared.setdefault(first, []).append(f"`{row[0].split()[0]}`")
     for title, rows in groups.items():
         yield table(title or "Argument", rows)
+    for other, flags in shared.items():
+        yield f"As in [{other}](#{other.replace(' ', '-')}): {', '.join(flags)}."
     for inner in command.get("subcommands", []):
         if inner["commandName"] != "help" and inner.get("shouldDisplay", True):
-            yield from command_blocks(inner, f"{name} {inner['commandName']}")
+            yield from command_blocks(inner, f"{name} {inner['commandName']}", described)
 
 
 def commands(comd):
     root = json.loads(launcher.call(comd, "--experimental-dump-help").stdout)["command"]
-    yield from ["# Commands", NOTICE, *command_blocks(root, "comd")]
+    yield from ["# Commands", NOTICE, *command_blocks(root, "comd", {})]
     yield from ["## Environment", table("Variable", manual.ENVIRONMENT.items())]
 
 
