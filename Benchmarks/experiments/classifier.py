@@ -16,6 +16,7 @@ import argparse
 import collections
 import contextlib
 import csv
+import itertools
 import json
 import pathlib
 import random
@@ -97,13 +98,18 @@ class Task:
         self.definition = json.loads((self.data / "task.json").read_text())
         self.truth = [fields(row["answer"]) for row in self.test]
 
-    def comd(self, *arguments):
-        """Returns the peak of the resident memory of all its processes together, in bytes."""
+    def comd(self, *arguments, watch=None):
+        """Returns the peak of the resident memory of all its processes together, in bytes.
+
+        `watch` is called every two seconds.
+        """
         command, peak = [self.chosen.comd, *map(str, arguments)], 0
         with (self.work / "log").open("a") as log:
             process = subprocess.Popen(command, stdout=log, stderr=log)
-        while process.poll() is None:
+        for tick in itertools.takewhile(lambda _: process.poll() is None, itertools.count()):
             peak = max(peak, resident_bytes(process.pid))
+            if watch and tick % 20 == 0:
+                watch()
             time.sleep(0.1)
         if process.returncode:
             raise SystemExit(f"comd {arguments[0]} has failed: see {self.work / 'log'}")
@@ -113,6 +119,8 @@ class Task:
         options = ["--prompt", self.definition["prompt"], "--images", self.data / images]
         if "choices" in self.definition:
             return [*options, "--choices", ",".join(self.definition["choices"])]
+        if "schema" not in self.definition:
+            return options
         (self.work / "schema.json").write_text(json.dumps(self.definition["schema"]))
         return [*options, "--schema", self.work / "schema.json"]
 

@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+"""Distills SmolVLM-500M into SmolVLM-256M on ScienceQA in three ways, and compares the students.
+
+usage: run.py SCIENCEQA [--comd FILE] [--work DIR] [--requests N] [--questions N] [--seed N]
+
+SCIENCEQA has ScienceQA's test questions in LLaVA's format, as test*.jsonl, and their images: lines
+like {"id": "5", "question": "<image>\\nWhich …?\\nA. …\\nB. …", "answer": "B", "image": "5.jpg"}.
+They are split by seed into test questions and a pool, so this is not the published split.
+No arm sees a reference answer. Rerun an interrupted command to resume it.
+"""
+
+import argparse
+import json
+import math
+import pathlib
+import random
+import re
+import statistics
+import subprocess
+
+TOP = pathlib.Path(__file__).resolve().parent.parent.parent
+MODELS = {
+    "teacher": "HuggingFaceTB/SmolVLM-500M-Instruct",
+    "untrained": "HuggingFaceTB/SmolVLM-256M-Instruct",
+}
+# The `method` of each arm. The paper samples at 0.5, and does not test its judge.
+ARMS = {
+    "plain": {"iterations": 1, "temperature": 0},
+    "margin": {
+        "iterations": 2,
+        "temperature": 0,
+        "selection": "margin",
+        "candidates_per_answer": 3,
+    },
+    "paper": {"iterations": 2, "preset": "paper", "check_judge": False},
+}
+NORMAL = statistics.NormalDist().inv_cdf(0.975)
+
+
+def read_lines(path):
+    return [json.loads(line) for line in path.read_text().splitlines()]
+
+
+def write_lines(path, records):
+    path.write_text("".join(json.dumps(record) + "\n" for record in records))
+
+
+def split(folder, questions, seed):
+    """The test questions, and the pool, which has no copy of one of them or of another."""
+    records = read_lines(min(folder.glob("test*.jsonl")))
+    random.Random(seed).shuffle(records)
+
+    def content(record):
+        return record["question"], record.get("image") and (folder / record["image"]).read_bytes()
+
+    test, rest = records[:questions], records[questions:]
+    tested, pool = set(map(content, test)), {content(record): record for record in rest}
+    return test, [record for key, record in pool.items() if key not in tested]
+
+
+def instruction(record):
+    """In the wording that `comd eval` uses for SmolVLM, so no gain comes from learning that."""
+    text = record["question"].removeprefix("<image>\n")
+    start = [match.start() for match in re.finditer(r"\nA\. ", text)][-1]
+    question, hint = text[:start], ""
+    if question.startswith("Context: "):
+        context, question = question.removeprefix("Context: ").rsplit("\n", 1)
+        hint = f"Hint: {context.strip()}\n"
+    prompt = f"{hint}Question: {question}\nChoices:{text[start:]}\nAnswer with the letter."
+    image = {"image": record["image"]} if record.get("image") else {}
+    return {"id": record["id"], "question": prompt} | image
+
+
+def config(arm, chosen):
+    return {
+        "run": f"scienceqa-{arm}",
+        "coordinator": {"control": "tcp://127.0.0.1:0", "bulk": "tcp://127.0.0.1:0"},
+        "models": {"teacher": {"path": "teacher"}, "student": {"path": "untrained"}},
+        "data": {"instructions": "pool.jsonl", "images": str(chosen.data), "validation_size": 0},
+        "method": ARMS[arm] | {"max_teacher_requests": chosen.requests, "seed": chosen.seed},
+        "max_new_tokens": {"answer": 32, "instruction": 96},
+        "finetune": {"learning_rate": 3e-4, "lora": {"r": 16, "lora_alpha": 32}},
+    }
+
+
+def correct(model, name, test, chosen):
+    """For each test question, whether the model's most likely letter is right."""
+    folder = chosen.work / "answers" / name
+    folder.mkdir(parents=True, exist_ok=True)
+    command = [chosen.comd, "eval", "scienceqa", "--data", chosen.work / "test", "--model", model]
+    command += ["--precision", "w8a8", "--max-new-tokens", "4", "--answers", folder]
+    subprocess.run(command, check=True)
+    saved = read_lines(next(folder.glob("*.answers.jsonl")))
+    letters = {line["id"]: line.get("choice") for line in saved}
+    return [letters[record["id"]] == record["answer"] for record in test]
+
+
+def cell(right, baseline):
+    """The accuracy, and its paired difference from the baseline with a 95 % interval."""
+    text = f"{100 * statistics.mean(right):.1f}"
+    if right == baseline:
+        return text
+    gains = [100 * (a - b) for a, b in zip(right, baseline, strict=True)]
+    half = NORMAL * statistics.stdev(gains) / math.sqrt(len(gains))
+    return f"{text} ({statistics.mean(gains):+.1f} ± {half:.1f})"
+
+
+def table(results, test, baseline):
+    groups = {
+        "all": range(len(test)),
+        "with an image": [i for i, record in enumerate(test) if record.get("image")],
+        "without": [i for i, record in enumerate(test) if not record.get("image")],
+    }
+    rows = [[f"accuracy, % (against {baseline})", *(f"{k} ({len(v)})" for k, v in groups.items())]]
+    rows.append(["---", *["---:"] * len(groups)])
+    for name, right in results.items():
+        parts = [
+            ([right[i] for i in v], [results[baseline][i] for i in v]) for v in groups.values()
+        ]
+        rows.append([name, *(cell(*part) for part in parts)])
+    return "".join("| " + " | ".join(row) + " |\n" for row in rows)
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("data", type=lambda text: pathlib.Path(text).resolve())
+    parser.add_argument("--comd", default=TOP / ".build/release/comd")
+    parser.add_argument("--work", type=pathlib.Path, default=TOP / "runs/scienceqa")
+    parser.add_argument("--requests", type=int, default=1000)
+    parser.add_argument("--questions", type=int, default=1000)
+    parser.add_argument("--seed", type=int, default=1)
+    chosen = parser.parse_args()
+    work = chosen.work
+
+    test, pool = split(chosen.data, chosen.questions, chosen.seed)
+    print(f"{len(test)} test questions, {len(pool)} in the pool", flush=True)
+    (work / "test").mkdir(parents=True, exist_ok=True)
+    write_lines(work / "pool.jsonl", map(instruction, pool))
+    located = [
+        record | {"image": str(chosen.data / record["image"])} if record.get("image") else record
+        for record in test
+    ]
+    write_lines(work / "test/test.jsonl", located)
+
+    results = {}
+    for name, model in MODELS.items():
+        if not (work / name).exists():  # one tile is more than these images have
+            convert = ["model", "convert", model, "--image-side", "512", "--out", work / name]
+            subprocess.run([chosen.comd, *convert], check=True)
+        results[name] = correct(work / name, name, test, chosen)
+    for arm in ARMS:
+        (work / f"{arm}.yaml").write_text(json.dumps(config(arm, chosen), indent=2))
+        command = [chosen.comd, "run", "--config", work / f"{arm}.yaml", "--dir", work / arm]
+        # A reused answer counts toward the limit too.
+        reuse = [] if arm == "plain" else ["--results-from", work / "plain"]
+        subprocess.run([*command, *reuse], check=True)
+        results[arm] = correct(work / arm / "student", arm, test, chosen)
+    arms = {arm: results[arm] for arm in ARMS}
+    print(table(results, test, "untrained"), table(arms, test, "plain"), sep="\n")
+
+
+if __name__ == "__main__":
+    main()
