@@ -127,7 +127,7 @@ class Task(classifier.Task):
         return {"scores": scores(self.answers(), self.labels), "images_per_second": speed}
 
     def measure_transformers(self):
-        """Uses the student's folder as its model card says. Decoding is not constrained."""
+        """Executes the Python code of the student's model card. Decoding is not constrained."""
         import torch
         import transformers
         from PIL import Image

@@ -6,6 +6,7 @@ usage: run.py SCIENCEQA [--comd FILE] [--work DIR] [--requests N] [--questions N
 SCIENCEQA has ScienceQA's test questions in LLaVA's format, as test*.jsonl, and their images: lines
 like {"id": "5", "question": "<image>\\nWhich …?\\nA. …\\nB. …", "answer": "B", "image": "5.jpg"}.
 They are split by seed into test questions and a pool, so this is not the published split.
+--requests is a limit: the paper's arm reserves enough to judge every answer, and uses far fewer.
 No arm sees a reference answer. Rerun an interrupted command to resume it.
 """
 
@@ -47,13 +48,22 @@ def write_lines(path, records):
 
 def split(folder, questions, seed):
     """The test questions, and the pool, which has no copy of one of them or of another."""
-    records = read_lines(min(folder.glob("test*.jsonl")))
+    files = sorted(folder.glob("test*.jsonl"))
+    if not files:
+        raise SystemExit(f"{folder} has no test*.jsonl: see --help")
+    records = read_lines(files[0])
     random.Random(seed).shuffle(records)
 
     def content(record):
         return record["question"], record.get("image") and (folder / record["image"]).read_bytes()
 
     test, rest = records[:questions], records[questions:]
+    with_image = sum(bool(record.get("image")) for record in test)
+    if not rest or min(with_image, len(test) - with_image) < 2:
+        raise SystemExit(
+            f"--questions must be below {len(records)}, and give at least two questions with an "
+            "image and two without"
+        )
     tested, pool = set(map(content, test)), {content(record): record for record in rest}
     return test, [record for key, record in pool.items() if key not in tested]
 
@@ -160,4 +170,7 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except subprocess.CalledProcessError as error:
+        raise SystemExit(f"comd {error.cmd[1]} has failed: fix the error above and rerun") from None
